@@ -11,27 +11,28 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Denials can be provoked, so their lines in the log are limited. For each identity, address and right
-// there is one line a minute, which has the number of denials that were left out. Beyond maxDenied of
-// these combinations, all others share one line. So there are at most some 260 lines a minute.
+// Any caller can provoke denials, so their log lines are rate-limited. Each combination of identity,
+// address and permission gets one line per minute, which includes the number of suppressed denials.
+// Beyond maxDenied combinations, the rest share one line. That makes about 260 lines per minute at
+// most.
 const (
 	deniedEvery = time.Minute
 	maxDenied   = 256
 )
 
-// audit writes the log of denied calls, and of actions that others may ask about.
+// audit logs denied requests and security-relevant actions.
 type audit struct {
 	log hclog.Logger
 
 	mu     sync.Mutex
-	denied map[denialKey]*denialCount // at most maxDenied, and the zero key for all others
+	denied map[denialKey]*denialCount // at most maxDenied entries, plus the zero key
 }
 
-// denialKey identifies denials that share a line: of an identity, an address and a right. The zero
-// key is for all beyond maxDenied.
+// denialKey identifies the denials that share a log line. The zero key stands for all combinations
+// beyond maxDenied.
 type denialKey struct{ identity, host, right string }
 
-// rightOf returns the right that was missing, "" if the denial has another reason.
+// rightOf returns the missing permission, or "" if the denial has another cause.
 func rightOf(err error) string {
 	if denied := (*sema.DeniedError)(nil); errors.As(err, &denied) {
 		return denied.Right
@@ -40,7 +41,7 @@ func rightOf(err error) string {
 }
 
 type denialCount struct {
-	since      time.Time // of the line that was logged
+	since      time.Time // when the last line was logged
 	suppressed int
 }
 
@@ -95,8 +96,8 @@ func (a *audit) logDenial(now time.Time, identity, from, method string, err erro
 	a.log.Warn("denied", args...)
 }
 
-// flush logs the denials that were only counted since the last line of their key. It also removes
-// keys without denials for some time, or all keys if all is set.
+// flush logs the number of suppressed denials for each key whose interval is over, or for every key if
+// all is set. It removes such keys if they have no suppressed denials.
 func (a *audit) flush(now time.Time, all bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -11,11 +11,12 @@ import (
 // The maximum is twice as long. The state machine remembers clients for the same period.
 const ClientRetention = time.Hour
 
-// clientSet has the clients as which an identity makes calls, if their number is limited. Like the
-// state machine, it keeps them in two generations. A client that makes a call is put into the
-// current one. After each [ClientRetention], the previous generation is dropped, and the current
-// one takes its place. The limit is for both together. Otherwise known clients that continue to
-// make calls would make room for as many new ones in every generation.
+// clientSet holds the client IDs of an identity that has a limit on them. Like the state machine, it
+// keeps two generations. Each request moves its client into the current generation. After each
+// [ClientRetention], the previous generation is dropped and the current one replaces it.
+//
+// The limit applies to both generations together. Otherwise every generation could admit a full set of
+// new clients in addition to the known ones that are still active.
 type clientSet struct {
 	mu                sync.Mutex
 	current, previous map[sema.ClientID]struct{}
@@ -36,7 +37,7 @@ func (c *Control) Client(id *Identity, client sema.ClientID) error {
 		}
 		return &clientSet{current: map[sema.ClientID]struct{}{}, rotateAt: now.Add(ClientRetention)}
 	})
-	if known == nil { // the limit was just removed, so the clients would never be dropped
+	if known == nil { // the limit was just removed, so a new set would never be dropped
 		return nil
 	}
 	return known.admit(id, client, now)
@@ -63,7 +64,7 @@ func (known *clientSet) admit(id *Identity, client sema.ClientID, now time.Time)
 	return nil
 }
 
-// rotate starts a new generation if it is time. The caller holds mu.
+// rotate starts a new generation if one is due. The caller holds mu.
 func (known *clientSet) rotate(now time.Time) {
 	late := now.Sub(known.rotateAt)
 	if late < 0 {
@@ -76,8 +77,8 @@ func (known *clientSet) rotate(now time.Time) {
 	known.rotateAt = known.rotateAt.Add(late.Truncate(ClientRetention) + ClientRetention)
 }
 
-// limitError returns the error for a new client beyond the limit. It says to try again when a
-// generation will be dropped. The caller holds mu.
+// limitError returns the error for a new client beyond the limit. Its RetryAfter is the time until a
+// generation with clients is dropped. The caller holds mu.
 func (known *clientSet) limitError(id *Identity, now time.Time) error {
 	wait := known.rotateAt.Sub(now)
 	if len(known.previous) == 0 {

@@ -16,8 +16,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// clientsFor returns a file with identity a, which has these limits, and b, which may have two
-// clients.
+// clientsFor returns an access file in which identity a has the given limits and b may use two clients.
 func clientsFor(limits string) string {
 	return `
 identities:
@@ -51,7 +50,7 @@ func (c *clientTest) call(who string, client int) error {
 	return c.Client(c.Policy().ByName(who), clientID(client))
 }
 
-// expectAccepted expects that all of these clients are accepted.
+// expectAccepted checks that all of the clients are accepted.
 func (c *clientTest) expectAccepted(step, who string, clients ...int) {
 	c.t.Helper()
 	for _, n := range clients {
@@ -61,8 +60,7 @@ func (c *clientTest) expectAccepted(step, who string, clients ...int) {
 	}
 }
 
-// expectRefused expects that none of these clients is accepted, and that each is told to wait this
-// long.
+// expectRejected checks that each client is rejected with the given limit and retry delay.
 func (c *clientTest) expectRefused(step, who string, most uint64, wait time.Duration, clients ...int) {
 	c.t.Helper()
 	for _, n := range clients {
@@ -81,7 +79,7 @@ func (c *clientTest) reload(limits string) {
 	}
 }
 
-// expectRemembered expects that so many clients of a are remembered.
+// expectRemembered checks how many clients of identity a are remembered.
 func (c *clientTest) expectRemembered(step string, want int) {
 	c.t.Helper()
 	if got, _ := c.Clients("a"); got != want {
@@ -89,8 +87,8 @@ func (c *clientTest) expectRemembered(step string, want int) {
 	}
 }
 
-// New clients are accepted up to the limit, known ones always. A client frees its place an hour or
-// two after its last call.
+// New clients are accepted up to the limit, and known ones always. A client stops counting one to two
+// hours after its last request.
 func TestClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 3")
@@ -118,7 +116,7 @@ func TestClients(t *testing.T) {
 	})
 }
 
-// Clients that keep coming free no places for new ones, however long that lasts.
+// Clients that stay active never free capacity for new ones.
 func TestReturningClientsFreeNoRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 10")
@@ -140,8 +138,8 @@ func TestReturningClientsFreeNoRoom(t *testing.T) {
 	})
 }
 
-// A lower limit does not affect known clients, a higher one counts at once, and without a limit no
-// client is remembered.
+// A lower limit does not affect known clients, and a higher one applies immediately. Without a limit,
+// no clients are remembered.
 func TestClientsWhenTheLimitChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 3")
@@ -155,7 +153,7 @@ func TestClientsWhenTheLimitChanges(t *testing.T) {
 		c.expectRemembered("with a higher limit", 4)
 		c.reload("holds: 1")
 		c.expectAccepted("without a limit", "a", 1, 2, 3, 4, 5, 6, 7)
-		for n := range 10 { // authorized by the old rules, and carried out late
+		for n := range 10 { // authorized under the old policy, but executed after the reload
 			if err := c.Client(before, clientID(n+1)); err != nil {
 				t.Errorf("by rules that are gone: %v", err)
 			}
@@ -166,8 +164,7 @@ func TestClientsWhenTheLimitChanges(t *testing.T) {
 	})
 }
 
-// Clients of identities that are no longer in the file are forgotten, so the file limits what is
-// remembered.
+// The clients of removed identities are forgotten, so the access file bounds the memory.
 func TestClientsOfManyIdentities(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "access.yaml")
@@ -193,7 +190,6 @@ func TestClientsOfManyIdentities(t *testing.T) {
 	}
 }
 
-// The limit holds, however many clients come at the same time.
 func TestClientsAtOnce(t *testing.T) {
 	t.Parallel()
 	c := newClientTest(t, "clients: 100")
@@ -225,7 +221,6 @@ func TestClientsAtOnce(t *testing.T) {
 	}
 }
 
-// A call of a known client allocates nothing.
 func TestKnownClientsAllocateNothing(t *testing.T) {
 	c := newClientTest(t, "clients: 1000")
 	id := c.Policy().ByName("a")
@@ -243,7 +238,6 @@ func TestKnownClientsAllocateNothing(t *testing.T) {
 	}
 }
 
-// Clients are remembered here for as long as in the state machine.
 func TestClientRetention(t *testing.T) {
 	if access.ClientRetention != fsm.ClientRetention {
 		t.Errorf("clients are remembered for %v here, and for %v by the state machine", access.ClientRetention, fsm.ClientRetention)

@@ -57,10 +57,10 @@ type Control struct {
 
 	mu     sync.Mutex
 	seen   [sha256.Size]byte // hash of the file when it was last read
-	broken string            // the last error that was logged about the file; "" if the file is in force
+	broken string            // last logged error about the file; "" if the file is in effect
 
 	changeMu sync.Mutex
-	changes  map[*func()]struct{} // the functions of OnChange
+	changes  map[*func()]struct{} // functions registered with OnChange
 }
 
 // Open loads the access file and watches it until Close is called. If the file is invalid, the
@@ -186,7 +186,7 @@ func (c *Control) reload() (changed bool, err error) {
 	return true, nil
 }
 
-// keepRules logs why the rules do not change, once for each error. The caller holds mu.
+// keepRules logs why the file was rejected, once for each distinct error. The caller holds mu.
 func (c *Control) keepRules(err error) {
 	if text := err.Error(); text != c.broken {
 		c.broken = text
@@ -195,14 +195,13 @@ func (c *Control) keepRules(err error) {
 }
 
 const (
-	// settleTries is how often the file may change while it is read, before Reload returns an
-	// error.
+	// settleTries is how many times the file may change during a read before Reload returns an error.
 	settleTries = 20
-	// unfinishedTries is how many readings in a row must be the same if the last line has no newline. The
-	// file may end in the middle of that line, and half a line may allow more than the whole.
+	// unfinishedTries is how many consecutive reads must be identical if the last line has no newline.
+	// That line may be incomplete, and a partial line can allow more than the complete one.
 	unfinishedTries = 20
-	// oldAfter is the age from which on a file counts as complete, whatever else suggests that it
-	// is not.
+	// oldAfter is the age at which a file counts as complete, despite an open writer or a missing
+	// newline.
 	oldAfter = time.Minute
 )
 
@@ -221,7 +220,7 @@ func (c *Control) readSettled() ([]byte, error) {
 			rest.Stop()
 			return nil, errClosed
 		}
-		closed := !hasWriter(c.cfg.File) // before the file is read, as a writer may finish in between
+		closed := !hasWriter(c.cfg.File) // check first, because a writer may finish after the read
 		var data []byte
 		if data, err = read(c.cfg.File); err != nil || !bytes.Equal(data, before) {
 			before, same = data, 0
@@ -259,7 +258,7 @@ func read(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}
-	if !info.Mode().IsRegular() { // reading a pipe could block for ever
+	if !info.Mode().IsRegular() { // reading a pipe could block forever
 		return nil, fmt.Errorf("access file %s is not a regular file", path)
 	}
 	f, err := os.Open(path)

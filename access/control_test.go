@@ -79,7 +79,7 @@ func reads(c *access.Control, name string) bool {
 	return c.Policy().ByName("a").May(access.Read, name) == nil
 }
 
-// A changed file replaces the rules. A fault in it is reported once.
+// A changed file replaces the rules. An invalid one is logged once.
 func TestReload(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "access.yaml")
 	write(t, file, rulesFor("x"))
@@ -142,7 +142,6 @@ func TestReloadOfALink(t *testing.T) {
 	}
 }
 
-// A changed file is read without a request.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -168,8 +167,8 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// An identity may use its burst at once and then its rate. A large call is accepted, and later ones
-// have to wait for it.
+// An identity may use its burst immediately, and is then limited to its rate. An expensive request is
+// accepted, but delays later ones.
 func TestSpend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -196,7 +195,7 @@ func TestSpend(t *testing.T) {
 		time.Sleep(time.Hour)
 		spend(3, 1)
 		time.Sleep(300 * time.Millisecond)
-		spend(1, 103) // 100 more than there is
+		spend(1, 103) // overdraws the bucket by 100
 		time.Sleep(10 * time.Second)
 		spend(0, 1)
 		time.Sleep(100 * time.Millisecond)
@@ -204,8 +203,7 @@ func TestSpend(t *testing.T) {
 	})
 }
 
-// Refusals are sent at the identity's rate, however often it asks. After waiting as told, it can go
-// on.
+// Rejections are paced at the identity's rate, however many requests it sends.
 func TestRefusalsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -235,8 +233,8 @@ func TestRefusalsArePaced(t *testing.T) {
 	})
 }
 
-// Of many denials, one line per minute is logged for each caller, and about 256 lines altogether,
-// however many callers there are.
+// One denial per minute is logged for each caller, and about 256 in total, however many callers there
+// are.
 func TestDenialsAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -263,8 +261,7 @@ func TestDenialsAreCounted(t *testing.T) {
 	})
 }
 
-// A file that is still being written does not count, even if its first part is valid and gives more
-// rights.
+// A file that is still being written is ignored, even if its first part is valid and allows more.
 func TestPartlyWrittenFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -274,7 +271,7 @@ rules:
 limits: {requests-per-second: 7}
 `
 		half := whole[:strings.Index(whole, "limits")]
-		slowly := func(begin time.Duration, whole string) { // for longer than the first wait
+		slowly := func(begin time.Duration, whole string) { // takes longer than one settle period
 			time.AfterFunc(begin+50*time.Millisecond, func() { write(t, file, half+"#\n") })
 			time.AfterFunc(begin+150*time.Millisecond, func() { write(t, file, whole) })
 		}
@@ -304,8 +301,8 @@ limits: {requests-per-second: 7}
 	})
 }
 
-// A file without a final newline counts, as some editors save such files. It does not count while
-// the last line may still be being written.
+// Some editors omit the final newline, so such a file is accepted, but not while its last line may
+// still be incomplete.
 func TestFileWithoutFinalNewline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -374,8 +371,8 @@ func TestSlowWriter(t *testing.T) {
 	})
 }
 
-// Calls that keep a hold are never refused. Others wait until those are paid for, ten seconds at
-// most, and beyond that their refusals are delayed.
+// Renewals and releases are never rejected. Other requests are rejected until the debt, at most ten
+// seconds' worth, is repaid. Charges beyond that debt are delayed.
 func TestCharge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -403,7 +400,6 @@ func TestCharge(t *testing.T) {
 	})
 }
 
-// Denials of different rights are logged separately.
 func TestDenialsByRight(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "access.yaml")
 	write(t, file, rulesFor("x"))

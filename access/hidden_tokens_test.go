@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// shows reports whether text has a part of the token that is long enough to be of use.
+// leaks reports whether text contains a part of the token that is long enough to be useful.
 func shows(text, token string) bool {
 	digits := strings.TrimPrefix(token, "sema_")
 	for at := 0; at+12 <= len(digits); at++ {
@@ -115,7 +115,7 @@ func TestRunningNodeHidesToken(t *testing.T) {
 	}
 }
 
-// A complete token is an error even where any text is allowed, since others would see it there.
+// A complete token is rejected even where any text is allowed, because other users could read it there.
 func TestCompleteTokenIsAFault(t *testing.T) {
 	token := string(access.NewToken())
 	for _, file := range []string{

@@ -25,8 +25,8 @@ const (
 	MaxIdentities    = 4096
 	MaxIdentityBytes = 64   // length of an identity's name, which is stored in log entries
 	MaxPrefixes      = 1024 // per identity and permission; they are sent with each List
-	maxTokens        = 16   // for each identity; two are enough to replace one
-	maxFaults        = 100  // reported at once
+	maxTokens        = 16   // per identity; rotating a token needs only two
+	maxFaults        = 100  // errors reported at once
 	maxGrants        = 1 << 20
 )
 
@@ -53,7 +53,7 @@ func Parse(data []byte) (*Policy, error) {
 	return p.policy, nil
 }
 
-// document returns the one document of a file, nil if it is empty.
+// document returns the file's only YAML document, or nil if the file is empty.
 func document(data []byte) (*yaml.Node, error) {
 	invalid := func(err string) error {
 		return &sema.InvalidError{Field: "access file", Value: err, Limit: "one YAML document; see docs/security.md"}
@@ -78,28 +78,28 @@ func document(data []byte) (*yaml.Node, error) {
 	return doc.Content[0], nil
 }
 
-// parser reads a file and collects its faults.
+// parser parses an access file and collects all of its errors.
 type parser struct {
 	policy *Policy
 	faults []error
 	groups map[string]group
 	rules  []rule
-	// the lines of everything that must be unique: identities and groups, names in certificates,
-	// hashes
+	// These maps detect duplicates among identity and group names, certificate names and token hashes.
+	// The values describe the first occurrence.
 	names      map[string]string
 	certNames  map[certName]string
 	hashes     map[Hash]string
-	identities []*Identity // in the order of the file
-	limits     Limits      // of identities without limits of their own
+	identities []*Identity // in file order
+	limits     Limits      // defaults for identities without their own limits
 }
 
-// group is a name for identities.
+// group is a named set of identities.
 type group struct {
 	line    int
 	members []string
 }
 
-// rule gives rights to identities.
+// rule grants permissions to identities.
 type rule struct {
 	line   int
 	who    []string
@@ -107,8 +107,8 @@ type rule struct {
 	rights []Right
 }
 
-// fault records a fault. Any text in the file may be a token by mistake, so it hides text that
-// looks like one.
+// reject records an error. Any text in the file could be a misplaced token, so text that looks like one
+// is hidden.
 func (p *parser) fault(line int, path, value, limit string) {
 	if len(p.faults) == maxFaults {
 		return
@@ -119,13 +119,14 @@ func (p *parser) fault(line int, path, value, limit string) {
 	p.faults = append(p.faults, &sema.InvalidError{Field: fmt.Sprintf("line %d: %s", line, secret.Suspect(path)), Value: value, Limit: secret.Suspect(limit)})
 }
 
-// section reads one key of a mapping.
+// section pairs a key of a mapping with the function that reads its value.
 type section struct {
 	key  string
 	read func(n *yaml.Node, path string)
 }
 
-// mapping reads a mapping that may have these keys. It returns the line of each key that is there.
+// mapping reads a mapping that may have only the given keys. It returns the line of each key that is
+// present.
 func (p *parser) mapping(n *yaml.Node, path string, sections ...section) (seen map[string]int) {
 	seen = map[string]int{}
 	if n.Kind != yaml.MappingNode {
@@ -170,8 +171,8 @@ func (p *parser) each(n *yaml.Node, path string, most int, visit func(n *yaml.No
 	}
 }
 
-// text reads a string. To YAML, an unquoted 1 or true is not a string, which is reported as a
-// fault.
+// text reads a string. It rejects scalars that YAML reads as another type, such as an unquoted 1 or
+// true.
 func (p *parser) text(n *yaml.Node, path string) (string, bool) {
 	if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!str" {
 		p.fault(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
@@ -217,7 +218,7 @@ func (p *parser) boolean(to *bool) func(*yaml.Node, string) {
 	}
 }
 
-// kindOf names the kind of a node, for errors about nodes of the wrong kind.
+// kindOf describes a node for an error about its type.
 func kindOf(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -233,8 +234,8 @@ func kindOf(n *yaml.Node) string {
 	return n.Value
 }
 
-// didYouMean ends the error about an unknown key: with the key that was probably meant, or
-// with all of them.
+// didYouMean returns the end of the error for an unknown key: the closest known key, or else a list of
+// all of them.
 func didYouMean(key string, sections []section) string {
 	var known []string
 	for _, s := range sections {

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// everybody stands for every identity of the file in a rule.
+// allIdentities is the wildcard that matches every identity in a rule.
 const everybody = "*"
 
 // file reads the whole file. References, such as from a rule to a group, are resolved by build.
@@ -137,8 +137,8 @@ func (p *parser) token(n *yaml.Node, path string, id *Identity) {
 	}
 }
 
-// hashOrHidden returns the text that the file has as the hash of a token, if it consists of
-// hexadecimal digits. Any other text may be a token, or a part of one, and is hidden.
+// hashOrHidden returns text if it looks like a hash, that is, consists of hexadecimal digits. Any other
+// text may be a token or part of one, and is hidden.
 func hashOrHidden(text string) string {
 	digits := strings.TrimPrefix(strings.ToLower(strings.TrimSpace(text)), hashPrefix)
 	if strings.Trim(digits, "0123456789abcdef") != "" {
@@ -212,7 +212,7 @@ func (p *parser) rule(n *yaml.Node, path string) {
 	p.rules = append(p.rules, r)
 }
 
-// build applies the rules to the identities, and the defaults.
+// build applies the rules and the default limits to the identities.
 func (p *parser) build() {
 	granted := map[*Identity]*[Admin][]string{}
 	for _, id := range p.identities {
@@ -254,7 +254,7 @@ func (p *parser) build() {
 	}
 }
 
-// whoIs returns the identities of a rule.
+// identitiesOf returns the identities that a rule applies to.
 func (p *parser) whoIs(r rule) []*Identity {
 	var all []*Identity
 	for i, who := range r.who {
@@ -279,7 +279,7 @@ func (p *parser) whoIs(r rule) []*Identity {
 	return all
 }
 
-// or replaces missing limits by the defaults.
+// or fills in unset limits from defaults.
 func (l Limits) or(defaults Limits) Limits {
 	pick := func(own *uint32, other uint32) {
 		if *own == 0 {
@@ -293,7 +293,7 @@ func (l Limits) or(defaults Limits) Limits {
 	pick(&l.Tickets, defaults.Tickets)
 	pick(&l.Requests, defaults.Requests)
 	pick(&l.Clients, defaults.Clients)
-	if l.Burst == 0 { // as many as in one second
+	if l.Burst == 0 { // default to one second's worth of requests
 		l.Burst = l.Requests
 	}
 	return l

@@ -52,7 +52,6 @@ func parse(t testing.TB, text string) *access.Policy {
 	return p
 }
 
-// TestRights checks who has which rights in the example.
 func TestRights(t *testing.T) {
 	p := parse(t, example)
 	for _, tc := range []struct {
@@ -68,18 +67,18 @@ func TestRights(t *testing.T) {
 		{"billing", access.Acquire, "", false},
 		{"billing", access.Force, "billing/1", false},
 		{"billing", access.Admin, "billing/1", false},
-		{"billing", access.Acquire, "shared/x", true}, // by its group
+		{"billing", access.Acquire, "shared/x", true}, // through its group
 		{"billing", access.Acquire, "shared/deeper/x", true},
 		{"billing", access.Acquire, "shared/zzz", true}, // after a longer prefix
 		{"billing", access.Read, "shared/x", false},
-		{"billing", access.Read, "public", true}, // as everybody may
+		{"billing", access.Read, "public", true}, // through the wildcard
 		{"shipping", access.Acquire, "public/1", true},
 		{"shipping", access.Acquire, "billing/1", false},
 		{"nobody", access.Read, "publicly", true},
 		{"nobody", access.Acquire, "public", false},
 		{"operator", access.Read, "billing/1", true}, // every name
 		{"operator", access.Force, "", true},
-		{"operator", access.Acquire, "billing/1", false}, // no right includes another one
+		{"operator", access.Acquire, "billing/1", false}, // no permission implies another
 		{"operator", access.Admin, "", true},
 		{"operator", access.Right(17), "", false},
 	} {
@@ -134,7 +133,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// The file sets how many requests are allowed. Each node counts them by itself.
+// Only quotas on locks, waiters and names require counting by the cluster. Each node enforces the
+// request rate locally.
 func TestCounts(t *testing.T) {
 	const some = "rules: [{who: [a], rights: [admin]}]\nidentities: [{name: a, tokens: [\"sha256:0000000000000000000000000000000000000000000000000000000000000001\"]"
 	for end, want := range map[string]bool{
@@ -150,7 +150,7 @@ func TestCounts(t *testing.T) {
 	}
 }
 
-// All faults are reported at once, each with its line.
+// All errors are reported at once, each with its line.
 func TestFaults(t *testing.T) {
 	const some = "identities: [{name: a, tokens: [\"sha256:0000000000000000000000000000000000000000000000000000000000000001\"]}]\n"
 	const rules = "rules: [{who: [a], rights: [admin]}]\n"
@@ -230,8 +230,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// Files may have the encodings and line ends of all systems. A file that cannot be read is refused
-// with the line.
+// All common encodings and line endings are accepted. The error for an unreadable file names the line.
 func TestFilesAsTheyAreSaved(t *testing.T) {
 	text := rulesFor("caf\u00e9/")
 	wide := []byte{0xff, 0xfe}

@@ -2,15 +2,15 @@ package access
 
 import "sync"
 
-// perIdentity keeps a value for each identity, such as its recent use of a limit. A change of the
-// access file does not reset it.
+// perIdentity stores a value for each identity, such as its recent use of a limit. The values survive
+// reloads of the access file.
 type perIdentity[T any] struct {
 	mu     sync.Mutex
-	byName map[string]*T // not more than the file has identities
+	byName map[string]*T // at most one entry per identity in the file
 }
 
-// get returns the value for an identity. If there is none yet, it keeps and returns the result of
-// create, unless that is nil.
+// get returns the identity's value. If there is none, it calls create and stores the result, unless
+// that is nil.
 func (p *perIdentity[T]) get(name string, create func() *T) *T {
 	p.mu.Lock()
 	defer p.mu.Unlock()

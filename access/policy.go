@@ -14,7 +14,7 @@ import (
 // Policy is the parsed content of an access file. It is immutable.
 type Policy struct {
 	identities map[string]*Identity
-	byToken    map[uint64][]credential // by the first bytes of the hash
+	byToken    map[uint64][]credential // keyed by the first 8 bytes of the hash
 	byName     map[certName]*Identity
 	cluster    ClusterLimits
 	required   bool
@@ -30,7 +30,7 @@ func (p *Policy) Sum() [sha256.Size]byte { return p.sum }
 // certName is a name in a certificate.
 type certName struct{ kind, value string }
 
-// The kinds, as in the access file.
+// The kinds of certificate names, as spelled in the access file.
 const (
 	kindCN  = "cn"
 	kindDNS = "dns"
@@ -40,7 +40,7 @@ const (
 // Identity is a person or program defined in the access file.
 type Identity struct {
 	name    string
-	names   [Admin]prefixes // by right, for those that are about names
+	names   [Admin]prefixes // indexed by permission; Admin is not scoped to names
 	admin   bool
 	limits  Limits
 	cluster ClusterLimits
@@ -128,7 +128,7 @@ func (id *Identity) Within(right Right, prefix string) ([]string, error) {
 	return nil, &sema.DeniedError{Identity: id.name, Right: right.String(), Name: prefix}
 }
 
-// credential is the hash of a token, and the identity that has the token.
+// credential pairs a token's hash with the identity that owns the token.
 type credential struct {
 	hash Hash
 	id   *Identity
@@ -148,7 +148,7 @@ func (p *Policy) ByToken(text string) (*Identity, error) {
 	}
 	hash := token.Hash()
 	var found *Identity
-	for _, s := range p.byToken[hash.index()] { // nearly always one, and never only some
+	for _, s := range p.byToken[hash.index()] { // usually one candidate; always compare all of them
 		if subtle.ConstantTimeCompare(s.hash[:], hash[:]) == 1 {
 			found = s.id
 		}
@@ -196,7 +196,7 @@ func (p *Policy) ByName(name string) *Identity { return p.identities[name] }
 
 func unauthenticated(why string) error { return fmt.Errorf("%w: %s", sema.ErrUnauthenticated, why) }
 
-// tooManyRequests is the error for a call beyond the rate.
+// tooManyRequests returns the error for a request that exceeds the rate limit.
 func tooManyRequests(id *Identity, wait time.Duration) error {
 	return &sema.LimitError{Of: "requests per second for identity " + id.name, Most: uint64(id.limits.Requests), RetryAfter: wait.Round(time.Millisecond)}
 }

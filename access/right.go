@@ -35,10 +35,10 @@ func (r Right) String() string {
 	return "unknown"
 }
 
-// prefixes are in ascending order, and none is a prefix of another.
+// prefixes is a sorted list of name prefixes, none of which is a prefix of another.
 type prefixes []string
 
-// newPrefixes leaves out what another one covers.
+// newPrefixes sorts the prefixes and drops those that a shorter one covers.
 func newPrefixes(all []string) prefixes {
 	sorted := slices.Sorted(slices.Values(all))
 	var least prefixes

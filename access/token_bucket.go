@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// tokenBucket limits the rate of calls of an identity. It is a token bucket (Turner, New Directions in Communications, 1986).
+// tokenBucket limits the request rate of an identity (Turner, New Directions in Communications, 1986).
 type tokenBucket struct {
 	mu          sync.Mutex
-	tokens      float64 // the cost that is allowed now; negative after an expensive call
+	tokens      float64 // current balance; negative after an expensive request
 	filledAt    time.Time
-	lastRefusal time.Time // when the latest refusal is to be sent; it may be in the future
+	lastRefusal time.Time // when the latest rejection is due to be sent; may be in the future
 }
 
 // Spend applies the identity's rate limit, a token bucket, to a request with the given cost. It
@@ -39,7 +39,7 @@ func (c *Control) Charge(id *Identity, cost int) (pause time.Duration) {
 	return c.buckets.get(id.name, newTokenBucket).charge(id, cost, time.Now())
 }
 
-// maxPause limits the pause that Spend and Charge return. maxDebt limits how long it takes to pay a
+// maxPause limits the pause that Spend and Charge return. maxDebt limits how long it takes to repay a
 // debt.
 const (
 	maxPause = time.Second
@@ -70,7 +70,8 @@ func (m *tokenBucket) charge(id *Identity, cost int, now time.Time) (pause time.
 	return pause
 }
 
-// refill adds what the identity has earned since the last call. The caller holds mu.
+// refill adds the tokens that have accrued since the last call, and returns the rate. The caller holds
+// mu.
 func (m *tokenBucket) refill(id *Identity, now time.Time) (rate float64) {
 	rate, burst := float64(id.limits.Requests), float64(id.limits.Burst)
 	if m.filledAt.IsZero() {
@@ -84,8 +85,8 @@ func (m *tokenBucket) refill(id *Identity, now time.Time) (rate float64) {
 	return rate
 }
 
-// refusalDelay returns when the next refusal may be sent, one for each interval of the rate. The caller
-// holds mu.
+// rejectionDelay returns how long to delay the next rejection, so that rejections are sent at the given
+// rate. The caller holds mu.
 func (m *tokenBucket) refusalDelay(rate float64, now time.Time) time.Duration {
 	if m.lastRefusal.Before(now) {
 		m.lastRefusal = now

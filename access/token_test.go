@@ -36,7 +36,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// A change of any character is noticed, and the error does not show the token.
+// Changing any character invalidates a token, and the error does not show it.
 func TestDamagedTokens(t *testing.T) {
 	token := string(access.NewToken())
 	for i := range token {
@@ -68,8 +68,8 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// While both hashes are in the file, both tokens are accepted, but no other, not even one whose
-// hash begins in the same way.
+// While both hashes are in the file, both tokens are accepted. No other token is, even if its hash has
+// the same prefix.
 func TestRotation(t *testing.T) {
 	old, young, withdrawn := access.NewToken(), access.NewToken(), access.NewToken()
 	near := withdrawn.Hash()

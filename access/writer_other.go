@@ -2,5 +2,5 @@
 
 package access
 
-// hasWriter cannot tell on this system whether a process has the file open for writing.
+// hasWriter returns false, because only Linux can detect an open writer.
 func hasWriter(string) bool { return false }

@@ -43,8 +43,8 @@ func Status(err error) int {
 	}
 }
 
-// refuse answers a request that was not passed on. Clients do not see the errors of a store, which may have
-// addresses and names of users in them. To log those, wrap the [Store].
+// writeError responds to a rejected request. It hides errors from the store, which may contain
+// addresses and user names. To log those, wrap the [Store].
 func refuse(w http.ResponseWriter, err error) {
 	code := Status(err)
 	text := err.Error()

@@ -48,7 +48,7 @@ type Gate struct {
 	own Memory
 
 	mu        sync.Mutex
-	resources map[string]*resourceState // only those with requests
+	resources map[string]*resourceState // only resources with running or waiting requests
 }
 
 // Wrap returns a handler that calls next for requests whose token is the highest for their
@@ -99,8 +99,8 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request, next http.Handler) 
 	return nil
 }
 
-// advance asks the Store, which keeps the fence if it is the highest. It also fails if ctx has ended by then, because a
-// newer holder came or the client has gone.
+// advance checks the fence against the Store, which records it if it is the highest. It also fails if
+// ctx is done by then, because a newer holder arrived or the client disconnected.
 func (g *Gate) advance(ctx context.Context, resource string, fence list) error {
 	store := g.Store
 	if store == nil {

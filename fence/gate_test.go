@@ -86,8 +86,7 @@ func TestPanicLeavesTheGateOpen(t *testing.T) {
 	wantCode(t, "the one that panicked", send(gate.Wrap(echoToken), "/", "5"), 412)
 }
 
-// If a request was cancelled before it came, its connection is closed, as nobody can use it any
-// more.
+// A request that arrives already canceled means that its connection is unusable, so the gate closes it.
 func TestDeadRequestClosesItsConnection(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	end()
@@ -101,7 +100,7 @@ func TestDeadRequestClosesItsConnection(t *testing.T) {
 	}
 }
 
-// testHandler has requests that stay in the handler until the test lets them continue.
+// testHandler blocks each request in the handler until the test finishes it.
 type testHandler struct {
 	h       http.Handler
 	entered map[string]bool
@@ -119,11 +118,11 @@ func newTestHandler(gate *fence.Gate) *testHandler {
 	return req
 }
 
-// startRequest sends a request, and returns when it is in the handler, waits at the gate, or was
-// answered.
+// startRequest sends a request, and returns once it is in the handler, blocked at the gate, or
+// complete.
 func (req *testHandler) startRequest(ctx context.Context, who, path, token string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	w.Code = 0 // no answer yet
+	w.Code = 0 // no response yet
 	req.done[who] = make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, http.MethodPut, path, nil)
 	r.Header.Set(fence.Header, token)
@@ -143,8 +142,8 @@ func (req *testHandler) finish(who string) {
 	synctest.Wait()
 }
 
-// If the gate only compared tokens, an old request that was let in before the new one could write
-// after it. So the new one waits until the old one has ended.
+// If the gate only compared tokens, an admitted old request could write after a newer one. The newer
+// request must therefore wait for it.
 func TestNewerTokenWaitsForOlderHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := fence.Gate{}
@@ -196,7 +195,7 @@ func TestEqualTokensRunSideBySide(t *testing.T) {
 	})
 }
 
-// Holders side by side are in at the same time. A newer one waits only for past ones.
+// Concurrent holders are admitted together. A newer holder waits only for former ones.
 func TestHoldersSideBySide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		req := newTestHandler(&fence.Gate{})
@@ -243,7 +242,8 @@ func TestResourcesDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
-// Of two that wait, the lower token is refused at once. When it ends, nobody is let in.
+// A waiting request is rejected as soon as a higher token arrives. The higher token still waits for the
+// running request.
 func TestOnlyTheHighestTokenWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		req := newTestHandler(&fence.Gate{})
@@ -298,7 +298,7 @@ func TestNothingRunsWithoutTheStore(t *testing.T) {
 	}
 }
 
-// A store of tokens alone serves exclusive locks, and says what is missing for others.
+// A plain Store supports exclusive locks. For a longer fence, the error names the missing interface.
 func TestStoreOfTokensAlone(t *testing.T) {
 	h := (&fence.Gate{Store: struct{ fence.Store }{new(fence.Memory)}}).Wrap(echoToken)
 	wantCode(t, "a token", send(h, "/", "5"), 200)

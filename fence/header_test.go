@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/fence"
 )
 
-// echoToken answers with the token that the middleware put into the context.
+// echoToken responds with the token that the middleware put into the context.
 var echoToken = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 	token, ok := fence.FromContext(r.Context())
 	if !ok {

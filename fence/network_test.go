@@ -18,8 +18,8 @@ import (
 	"github.com/semanode/sema/fence/internal/storetest"
 )
 
-// A holder that stops in the middle of its upload does not block the next one. Its handler is
-// waiting for the rest of the body, and gets an error from that read.
+// A holder that stalls during its upload does not block the next one. Its handler, which is blocked
+// reading the body, gets an error.
 func TestStoppedUploadDoesNotBlock(t *testing.T) {
 	for name, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestStoppedUploadDoesNotBlock(t *testing.T) {
 	}
 }
 
-// docs/fencing.md limits the duration of requests by a context around the gate, and warns of
+// docs/fencing.md recommends limiting requests with a context around the gate, and warns against
 // http.TimeoutHandler. If that case no longer fails, the warning can be removed.
 func TestStoppedUploadWithinALimit(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -108,7 +108,7 @@ func TestStoppedUploadWithinALimit(t *testing.T) {
 			var wait sync.WaitGroup
 			defer wait.Wait()
 			defer more.Close()
-			wait.Go(func() { _, _ = putWithToken(t.Context(), server, server.Client(), 5, body) }) // fails in the end
+			wait.Go(func() { _, _ = putWithToken(t.Context(), server, server.Client(), 5, body) }) // eventually fails
 			<-reading
 			if code, err := putWithToken(t.Context(), server, server.Client(), 7, strings.NewReader("whole")); err != nil || code != c.code {
 				t.Errorf("the next holder was answered with %d, %v, want %d", code, err, c.code)
@@ -117,7 +117,7 @@ func TestStoppedUploadWithinALimit(t *testing.T) {
 	}
 }
 
-// watchedBody is a request body that tells when it is being read.
+// watchedBody is a request body that signals when it is read.
 type watchedBody struct {
 	io.ReadCloser
 	reading chan<- struct{}
@@ -140,8 +140,8 @@ func within(d time.Duration, next http.Handler) http.Handler {
 	})
 }
 
-// An older request that has read its whole body learns that it is superseded, but is not cut off:
-// its answer is sent, and its connection can be used again.
+// An older request that has read its whole body is canceled, but not interrupted: its response is sent,
+// and its connection stays usable.
 func TestSupersededIsStillAnswered(t *testing.T) {
 	for name, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(name, func(t *testing.T) {
@@ -196,7 +196,7 @@ func putWithToken(ctx context.Context, server *httptest.Server, client *http.Cli
 	return answer.StatusCode, answer.Body.Close()
 }
 
-// How net/http changes a header before the gate gets it.
+// This test covers how net/http alters or rejects the header before the gate sees it.
 func TestHeaderOverTheNetwork(t *testing.T) {
 	server := httptest.NewServer(new(fence.Gate).Wrap(echoToken))
 	defer server.Close()
@@ -209,7 +209,7 @@ func TestHeaderOverTheNetwork(t *testing.T) {
 		{[]string{"6"}, 412},
 		{[]string{"7", "7"}, 400},
 		{nil, 428},
-		{[]string{string(bytes.Repeat([]byte("7"), 2<<20))}, 431}, // the server refuses it, see MaxHeaderBytes
+		{[]string{string(bytes.Repeat([]byte("7"), 2<<20))}, 431}, // rejected by net/http; see MaxHeaderBytes
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, server.URL, nil)
 		if err != nil {
@@ -227,8 +227,8 @@ func TestHeaderOverTheNetwork(t *testing.T) {
 	}
 }
 
-// TestNeverTwoTokensInside sends tokens in random order from many goroutines. While a handler runs,
-// no other token may be in one.
+// Several goroutines send tokens in random order. Handlers with different tokens must never run
+// concurrently.
 func TestNeverTwoTokensInside(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -273,7 +273,8 @@ func TestNeverTwoTokensInside(t *testing.T) {
 	}
 }
 
-// TestNoPastHolderInside is the same for holders side by side.
+// A former holder must never be admitted together with a later one, even if the lock has concurrent
+// holders.
 func TestNoPastHolderInside(t *testing.T) {
 	type insideKey struct{}
 	var gate fence.Gate

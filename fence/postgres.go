@@ -20,9 +20,9 @@ const Schema = `CREATE TABLE IF NOT EXISTS sema_fence (
 	token    bigint NOT NULL CHECK (token > 0)
 )`
 
-// The row is locked until the transaction ends, also when WHERE is false, and
-// WHERE is evaluated on the row's newest committed version. Equal tokens must
-// update too: a row that is not updated is not counted.
+// advance locks the row until the transaction ends, even if the WHERE clause is false. PostgreSQL
+// evaluates that clause on the row's newest committed version. Equal tokens must also update the row,
+// because only updated rows are counted.
 const advance = `INSERT INTO sema_fence AS f (resource, token) VALUES ($1, $2)
 ON CONFLICT (resource) DO UPDATE SET token = excluded.token
 WHERE f.token <= excluded.token`
@@ -32,7 +32,8 @@ WHERE f.token <= excluded.token`
 // database terminates the session.
 const IdleLimit = 10 * time.Second
 
-// limitIdle sets that limit for the transaction, in milliseconds, unless a lower one is set. 0 means no limit.
+// limitIdle sets the transaction's idle timeout, in milliseconds, unless a lower one is set. A setting
+// of 0 means no limit.
 const limitIdle = `SELECT set_config(name, LEAST(NULLIF(setting::bigint, 0), $1)::text, true)
 FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`
 
@@ -90,7 +91,7 @@ func (p Postgres) Advance(ctx context.Context, resource string, token uint64) er
 	if !errors.Is(err, ErrStale) {
 		return err
 	}
-	// It may be a holder's who was beside the newest.
+	// The token may belong to a holder that is concurrent with the newest one.
 	var several bool
 	if err := p.DB.QueryRowContext(ctx, "SELECT to_regclass('sema_fence_holder') IS NOT NULL").Scan(&several); err != nil {
 		return fmt.Errorf("fence: check for table sema_fence_holder: %w", err)

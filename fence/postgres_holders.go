@@ -32,8 +32,9 @@ DO $do$ BEGIN
 EXCEPTION WHEN duplicate_function OR unique_violation THEN NULL; -- it is there already
 END $do$`
 
-// The row of a resource is locked first, and the trigger runs last: it deletes the rows of past holders, and so waits
-// for their transactions. Those of the others are updated, which does not wait for FOR KEY SHARE.
+// advanceFence stores a newer fence. It locks the resource's row first. The trigger runs last: it
+// deletes the rows of former holders, and therefore waits for their transactions. The rows of current
+// holders are only updated, which does not wait for FOR KEY SHARE.
 const advanceFence = `WITH newest AS (
 	INSERT INTO sema_fence AS f (resource, token) SELECT $1, ($2::bigint[])[1]
 	WHERE NOT EXISTS (SELECT FROM sema_fence WHERE resource = $1 AND token > ($2::bigint[])[1])
@@ -45,8 +46,9 @@ INSERT INTO sema_fence_holder (resource, number, beside)
 SELECT resource, unnest($2::bigint[]), token FROM newest
 ON CONFLICT (resource, number) DO UPDATE SET beside = excluded.beside`
 
-// From now on no transaction of a past holder gets in. Otherwise one that always has some open would keep the next holder
-// waiting for ever. Rows that somebody else is changing are left out: two who wait for each other would fail.
+// rejectFormer stops former holders from entering new transactions. Otherwise one that always has a
+// transaction open would block the next holder forever. It skips rows that another session is changing,
+// because the two could deadlock.
 const refusePast = `UPDATE sema_fence_holder SET beside = 0
 WHERE resource = $1 AND number IN (
 	SELECT number FROM sema_fence_holder
@@ -81,7 +83,7 @@ func (p Postgres) AdvanceFence(ctx context.Context, resource, fence string) erro
 	if rows > 0 {
 		return nil
 	}
-	// A newer one came first, and this one may have been beside it.
+	// A newer holder wrote first, but its fence may include this one.
 	if known, err := p.knows(ctx, resource, came[0]); known || err != nil {
 		return err
 	}
@@ -96,8 +98,8 @@ func parseRow(resource, fence string) (list, error) {
 	return came, checkRow(resource, came[0])
 }
 
-// knows reports whether the newest holder is this one, or has it beside it. If it is known to be a past one, the error
-// matches ErrStale.
+// isCurrent reports whether the newest fence includes the holder. If the holder is marked as a former
+// one, the error matches ErrStale.
 func (p Postgres) knows(ctx context.Context, resource string, number uint64) (bool, error) {
 	var beside int64
 	err := p.DB.QueryRowContext(ctx, "SELECT beside FROM sema_fence_holder WHERE resource = $1 AND number = $2", resource, int64(number)).Scan(&beside)

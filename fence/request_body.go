@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// A requestBody is the body of an admitted request. Once a higher token has come, reading it fails. That also
-// ends a Read that hangs because the client has stopped sending: its handler would not look at the context.
+// A requestBody wraps the body of an admitted request, so that reads fail once a higher token has
+// arrived. It also interrupts a Read that is blocked on a stalled client, because that handler would
+// never check its context.
 type requestBody struct {
 	io.ReadCloser
 	conn *http.ResponseController
@@ -40,17 +41,18 @@ func (body *requestBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// abort makes Read fail from now on. It does not block, and must not be called after the handler has returned.
+// abort makes Read fail from now on. It does not block, and must not be called after the handler has
+// returned.
 //
-// It sets a deadline on the connection only if a Read is under way. With HTTP/1, net/http goes on reading from
-// a connection after the body has ended, to notice when the client closes it. It would take the deadline for
-// that, and the context of every later request on the connection would be cancelled at once. This can still
-// happen if the Read ends by itself at this very moment: [Gate.serve] then closes the connection.
+// It sets a deadline on the connection only during a Read. With HTTP/1, net/http keeps reading from the
+// connection after the end of the body to detect a disconnect. It would mistake the deadline for one,
+// and immediately cancel the context of every later request on that connection. This can still happen
+// if the Read returns at the same moment, in which case [Gate.serve] closes the connection.
 func (body *requestBody) abort() {
 	body.mu.Lock()
 	defer body.mu.Unlock()
 	body.stale = true
 	if body.reading {
-		_ = body.conn.SetReadDeadline(time.Unix(1, 0)) // not supported everywhere
+		_ = body.conn.SetReadDeadline(time.Unix(1, 0)) // not every ResponseWriter supports deadlines
 	}
 }

@@ -5,24 +5,24 @@ import (
 	"slices"
 )
 
-// A resourceState is a resource that has requests, admitted or waiting. Its fields are guarded by Gate.mu.
+// A resourceState tracks the admitted and waiting requests of one resource. Gate.mu guards its fields.
 type resourceState struct {
-	kept    list                  // the highest fence since this state was made; nil at first
-	inside  map[*request]struct{} // the admitted requests, of which the Store may still refuse some
+	kept    list                  // highest fence since this state was created; initially nil
+	inside  map[*request]struct{} // admitted requests; the Store may still reject them
 	waiting int
-	changed chan struct{} // closed and replaced when kept rises, or an admitted request ends
+	changed chan struct{} // closed and replaced when the highest fence changes or an admitted request ends
 }
 
-// A request is an HTTP request that is admitted or waits for it.
+// A request is an HTTP request that is admitted or waiting for admission.
 type request struct {
 	fence  list
 	cancel context.CancelCauseFunc
 	body   *requestBody // nil if there is none
 }
 
-// enter waits until the resource admits the request: it must be that of the newest holder or of one beside it, and no
-// request of a past holder may still be running. It fails with [ErrStale], or with the
-// cause of ctx.
+// enter waits until the request can be admitted. The request must come from the newest holder or a
+// concurrent one, and all requests of former holders must have finished. It fails with [ErrStale] or
+// with the cause of ctx.
 func (g *Gate) enter(ctx context.Context, resource string, req *request) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,7 +54,7 @@ func (g *Gate) enter(ctx context.Context, resource string, req *request) error {
 	}
 }
 
-// leave ends an admitted request. Others may have waited for it.
+// leave removes an admitted request and wakes any waiting ones.
 func (g *Gate) leave(resource string, req *request) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,7 +85,7 @@ func (g *Gate) forgetUnused(resource string, state *resourceState) {
 	}
 }
 
-// admits reports whether no request is running that a resource with this fence refuses.
+// admits reports whether every running request is still valid under fence.
 func (state *resourceState) admits(fence list) bool {
 	for req := range state.inside {
 		if fence.refuses(req.fence[0]) {
@@ -95,7 +95,7 @@ func (state *resourceState) admits(fence list) bool {
 	return true
 }
 
-// supersede keeps a higher fence, and cancels the running requests that are refused from now on.
+// supersede records a higher fence and cancels the running requests that it makes stale.
 func (state *resourceState) supersede(fence list) {
 	state.kept = fence
 	for req := range state.inside {

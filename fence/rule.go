@@ -9,19 +9,20 @@ import (
 	"github.com/semanode/sema"
 )
 
-// A list is a fence: the number of a holder, and those of the holders who were beside it when it was granted its
-// hold, in descending order. An exclusive lock has one number, its token.
+// A list is a parsed fence, in descending order: the holder's own number, followed by the numbers of
+// the other holders at the time of its grant. The fence of an exclusive lock is just its token.
 type list []uint64
 
-// maxNumbers is how many numbers a fence has at most. A hold with more than a hundred beside it has one number.
+// maxNumbers is the maximum length of a fence: the holder's own number and those of 100 concurrent
+// holders.
 const maxNumbers = 101
 
-// refuses reports whether a resource on which the holder with this fence has written refuses the one with that number.
-// It does if that one's hold had ended when this fence was made: it is older, and not named.
+// rejects reports whether a resource that stores l rejects the holder with the given number. It does if
+// that holder is older and not listed, because its grant had then ended before l was issued.
 func (l list) refuses(number uint64) bool { return number < l[0] && !slices.Contains(l, number) }
 
-// next returns the fence that a resource keeps after a write: the higher one, compared number by number. The kept one
-// is nil before the first write. It reports false if the write is refused.
+// next returns the fence to store after a write: the higher of the two, compared number by number. l is
+// nil before the first write. ok is false if the write is rejected.
 func (l list) next(came list) (keep list, ok bool) {
 	switch {
 	case l != nil && l.refuses(came[0]):
@@ -43,12 +44,12 @@ func (l list) String() string {
 	return string(text)
 }
 
-// parseList accepts only one spelling of each fence, so that a proxy, a log or a database that reads the same text
-// cannot understand another one.
+// parseList accepts only the canonical spelling of a fence, so that a proxy, a log or a database cannot
+// interpret the same text differently.
 func parseList(field, text string) (list, error) {
 	l := make(list, 0, min(maxNumbers, 1+strings.Count(text, ",")))
 	for part := range strings.SplitSeq(text, ",") {
-		number, err := strconv.ParseUint(part, 10, 64) // digits and nothing else
+		number, err := strconv.ParseUint(part, 10, 64) // accepts only digits
 		if err != nil || part[0] == '0' || len(l) == maxNumbers || len(l) > 0 && number >= l[len(l)-1] {
 			return nil, malformed(field, text)
 		}

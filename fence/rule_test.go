@@ -23,7 +23,7 @@ func TestAdmit(t *testing.T) {
 		{"42", "43", "43", nil},
 		{"42,31,17", "31,17", "42,31,17", nil},
 		{"42,31,17", "17", "42,31,17", nil},
-		{"42,31,17", "30,17", "42,31,17", fence.ErrStale}, // had ended when 42 came
+		{"42,31,17", "30,17", "42,31,17", fence.ErrStale}, // ended before 42 was granted
 		{"42,31,17", "42", "42,31,17", nil},
 		{"42", "42,31,17", "42,31,17", nil},
 		{"42,31,17", "50,42", "50,42", nil},
@@ -40,8 +40,8 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
-// TestHistories: no holder in good standing is refused, and no late write gets in after a write of somebody who came
-// later. So none gets in beside more holders than were tolerated, or after an exclusive holder.
+// No current holder is rejected, and no late write is accepted after a write by a later holder. Late
+// writes therefore never exceed the permit limit or follow an exclusive holder.
 func TestHistories(t *testing.T) {
 	for name, place := range map[string]func() func(storetest.Writer) bool{
 		"Admit": func() func(storetest.Writer) bool {
@@ -70,8 +70,9 @@ func inMemory(t *testing.T) func(storetest.Writer) bool {
 	return func(w storetest.Writer) bool { return store.AdvanceFence(t.Context(), "report", w.Fence) == nil }
 }
 
-// The histories find what goes wrong with tokens alone, and what docs/fencing.md says of more than a hundred holders. If
-// that does not happen any more, the documentation can do without it.
+// The random histories must be able to find violations: those of a resource that checks only tokens,
+// and those that docs/fencing.md describes for more than a hundred holders. If they no longer occur,
+// that section can be removed.
 func TestHistoriesFindFaults(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var refused, tooMany bool

@@ -51,7 +51,7 @@ func TestFullMemoryIsNotTheClientsFault(t *testing.T) {
 // A restarted process has a new Gate.
 func TestRestart(t *testing.T) {
 	t.Run("with a store that lasts, nothing is forgotten", func(t *testing.T) {
-		disk := new(fence.Memory) // stands for a store on disk
+		disk := new(fence.Memory) // simulates a durable store
 		before, after := fence.Gate{Store: disk}, fence.Gate{Store: disk}
 		wantCode(t, "token 5", send(before.Wrap(echoToken), "/", "5"), 200)
 		wantCode(t, "token 4 after the restart", send(after.Wrap(echoToken), "/", "4"), 412)

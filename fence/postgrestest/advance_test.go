@@ -65,13 +65,13 @@ func TestLargestToken(t *testing.T) {
 	wantErr(t, "the largest", advance(t, db.begin(nil), math.MaxInt64), nil)
 }
 
-// advance is the beginning of a holder's transaction.
+// advance starts a holder's transaction.
 func advance(t *testing.T, tx *sql.Tx, token uint64) error {
 	t.Helper()
 	return fence.Advance(context.WithoutCancel(t.Context()), tx, "report", token)
 }
 
-// write is the rest of it.
+// write performs a holder's write.
 func write(t *testing.T, tx *sql.Tx, body string, token uint64) error {
 	t.Helper()
 	_, err := run(t, tx, `INSERT INTO report VALUES (7, $1, $2)
@@ -79,7 +79,7 @@ func write(t *testing.T, tx *sql.Tx, body string, token uint64) error {
 	return err
 }
 
-// holder is a holder's whole transaction.
+// holder runs a holder's whole transaction.
 func holder(t *testing.T, tx *sql.Tx, body string, token uint64) error {
 	t.Helper()
 	if err := advance(t, tx, token); err != nil {
@@ -140,8 +140,8 @@ func lostRace(err error) bool {
 	return errors.As(err, &pgErr) && pgErr.Code == "40001" && !errors.Is(err, fence.ErrStale)
 }
 
-// While one transaction is between its check and its write, another one waits. That is so even for
-// the first write to a resource, where there is no row to lock yet.
+// While one transaction is between its check and its write, others wait. That holds even for the first
+// write to a resource, which has no row to lock yet.
 func TestAdvanceWaitsForTheOther(t *testing.T) {
 	for name, first := range map[string]bool{"a resource that is known": false, "the first write": true} {
 		t.Run(name, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestAdvanceWaitsForTheOther(t *testing.T) {
 	}
 }
 
-// beside runs a holder's transaction concurrently with that of the test.
+// startHolder runs a holder's transaction in the background.
 func beside(t *testing.T, db database, token uint64) <-chan error {
 	t.Helper()
 	done := make(chan error, 1)

@@ -96,7 +96,7 @@ func (db database) untilBlocked(what string) {
 		if time.Now().After(deadline) {
 			db.t.Fatalf("%s: nobody waits for a lock", what)
 		}
-		// pg_sleep limits how often this asks, while the server sleeps.
+		// pg_sleep limits the polling rate.
 		err := db.QueryRowContext(db.t.Context(), `SELECT count(*) FROM pg_sleep(0.005), pg_stat_activity
 			WHERE datname = current_database() AND wait_event_type = 'Lock'`).Scan(&waiting)
 		if err != nil {

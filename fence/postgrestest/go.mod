@@ -1,5 +1,5 @@
-// Tests of package fence against a real PostgreSQL, in a module of their own so
-// that those who embed Sema do not inherit a driver.
+// Tests of package fence against a real PostgreSQL server. They are a separate
+// module so that programs that embed Sema do not depend on a driver.
 module github.com/semanode/sema/fence/postgrestest
 
 go 1.25.0

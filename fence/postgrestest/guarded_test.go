@@ -106,8 +106,8 @@ func TestGuardedStatementsAfterAStaleRead(t *testing.T) {
 	}
 }
 
-// The old holder's statement waits for the new one's row lock, and then decides by what was
-// committed: it changes nothing if the new one commits, and writes if it rolls back.
+// The old holder's statement waits for the new holder's row lock. It then changes nothing if the new
+// holder commits, and writes if that rolls back.
 func TestGuardedStatementsOldWaits(t *testing.T) {
 	for name, statement := range map[string]string{"update": guardedUpdate, "upsert": guardedUpsert} {
 		for end, want := range map[string]int64{"commit": 0, "rollback": 1} {
@@ -160,8 +160,8 @@ func TestSeparateCheckAndWriteLoseTheUpdate(t *testing.T) {
 	db.wantReport("old", 9) // the old holder's text with the new holder's token
 }
 
-// A token beyond the range of bigint is refused if it is passed as uint64. If it is converted
-// first, it becomes negative, and violates the table's CHECK.
+// A token beyond the range of bigint is rejected if it is passed as a uint64. If it is converted first,
+// it becomes negative and violates the table's CHECK.
 func TestTokensABigintCannotHold(t *testing.T) {
 	db := open(t)
 	db.must(guardedUpsert, "first", uint64(5), 7)

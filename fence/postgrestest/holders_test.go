@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/fence/internal/storetest"
 )
 
-// The statements of docs/fencing.md for holders side by side.
+// The statements of docs/fencing.md for concurrent holders.
 const (
 	fencedReports = `CREATE TABLE report (
 	id    bigint   PRIMARY KEY,
@@ -74,8 +74,8 @@ func TestHoldersDoNotWait(t *testing.T) {
 	db.commit(db.enters("5"))
 }
 
-// A newer holder waits for the transactions of past ones, and for no others. From then on they do
-// not get in any more, also if one of theirs is always open.
+// A newer holder waits only for the transactions of former holders. Those cannot enter new transactions
+// in the meantime, even if they always keep one open.
 func TestHoldersWaitForPastOnes(t *testing.T) {
 	db := openForHolders(t)
 	past, beside := db.enters("5"), db.enters("6,5")
@@ -94,7 +94,7 @@ func TestHoldersWaitForPastOnes(t *testing.T) {
 	db.commit(newer)
 }
 
-// The transaction of a past holder has begun and read before the newer one came.
+// A former holder's transaction has started and read before the newer holder arrives.
 func TestEnterAfterAStaleRead(t *testing.T) {
 	for level, want := range map[sql.IsolationLevel]func(error) bool{
 		sql.LevelReadCommitted:  func(err error) bool { return errors.Is(err, fence.ErrStale) },
@@ -117,7 +117,8 @@ func TestEnterAfterAStaleRead(t *testing.T) {
 	}
 }
 
-// A program that knows only tokens is an exclusive holder, for those of the same resource that know fences, too.
+// A program that uses only tokens acts as an exclusive holder, even toward programs that use fences on
+// the same resource.
 func TestAdvanceBesideHolders(t *testing.T) {
 	db := openForHolders(t)
 	db.holderWrites("a token alone", 4)
@@ -144,7 +145,8 @@ func TestAdvanceBesideHolders(t *testing.T) {
 	wantErr(t, "the exclusive holder, late", advance(t, db.begin(nil), 9), fence.ErrStale)
 }
 
-// A program that knows only tokens need not see the new table: neither its rights nor its search_path have to change.
+// A program that uses only tokens needs no access to the new table: neither its privileges nor its
+// search_path must change.
 func TestOldProgramsKeepTheirRights(t *testing.T) {
 	db := openForHolders(t)
 	db.must("CREATE ROLE old_program")
@@ -175,7 +177,7 @@ func TestEnterHistories(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var allowed []string
 			if name == "some with tokens" {
-				allowed = []string{storetest.GoodRefused} // by those who take themselves for exclusive holders
+				allowed = []string{storetest.GoodRefused} // writers with plain tokens act as exclusive holders
 			}
 			storetest.Histories(t, 20, func() func(storetest.Writer) bool {
 				db.must("DELETE FROM sema_fence")
@@ -230,7 +232,7 @@ func TestTransactionsAtOnce(t *testing.T) {
 	})
 }
 
-// What is missing is said, and is not taken for a stale token.
+// A missing table or AdvanceFence call is reported as such, not as a stale token.
 func TestEnterNeedsPreparation(t *testing.T) {
 	db := open(t)
 	for _, err := range []error{
@@ -274,7 +276,7 @@ func TestFencedStatements(t *testing.T) {
 	}
 }
 
-// TestTokensBesideFences: old writers, which know only the column token, share a row with new ones.
+// Old writers, which use only the token column, share a row with new writers that use fences.
 func TestTokensBesideFences(t *testing.T) {
 	db := open(t)
 	db.must(addFence)
@@ -300,7 +302,7 @@ func TestTokensBesideFences(t *testing.T) {
 			}
 		})
 	})
-	t.Run("any lock", func(t *testing.T) { // an old writer takes itself for an exclusive holder, so it keeps others out
+	t.Run("any lock", func(t *testing.T) { // an old writer acts as an exclusive holder, so it locks out others
 		random := rand.New(rand.NewPCG(1, 2))
 		storetest.Histories(t, 75, func() func(storetest.Writer) bool {
 			id := row()

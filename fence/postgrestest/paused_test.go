@@ -68,7 +68,7 @@ func TestIdleLimit(t *testing.T) {
 	}
 }
 
-// The same for holders side by side: one that is paused holds up those who come after it, and nobody else.
+// With concurrent holders, a paused one blocks only those that acquire the lock after it has lost it.
 func TestPausedHolderBesideOthers(t *testing.T) {
 	db := openForHolders(t)
 	t.Parallel() // takes IdleLimit

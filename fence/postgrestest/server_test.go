@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package postgrestest_test checks what package fence and docs/fencing.md say about PostgreSQL with
-// a real server.
+// Package postgrestest_test tests package fence and the statements in docs/fencing.md against a real
+// PostgreSQL server.
 package postgrestest_test
 
 import (
@@ -23,9 +23,9 @@ import (
 // sets it.
 const require = "SEMA_REQUIRE_POSTGRES"
 
-// server is a PostgreSQL that listens on a socket in its own directory. Both are removed after the
-// tests, even if the tests are killed: a shell has started the server, and ends it when its
-// standard input is closed.
+// server is a PostgreSQL server that listens on a socket in its own directory. Both are removed even if
+// the tests are killed, because the shell that starts the server cleans up when its standard input
+// closes.
 type server struct {
 	dir string
 	cmd *exec.Cmd

@@ -1,7 +1,6 @@
-// Package host describes the machine that a node runs on: its network, its disk and its clocks. By
-// default they are those of the operating system; package testcluster replaces them. The package is
-// internal, because a lock service is only as safe as its disk, and nobody should replace that by
-// accident.
+// Package host abstracts the machine that a node runs on: its network, disk and clocks. They default to
+// those of the operating system, and package testcluster replaces them. The package is internal because
+// a lock service is only as safe as its disk, which users should not be able to replace by accident.
 package host
 
 import (
@@ -16,44 +15,42 @@ import (
 	"github.com/semanode/sema/internal/host/boottime"
 )
 
-// Host is a machine. Fields that are nil stand for the operating system's.
+// Host is the machine that a node runs on. Nil fields default to the operating system's implementation.
 type Host struct {
 	// Network connects nodes and clients.
 	Network Network
-	// OpenDisk opens the machine's disk, which replaces the data directory. It has everything that
-	// was synced before, also by a node that was killed.
+	// OpenDisk opens a disk that replaces the data directory. The disk must contain everything that was
+	// synced earlier, even by a node that was killed.
 	OpenDisk func() (Disk, error)
 	// WrapDisk, if set, wraps the disk in the data directory.
 	WrapDisk func(Disk) Disk
-	// DiskRoom returns how many bytes of the disk are free, and its size; both are 0 if they are
-	// not known. If it is nil, the operating system is asked about the data directory, or nobody if
-	// OpenDisk or WrapDisk is set.
+	// DiskRoom returns the disk's free space and size in bytes, or zeros if they are unknown. If it is
+	// nil, the node queries the file system of the data directory, unless OpenDisk or WrapDisk is set.
 	DiskRoom func() (free, size uint64)
 	// Clock measures cluster time and wall-clock time. Raft's own timers do not use it.
 	Clock Clock
-	// Memory returns how many bytes of memory the node may use, 0 if that is not known. It is
-	// called repeatedly, as the limit may change.
+	// Memory returns the node's memory limit in bytes, or 0 if it is unknown. It is called repeatedly,
+	// because the limit may change.
 	Memory func() uint64
 	// WrapTransport, if set, wraps raft's transport.
 	WrapTransport func(raft.Transport) raft.Transport
 	// BeforeReadLog is called by raft's goroutines before they read an entry of the log. It may
 	// block, as if the goroutine were not scheduled.
 	BeforeReadLog func(index uint64)
-	// Level, unless zero, is the highest level of log entries that the node knows. Tests use it to
-	// simulate older versions.
+	// Level, if not zero, is the highest feature level that the node supports. Tests use it to simulate
+	// older versions.
 	Level int
 	// OnOpen is called with the state machine before raft runs.
 	OnOpen func(*fsm.Machine)
 }
 
-// Network is how a node connects to others and is connected to.
+// Network makes and accepts a node's connections.
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Disk keeps log, votes and snapshots. When a call returns without an error, its data is on stable
-// storage.
+// Disk stores the log, votes and snapshots. When a call succeeds, its data is on stable storage.
 type Disk interface {
 	raft.LogStore
 	raft.StableStore
@@ -61,16 +58,16 @@ type Disk interface {
 	io.Closer
 }
 
-// Clock has the clocks of a machine.
+// Clock provides the clocks of a machine.
 type Clock interface {
-	// Raw returns the time since some fixed point, at the machine's own rate. It is used for
-	// everything that is compared with the time of other machines.
+	// Raw returns the time since an arbitrary fixed point, without slewing. It is used for all
+	// durations that are compared with the time on other machines.
 	Raw() time.Duration
-	// Monotonic advances at the rate of the wall clock, which a time service may slew by up to a
-	// tenth. Go's timers use the same rate.
+	// Monotonic advances at the rate of the wall clock, which NTP may slew by up to 10%. Go's timers
+	// run at the same rate.
 	Monotonic() time.Duration
-	// Wall returns the time of day without a monotonic reading. So the difference of two results
-	// shows whether the clock was set.
+	// Wall returns the time of day without a monotonic reading, so that the difference between two
+	// results reveals a clock step.
 	Wall() time.Time
 }
 

@@ -8,11 +8,11 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// GoShare is the share of a process's memory that Go's collector should stay within. The rest is
-// for memory that Go does not count.
+// GoShare is the fraction of the process's memory limit that the garbage collector should stay within.
+// The rest is for memory that Go does not account for.
 const GoShare = 0.9
 
-// memoryPeriod is how often the system is asked, since limits may change while the process runs.
+// memoryPeriod is how long the limit is cached. Limits may change while the process runs.
 const memoryPeriod = 5 * time.Second
 
 // systemMemory caches how much memory this process may use.
@@ -31,9 +31,9 @@ func (m *systemMemory) read() uint64 {
 	return m.bytes
 }
 
-// available returns the smallest of three limits: that of the control group, the machine's memory,
-// and Go's own (GOMEMLIMIT). Go's limit does not count if it is [GoShare] of one of the others, as
-// it was derived from that. The result is 0 if no limit is known.
+// available returns the smallest of the cgroup's limit, the machine's memory and GOMEMLIMIT, or 0 if
+// none is known. It ignores a GOMEMLIMIT that is [GoShare] of one of the others, because that was
+// derived from it.
 func available(group, machine memlimit.Provider, goLimit int64) uint64 {
 	var most uint64
 	for _, ask := range []memlimit.Provider{group, machine} {

@@ -10,24 +10,22 @@ import (
 )
 
 const (
-	// lookupPatience is how long to wait for a name service if the name's addresses are known from
-	// before.
+	// cachedLookupTimeout limits a DNS lookup for a name whose previous addresses are cached.
 	lookupPatience = 500 * time.Millisecond
-	// dialStagger is how long to wait for one address before trying the next one, too.
+	// dialStagger is how long to wait for one address before also trying the next.
 	dialStagger = 250 * time.Millisecond
-	// maxNames limits how many names are remembered. Clusters have far fewer members.
+	// maxNames limits the number of cached names. Clusters have far fewer members.
 	maxNames = 1000
 )
 
-// tcp is the operating system's network. It tries all addresses of a name. If the name cannot be
-// resolved, it tries the last known addresses, so that nodes find each other without a name
-// service.
+// tcp is the operating system's network. It tries all addresses of a name. If a lookup fails, it uses
+// the last known addresses, so that nodes can reconnect during a DNS outage.
 type tcp struct {
 	lookup func(ctx context.Context, host string) ([]string, error)
 	dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	mu    sync.Mutex
-	known map[string][]string // by name, as of the last answer
+	known map[string][]string // last successful lookup of each name
 }
 
 func newTCP() *tcp {
@@ -82,8 +80,8 @@ func (t *tcp) resolve(ctx context.Context, name string) ([]string, error) {
 	return found, nil
 }
 
-// first returns the first connection that succeeds. It tries the addresses one after the other,
-// without waiting long for each.
+// dialFirst returns the first connection that succeeds. It dials the addresses in order, dialStagger
+// apart.
 func (t *tcp) first(ctx context.Context, hosts []string, port string) (net.Conn, error) {
 	type result struct {
 		conn net.Conn
@@ -98,7 +96,7 @@ func (t *tcp) first(ctx context.Context, hosts []string, port string) (net.Conn,
 		close(results)
 		for late := range results {
 			if late.conn != nil {
-				_ = late.conn.Close() // not needed any more
+				_ = late.conn.Close() // another address won
 			}
 		}
 	}()

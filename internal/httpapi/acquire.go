@@ -10,18 +10,18 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// acquireRequest asks for a semaphore. Only the name is required.
+// acquireRequest is the body of an acquire. Only the name is required.
 type acquireRequest struct {
 	Name    string    `json:"name"`
 	Owner   string    `json:"owner"`
 	Timeout *duration `json:"timeout"`
-	Wait    duration  `json:"wait"` // in line, first come, first served
-	// Attempt is a text that the caller made up for this acquire. The same request with the same text has its effect once.
-	// With Client it is a number.
+	Wait    duration  `json:"wait"` // how long to wait in the FIFO queue
+	// Attempt is an idempotency key that the caller chooses: requests with the same key take effect
+	// once. If Client is set, it is a sequence number.
 	Attempt    *string `json:"attempt"`
 	Client     string  `json:"client"`
 	LowestOpen uint64  `json:"lowestOpen"`
-	Retry      bool    `json:"retry"` // it was sent before, and its answer was lost
+	Retry      bool    `json:"retry"` // the request was sent before, and its response was lost
 
 	Permits int      `json:"permits"`
 	Weight  int      `json:"weight"`
@@ -29,12 +29,12 @@ type acquireRequest struct {
 	AtLeast duration `json:"atLeast"`
 }
 
-// refusalJSON is the answer to an acquire that was not granted.
+// refusalJSON is the response to an acquire that was not granted.
 type refusalJSON struct {
 	Status          sema.Status `json:"status"`
 	Name            string      `json:"name"`
-	Holder          string      `json:"holder,omitempty"`      // or who held until a moment ago
-	HolderToken     token       `json:"holderToken,omitempty"` // left out if the caller may not read the name
+	Holder          string      `json:"holder,omitempty"`      // or the holder whose lock was just reclaimed
+	HolderToken     token       `json:"holderToken,omitempty"` // omitted if the caller may not read the name
 	HolderTimeout   duration    `json:"holderTimeout,omitempty"`
 	HolderExpiresAt time.Time   `json:"holderExpiresAt,omitzero"`
 	HolderCreatedAt time.Time   `json:"holderCreatedAt,omitzero"`

@@ -42,7 +42,7 @@ func TestAttemptAcquiresOnceThroughAnyNode(t *testing.T) {
 	})
 }
 
-// Whoever sends an attempt again and asks for something else must not be told that it has that.
+// A caller that reuses an attempt with other options must not be led to believe that they were granted.
 func TestAttemptThatAsksForSomethingElse(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "attempt": "x", "shared": true}`)
@@ -55,7 +55,7 @@ func TestAttemptThatAsksForSomethingElse(t *testing.T) {
 	})
 }
 
-// Two machines whose job has the same name on both must not believe that they are one.
+// Two machines that use the same idempotency key must not both get the lock.
 func TestSameAttemptOfOthersIsAnother(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.caller = "anna"
@@ -91,11 +91,12 @@ func TestWaitInLine(t *testing.T) {
 	})
 }
 
-// Whoever hangs up gives up its place, unless it can come back with its attempt.
+// A caller that disconnects loses its queue position, unless it has an attempt with which it can
+// return.
 func TestCallerHangsUpWhileItWaits(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
-		for line, attempt := range []string{"", `, "attempt": "x"`} { // the second one keeps its place
+		for line, attempt := range []string{"", `, "attempt": "x"`} { // the second request stays queued
 			ctx, hangUp := context.WithTimeout(h.t.Context(), time.Minute)
 			h.send(ctx, "POST", "/v1/acquire", `{"name": "a", "wait": "10m"`+attempt+`}`)
 			hangUp()
@@ -106,7 +107,7 @@ func TestCallerHangsUpWhileItWaits(t *testing.T) {
 	})
 }
 
-// The caller hangs up when it was granted the hold, and before it is told.
+// The caller disconnects after the grant, but before the response.
 func TestCallerIsGoneWhenItIsGranted(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		for _, tt := range []struct {
@@ -129,7 +130,7 @@ func TestCallerIsGoneWhenItIsGranted(t *testing.T) {
 	})
 }
 
-// hangsUp is a caller who hangs up as soon as it has read the answer.
+// disconnectingWriter simulates a caller that disconnects as soon as it has read the response.
 type hangsUp struct {
 	*httptest.ResponseRecorder
 	hangUp func()
@@ -140,7 +141,7 @@ func (w hangsUp) Flush() {
 	w.hangUp()
 }
 
-// Most callers hang up when they have their answer. Their hold must not end by that.
+// Most callers disconnect after reading the response. That must not release their lock.
 func TestCallerHangsUpWithTheAnswer(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		ctx, hangUp := context.WithCancel(h.t.Context())
@@ -152,7 +153,7 @@ func TestCallerHangsUpWithTheAnswer(t *testing.T) {
 	})
 }
 
-// Without a leader nobody knows whether somebody holds. So the answer must not say that.
+// Without a leader, the lock's state is unknown, so the response must not claim that it is held.
 func TestNoLeader(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a"}`)
@@ -180,7 +181,7 @@ func TestAnswerIsLost(t *testing.T) {
 	})
 }
 
-// An election takes longer than the moment for which an attempt stands in line.
+// An acquire with an attempt but no wait is retried until the election is over.
 func TestAttemptOutlastsAnElection(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a"}`)
@@ -195,7 +196,7 @@ func TestAttemptOutlastsAnElection(t *testing.T) {
 	})
 }
 
-// The cluster remembers clients for hours, and may limit how many a caller can be.
+// The cluster remembers client IDs for hours, and may limit how many an identity uses.
 func TestCallersAreFewClients(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		clients := map[sema.ClientID]string{}
@@ -224,7 +225,8 @@ func TestCallersAreFewClients(t *testing.T) {
 	})
 }
 
-// A library numbers its attempts. Each has its effect once, and all of them are one client to the cluster.
+// A client library numbers its attempts. Each takes effect once, and the cluster counts all of them as
+// one client.
 func TestNumberedAttempts(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		numbered := func(number, lowestOpen int, more string) string {
@@ -240,7 +242,7 @@ func TestNumberedAttempts(t *testing.T) {
 			t.Errorf("a repeated wait is over: %s", r.text)
 		}
 		h.want(200, "POST", "/v1/release", numbered(1, 1, ""))
-		h.want(200, "POST", "/v1/release", numbered(3, 3, "")) // it has kept its place for a while, and got the hold
+		h.want(200, "POST", "/v1/release", numbered(3, 3, "")) // it was still queued, and has been granted the lock
 		if held := h.node.Holder("a"); held.Token != 0 {
 			t.Errorf("after all attempts were released, it is held by %+v", held)
 		}
@@ -250,7 +252,8 @@ func TestNumberedAttempts(t *testing.T) {
 		h.want(409, "POST", "/v1/release", numbered(4, 4, ""))
 		h.want(409, "POST", "/v1/acquire", numbered(4, 4, ""))
 
-		// The answer says how the last hold ended, as it does over gRPC, and the next attempt acquires.
+		// As over gRPC, the response reports that an expired lock was reclaimed, and the next attempt
+		// acquires it.
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1s"}`)
 		time.Sleep(2 * time.Second)
 		if r := h.want(409, "POST", "/v1/acquire", numbered(5, 5, "")); r.str("status") != "FORCED_RELEASED" {

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// answer is a JSON response.
+// response is a JSON response.
 type answer struct {
 	status int
 	body   any // encoded as JSON

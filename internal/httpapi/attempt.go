@@ -11,8 +11,9 @@ import (
 	"github.com/semanode/sema"
 )
 
-// validateAttempt checks the text that a caller made up for an attempt. An empty one comes from a shell whose variable
-// is not set: different callers would have the same. So would those whose texts the JSON decoder has replaced.
+// validateAttempt checks a caller's idempotency key. It rejects keys that different callers could share
+// by accident: the empty string, which comes from an unset shell variable, and text in which the JSON
+// decoder has replaced invalid characters.
 func validateAttempt(text string) error {
 	if text != "" && !strings.ContainsRune(text, utf8.RuneError) {
 		return nil
@@ -20,18 +21,18 @@ func validateAttempt(text string) error {
 	return &sema.InvalidError{Field: "attempt", Value: text, Limit: "a unique UTF-8 string, such as a random one, or omit the field"}
 }
 
-// namedAttempt returns the attempt that belongs to a text. It must be the same at every node, so it is part of the
-// protocol. Whoever uses another name, or says to be another owner, has another attempt, even with the same text:
-// otherwise two machines whose cron job is always called "nightly" would both be told that they hold.
+// namedAttempt derives an attempt from an idempotency key. Every node must derive the same one, so this
+// function is part of the protocol. The caller, owner and lock name are included. Otherwise two
+// machines whose cron jobs both use the key "nightly" would both be granted the lock.
 func namedAttempt(caller, owner, name, text string) sema.Attempt {
 	return sema.Attempt{Client: clientOf("sema attempt", caller, owner, name, text), Seq: 1, LowestOpen: 1}
 }
 
-// clientOf returns the client whom some texts stand for.
+// clientOf derives a client ID from a list of strings.
 func clientOf(parts ...string) (id sema.ClientID) {
 	hash := sha256.New()
 	for _, part := range parts {
-		var length [8]byte // so that no two lists of parts give the same bytes
+		var length [8]byte // length prefixes keep the encoding unambiguous
 		binary.BigEndian.PutUint64(length[:], uint64(len(part)))
 		hash.Write(length[:])
 		hash.Write([]byte(part))
@@ -40,11 +41,11 @@ func clientOf(parts ...string) (id sema.ClientID) {
 	return id
 }
 
-// clientAttempt is an attempt of a client that numbers them itself, as those over gRPC do. To the cluster all of them
-// are one client, and not one each.
+// clientAttempt is an attempt from a caller that numbers its own attempts, as gRPC clients do. The
+// cluster counts all of them as one client, whereas each text key counts as a separate one.
 type clientAttempt struct {
 	caller     string
-	client     string // a text that the client made up
+	client     string // a random string chosen by the caller
 	attempt    *string
 	lowestOpen uint64
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// errorJSON is the body of an answer that says why nothing else could be answered.
+// errorJSON is the body of an error response.
 type errorJSON struct {
 	Error errorDetails `json:"error"`
 }
@@ -16,11 +16,12 @@ type errorJSON struct {
 type errorDetails struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
-	Field   string `json:"field,omitempty"` // the first one that is wrong
+	Field   string `json:"field,omitempty"` // the first invalid field
 }
 
-// errorCodes has the code and the status of each error. The first row that matches counts. So "outcome unknown" comes
-// first: whatever caused it, it must not look like a failure. The message is the error's own if there is none here.
+// errorCodes maps errors to their code and HTTP status. The first matching row wins. An unknown outcome
+// comes first, because it must not look like a failure, whatever its cause. If message is empty, the
+// error's own text is used.
 var errorCodes = []struct {
 	sentinel error
 	code     string
@@ -40,16 +41,16 @@ var errorCodes = []struct {
 	{sema.ErrClosed, "CLOSED", http.StatusServiceUnavailable, "this node is shutting down: retry, on another node if possible"},
 	{sema.ErrNotLeader, "NOT_LEADER", http.StatusServiceUnavailable, ""},
 	{sema.ErrNoLeader, "NOT_LEADER", http.StatusServiceUnavailable, ""},
-	{sema.ErrMembership, "NOT_LEADER", http.StatusServiceUnavailable, ""}, // this node is no member: another one can help
+	{sema.ErrMembership, "NOT_LEADER", http.StatusServiceUnavailable, ""}, // this node is not a member, but another may be
 }
 
-// fieldNames has the names of fields that are called otherwise over gRPC.
+// fieldNames translates the field names that differ between gRPC and HTTP.
 var fieldNames = map[string]string{"at least": "atLeast", "page_token": "after"}
 
-// soon is when to come back if the cluster cannot answer now. Most elections are over by then.
+// retryUnavailable is the Retry-After value of a 503 response. Most elections finish within this time.
 const soon = time.Second
 
-// requestError is an error that only HTTP has.
+// requestError is an error that is specific to HTTP.
 type requestError struct {
 	status        int
 	code, message string
@@ -57,7 +58,7 @@ type requestError struct {
 
 func (e *requestError) Error() string { return e.message }
 
-// errorAnswer returns the answer for an error.
+// errorResponse returns the response for an error.
 func errorAnswer(err error) answer {
 	details := errorDetails{Code: "INTERNAL", Message: err.Error()}
 	reply := answer{status: http.StatusInternalServerError}

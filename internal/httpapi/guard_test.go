@@ -23,7 +23,8 @@ func (f bodyHandlerFunc) serve(w http.ResponseWriter, r *http.Request, body []by
 // echo responds with the request body.
 var echo = bodyHandlerFunc(func(w http.ResponseWriter, _ *http.Request, body []byte) { _, _ = w.Write(body) })
 
-// refusal returns the status of an answer, and the error in it. It fails the test if an error is not in JSON.
+// parseError returns the status and the error of a response. It fails the test if the error is not
+// JSON.
 func refusal(t *testing.T, resp *http.Response) (status int, code, message string) {
 	t.Helper()
 	defer resp.Body.Close()
@@ -55,7 +56,7 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		{"GET http://n1.example.com:7362/v1/list", "", 200},
 		{"GET http://n1.example.com/v1/list", "", 200},
 		{"POST http://10.0.0.1:7362/v1/acquire", "", 200},
-		{"POST http://sema:7362/v1/acquire", "", 200}, // in a network of containers
+		{"POST http://sema:7362/v1/acquire", "", 200}, // in a container network
 		{"GET http://host.docker.internal:7362/v1/list", "", 200},
 		{"GET http://semanode.sema.svc.cluster.local.:7362/v1/list", "", 200},
 		{"GET http://Sema.Localhost/v1/list", "", 200},
@@ -72,7 +73,7 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		{"GET http://localhost.example.com/v1/list", "", 421},
 		{"GET http://127.0.0.1.example.com/v1/list", "", 421},
 		{"POST http://rebound.example.com:7362/v1/acquire", "Origin: http://rebound.example.com:7362", 421},
-		{"GET https://any.example.com/v1/list", "", 200}, // the certificate has the names
+		{"GET https://any.example.com/v1/list", "", 200}, // the certificate restricts the names
 
 		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://127.0.0.1:7362, Sec-Fetch-Site: same-origin", 200},
 		{"GET http://127.0.0.1:7362/v1/list", "Sec-Fetch-Site: none, Sec-Fetch-Mode: navigate, Sec-Fetch-Dest: document", 200},
@@ -128,7 +129,7 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 	}
 }
 
-// A body that is too large is refused, also if its size is not known before.
+// An oversized body is rejected, even if its length is not known in advance.
 func TestGuardBoundsBodies(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(newGuard(nil, nil, echo))
@@ -151,7 +152,7 @@ func TestGuardBoundsBodies(t *testing.T) {
 	}
 }
 
-// pipeListener has one connection.
+// pipeListener is a listener for in-memory connections.
 type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -168,8 +169,8 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func (l pipeListener) Close() error   { close(l.closed); return nil }
 func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// A client that does not finish its body is told so and loses its connection. One that has sent it may wait for the
-// answer.
+// A client that does not finish its body gets an error and is disconnected. The limit does not apply to
+// waiting for the response.
 func TestGuardBoundsTheTimeOfBodies(t *testing.T) {
 	t.Parallel()
 	for _, refused := range []bool{false, true} {
@@ -193,7 +194,7 @@ func TestGuardBoundsTheTimeOfBodies(t *testing.T) {
 			lis.conns <- far
 			start := time.Now()
 			host := "127.0.0.1"
-			if refused { // the server reads the rest of the body all the same
+			if refused { // the server still reads the rest of the body
 				host = "example.com"
 			}
 			if _, err := fmt.Fprintf(near, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Length: 10\r\n\r\n12345", host); err != nil {

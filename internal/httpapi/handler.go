@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// answerTime limits a call that does not wait in a queue, including its retries.
+// responseTime limits a call that does not wait in a queue, including its retries.
 const answerTime = 10 * time.Second
 
 // Backend makes calls on behalf of the sender of one request. It must not report a guess as a result: if a call may have
@@ -51,7 +51,7 @@ func New(cfg Config) http.Handler {
 	return newGuard(cfg.Names, cfg.Logger, &api{Config: cfg})
 }
 
-// api is the handler.
+// api serves the routes.
 type api struct {
 	Config
 	numberers numberersByIdentity

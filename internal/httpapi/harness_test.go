@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/internal/fakenode"
 )
 
-// harness has a handler over a node in memory.
+// harness serves the API on top of a fake node.
 type harness struct {
 	t       *testing.T
 	node    *fakenode.Node
@@ -31,7 +31,7 @@ func newHarness(t *testing.T, cfg Config) *harness {
 	return h.beside(cfg)
 }
 
-// beside returns the handler of another node of the same cluster.
+// otherNode returns a harness for another node of the same cluster.
 func (h *harness) beside(cfg Config) *harness {
 	other := *h
 	cfg.Backend = func(*http.Request) Backend { return fakeBackend{other.node, other.caller} }
@@ -39,7 +39,7 @@ func (h *harness) beside(cfg Config) *harness {
 	return &other
 }
 
-// reply is an answer, with its body decoded.
+// reply is a response with its decoded body.
 type reply struct {
 	status int
 	header http.Header
@@ -59,7 +59,8 @@ func (r reply) error(name string) string {
 	return text
 }
 
-// send makes a request as "curl -d" does: its Content-Type is that of a form. The caller hangs up when ctx ends.
+// send makes a request with the form Content-Type that "curl -d" uses. The caller disconnects when ctx
+// is done.
 func (h *harness) send(ctx context.Context, method, path, body string) reply {
 	h.t.Helper()
 	req := httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, strings.NewReader(body))
@@ -74,7 +75,7 @@ func (h *harness) send(ctx context.Context, method, path, body string) reply {
 	return r
 }
 
-// want is send for an answer of this status.
+// want is like send, but checks the status.
 func (h *harness) want(status int, method, path, body string) reply {
 	h.t.Helper()
 	r := h.send(h.t.Context(), method, path, body)

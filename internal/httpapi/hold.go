@@ -11,13 +11,13 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// holdRequest names a hold.
+// holdRequest identifies a held lock by its name and fencing token.
 type holdRequest struct {
 	Name  string `json:"name"`
 	Token token  `json:"token"`
 }
 
-// heldJSON is a hold that the caller has.
+// heldJSON describes a lock that the caller holds.
 type heldJSON struct {
 	Status    sema.Status `json:"status"` // ACQUIRED
 	Name      string      `json:"name"`
@@ -51,7 +51,7 @@ func validateHold(name string, t token) error {
 	return &sema.InvalidError{Field: "token", Value: "0", Limit: "the fencing token that acquire returned"}
 }
 
-// releaseRequest names a hold, or the attempt that may have acquired one.
+// releaseRequest identifies a lock by its token, or by the attempt that may have acquired it.
 type releaseRequest struct {
 	Name       string  `json:"name"`
 	Token      token   `json:"token"`
@@ -63,7 +63,7 @@ type releaseRequest struct {
 type releasedJSON struct {
 	Name     string `json:"name"`
 	Token    token  `json:"token,omitempty"`
-	Released bool   `json:"released"` // true
+	Released bool   `json:"released"` // always true
 }
 
 // errMaybeReleased is the result of a release whose retry found the lock gone. The first try may have released it, or it
@@ -115,7 +115,7 @@ func (req *releaseRequest) toTransport(backend Backend) (in transport.ReleaseReq
 	return in, errors.Join(err, in.Validate())
 }
 
-// endedJSON is a hold that was ended by force.
+// endedJSON describes a lock that was force-released.
 type endedJSON struct {
 	Status      sema.Status `json:"status"` // FORCED_RELEASED
 	Name        string      `json:"name"`

@@ -1,7 +1,7 @@
 //go:build ignore
 
-// Openapi_client takes a lock at a node, with a client that a generator has made of openapi.json. So the document says
-// enough, and says it as generators need it. The test TestGeneratedClient runs it:
+// Openapi_client acquires a lock using a client that is generated from openapi.json. It shows that the
+// document is complete and that code generators can use it. TestGeneratedClient runs it as follows:
 //
 //	go tool -modfile=tools/go.mod oapi-codegen -generate types,client -package main internal/httpapi/openapi.json >client.go
 //	go run -modfile=tools/go.mod internal/httpapi/openapi_client.go client.go http://127.0.0.1:7362

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// document is what these tests need of openapi.json.
+// document is the subset of openapi.json that these tests use.
 type document struct {
 	Paths      map[string]map[string]documentedOperation
 	Components struct {
@@ -68,7 +68,7 @@ func (d *document) schema(s *schema) *schema {
 	return s
 }
 
-// answer returns the schema of an answer, or nil.
+// responseSchema returns the schema of a response, or nil.
 func (d *document) answer(method, path string, status int) *schema {
 	r := d.Paths[path][strings.ToLower(method)].Responses[fmt.Sprint(status)]
 	if r != nil && r.Ref != "" {
@@ -83,7 +83,8 @@ func (d *document) answer(method, path string, status int) *schema {
 	return nil
 }
 
-// compare returns how a value from JSON differs from its schema. What the schema does not have is a difference, too.
+// compare returns the differences between a JSON value and its schema, including properties that the
+// schema lacks.
 func (d *document) compare(where string, value any, s *schema) (differences []string) {
 	if s = d.schema(s); s == nil {
 		return []string{where + " is not in the document"}
@@ -116,7 +117,8 @@ func (d *document) compare(where string, value any, s *schema) (differences []st
 	return differences
 }
 
-// checkDocumented fails the test if an answer is not as openapi.json says. Every test calls it for all of its answers.
+// checkDocumented fails the test if a response does not match openapi.json. The harness calls it for
+// every response.
 func checkDocumented(t *testing.T, method, path string, status int, body any) {
 	t.Helper()
 	d := readDocument()
@@ -133,7 +135,7 @@ func checkDocumented(t *testing.T, method, path string, status int, body any) {
 	}
 }
 
-// The document has the routes with their fields and parameters, and no others.
+// The document lists exactly the routes, with their fields and parameters.
 func TestDocumentHasTheRoutes(t *testing.T) {
 	t.Parallel()
 	d := readDocument()
@@ -182,7 +184,8 @@ func documentedType(t reflect.Type) string {
 	return "string"
 }
 
-// Answers that no test sees whole have the fields that the document says.
+// No other test sees every optional field of a response, so this one compares the types with the
+// document.
 func TestDocumentHasTheFieldsOfAnswers(t *testing.T) {
 	t.Parallel()
 	d := readDocument()
@@ -211,8 +214,7 @@ func TestDocumentHasTheFieldsOfAnswers(t *testing.T) {
 	}
 }
 
-// Whatever goes wrong in the cluster, the answer is one that the document has for that route. And each of those that it
-// has can happen.
+// Every error from the cluster maps to a documented response, and every documented response can occur.
 func TestDocumentHasTheErrors(t *testing.T) {
 	inBubble(t, Config{}, checkDocumentedErrors) // transient errors are retried for seconds
 }
@@ -221,7 +223,7 @@ func checkDocumentedErrors(h *harness) {
 	t := h.t
 	for _, tt := range []struct {
 		method, path, query, body string
-		never                     []error // the cluster does not say that to such a request
+		never                     []error // errors that the cluster never returns for this route
 	}{
 		{"POST", "/v1/acquire", "", `{"name": "a"}`, []error{sema.ErrNotFound, sema.ErrNotHeld}},
 		{"POST", "/v1/touch", "", `{"name": "a", "token": "1"}`, []error{sema.ErrNotFound, sema.ErrAttemptFinished, sema.ErrUpgrading}},

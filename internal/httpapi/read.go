@@ -9,12 +9,12 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// maxHolders is how many of those who hold a semaphore are told.
+// maxHolders is the maximum number of holders reported for one semaphore.
 const maxHolders = 100
 
 type getRequest struct {
 	Name string `json:"name"`
-	Line int    `json:"line"` // how many of those in line to tell
+	Line int    `json:"line"` // number of waiters to return
 }
 
 // getJSON is the response to a get. Free and ExpiresIn are omitted if the leader's version does not
@@ -58,14 +58,14 @@ func (op *operation) get(ctx context.Context, req transport.GetRequest) (got tra
 
 type listRequest struct {
 	Prefix string `json:"prefix"`
-	After  string `json:"after"` // the last name of the page before
+	After  string `json:"after"` // last name of the previous page
 	Line   int    `json:"line"`
 }
 
 // pageJSON is a page of a list.
 type pageJSON struct {
 	Semaphores []semaphoreJSON `json:"semaphores"`
-	Next       string          `json:"next,omitempty"` // what to give as "after" for the next page; left out on the last one
+	Next       string          `json:"next,omitempty"` // value of "after" for the next page; omitted on the last page
 }
 
 func (a *api) list(r *http.Request, req *listRequest) (answer, error) {

@@ -35,7 +35,8 @@ func TestLifeOfALock(t *testing.T) {
 	}
 }
 
-// A client that searches an answer for "token" does not take a refusal for a grant, whatever the holder calls itself.
+// A client that searches a response for "token" must not mistake a rejection for a grant, whatever the
+// holder's name is.
 func TestRefusalHasNoToken(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
@@ -83,7 +84,8 @@ func TestListGoesOnWhereItStopped(t *testing.T) {
 	}
 }
 
-// Whoever misspells something is told so: a lock with another timeout than its caller believes would be dangerous.
+// Invalid requests are rejected with a specific error. Ignoring a misspelled field could give a lock a
+// different TTL than its holder assumes.
 func TestMistakesAreNamed(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})

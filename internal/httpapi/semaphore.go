@@ -7,26 +7,26 @@ import (
 	"github.com/semanode/sema"
 )
 
-// semaphoreJSON is who holds a name and who waits for it. There are no holders if it is free.
+// semaphoreJSON describes the holders and waiters of a name. Holders is empty if the semaphore is free.
 type semaphoreJSON struct {
 	Name    string       `json:"name"`
-	Holders []holderJSON `json:"holders"` // some of them, the oldest first
-	Holding int          `json:"holding"` // how many hold
+	Holders []holderJSON `json:"holders"` // oldest first; may be truncated
+	Holding int          `json:"holding"` // total number of holders
 	Line    []ticketJSON `json:"line,omitempty"`
-	Waiting int          `json:"waiting"` // how many wait
+	Waiting int          `json:"waiting"` // total number of waiters
 	// See [sema.Info.PermitUsage].
 	PermitsInUse int `json:"permitsInUse,omitempty"`
 	PermitLimit  int `json:"permitLimit,omitempty"`
 }
 
-// holderJSON is one of those who hold.
+// holderJSON describes one holder.
 type holderJSON struct {
 	Owner       string    `json:"owner"`
 	HolderToken token     `json:"holderToken"`
 	Timeout     duration  `json:"timeout"`
 	ExpiresAt   time.Time `json:"expiresAt,omitzero"`
 	CreatedAt   time.Time `json:"createdAt,omitzero"`
-	UpdatedAt   time.Time `json:"updatedAt,omitzero"` // the last touch
+	UpdatedAt   time.Time `json:"updatedAt,omitzero"` // last renewal
 	Expired     bool      `json:"expired,omitempty"`  // past its deadline, but not reclaimed yet
 	Permits     int       `json:"permits,omitempty"`
 	Weight      int       `json:"weight,omitempty"`
@@ -47,7 +47,7 @@ func holderToJSON(info sema.Info) holderJSON {
 	}
 }
 
-// ticketJSON is a place in line.
+// ticketJSON describes one waiter.
 type ticketJSON struct {
 	Position int       `json:"position"` // 1 is next
 	Owner    string    `json:"owner"`
@@ -69,8 +69,8 @@ func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 	return out
 }
 
-// semaphoreOf returns what is known of a held semaphore from one of its holds. holders are some of all that it has, and
-// may be empty if the hold is the only one.
+// semaphoreOf describes a held semaphore, given one of its locks. holders may be a truncated list, and
+// may be empty if info is the only holder.
 func semaphoreOf(info sema.Info, holders []sema.Info, line []sema.Ticket) sema.Semaphore {
 	if len(holders) == 0 {
 		holders = []sema.Info{info}

@@ -7,13 +7,14 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// statusJSON is the status of a cluster. Term and CommitIndex are the leader's, 0 if there is none.
+// statusJSON is the status of a cluster. Term and CommitIndex are the leader's, or 0 if there is no
+// leader.
 type statusJSON struct {
 	ClusterID   string     `json:"clusterId"`
 	Term        uint64     `json:"term"`
 	CommitIndex uint64     `json:"commitIndex"`
 	Nodes       []nodeJSON `json:"nodes"`
-	Warnings    []string   `json:"warnings,omitempty"` // if the nodes differ in their access control
+	Warnings    []string   `json:"warnings,omitempty"` // set if the nodes' access control settings differ
 }
 
 type nodeJSON struct {
@@ -25,8 +26,8 @@ type nodeJSON struct {
 	Term         uint64    `json:"term"`
 	CommitIndex  uint64    `json:"commitIndex"`
 	AppliedIndex uint64    `json:"appliedIndex"`
-	Error        string    `json:"error,omitempty"` // why it is unreachable
-	Room         *roomJSON `json:"room,omitempty"`  // left out if the node does not tell
+	Error        string    `json:"error,omitempty"` // why the node is unreachable
+	Room         *roomJSON `json:"room,omitempty"`  // omitted if the node does not report it
 	Access       string    `json:"access,omitempty"`
 }
 

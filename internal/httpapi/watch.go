@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// streamAlive is how often something is sent in a stream without news. Proxies close connections that are silent for
-	// longer than about a minute.
+	// heartbeatInterval is how often an idle stream sends a comment. Proxies close connections that are
+	// idle for about a minute.
 	streamAlive = 15 * time.Second
-	// streamWriteTime is how long a reader may take for a piece of a stream.
+	// streamWriteTime limits each write to a stream.
 	streamWriteTime = 30 * time.Second
 )
 
@@ -28,20 +28,20 @@ type watchRequest struct {
 	Prefix string `json:"prefix"`
 }
 
-// changeJSON is what has changed. Fields without a value are left out.
+// changeJSON is one event of a watch. Empty fields are omitted.
 type changeJSON struct {
-	Restart    bool             `json:"restart,omitempty"` // what was told before counts no more
+	Restart    bool             `json:"restart,omitempty"` // the watcher must discard its state
 	Semaphores []semaphoreJSON  `json:"semaphores,omitempty"`
 	Ended      []endedWatchJSON `json:"ended,omitempty"`
-	Synced     bool             `json:"synced,omitempty"` // all that there was has been told
+	Synced     bool             `json:"synced,omitempty"` // the initial state is complete
 }
 
-// endedWatchJSON is a hold that ended otherwise than by its holder's wish.
+// endedWatchJSON describes a lock that expired or was force-released.
 type endedWatchJSON struct {
 	Name        string    `json:"name"`
 	Owner       string    `json:"owner"`
 	HolderToken token     `json:"holderToken"`
-	Forced      bool      `json:"forced,omitempty"` // by an administrator; otherwise its time was over
+	Forced      bool      `json:"forced,omitempty"` // false if the lock expired
 	At          time.Time `json:"at,omitzero"`
 }
 
@@ -109,7 +109,8 @@ func (op *operation) watch(ctx context.Context, req transport.WatchRequest, chan
 	}
 }
 
-// sendChanges writes the stream. An error that comes before anything else is answered like any other.
+// sendChanges writes the event stream. An error before the first event is sent as an ordinary error
+// response.
 func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan change) {
 	s := eventStream{w: w, control: http.NewResponseController(w)}
 	alive := time.NewTicker(streamAlive)
@@ -161,7 +162,7 @@ func (s *eventStream) sendText(text string) error {
 		s.begun = true
 		header := s.w.Header()
 		header.Set("Content-Type", "text/event-stream")
-		header.Set("X-Accel-Buffering", "no") // nginx would collect events otherwise
+		header.Set("X-Accel-Buffering", "no") // stops nginx from buffering events
 	}
 	_ = s.control.SetWriteDeadline(time.Now().Add(streamWriteTime)) // not supported in unit tests
 	if _, err := s.w.Write([]byte(text)); err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// instantService is a service that answers at once.
+// instantService is a service that responds immediately.
 type instantService struct{}
 
 func (instantService) TryAcquire(context.Context, string) (bool, error) { return true, nil }

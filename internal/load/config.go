@@ -31,14 +31,14 @@ type Config struct {
 	Duration time.Duration
 	// Warmup is how long the load runs before the measurement begins.
 	Warmup time.Duration
-	// Rate is how many units are started per second, by all workers together. With 0, each worker
-	// starts the next unit when the last one is finished.
+	// Rate is the number of units that all workers together start per second. If it is 0, each worker
+	// starts its next unit as soon as the previous one finishes.
 	Rate float64
-	// Prefix is the beginning of all names. Each run needs its own; if empty, [NewPrefix] makes
-	// one.
+	// Prefix is the prefix of all lock names. Each run needs its own. If it is empty, [NewPrefix]
+	// generates one.
 	Prefix string
-	// Patience is the time limit for each of three things: the set-up, the units that are still
-	// running at the end, and the clean-up. 0 means 10 s.
+	// Patience is the time limit for each of three phases: setup, waiting for units that are still
+	// running at the end, and cleanup. The default is 10 s.
 	Patience time.Duration
 	// Progress, if set, is called about once a second, by the goroutine that called Run.
 	Progress func(Progress)
@@ -47,17 +47,17 @@ type Config struct {
 // Progress is the state of a run.
 type Progress struct {
 	Elapsed   time.Duration // since the load began
-	Warmup    bool          // the measurement has not begun yet
-	Cycles    int64         // units that have succeeded, with those of the warm-up
-	PerSecond float64       // units that succeeded since the last Progress
-	Errors    int64         // units that have failed, with those of the warm-up
-	Backlog   int64         // units that should have begun by now and have not
+	Warmup    bool          // the measurement has not started yet
+	Cycles    int64         // successful units, including the warm-up
+	PerSecond float64       // rate of successful units since the last Progress
+	Errors    int64         // failed units, including the warm-up
+	Backlog   int64         // units that are due but have not started
 }
 
-// NewPrefix returns a random prefix, which no other run has.
+// NewPrefix returns a unique random prefix.
 func NewPrefix() string { return "bench/" + strings.ToLower(rand.Text()[:12]) }
 
-// Validate reports every fault at once, joined. Each is a [sema.InvalidError].
+// Validate returns all errors, joined. Each is a [sema.InvalidError].
 func (c Config) Validate() error {
 	var faults []error
 	check := func(ok bool, field, value, limit string) {
@@ -96,7 +96,7 @@ func list(modes []Mode) string {
 	return strings.Join(words, " or ")
 }
 
-// The names of the semaphores of a run: each worker's own two, and the one that all share.
+// Each worker has two lock names of its own, and all workers share a third.
 func ownName(prefix string, worker int) string  { return fmt.Sprintf("%s/%d", prefix, worker) }
 func keptName(prefix string, worker int) string { return ownName(prefix, worker) + "/kept" }
 func sharedName(prefix string) string           { return prefix + "/shared" }

@@ -16,7 +16,7 @@ func TestValidate(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func(*load.Config)
-		want   []string // expected faults; none if the config is valid
+		want   []string // expected errors; none if the config is valid
 	}{
 		{"least", func(*load.Config) {}, nil},
 		{"most", func(c *load.Config) {

@@ -71,8 +71,8 @@ func TestCtrlCBeforeTheLoad(t *testing.T) {
 	})
 }
 
-// Run waits for units that are unfinished at the end. Those that do not end within the patience
-// have failed, unless they wait in line.
+// Run waits for units that are still running at the end. Those that exceed Config.Patience fail, unless
+// they are waiting in a queue.
 func TestLastUnitsAreAwaited(t *testing.T) {
 	hang := func(d time.Duration) func(string, time.Duration) (time.Duration, error) {
 		return func(op string, at time.Duration) (time.Duration, error) {

@@ -60,7 +60,7 @@ func (s *service) expectNothingHeld(t *testing.T) {
 	}
 }
 
-// endAllHolds ends all holds. It is for use in call, which runs with mu held.
+// releaseAll frees all locks. It is for use in call, which runs with mu held.
 func (s *service) endAllHolds() {
 	for _, sem := range s.all {
 		sem.free()
@@ -183,7 +183,7 @@ func inVirtualTime(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, test)
 }
 
-// mustRun runs a load, and fails the test if that returns an error or leaves a hold behind.
+// mustRun runs a load, and fails the test if it returns an error or leaves a lock behind.
 func mustRun(t *testing.T, s *service, cfg load.Config) load.Result {
 	t.Helper()
 	r, err := load.Run(t.Context(), cfg, s.dial)

@@ -14,7 +14,7 @@ import (
 
 const ms = time.Millisecond
 
-// Every mode makes the calls that it should, at the rate that calls of a millisecond allow.
+// Every mode makes the expected calls, at the rate that a latency of 1 ms allows.
 func TestModes(t *testing.T) {
 	const workers, seconds = 4, 10
 	for _, test := range []struct {
@@ -27,7 +27,7 @@ func TestModes(t *testing.T) {
 		{load.Poll, workers * 1000, 1, map[string]float64{"acquire": 1}},
 		{load.Touch, workers * 1000, 1, map[string]float64{"touch": 1}},
 		{load.Mixed, workers * 10 / 0.014, 1, map[string]float64{"acquire": 0.6, "release": 0.4, "touch": 0.3, "get": 0.1}},
-		// Only the release keeps the others waiting: their requests are in the line already.
+		// Only the release delays the other workers, whose requests are already queued.
 		{load.Handoff, 1000, workers - 1, map[string]float64{"lock": 1, "release": 1}},
 	} {
 		t.Run(string(test.mode), func(t *testing.T) {
@@ -75,8 +75,8 @@ func TestStallWithAndWithoutRate(t *testing.T) {
 	})
 }
 
-// At a rate beyond what the service can do, the backlog grows, its delay counts in the latency, and
-// what is left of it is reported as unfinished.
+// If the rate exceeds the service's capacity, the backlog grows and adds to the latency. What remains
+// of it is reported as unfinished.
 func TestBacklogIsReported(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := mustRun(t, newService(callsTaking(10*ms)), load.Config{Mode: load.Cycle, Workers: 1, Duration: 10 * time.Second, Rate: 100})
@@ -155,7 +155,7 @@ func TestErrorsCountApart(t *testing.T) {
 	})
 }
 
-// Workers send fewer and fewer requests to a service that is gone.
+// Workers back off when the service is down.
 func TestWorkersPauseAfterErrors(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		gone := errors.New("connection refused")
@@ -211,7 +211,7 @@ func TestPollWithoutLocks(t *testing.T) {
 	})
 }
 
-// If a poll acquires the semaphore, that is an error: nobody held it.
+// A successful poll is an error, because another client should hold the lock.
 func TestPollThatAcquires(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var s *service
@@ -228,7 +228,7 @@ func TestPollThatAcquires(t *testing.T) {
 	})
 }
 
-// A worker that has lost its hold reports one error, acquires it again and goes on.
+// A worker that has lost its lock reports one error, acquires it again and continues.
 func TestTouchAfterALoss(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var s *service
@@ -247,7 +247,7 @@ func TestTouchAfterALoss(t *testing.T) {
 	})
 }
 
-// If a release fails, the next unit or the clean-up releases the hold.
+// If a release fails, the next unit or the cleanup retries it.
 func TestFailedReleaseIsRepeated(t *testing.T) {
 	for _, mode := range load.Modes() {
 		t.Run(string(mode), func(t *testing.T) {

@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// Mode is what every worker repeats.
+// Mode selects the operation that each worker repeats.
 type Mode string
 
 const (
-	// Cycle acquires and releases a semaphore of the worker's own.
+	// Cycle acquires and releases the worker's own lock.
 	Cycle Mode = "cycle"
-	// Handoff waits in line for one semaphore that all workers want, and releases it at once. The
-	// latency is that of the wait.
+	// Handoff waits for a lock that all workers contend for, and releases it immediately. The latency
+	// is that of the wait.
 	Handoff Mode = "handoff"
-	// Poll tries to acquire a semaphore that somebody else holds during the whole run. A unit is
-	// one refusal.
+	// Poll tries to acquire a lock that another client holds throughout the run. A unit is one rejected
+	// acquire.
 	Poll Mode = "poll"
-	// Touch touches a semaphore that the worker holds during the whole run.
+	// Touch renews a lock that the worker holds throughout the run.
 	Touch Mode = "touch"
-	// Mixed repeats ten units: four of Cycle, three of Touch, two of Poll, and one that asks who
-	// holds the semaphore that is polled.
+	// Mixed repeats ten units: four of Cycle, three of Touch, two of Poll, and one read of the polled
+	// lock.
 	Mixed Mode = "mixed"
 )
 
-// Modes returns all of them.
+// Modes returns all modes.
 func Modes() []Mode { return []Mode{Cycle, Handoff, Poll, Touch, Mixed} }
 
-// unit does one unit for a worker and returns the time at which its latency ends.
+// unit performs one operation and returns the time at which its latency ends.
 type unit func(w *worker, ctx context.Context) (time.Duration, error)
 
 // units are the units that a worker repeats, in order.
@@ -41,10 +41,10 @@ var units = map[Mode][]unit{
 	Mixed:   {cycle, touch, cycle, poll, cycle, touch, get, cycle, touch, poll},
 }
 
-// holdsOwn reports whether each worker holds a semaphore of its own during the whole run.
+// holdsOwn reports whether each worker holds its own lock throughout the run.
 func (m Mode) holdsOwn() bool { return m == Touch || m == Mixed }
 
-// holdsShared reports whether somebody else holds the shared semaphore during the whole run.
+// holdsShared reports whether an extra client holds the shared lock throughout the run.
 func (m Mode) holdsShared() bool { return m == Poll || m == Mixed }
 
 func cycle(w *worker, ctx context.Context) (time.Duration, error) {
@@ -76,7 +76,7 @@ func poll(w *worker, ctx context.Context) (time.Duration, error) {
 }
 
 func touch(w *worker, ctx context.Context) (time.Duration, error) {
-	if !w.kept.held { // it was lost: the last touch failed
+	if !w.kept.held { // the last renewal failed, so the lock is lost
 		if err := w.acquire(ctx, &w.kept); err != nil {
 			return 0, err
 		}

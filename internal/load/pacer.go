@@ -8,21 +8,20 @@ import (
 	"time"
 )
 
-// timerError is how late Go's timers may fire: in an idle process, the runtime waits in whole
-// milliseconds. So the rest of a wait is left to a [sleeper].
+// timerError is how late Go's timers may fire, because an idle runtime sleeps in whole milliseconds. A
+// [sleeper] handles this last part of each wait.
 const timerError = 1500 * time.Microsecond
 
-// pacer tells the workers when units are due, from a goroutine of its own. Its channel has no
-// buffer: while all workers are busy, the pacer waits for one, and units that become due meanwhile
-// are only counted.
+// pacer hands due units to the workers from its own goroutine. Its channel is unbuffered: while all
+// workers are busy, the pacer blocks, and units that become due in the meantime are only counted.
 type pacer struct {
 	run  *run
 	rate float64
 	due  chan time.Duration // carries the time at which the next unit is due
 	next atomic.Int64       // number of the next unit to be started
 
-	// Units that were due within the window and have not begun, and how late the oldest was. Set at
-	// the end.
+	// At the end of the run, backlog is the number of units that were due within the window but never
+	// started, and oldest is how late the first of them was.
 	backlog int64
 	oldest  time.Duration
 }
@@ -81,7 +80,7 @@ func (p *pacer) skipWarmup() {
 	}
 }
 
-// sleepUntil waits until at. It reports whether the run stopped before.
+// sleepUntil waits until at. It reports whether the run stopped first.
 func (p *pacer) sleepUntil(at time.Duration, timer *time.Timer, fine sleeper) (over bool, err error) {
 	for {
 		left := at - p.run.now()
@@ -103,7 +102,7 @@ func (p *pacer) sleepUntil(at time.Duration, timer *time.Timer, fine sleeper) (o
 	}
 }
 
-// overdue returns how many units are due by now and have not begun.
+// overdue returns the number of units that are due but have not started.
 func (p *pacer) overdue() int64 { return max(0, p.dueBy(p.run.now())-p.next.Load()) }
 
 // countBacklog counts the units that were due within the window and have not begun.

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxRecorders limits the memory for histograms to 15 MB. If there are more workers, several
-	// share a recorder; they seldom need it at the same time.
+	// maxRecorders limits the memory for histograms to 15 MB. Additional workers share recorders, with
+	// little contention.
 	maxRecorders = 64
 	// maxErrorTexts is how many different errors are reported.
 	maxErrorTexts = 5
@@ -26,13 +26,13 @@ const (
 
 // recorder counts the units of one or several workers.
 type recorder struct {
-	// for the progress, with those of the warm-up
+	// These counters include the warm-up, and are used for progress reports.
 	allFinished, allFailed atomic.Int64
 
 	mu         sync.Mutex // seldom contended, see maxRecorders
 	cycles     int64
 	latencies  *hdrhistogram.Histogram
-	max        time.Duration // not rounded, as the histogram's values are
+	max        time.Duration // exact, unlike the histogram's values
 	errors     int64
 	errorTexts []string
 	unfinished int64
@@ -69,7 +69,7 @@ func (r *recorder) failed(of *run, now time.Duration, err error) {
 	}
 }
 
-// countError is called with mu held.
+// countError counts a failed unit. The caller holds mu.
 func (r *recorder) countError(err error) {
 	r.errors++
 	r.addText(err.Error())
@@ -81,8 +81,8 @@ func (r *recorder) addText(text string) {
 	}
 }
 
-// cutOff counts a unit that did not end within Config.Patience. It counts as unfinished, not as
-// failed, if it waited in line, or if the run was ended early.
+// cutOff counts a unit that did not finish within Config.Patience. It counts as unfinished rather than
+// failed if it was waiting in a queue or the run was interrupted.
 func (r *recorder) cutOff(of *run, began, now time.Duration, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +97,7 @@ func (r *recorder) cutOff(of *run, began, now time.Duration, err error) {
 // merge adds what another recorder counted. Neither may be in use.
 func (r *recorder) merge(from *recorder) {
 	r.cycles += from.cycles
-	r.latencies.Merge(from.latencies) // complete, as both have the same range
+	r.latencies.Merge(from.latencies) // drops nothing, because both have the same range
 	r.max = max(r.max, from.max)
 	r.errors += from.errors
 	for _, text := range from.errorTexts {
@@ -107,8 +107,8 @@ func (r *recorder) merge(from *recorder) {
 	r.oldest = max(r.oldest, from.oldest)
 }
 
-// quantile returns a quantile of the latencies. The histogram rounds up, so the maximum, which is
-// exact, limits it.
+// quantile returns a quantile of the latencies. The histogram rounds up, so the result is capped at the
+// exact maximum.
 func (r *recorder) quantile(percent float64) time.Duration {
 	return min(time.Duration(r.latencies.ValueAtQuantile(percent)), cmp.Or(r.max, maxLatency))
 }

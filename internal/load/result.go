@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Result is what a run measured. Its JSON fields are stable: new ones may be added, none are
-// renamed.
+// Result holds the measurements of a run. Its JSON fields are stable: new ones may be added, but none
+// are renamed.
 type Result struct {
-	// CyclesPerSecond is Cycles over Seconds.
+	// CyclesPerSecond is Cycles divided by Seconds.
 	CyclesPerSecond float64 `json:"cyclesPerSecond"`
 	// P50Ms and P99Ms are quantiles of the latency, to three digits, and MaxMs is the maximum, all
 	// in milliseconds. They are 0 if Samples is 0.
@@ -28,12 +28,12 @@ type Result struct {
 	Cycles int64 `json:"cycles"`
 	// Samples is the number of measured latencies.
 	Samples int64 `json:"samples"`
-	// Unfinished is how many units were due or waited in line, and had not ended when the run did.
-	// UnfinishedOldestMs is for how long the oldest of them had been due or waiting. They are in no
-	// latency. If there are many, the load was more than the service can do.
+	// Unfinished is the number of units that were due or queued but had not finished when the run
+	// ended. UnfinishedOldestMs is the age of the oldest. These units are excluded from the latency. A
+	// high number means that the load exceeded the service's capacity.
 	Unfinished         int64   `json:"unfinished"`
 	UnfinishedOldestMs float64 `json:"unfinishedOldestMs"`
-	// ErrorTexts are the texts of the first five different errors.
+	// ErrorTexts holds the first five distinct error messages.
 	ErrorTexts []string `json:"errorTexts"`
 }
 

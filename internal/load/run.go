@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// patienceInterrupted replaces Config.Patience when the run is ended early, because then somebody
-// waits for it to return.
+// patienceInterrupted replaces Config.Patience when the run is interrupted, because a user is then
+// waiting for it to exit.
 const patienceInterrupted = time.Second
 
-// run is one call of Run.
+// run holds the state of one call to Run.
 type run struct {
 	cfg       Config
 	workers   []*worker
@@ -23,23 +23,23 @@ type run struct {
 	pacer     *pacer // nil without a rate
 
 	epoch                  time.Time     // start of the run; all times are relative to it
-	loadStart, windowStart time.Duration // start of the load, and of the window of measurement
+	loadStart, windowStart time.Duration // start of the load and of the measurement window
 	windowEnd              atomic.Int64  // a time.Duration; earlier if the run is ended early
 	interrupted            atomic.Bool
 
-	unitCtx context.Context // of all units
+	unitCtx context.Context // context of all units
 	cancel  context.CancelCauseFunc
-	stop    chan struct{} // closed when no unit is to begin any more
-	failed  chan error    // holds the first error that makes the run pointless
+	stop    chan struct{} // closed when no more units should start
+	failed  chan error    // receives the first error that invalidates the run
 }
 
-// Run puts the load on the service and measures it. It calls dial for the workers 0 to Workers-1,
-// one after the other. For [Poll] and [Mixed] it calls dial once more, with the number Workers, for
-// the one who holds the semaphore that is polled.
+// Run generates the load and measures it. It calls dial sequentially for workers 0 to Workers-1. For
+// [Poll] and [Mixed] it calls dial once more, with the number Workers, for the client that holds the
+// polled lock.
 //
-// If ctx ends during the load, the Result covers the time until then and err is nil. At the end Run
-// releases all holds and closes all Lockers. If that fails, the Result is still valid, and err says
-// what was left behind.
+// If ctx is done during the load, the Result covers the time until then and err is nil. Run finally
+// releases all locks and closes all Lockers. If that fails, the Result is still valid, and err
+// describes what was left behind.
 func Run(ctx context.Context, cfg Config, dial func(worker int) (Locker, error)) (result Result, err error) {
 	if err := cfg.Validate(); err != nil {
 		return Result{}, err
@@ -75,10 +75,10 @@ func newRun(cfg Config) *run {
 // now returns the time since the start of the run.
 func (r *run) now() time.Duration { return time.Since(r.epoch) }
 
-// windowEndsAt returns the end of the window of measurement.
+// windowEndsAt returns the end of the measurement window.
 func (r *run) windowEndsAt() time.Duration { return time.Duration(r.windowEnd.Load()) }
 
-// fail ends the run with an error, because a measurement would be pointless.
+// fail aborts the run with an error that invalidates the measurement.
 func (r *run) fail(err error) {
 	select {
 	case r.failed <- err:
@@ -86,7 +86,7 @@ func (r *run) fail(err error) {
 	}
 }
 
-// explain adds the mode to an error that says that the service does not support an operation.
+// explain adds the mode to an error about an unsupported operation.
 func (r *run) explain(err error) error {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return fmt.Errorf("mode %s is not supported by this service: %w", r.cfg.Mode, err)
@@ -121,12 +121,12 @@ func (r *run) open(ctx context.Context, dial func(worker int) (Locker, error)) e
 	return nil
 }
 
-// maxConcurrent is how many workers are set up or cleaned up at the same time: enough to be quick,
-// without putting much load on the service.
+// maxConcurrent limits how many workers are set up or cleaned up concurrently. It is high enough to be
+// fast without loading the service much.
 const maxConcurrent = 256
 
-// each calls do for all workers, many at the same time, and waits. It returns the first error and
-// how many more there were.
+// each calls do for all workers concurrently and waits. It returns the first error, with the number of
+// further ones.
 func (r *run) each(do func(*worker) error) error {
 	workers := r.workers
 	if r.holder != nil {
@@ -153,7 +153,7 @@ func (r *run) each(do func(*worker) error) error {
 	return fmt.Errorf("%w (and %d more)", errs[0], len(errs)-1)
 }
 
-// prepare acquires all that is held during the whole run.
+// prepare acquires the locks that are held throughout the run.
 func (r *run) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Patience)
 	defer cancel()
@@ -229,8 +229,8 @@ func (r *run) load(ctx context.Context) error {
 // errCutOff is the cause with which the context of unfinished units ends.
 var errCutOff = errors.New("cut off")
 
-// watch waits until the window is over or ctx has ended, and reports the progress. It returns an
-// error if one makes the run pointless.
+// watch reports progress until the window ends or ctx is done. It returns the error that aborted the
+// run, if any.
 func (r *run) watch(ctx context.Context) error {
 	windowOver := time.NewTimer(r.cfg.Warmup + r.cfg.Duration)
 	defer windowOver.Stop()

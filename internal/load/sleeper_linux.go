@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerFile is a timer of the kernel in the form of a file. While it runs, only a goroutine waits,
-// not a thread, and the runtime is woken as by a socket. So it is as precise as the kernel.
+// timerFile is a timerfd. The runtime polls it like a socket, so it blocks only a goroutine and is as
+// precise as the kernel's timers.
 type timerFile struct {
 	file *os.File
 	raw  int

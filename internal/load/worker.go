@@ -8,27 +8,27 @@ import (
 )
 
 var (
-	// errHeld means that an acquire was refused, as it should be in [Poll].
+	// errHeld means that an acquire was rejected, which is expected in [Poll].
 	errHeld = errors.New("acquire: held by another client")
-	// errNotHeld means that an acquire succeeded although somebody else should hold the semaphore.
+	// errNotHeld means that an acquire succeeded although another client should hold the lock.
 	errNotHeld = errors.New("acquire: granted although another client holds the lock")
 )
 
-// After an error, a worker without a rate pauses, longer and longer while errors go on. Otherwise
-// it would send a million requests per second to a service that is gone.
+// Without a rate, a worker backs off exponentially after errors. Otherwise it would send a million
+// requests per second to a service that is down.
 const (
 	firstPause   = time.Millisecond
 	longestPause = 500 * time.Millisecond
 )
 
-// hold is a semaphore that a worker holds or may hold.
+// hold tracks a lock that a worker holds or may hold.
 type hold struct {
 	name    string
-	held    bool // certainly
-	mayHold bool // possibly, so it has to be released
+	held    bool // known to be held
+	mayHold bool // possibly held, so it must be released
 }
 
-// worker does one unit after the other, in a goroutine of its own.
+// worker runs units sequentially in its own goroutine.
 type worker struct {
 	run      *run
 	locker   Locker
@@ -41,7 +41,7 @@ type worker struct {
 	shared hold // Handoff, Poll
 }
 
-// acquire tries to acquire h. It returns errHeld if somebody else holds it.
+// acquire tries to acquire h. It returns errHeld if another client holds it.
 func (w *worker) acquire(ctx context.Context, h *hold) error {
 	if h.mayHold { // the last operation on it failed
 		if err := w.release(ctx, h); err != nil {
@@ -107,7 +107,7 @@ func (w *worker) holdShared(ctx context.Context) error {
 	return err
 }
 
-// cleanUp releases all that the worker holds or may hold.
+// cleanUp releases every lock that the worker holds or may hold.
 func (w *worker) cleanUp(ctx context.Context) error {
 	var errs []error
 	for _, h := range []*hold{&w.own, &w.kept, &w.shared} {
@@ -120,7 +120,7 @@ func (w *worker) cleanUp(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// work does units until the run stops.
+// work runs units until the run stops.
 func (w *worker) work() {
 	pause := firstPause
 	for {
@@ -138,7 +138,7 @@ func (w *worker) work() {
 	}
 }
 
-// doUnit does one unit, whose latency counts from began. It returns false if the unit failed.
+// doUnit runs one unit, whose latency counts from began. It returns false if the unit failed.
 func (w *worker) doUnit(began time.Duration) bool {
 	do := w.units[w.nextUnit]
 	w.nextUnit = (w.nextUnit + 1) % len(w.units)

@@ -1,15 +1,15 @@
-// Package tally has the type of one exported field, transport.CallsOf.Took, whose path is
-// part of the API. Everything else about histograms is in internal/telemetry/histogram.
+// Package tally defines the type of the exported field transport.CallsOf.Took. It exists only because
+// its import path is part of the released API. Histograms are implemented in
+// internal/telemetry/histogram.
 package tally
 
-// Snapshot is what a histogram has counted.
+// Snapshot holds the counts of a histogram at one point in time.
 type Snapshot struct {
 	Count uint64
-	// Sum is the sum of the values. Durations are rounded to microseconds for it, because in
-	// nanoseconds ten thousand locks would fill 64 bits within eleven days. After 292,000 years the
-	// sum starts again at zero, as after a restart; a million locks that are always held take 106
-	// days for that.
+	// Sum is the sum of the values. Durations are accumulated in microseconds, because in nanoseconds
+	// 10,000 held locks would overflow 64 bits within 11 days. The sum wraps to zero after 292,000
+	// years, which looks like a restart. With a million locks held continuously, that takes 106 days.
 	Sum float64
-	// Upto is, for each bound, the number of values up to it.
+	// Upto maps each bucket's upper bound to the number of values that are less than or equal to it.
 	Upto map[int64]uint64
 }

@@ -15,8 +15,8 @@ import (
 //go:embed static
 var files embed.FS
 
-// policy lets the page load its own files only, and no other page show it in a frame. No text can become a script, as
-// there is nothing that the browser would make HTML of.
+// policy is the Content Security Policy. It allows only the UI's own files and forbids framing. It also
+// disables the DOM APIs that parse strings as HTML, so that no text can become a script.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -25,7 +25,7 @@ func Handler() http.Handler {
 	served := map[string]file{}
 	entries, err := files.ReadDir("static")
 	if err != nil {
-		panic(err) // it is in the program
+		panic(err) // the directory is embedded
 	}
 	for _, e := range entries {
 		content, err := files.ReadFile("static/" + e.Name())
@@ -61,7 +61,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 		"Referrer-Policy":              "no-referrer",
 		"Cross-Origin-Opener-Policy":   "same-origin",
 		"Cross-Origin-Resource-Policy": "same-origin",
-		"Cache-Control":                "no-cache", // ask each time, so that the files are of one version
+		"Cache-Control":                "no-cache", // always revalidate, so that all files come from one version
 		"ETag":                         f.etag,
 	} {
 		w.Header().Set(name, value)
@@ -69,7 +69,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(f.content))
 }
 
-// contentTypes are not those of package mime, which asks the machine.
+// contentTypes replaces package mime, whose results depend on the machine's configuration.
 var contentTypes = map[string]string{
 	".css":  "text/css; charset=utf-8",
 	".html": "text/html; charset=utf-8",

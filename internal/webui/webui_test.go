@@ -17,7 +17,7 @@ func get(t *testing.T, path, etag string) *httptest.ResponseRecorder {
 	return w
 }
 
-// Every file that another one names is served, and allows nothing from elsewhere.
+// Every referenced file is served, with an ETag and a strict Content Security Policy.
 func TestFiles(t *testing.T) {
 	named := regexp.MustCompile(`(?:src|href)="([^"]+)"|from '\./([^']+)'`)
 	todo, seen := []string{"/"}, map[string]bool{}

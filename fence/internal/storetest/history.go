@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// What a resource can do wrong.
+// The violations that a resource can commit.
 const (
 	GoodRefused    = "it rejected a valid holder"
 	LateAfterLater = "it accepted a late write after a write by a holder that acquired the lock after that grant ended"
@@ -21,20 +21,21 @@ const (
 	LateTooMany    = "it accepted a late write that took the number of writers above the permit limit"
 )
 
-// allNamed is how many holders beside it a fence names in a cluster. In some histories it is fewer.
+// maxConcurrent is the number of concurrent holders that a real cluster lists in a fence. Some
+// histories use fewer.
 const allNamed = 100
 
-// Writer is a holder that writes, or one that was.
+// Writer is a current or former holder that writes to the resource.
 type Writer struct {
 	Fence     string
 	Token     uint64
 	Exclusive bool
 }
 
-// Histories plays random histories, each on a new resource that place returns, and fails on any
-// error that is not allowed. It plays n with the cluster's fence length. It plays n more with fences
-// of at most three numbers, so that holders share fence IDs and some late writes are accepted. Those
-// switch from the rule of feature level 3 to the current one at a random token.
+// Histories runs random histories, each on a new resource from newResource, and fails on any violation
+// that is not allowed. It runs n with the cluster's fence length. It runs n more with fences of at most
+// three numbers, so that holders share fence IDs and some late writes are accepted. Those switch from
+// the rule of feature level 3 to the current one at a random token.
 func Histories(t *testing.T, n int, place func() func(Writer) bool, allowed ...string) {
 	t.Helper()
 	seed := rand.Uint64()
@@ -77,8 +78,9 @@ func LargePool(t *testing.T, write func(Writer) bool) {
 	}
 }
 
-// History lets holders come, go and write at random, also after their holds have ended, as after a pause. All hold the same
-// semaphore, and write lets them write to one resource. It returns what went wrong, with the story up to there.
+// History runs one random history in which clients acquire a semaphore, lose it and write to one
+// resource. Clients also write after they have lost the lock, as they would after a pause. History
+// returns each violation with the trace that led to it.
 func History(random *rand.Rand, named int, write func(Writer) bool) (wrong map[string]string) {
 	s := semaphore{named: named, terms: worlds[random.IntN(len(worlds))], upgrade: random.Uint64N(10)}
 	var story []string
@@ -115,7 +117,7 @@ func History(random *rand.Rand, named int, write func(Writer) bool) (wrong map[s
 	return wrong
 }
 
-// worlds are what holders of one semaphore ask for.
+// optionSets lists combinations of lock options. All clients of one history choose from the same set.
 var worlds = [][]sema.Terms{
 	{{}},
 	{{Permits: 3}},
@@ -126,11 +128,11 @@ var worlds = [][]sema.Terms{
 	{{}, {Permits: 2}, {Permits: 4}, {Permits: 8, Weight: 3}, {Shared: true}, {Shared: true}, {Shared: true}},
 }
 
-// semaphore is a model of one that several may hold, without a line.
+// semaphore models a counting semaphore without a queue.
 type semaphore struct {
 	terms []sema.Terms
 	named int
-	last  uint64 // token
+	last  uint64 // last token granted
 	all   []*holder
 
 	upgrade uint64 // the last token that is granted at feature level 3
@@ -139,10 +141,10 @@ type semaphore struct {
 type holder struct {
 	terms    sema.Terms
 	token    uint64
-	numbers  []uint64 // its fence
-	ended    uint64   // the last token when it ended; 0 while it works
+	numbers  []uint64 // the holder's fence
+	ended    uint64   // the last token when the grant ended; 0 while it is active
 	retired  uint64   // the last token when its fence ID went out of use, or 0
-	finished bool     // it has ended, and still takes its permits
+	finished bool     // ended, but still occupies its permits
 	written  bool
 }
 
@@ -158,7 +160,7 @@ func (h *holder) takesAndTolerates() (weight, permits int) {
 	return max(1, h.terms.Weight), max(1, h.terms.Permits)
 }
 
-// fits reports whether these holders may hold at the same time.
+// fits reports whether the holders can hold the semaphore concurrently.
 func fits(holders ...*holder) bool {
 	sum, most := 0, 1<<30
 	for _, h := range holders {
@@ -210,7 +212,7 @@ func (s *semaphore) end(h *holder) {
 	}
 }
 
-// faults judges that a write of this holder was let in, or was not.
+// violations returns the violations that result from accepting or rejecting a write by h.
 func (s *semaphore) faults(h *holder, in bool) (faults []string) {
 	if h.works() && !in {
 		return []string{GoodRefused}
@@ -239,9 +241,9 @@ func (s *semaphore) faults(h *holder, in bool) (faults []string) {
 	return faults
 }
 
-// AtOnce lets several workers write at the same time, under the holds of one random history. do asks the resource to
-// let a holder in, and calls inside while it is. It is an error if one of them is inside beside another whose hold had
-// ended before its own began.
+// Concurrent makes several workers write concurrently, using the grants of one random history. do must
+// request admission for a fence and call inside while it is admitted. The test fails if a holder is
+// admitted together with one whose grant ended before its own began.
 func AtOnce(t *testing.T, holds int, do func(fence string, inside func())) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

@@ -40,7 +40,7 @@ func Run(t *testing.T, store fence.Store) {
 	t.Run("one step", func(t *testing.T) { oneStep(t, store) })
 }
 
-// RunFences tests an empty store for holders side by side, besides what Run tests.
+// RunFences tests an empty store with concurrent holders. It complements Run.
 func RunFences(t *testing.T, store fence.FenceStore) {
 	for _, step := range []struct {
 		fence string
@@ -69,9 +69,9 @@ func RunFences(t *testing.T, store fence.FenceStore) {
 	}
 }
 
-// oneStep checks that Advance compares and stores in one step. Many goroutines advance the same
-// resource at the same time. The highest token must remain, and no goroutine may see a lower one
-// accepted after a higher one.
+// checkAtomic checks that Advance compares and stores atomically while several goroutines advance the
+// same resource. The highest token must remain, and no goroutine may see a lower token accepted after a
+// higher one.
 func oneStep(t *testing.T, store fence.Store) {
 	const workers, tokens = 4, 50
 	var wait sync.WaitGroup

@@ -1,9 +1,9 @@
-// Package boottime measures how long something took, including the time for which the machine
-// was suspended, and at the rate of the machine's own oscillator.
+// Package boottime measures elapsed time at the rate of the hardware oscillator, including time during
+// which the machine was suspended.
 //
-// The timeout of a hold is compared with the time of another machine, so Go's clock will not do.
-// It is CLOCK_MONOTONIC, which stands still while the machine is suspended, and which a time
-// service may slew, that is run up to a tenth faster or slower, to correct the wall clock.
+// Go's clock is unsuitable for TTLs, which are compared with the time on another machine. It is
+// CLOCK_MONOTONIC, which stops during a suspension, and which NTP may slew (speed up or slow down) by
+// up to 10% to correct the wall clock.
 package boottime
 
 import (
@@ -11,20 +11,21 @@ import (
 	"time"
 )
 
-// maxReading is how much time may pass between reading one clock and reading the other if the two
-// readings are to be compared. So the results of this package are exact to twice that.
+// maxReading is the longest gap allowed between readings of two clocks that are compared. The results
+// of this package are accurate to twice this value.
 const maxReading = time.Millisecond
 
-// began is when this process began. Clocks are compared by how far they have advanced since then.
+// processStart is when this process started. Clocks are compared by how far they have advanced since
+// then.
 var began = time.Now()
 
-// Time is a point in time on this machine. The zero Time is long ago.
+// Time is a point in time on this machine. The zero Time is far in the past.
 type Time struct {
-	ran       time.Duration // see Raw; more by longAgo
-	suspended time.Duration // for how long the machine had been suspended since this process began
+	ran       time.Duration // the result of Raw, plus longAgo
+	suspended time.Duration // total suspension since the process started
 }
 
-const longAgo = 1 << 61 // some seventy years
+const longAgo = 1 << 61 // about 70 years
 
 // Now returns the current time.
 func Now() Time {
@@ -35,7 +36,7 @@ func Now() Time {
 	return Time{longAgo + ran - slewed(ran), suspended()}
 }
 
-// Raw returns the time since some fixed point, which is never slewed. It stands still while the
+// Raw returns the time since an arbitrary fixed point. It is never slewed, and it stops while the
 // machine is suspended. A call costs little more than [time.Since].
 func Raw() time.Duration {
 	ran := time.Since(began)
@@ -48,15 +49,15 @@ func Raw() time.Duration {
 // Elapsed returns the time since t.
 func (t Time) Elapsed() time.Duration { return Now().Sub(t) }
 
-// Sub returns how much later t was than before.
+// Sub returns the time from before to t.
 func (t Time) Sub(before Time) time.Duration {
 	return t.ran - before.ran + t.suspended - before.suspended
 }
 
-// Suspended returns for how long the machine was suspended since t.
+// Suspended returns how long the machine has been suspended since t.
 func (t Time) Suspended() time.Duration { return Now().SuspendedSince(t) }
 
-// SuspendedSince returns for how long the machine was suspended between an earlier time and t.
+// SuspendedSince returns how long the machine was suspended between before and t.
 func (t Time) SuspendedSince(before Time) time.Duration {
 	if d := t.suspended - before.suspended; d > 2*maxReading {
 		return d
@@ -64,18 +65,18 @@ func (t Time) SuspendedSince(before Time) time.Duration {
 	return 0
 }
 
-// Until returns how long it is until d has passed since t.
+// Until returns the time that remains until d after t.
 func (t Time) Until(d time.Duration) time.Duration { return d - t.Elapsed() }
 
-// isVirtual reports whether time is that of testing/synctest, which has nothing to do with the
-// machine's clocks. It begins in the year 2000, so before this process.
+// isVirtual reports whether the caller runs in a testing/synctest bubble, whose time is unrelated to
+// the machine's clocks. Virtual time starts in the year 2000, before this process.
 func isVirtual(ran time.Duration) bool { return ran < 0 }
 
-// slewSlow is by how many millionths virtual time runs slower than the simulated machine's own rate.
+// slewSlow is the simulated slew in parts per million. See SlewSlow.
 var slewSlow atomic.Int64
 
-// SlewSlow simulates, in virtual time, a machine whose clock is slewed: Go's clock and timers run
-// slower by so many millionths than [Raw]. It is for tests, which call it before [Now].
+// SlewSlow simulates a slewed clock in virtual time: Go's clock and timers run slower than [Raw] by the
+// given parts per million. It is for tests, which must call it before [Now].
 func SlewSlow(millionths int64) { slewSlow.Store(millionths) }
 
 func virtual(ran time.Duration) time.Duration {

@@ -38,9 +38,8 @@ func TestTimeSuspendedCounts(t *testing.T) {
 	}
 }
 
-// On a machine that was not suspended, the time of suspension is exactly 0, however busy the
-// machine is. Otherwise work that is woken at the end of its hold could find a fraction of a
-// millisecond left.
+// The measured suspension must stay constant, however busy the machine is. Otherwise a goroutine that
+// wakes up when its lock expires could find a fraction of a millisecond left.
 func TestSuspendedIsStable(t *testing.T) {
 	first := suspended()
 	var busy sync.WaitGroup
@@ -57,7 +56,7 @@ func TestSuspendedIsStable(t *testing.T) {
 	busy.Wait()
 }
 
-// The raw clock and Go's clock advance together, but for the tenth by which Go's may be slewed.
+// The raw clock and Go's clock advance together, apart from a slew of up to 10%.
 func TestRawClockAdvances(t *testing.T) {
 	type reading struct{ before, raw, after time.Duration }
 	read := func() (r reading) {

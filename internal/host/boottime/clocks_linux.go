@@ -7,23 +7,23 @@ import (
 	"unsafe"
 )
 
-// See clock_gettime(2). Go reads only CLOCK_MONOTONIC without a system call.
+// Clock IDs from clock_gettime(2). Reading these clocks costs a system call, unlike CLOCK_MONOTONIC.
 const (
 	clockRaw      = 4
 	clockBoottime = 7
 )
 
-// What the clocks showed when this process began.
+// The clocks' readings when the process started.
 var rawBegan, bootBegan = gettime(clockRaw), gettime(clockBoottime)
 
-// clockOffset is how far Go's clock was ahead of CLOCK_MONOTONIC_RAW when the two were compared.
+// clockOffset records how far Go's clock was ahead of CLOCK_MONOTONIC_RAW at one point in time.
 type clockOffset struct{ at, ahead time.Duration }
 
 var lastOffset atomic.Pointer[clockOffset]
 
-// slewed returns how far Go's clock is ahead of CLOCK_MONOTONIC_RAW at a time that is given since
-// this process began. To save system calls the clocks are compared once in maxReading at most:
-// within that time they cannot drift apart by more than a tenth of it.
+// slewed returns how far Go's clock is ahead of CLOCK_MONOTONIC_RAW. ran is the time since the process
+// started. To save system calls, it compares the clocks at most once per maxReading, during which they
+// can drift apart by only a tenth of that.
 func slewed(ran time.Duration) time.Duration {
 	if c := lastOffset.Load(); c != nil && ran-c.at < maxReading {
 		return c.ahead
@@ -37,12 +37,13 @@ func slewed(ran time.Duration) time.Duration {
 // lastSuspended is the last result of suspended, in nanoseconds.
 var lastSuspended atomic.Int64
 
-// suspended returns for how long the machine was suspended since this process began: that is how
-// far CLOCK_BOOTTIME is ahead of Go's clock, as both are slewed alike. The two are read one after the
-// other, so a difference of up to twice maxReading is no suspension, and the result stays the same.
+// suspended returns how long the machine has been suspended since the process started. That is how far
+// CLOCK_BOOTTIME is ahead of Go's clock, because both are slewed alike. The clocks cannot be read
+// simultaneously, so a change of up to twice maxReading is treated as noise and leaves the result
+// unchanged.
 func suspended() time.Duration {
 	for {
-		last := lastSuspended.Load() // before the clocks are read, so that the result never falls
+		last := lastSuspended.Load() // load before reading the clocks, so that the result never decreases
 		at, boot := readBoth(clockBoottime)
 		now := boot - bootBegan - at
 		if d := now - time.Duration(last); d > -2*maxReading && d < 2*maxReading {
@@ -54,8 +55,8 @@ func suspended() time.Duration {
 	}
 }
 
-// readBoth reads Go's clock and another one. They cannot be read at once, and this thread may be
-// stopped in between. If it was, both are read again.
+// readBoth reads Go's clock and the given one. It retries if the thread was descheduled between the
+// readings.
 func readBoth(clock uintptr) (ran, other time.Duration) {
 	for before := time.Since(began); ; before = ran {
 		other = gettime(clock)
@@ -67,7 +68,7 @@ func readBoth(clock uintptr) (ran, other time.Duration) {
 
 func gettime(clock uintptr) time.Duration {
 	var ts syscall.Timespec
-	// It cannot fail: both clocks exist since Linux 2.6.39, and ts is ours.
+	// This cannot fail: both clocks have existed since Linux 2.6.39, and the pointer is valid.
 	_, _, _ = syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&ts)), 0)
 	return time.Duration(ts.Nano())
 }

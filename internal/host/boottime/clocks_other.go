@@ -4,8 +4,8 @@ package boottime
 
 import "time"
 
-// slewed is not known here.
+// slewed returns 0, because only Linux reports the slew.
 func slewed(time.Duration) time.Duration { return 0 }
 
-// suspended is not known here.
+// suspended returns 0, because suspensions are detected only on Linux.
 func suspended() time.Duration { return 0 }

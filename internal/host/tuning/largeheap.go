@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// A heap is large from largeBytes on, and stays so until it is below smallBytes. What counts is the
-// live heap after the last collection, the 16 MB of [HeapFloor] included. Collecting 96 MB, which
-// is a leader with 200,000 holds, takes some 200 ms.
+// A heap counts as large once it reaches largeBytes, and until it falls below smallBytes. The size is
+// that of the live heap after the last collection, including the 16 MB of [HeapFloor]. Collecting 96
+// MB, the heap of a leader with 200,000 locks, takes about 200 ms.
 const (
 	largeBytes = 96 << 20
 	smallBytes = 64 << 20
@@ -18,14 +18,13 @@ const (
 
 const adjustInterval = time.Second
 
-// ProcessorsByHeap is [Processors] for a node, which also gets all processors while its heap is
-// large, until ctx ends. It calls onChange with each new number. If n or $GOMAXPROCS sets a number,
-// that stays.
+// ProcessorsByHeap is like [Processors], but uses all CPUs while the heap is large. It monitors the
+// heap until ctx is done, and calls onChange with each new value of GOMAXPROCS. A value set by n or
+// $GOMAXPROCS is never changed.
 //
-// Go's collector uses a quarter of the processors. If there is only one, it occupies that for up to
-// 10 ms at a time, in which no other goroutine runs: with a million holds, one cycle in a hundred
-// took 20 ms. With more than one, the operating system divides the machine's processors among the
-// threads, and goroutines wait less long.
+// The garbage collector uses a quarter of GOMAXPROCS. If that is 1, the collector blocks all other
+// goroutines for up to 10 ms at a time: with a million locks, one cycle in a hundred took 20 ms. With a
+// higher value, the operating system shares the CPUs among the threads, and goroutines wait less.
 func ProcessorsByHeap(ctx context.Context, n int, onChange func(processors int)) {
 	all := runtime.GOMAXPROCS(0)
 	Processors(n)
@@ -51,11 +50,10 @@ func ProcessorsByHeap(ctx context.Context, n int, onChange func(processors int))
 
 type processorsByHeap struct {
 	few, all int
-	large    bool // whether the heap is
+	large    bool // whether the heap currently counts as large
 }
 
-// adjust sets the number of processors for a heap of so many bytes, and reports whether it has
-// changed.
+// adjust sets GOMAXPROCS for a live heap of the given size in bytes, and reports whether it changed.
 func (p *processorsByHeap) adjust(live uint64) bool {
 	switch {
 	case !p.large && live >= largeBytes:
@@ -69,7 +67,7 @@ func (p *processorsByHeap) adjust(live uint64) bool {
 	return true
 }
 
-// liveHeap returns how many bytes the last collection found in use.
+// liveHeap returns the size of the live heap after the last collection.
 func liveHeap() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)

@@ -8,27 +8,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack is what [TimerSlack] asks for, in nanoseconds.
+// timerSlack is the slack that [TimerSlack] sets, in nanoseconds.
 const timerSlack = 1_000_000
 
-// restartedEnv is set in the environment of a process that has restarted itself for the timer
-// slack. It keeps the process from doing so forever where the slack does not survive an exec.
+// restartedEnv marks a process that has already re-executed itself. It prevents an endless loop on
+// systems where the slack does not survive an exec.
 const restartedEnv = "_SEMANODE_EXECED"
 
-// TimerSlack allows timers of the process to be a millisecond late. For that it may have to restart
-// the program, in the same process and with the same arguments; then it does not return. So call it
-// before there is anything to lose. If the slack cannot be set, nothing changes.
+// TimerSlack allows the process's timers to fire up to a millisecond late. It may re-execute the
+// program with the same process ID and arguments, in which case it does not return, so call it before
+// creating any state. If the slack cannot be set, it does nothing.
 //
-// While there is work, a thread of Go's runtime (sysmon) looks every 20 µs whether a goroutine is
-// blocked in a system call, and then gives its processor to other goroutines. A node with a single
-// processor loses it that way at every sync of the log, and gets it back afterwards; and the
-// looking alone takes a seventh of what a small entry costs. With late timers the thread looks less
-// often, so a node keeps its processor during the sync of a quick disk, and waits for a slow one no
-// longer than the slack.
+// While a program is busy, the runtime's sysmon thread checks every 20 µs for goroutines that are
+// blocked in system calls, and hands their P to another thread. A node with GOMAXPROCS=1 thus loses and
+// regains its P on every sync of the log, and the polling alone accounts for a seventh of the cost of a
+// small entry. With slack, sysmon polls less often. The node then keeps its P while a fast disk syncs,
+// and a slow disk delays it by no more than the slack.
 //
-// Timer slack belongs to a thread (prctl(2), PR_SET_TIMERSLACK) and is inherited by the threads
-// that it starts. Go's runtime starts its threads before main runs, so the program has to be
-// started again by a thread that has the slack.
+// Timer slack is a property of a thread (prctl(2), PR_SET_TIMERSLACK) that new threads inherit. The
+// runtime starts its threads before main runs, so a thread that has the slack must execute the program
+// again.
 func TimerSlack() {
 	if os.Getenv(restartedEnv) != "" {
 		_ = os.Unsetenv(restartedEnv) // never fails
@@ -44,8 +43,8 @@ func TimerSlack() {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(before), 0, 0, 0)
 }
 
-// restart runs the program again in this process. It returns only if that fails, because the
-// program's file is gone, or the process may not start any.
+// restart re-executes the program. It returns only on failure, for example if the executable was
+// removed or exec is not permitted.
 func restart() {
 	program, err := os.Executable()
 	if err != nil {
@@ -54,7 +53,7 @@ func restart() {
 	var files unix.Rlimit
 	err = unix.Getrlimit(unix.RLIMIT_NOFILE, &files)
 	_ = syscall.Exec(program, os.Args, append(os.Environ(), restartedEnv+"=1"))
-	if err == nil { // Exec resets the limit that Go has raised at the start
+	if err == nil { // Exec resets the limit that Go raised at startup
 		_ = unix.Setrlimit(unix.RLIMIT_NOFILE, &files)
 	}
 }
@@ -62,8 +61,8 @@ func restart() {
 // defaultSlack is Linux's default, in nanoseconds.
 const defaultSlack = 50_000
 
-// WithDefaultTimerSlack calls start, which starts another program, so that the program does not
-// inherit this process's timer slack.
+// WithDefaultTimerSlack calls start with the default timer slack, so that child processes do not
+// inherit this process's slack.
 func WithDefaultTimerSlack(start func() error) error { return withSlack(defaultSlack, start) }
 
 // withSlack calls start on a thread with this timer slack, which the processes that start creates

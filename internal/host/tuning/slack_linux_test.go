@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// role is the variable that makes the test binary something else than the tests.
+// role is the environment variable that turns the test binary into a helper process.
 const role = "TUNING_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -62,7 +62,7 @@ func process(t *testing.T, as string, env ...string) (said string, pid int) {
 	return string(out), cmd.Process.Pid
 }
 
-// The process restarts itself with late timers. Programs that it starts do not inherit them.
+// The process re-executes itself with timer slack. Its children do not inherit the slack.
 func TestTimerSlack(t *testing.T) {
 	said, pid := process(t, "tuned")
 	want := fmt.Sprintf("itself %d %d [a b c] <nil>\n%d\nenv\n0\nstill %d %d [a b c] <nil>\n", pid, timerSlack, defaultSlack, pid, timerSlack)
@@ -79,7 +79,6 @@ func TestTimerSlackThatExecResets(t *testing.T) {
 	}
 }
 
-// If a service manager has set more slack, the process keeps that.
 func TestTimerSlackOfTheServiceManager(t *testing.T) {
 	var said string
 	for _, as := range []string{"tuned", "plain"} {
@@ -95,8 +94,8 @@ func TestTimerSlackOfTheServiceManager(t *testing.T) {
 	}
 }
 
-// A process that cannot restart goes on as before. Its limit of open files is also as before: Go
-// has raised that at the start, and Exec resets it.
+// A process that cannot restart continues unchanged. That includes its limit on open files, which Go
+// raised at startup and Exec resets.
 func TestTimerSlackWithoutRestart(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "removed")
 	data, err := os.ReadFile(os.Args[0])

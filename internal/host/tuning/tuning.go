@@ -1,6 +1,6 @@
-// Package tuning sets up the Go runtime for a process of Sema's own: a node or a benchmark. Its
-// settings affect the whole process, so a program that embeds a node or a client does without them.
-// docs/architecture.md has the reasons.
+// Package tuning configures the Go runtime for Sema's own programs: the node and the benchmark. The
+// settings affect the whole process, so they are not applied to programs that embed a node or a client.
+// See docs/architecture.md for the reasons.
 package tuning
 
 import (
@@ -8,11 +8,11 @@ import (
 	"runtime"
 )
 
-// Processors sets how many processors run goroutines at the same time: n or, if n is 0, half of
-// those that the machine has, unless $GOMAXPROCS says how many. A node passes every command from
-// goroutine to goroutine, and computes little. With a processor to spare, each such hand-over wakes
-// a thread, which costs more than the work itself. And the kernel needs processors for network and
-// disk.
+// Processors sets GOMAXPROCS to n. If n is 0 and $GOMAXPROCS is unset, it uses half of the CPUs.
+//
+// A node passes each command through several goroutines and computes little. With an idle P, each
+// handoff wakes a thread, which costs more than the work itself. The kernel also needs CPU time for the
+// network and the disk.
 func Processors(n int) {
 	if n == 0 && os.Getenv("GOMAXPROCS") == "" {
 		n = max(1, runtime.GOMAXPROCS(0)/2)

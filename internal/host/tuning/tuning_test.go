@@ -89,7 +89,6 @@ func TestProcessorsByHeapWithFixedNumber(t *testing.T) {
 	}
 }
 
-// Between the two limits nothing changes.
 func TestProcessorsByHeapHasHysteresis(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })

@@ -7,20 +7,20 @@ import (
 	"google.golang.org/grpc/tap"
 )
 
-// A call costs some 20 KB, its headers and a goroutine, from the moment that its headers have come,
-// even if its request never does. Identified clients may open [MaxStreams] on a connection. All
-// others together may open MaxAnonymousCalls, but each connection a few in any case, so that
-// somebody who asks for the node's health is answered.
+// A call costs a goroutine and about 20 KB as soon as its headers arrive, even if its request never
+// does. An authenticated client may open [MaxStreams] calls per connection. Unauthenticated clients
+// share MaxAnonymousCalls, but each connection may always open FewAnonymousCalls, so that health checks
+// still succeed.
 const (
 	MaxAnonymousCalls = 4096
 	FewAnonymousCalls = 16
 )
 
-// LimitAnonymousCalls returns a handler that sees each call when its headers have come.
-// identify is called with its context, and reports whether the client is identified by it.
+// LimitAnonymousCalls returns a handler that runs when the headers of a call arrive. identify reports
+// whether the call's context authenticates the client.
 //
-// The handler does not refuse a call that is too much, but closes the connection: gRPC would not
-// end the context of a call that was refused here, and keep it until its deadline.
+// If a call exceeds the limit, the handler closes the connection instead of rejecting the call. gRPC
+// would not cancel the context of a call that is rejected here, and would retain it until its deadline.
 func (p *Port) LimitAnonymousCalls(identify func(context.Context) bool) tap.ServerInHandle {
 	return func(ctx context.Context, _ *tap.Info) (context.Context, error) {
 		conn := connOf(ctx)
@@ -39,7 +39,7 @@ func (p *Port) LimitAnonymousCalls(identify func(context.Context) bool) tap.Serv
 	}
 }
 
-// connOf returns the connection that a call came over, nil if it is trusted.
+// connOf returns the connection of a call, or nil if the connection is trusted.
 func connOf(ctx context.Context) *Conn {
 	p, ok := peer.FromContext(ctx)
 	if !ok {

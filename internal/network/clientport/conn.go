@@ -14,30 +14,31 @@ import (
 )
 
 const (
-	// A client can open a call and reset it at once (HTTP/2 rapid reset, CVE-2023-44487), which
-	// costs it next to nothing. So each reset takes one credit. A connection gets half a credit for
-	// each call that it opens, so that a client which gives up half of its calls never waits, and
-	// creditPerSecond besides while it is in debt.
+	// A client can open a call and immediately reset it at almost no cost to itself (HTTP/2 rapid
+	// reset, CVE-2023-44487). Each reset therefore costs one credit. A connection earns half a credit
+	// for each call that it opens, so a client that cancels half of its calls never waits. While it is
+	// in debt, it also earns creditPerSecond.
 	creditPerSecond = 1000
-	// firstCredit is little, so that reconnecting gains less than the handshake costs.
+	// initialCredit is small, so that reconnecting gains less than the handshake costs.
 	firstCredit = 100
-	// maxCredit lets a client give up all of its calls at once.
+	// maxCredit lets a client cancel all of its calls at once.
 	maxCredit = MaxStreams
 
-	// maxDelayed bounds the refusals of a connection that are being delayed. With more of them,
-	// nothing is read from it.
+	// maxDelayed limits the delayed rejections of a connection. At the limit, reading from the
+	// connection pauses.
 	maxDelayed = 256
-	// deniedDelay is how far apart a connection is told that calls are not allowed. Calls beyond
-	// the rate of an identity are delayed at that rate: see [access.Control.Spend].
+	// deniedDelay is the interval between permission denials on one connection. Rate-limit rejections
+	// are instead paced at the identity's rate; see [access.Control.Spend].
 	deniedDelay = time.Millisecond
-	// MaxDelay bounds how long a refusal is delayed, as the client has to learn of it.
+	// MaxDelay limits how long a rejection is delayed, because the client must still receive it.
 	MaxDelay = time.Second
 
-	// maxUnfinished bounds the bytes of messages that have begun and not ended, which gRPC keeps
-	// for every open call. maxAnonymousUnfinished is that of a connection that is not identified.
+	// maxUnfinished limits the total bytes of incomplete messages, which gRPC buffers for every open
+	// call. maxAnonymousUnfinished is the limit for an unauthenticated connection.
 	maxUnfinished          = 8 * MaxMessageBytes
 	maxAnonymousUnfinished = 64 << 10
-	// A message that has begun must go on within nextBytesTime, and be whole within messageTime.
+	// Once an incomplete message is nextBytesTime old, more data must arrive every second. The message
+	// must be complete within messageTime.
 	nextBytesTime = 10 * time.Second
 	messageTime   = time.Minute
 )
@@ -49,33 +50,33 @@ var (
 	errAnonymous   = errors.New("too many open calls from unauthenticated clients")
 )
 
-// Conn is the connection of a client, above TLS. A client that costs too much is slowed down by not
-// reading from it: that takes nothing of this node, and nobody else notices.
+// Conn is a client's connection, above TLS. It throttles an expensive client by pausing reads, which
+// costs the node nothing and does not affect other clients.
 type Conn struct {
 	net.Conn
 	port   *Port
-	raw    *listenedConn // nil: of another listener
+	raw    *listenedConn // nil if the connection is not from Port.Listen
 	closed chan struct{}
 	once   sync.Once
 
 	identified     atomic.Bool
-	anonymousCalls atomic.Int64  // of those that were opened before it was identified, how many are open
+	anonymousCalls atomic.Int64  // open calls that started before the client authenticated
 	requested      atomic.Int64  // bytes, see [MaxRequested]
-	largeAnswers   chan struct{} // holds a token for each, see [MaxLargeAnswers]
+	largeAnswers   chan struct{} // semaphore; see [MaxLargeAnswers]
 	watches        counter
 
-	// Of the goroutine that reads.
+	// Only the reading goroutine uses these fields.
 	peeked   []byte // see speaksHTTP
 	frames   frameScanner
 	credit   float64
-	paidAt   time.Time // when credit was last given for time
-	deadline time.Time // for reading; zero: none
+	paidAt   time.Time // when credit was last granted for elapsed time
+	deadline time.Time // read deadline; zero if there is none
 
 	mu         sync.Mutex
-	delayed    int           // refusals
-	room       chan struct{} // closed when delayed falls below maxDelayed again; nil: nobody waits
-	nextDenial time.Time     // when the next call that is not allowed may be told of it
-	expiry     *time.Timer   // of the certificate that was shown; nil: none was
+	delayed    int           // number of rejections being delayed
+	room       chan struct{} // closed when delayed falls below maxDelayed; nil if Read is not waiting
+	nextDenial time.Time     // when the latest permission denial is due to be sent
+	expiry     *time.Timer   // fires when the client certificate expires; nil without one
 }
 
 func newConn(conn net.Conn, p *Port) *Conn {
@@ -107,7 +108,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// setReadDeadline sets until when the messages that have begun must go on.
+// setReadDeadline sets the deadline by which incomplete messages must make progress.
 func (c *Conn) setReadDeadline() error {
 	if c.frames.unfinished == 0 {
 		if !c.deadline.IsZero() {
@@ -128,14 +129,14 @@ func (c *Conn) setReadDeadline() error {
 	return c.SetReadDeadline(c.deadline)
 }
 
-// Identify says that it is known who the client is. It may be called again.
+// Identify marks the client as authenticated. It is idempotent.
 func (c *Conn) Identify() {
 	if !c.identified.Swap(true) && c.raw != nil {
 		c.raw.identify()
 	}
 }
 
-// awaitTurn waits until the connection may be read from, or is closed.
+// throttle blocks until the connection may be read or is closed.
 func (c *Conn) awaitTurn() {
 	for room := c.awaitRoom(); room != nil; room = c.awaitRoom() {
 		select {
@@ -150,7 +151,7 @@ func (c *Conn) awaitTurn() {
 	}
 	now := time.Now()
 	c.credit = min(c.credit+creditPerSecond*now.Sub(c.paidAt).Seconds(), 0)
-	if c.paidAt = now; c.credit == 0 { // the client was silent for long enough
+	if c.paidAt = now; c.credit == 0 { // the client was idle long enough to repay its debt
 		return
 	}
 	debt := time.NewTimer(time.Duration(-c.credit / creditPerSecond * float64(time.Second)))
@@ -162,8 +163,8 @@ func (c *Conn) awaitTurn() {
 	}
 }
 
-// awaitRoom returns a channel that is closed when there is room for another delayed refusal, or nil
-// if there is room now.
+// delayLimitCleared returns a channel that is closed when the number of delayed rejections falls below
+// maxDelayed, or nil if it already is below.
 func (c *Conn) awaitRoom() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,7 +177,8 @@ func (c *Conn) awaitRoom() <-chan struct{} {
 	return c.room
 }
 
-// Delay waits before the client is told that a call was refused.
+// Delay waits for d before the caller sends a rejection. It returns early if ctx is done or the
+// connection is closed.
 func (c *Conn) Delay(ctx context.Context, d time.Duration) {
 	c.mu.Lock()
 	c.delayed++
@@ -198,7 +200,7 @@ func (c *Conn) Delay(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Denied returns for how long to delay the answer to a call that is not allowed.
+// Denied returns how long to delay the next permission denial.
 func (c *Conn) Denied() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -213,22 +215,23 @@ func (c *Conn) Denied() time.Duration {
 	return c.nextDenial.Sub(now)
 }
 
-// hangUp closes the connection below TLS, which would send a last message and could block.
+// hangUp closes the underlying connection. Closing the TLS connection would send an alert, which could
+// block.
 func (c *Conn) hangUp(why error) {
 	c.logHangup(why)
 	var raw net.Conn = c.Conn
 	if c.raw != nil {
 		raw = c.raw
 	}
-	_ = raw.Close() // whoever reads sees it end
+	_ = raw.Close() // the reader gets an error
 }
 
 func (c *Conn) logHangup(why error) {
 	c.port.log.Warn("closed client connection", "from", c.RemoteAddr(), "reason", why)
 }
 
-// expireWith hangs up when the client's certificate, if it has shown one, is not valid any more.
-// The rights that it gives would else last as long as the connection.
+// expireWith closes the connection when the client's certificate, if any, expires. Otherwise the
+// certificate's permissions would last as long as the connection.
 func (c *Conn) expireWith(info credentials.AuthInfo) {
 	tls, ok := info.(credentials.TLSInfo)
 	if !ok || len(tls.State.VerifiedChains) == 0 {
@@ -250,13 +253,13 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// connCreds make a [Conn] of each connection whose TLS handshake is over.
+// connCreds wraps each connection in a [Conn] after the TLS handshake.
 type connCreds struct {
 	credentials.TransportCredentials
 	port *Port
 }
 
-// connInfo takes the Conn to the handlers of its calls: see [AuthOf].
+// connInfo carries the Conn to the handlers of its calls. See [AuthOf].
 type connInfo struct {
 	credentials.AuthInfo
 	conn *Conn
@@ -293,8 +296,8 @@ func (c connCreds) Clone() credentials.TransportCredentials {
 	return connCreds{c.TransportCredentials.Clone(), c.port}
 }
 
-// AuthOf returns what the client of a call has shown in the handshake, and its connection: nil if
-// that is trusted.
+// AuthOf returns the credentials from a peer's handshake, and its connection. The connection is nil if
+// it is trusted.
 func AuthOf(p *peer.Peer) (credentials.AuthInfo, *Conn) {
 	if info, ok := p.AuthInfo.(connInfo); ok {
 		return info.AuthInfo, info.conn

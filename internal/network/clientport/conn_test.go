@@ -90,7 +90,7 @@ func TestUnfinishedMessages(t *testing.T) {
 	}
 }
 
-// A connection is closed if it begins too many messages, or does not continue one.
+// A connection is closed if it has too many incomplete messages, or stalls in one.
 func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 	t.Parallel()
 	begun := func(streams, bytesOfEach int) []byte {
@@ -141,7 +141,7 @@ func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 	}
 }
 
-// A slow message may take its time if some bytes keep coming, but not for ever.
+// A slow message is tolerated while bytes keep arriving, but only up to messageTime.
 func TestSlowMessage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -200,7 +200,7 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// byteSource is a connection from which some kilobytes can be read at a time.
+// byteSource is a connection that returns at most 4 KB per read.
 type byteSource struct {
 	net.Conn
 	r *bytes.Reader
@@ -211,7 +211,6 @@ func (s byteSource) Close() error               { return nil }
 
 func (s byteSource) SetReadDeadline(time.Time) error { return nil }
 
-// The connection limits how fast it is read.
 func TestPace(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -238,8 +237,7 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// If too many refusals are delayed, nothing more is read until one was sent or the connection is
-// closed.
+// If too many rejections are delayed, reading pauses until one is sent or the connection is closed.
 func TestDelayedRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := newConn(byteSource{r: bytes.NewReader(make([]byte, 1<<20))}, New(Config{}))
@@ -268,7 +266,6 @@ func TestDelayedRefusals(t *testing.T) {
 	})
 }
 
-// A connection ends when its client's certificate expires.
 func TestAConnectionEndsWithItsCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)

@@ -7,34 +7,34 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// frameScanner reads along with what a client sends over HTTP/2 (RFC 9113), cut anywhere. It counts
-// frames, and knows which messages of gRPC have begun and not ended. It refuses nothing: what is
-// malformed is refused by gRPC, which reads the same bytes.
+// frameScanner passively parses the HTTP/2 stream (RFC 9113) from a client, which may be split at any
+// byte. It counts frames and tracks incomplete gRPC messages. It rejects nothing: gRPC reads the same
+// bytes and handles malformed input.
 type frameScanner struct {
-	preface int // bytes of it that have come
+	preface int // bytes of the client preface received
 	header  [9]byte
-	have    int     // bytes of header that have come
-	skip    uint32  // bytes of the frame still to come that do not matter
-	data    uint32  // bytes of the frame still to come that belong to messages
-	padding bool    // the next byte says how much of data is padding
-	current message // in the frame that is being read
+	have    int     // bytes of header received
+	skip    uint32  // remaining bytes of the frame to ignore
+	data    uint32  // remaining bytes of the frame that belong to messages
+	padding bool    // the next byte is the pad length
+	current message // incomplete message in the current frame
 
-	begun      map[uint32]message // by stream; in frames that are over
-	unfinished int                // bytes that have come of begun and current
+	begun      map[uint32]message // incomplete messages from earlier frames, by stream ID
+	unfinished int                // bytes received of all incomplete messages
 }
 
-// message is a message of gRPC that has begun and not ended.
+// message is an incomplete gRPC message.
 type message struct {
-	prefix [5]byte   // whether it is compressed, and its length
-	got    int       // bytes that have come, with the prefix
-	since  time.Time // zero: nobody has asked yet
+	prefix [5]byte   // compression flag and length
+	got    int       // bytes received, including the prefix
+	since  time.Time // zero until oldest first sees the message
 }
 
-// maxBegun bounds the messages that are kept. One more counts as [maxUnfinished] bytes.
+// maxPartial limits the number of tracked messages. Each further one counts as [maxUnfinished] bytes.
 const maxBegun = 1024
 
-// scan takes the next bytes. It returns how many calls were opened, and how many frames came that
-// cost the server something and ask for nothing.
+// scan consumes the next bytes. It returns the number of calls opened, and the number of frames that
+// cost the server work without making a request.
 func (f *frameScanner) scan(b []byte) (opened, useless int) {
 	if missing := len(http2.ClientPreface) - f.preface; missing > 0 {
 		n := min(missing, len(b))
@@ -77,7 +77,7 @@ func (f *frameScanner) stream() uint32 { return binary.BigEndian.Uint32(f.header
 
 func (f *frameScanner) has(flag http2.Flags) bool { return http2.Flags(f.header[4]).Has(flag) }
 
-// frame looks at the header of a frame, which has come.
+// frame processes a complete frame header.
 func (f *frameScanner) frame() (opened, useless int) {
 	length := binary.BigEndian.Uint32(f.header[:]) >> 8
 	f.skip = length
@@ -99,7 +99,7 @@ func (f *frameScanner) frame() (opened, useless int) {
 	return opened, useless
 }
 
-// read takes the next bytes of a stream, which are messages, one after the other.
+// read consumes payload bytes of a stream, which is a sequence of messages.
 func (f *frameScanner) read(b []byte) {
 	m := &f.current
 	for len(b) > 0 {
@@ -119,18 +119,18 @@ func (f *frameScanner) read(b []byte) {
 	}
 }
 
-// left returns how much of a message is still to come. Its prefix has come.
+// remaining returns the number of bytes still missing from the message. The prefix must be complete.
 func (m *message) left() uint32 {
 	return binary.BigEndian.Uint32(m.prefix[1:]) - uint32(m.got-len(m.prefix))
 }
 
-// endOfData is called in a DATA frame, and does something if that is over: it keeps the message
-// that the frame has begun and not ended.
+// endOfData saves the current incomplete message if its DATA frame has ended. Otherwise it does
+// nothing.
 func (f *frameScanner) endOfData() {
 	if f.data > 0 || f.padding || f.current.got == 0 {
 		return
 	}
-	if f.has(http2.FlagDataEndStream) { // the rest will never come, and gRPC drops it
+	if f.has(http2.FlagDataEndStream) { // the rest will never arrive, and gRPC drops the message
 		f.unfinished -= f.current.got
 	} else {
 		if f.begun == nil {
@@ -145,8 +145,8 @@ func (f *frameScanner) endOfData() {
 	f.current = message{}
 }
 
-// oldest returns when the oldest unfinished message has begun. A message counts from the first call
-// after it began, so that scan needs no clock. There is one at least.
+// oldest returns when the oldest incomplete message started. There must be at least one. A message is
+// timed from the first call to oldest that sees it, so that scan does not have to read the clock.
 func (f *frameScanner) oldest(now time.Time) time.Time {
 	first := now
 	if f.current.got > 0 {

@@ -8,17 +8,17 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// HTTPConn is the connection of a client that speaks HTTP/1.1, above TLS. There is one request at a time, so the limits
-// of [Conn] for what a client has open do not matter.
+// HTTPConn is an HTTP/1.1 connection, above TLS. It carries one request at a time, so it does not need
+// the limits of [Conn] on open calls.
 type HTTPConn struct {
 	*Conn
-	auth credentials.AuthInfo // what the client has shown in the handshake
+	auth credentials.AuthInfo // credentials from the handshake
 }
 
 // Read implements [net.Conn].
 func (c *HTTPConn) Read(b []byte) (int, error) { return c.readPeeked(b) }
 
-// TLS returns the state of the connection's TLS, nil if it has none.
+// TLS returns the connection's TLS state, or nil without TLS.
 func (c *HTTPConn) TLS() *tls.ConnectionState {
 	if info, ok := c.auth.(credentials.TLSInfo); ok {
 		return &info.State
@@ -26,23 +26,23 @@ func (c *HTTPConn) TLS() *tls.ConnectionState {
 	return nil
 }
 
-// Requested says that the client has sent the headers of a request. Without access control it is identified by that, as
-// a client of gRPC is by its handshake.
+// Requested records that the client has sent the headers of a request. Without access control, that
+// counts as authentication, as the handshake does for a gRPC client.
 func (c *HTTPConn) Requested() {
 	if !c.port.identities {
 		c.Identify()
 	}
 }
 
-// httpListener has the connections of clients that speak HTTP/1.1.
+// httpListener delivers the HTTP/1.1 connections.
 type httpListener struct {
 	conns  chan *HTTPConn
 	once   sync.Once
 	closed chan struct{}
 }
 
-// HTTP returns a listener that accepts an [HTTPConn] for each client of any listener of the port that speaks HTTP/1.1.
-// It is nil without [Config].HTTP.
+// HTTP returns a listener that yields an [HTTPConn] for each HTTP/1.1 client of any of the port's
+// listeners. It returns nil unless [Config].HTTP is set.
 func (p *Port) HTTP() net.Listener {
 	if p.http == nil {
 		return nil
@@ -66,10 +66,11 @@ func (l *httpListener) Close() error {
 	return nil
 }
 
-// Addr implements [net.Listener]. There is no single one.
+// Addr implements [net.Listener]. The address is empty, because connections may come from several
+// listeners.
 func (l *httpListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// hand gives a connection to whoever accepts, or closes it if nobody does any more.
+// deliver passes a connection to Accept, or closes it if the listener is closed.
 func (l *httpListener) hand(conn *HTTPConn) {
 	select {
 	case l.conns <- conn:
@@ -78,12 +79,13 @@ func (l *httpListener) hand(conn *HTTPConn) {
 	}
 }
 
-// http2Preface is how connections of HTTP/2 begin. No request of HTTP/1.1 does, but all of those begin with a letter.
+// http2Preface is the start of every HTTP/2 connection. HTTP/1.1 requests also start with a letter, but
+// never with this text.
 const http2Preface = "PRI"
 
-// speaksHTTP reports whether a client speaks HTTP/1.1. It may have said so in the TLS handshake. Otherwise its first
-// bytes tell, and this waits for them. What is neither, such as TLS where none is spoken, is left to gRPC: it hangs up at
-// once, while a server for HTTP/1.1 would wait for the end of a line.
+// speaksHTTP reports whether the client uses HTTP/1.1. It relies on ALPN if possible, and otherwise
+// waits for the first bytes. Anything else, such as TLS on a plaintext port, is left to gRPC, which
+// disconnects immediately, whereas an HTTP/1.1 server would wait for the end of a line.
 func (c *Conn) speaksHTTP(info credentials.AuthInfo) (bool, error) {
 	if tls, ok := info.(credentials.TLSInfo); ok && tls.State.NegotiatedProtocol != "" {
 		return tls.State.NegotiatedProtocol != "h2", nil
@@ -99,7 +101,7 @@ func (c *Conn) speaksHTTP(info credentials.AuthInfo) (bool, error) {
 	return letter && string(first) != http2Preface, nil
 }
 
-// readPeeked reads from the connection below, after what speaksHTTP has read.
+// readPeeked reads from the underlying connection, starting with the bytes that speaksHTTP consumed.
 func (c *Conn) readPeeked(b []byte) (int, error) {
 	if len(c.peeked) == 0 {
 		return c.Conn.Read(b)

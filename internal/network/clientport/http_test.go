@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
-// pipes is a listener for connections within the test.
+// pipes is a listener for in-memory connections.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) {
@@ -32,8 +32,9 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error   { close(p); return nil }
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// shake connects a client to a port and does what gRPC does with the connection: it sets a deadline, lets the port shake
-// hands, and takes the deadline away. If the port keeps the connection for HTTP, http is set, or else grpc.
+// connect connects a client to a port and imitates gRPC: it sets a deadline, runs the handshake and
+// clears the deadline. The server's connection arrives on http if the port dispatches it to HTTP, and
+// on grpc otherwise.
 func shake(t *testing.T, port *Port, config *tls.Config) (client net.Conn, grpc <-chan net.Conn, http <-chan net.Conn) {
 	t.Helper()
 	waiting := make(pipes, 1)
@@ -70,15 +71,15 @@ func shake(t *testing.T, port *Port, config *tls.Config) (client net.Conn, grpc 
 	return near, toGRPC, toHTTP
 }
 
-// Clients speak what they want, at the same port, whether their TLS can say so or not. How the first bytes are divided
-// does not matter, and none is lost.
+// One port serves both protocols, with or without ALPN. The first bytes may be split in any way, and
+// none are lost.
 func TestBothProtocolsAtOnePort(t *testing.T) {
 	t.Parallel()
 	const request = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 	for _, tc := range []struct {
 		about  string
 		tls    bool
-		offers []string // in the handshake
+		offers []string // ALPN protocols
 		says   string
 		http   bool
 	}{
@@ -96,7 +97,7 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 			var config *tls.Config
 			if tc.tls {
 				current := ca.Config(nil)
-				config = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }} // as nodes have it
+				config = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }} // as a node configures it
 			}
 			client, grpc, http := shake(t, New(Config{MaxConns: 1, HTTP: true}), config)
 			if tc.tls {
@@ -126,7 +127,8 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 	}
 }
 
-// Whoever connects and says nothing is hung up on after some time, and a probe that hangs up by itself costs nothing.
+// A silent client is disconnected at the handshake deadline. A probe that disconnects is cleaned up
+// immediately.
 func TestSilentClientsAreNotHandedOn(t *testing.T) {
 	t.Parallel()
 	for _, patient := range []bool{true, false} {
@@ -151,7 +153,6 @@ func TestSilentClientsAreNotHandedOn(t *testing.T) {
 	}
 }
 
-// A connection over which HTTP is spoken also ends when its client's certificate expires.
 func TestHTTPEndsWithTheCertificate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -181,7 +182,6 @@ func TestHTTPEndsWithTheCertificate(t *testing.T) {
 	})
 }
 
-// Whoever forgets the s of https is told.
 func TestPlainHTTPToTLSIsAnswered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,24 +13,24 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// MaxLargeAnswers is how many answers of one connection there may be at once that can be large, up
-// to about [MaxMessageBytes] each. An answer counts from before it is made until gRPC has
-// written it, which waits for the client to read. Otherwise a client could ask for many pages, read
-// none, and have the node keep them.
+// MaxLargeAnswers limits the potentially large responses, of up to about [MaxMessageBytes] each, that a
+// connection may have in progress. A response counts from before it is built until gRPC has written it,
+// which requires the client to read. Otherwise a client could request many pages, read none, and make
+// the node buffer them all.
 const MaxLargeAnswers = 16
 
 const (
 	// SmallRequest is the size in bytes up to which requests are not counted.
 	SmallRequest = 4 << 10
-	// MaxRequested bounds the bytes of all larger requests of a connection that are being
-	// carried out. Those of TouchAll count until the answer is written, which is about as large.
-	// Calls beyond it are refused and do not wait: their requests are in memory already, and a
-	// touch that waits could cost its client a hold.
+	// MaxRequested limits the total bytes of a connection's larger requests in progress. A TouchAll
+	// request counts until its response, which is about as large, has been written. Further calls are
+	// rejected rather than queued: their requests are already in memory, and a delayed renewal could
+	// cost the client its lock.
 	MaxRequested = 16 * MaxMessageBytes
 )
 
-// LimitLargeRequests returns a [grpc.UnaryServerInterceptor] that refuses calls beyond
-// [MaxRequested] with the error that reject returns.
+// LimitLargeRequests returns an interceptor that fails calls beyond [MaxRequested] with the error from
+// reject.
 func LimitLargeRequests(reject func(ctx context.Context, method string) error) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, m any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		conn := connOf(ctx)
@@ -55,8 +55,8 @@ func LimitLargeRequests(reject func(ctx context.Context, method string) error) g
 	}
 }
 
-// LimitLargeAnswers returns a [grpc.UnaryServerInterceptor]. Calls beyond [MaxLargeAnswers] wait
-// until an answer was read, or the server stops.
+// LimitLargeAnswers returns an interceptor that blocks calls beyond [MaxLargeAnswers] until the client
+// has read a response or the server stops.
 func LimitLargeAnswers(stopping context.Context) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, m any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		conn := connOf(ctx)
@@ -75,7 +75,7 @@ func LimitLargeAnswers(stopping context.Context) grpc.UnaryServerInterceptor {
 	}
 }
 
-// canBeLarge reports whether the answer to a request can be far larger than the request.
+// canBeLarge reports whether the response can be much larger than the request.
 func canBeLarge(m any) bool {
 	switch m := m.(type) {
 	case *semav1.ListRequest:
@@ -86,9 +86,10 @@ func canBeLarge(m any) bool {
 	return false
 }
 
-// counted makes an answer that calls done when it is written. If there is none, it does so at once.
+// counted wraps a response so that done is called once it is written. If there is an error instead, it
+// calls done immediately.
 func counted(ctx context.Context, resp any, err error, done func()) (any, error) {
-	if err == nil { // what gRPC compresses it copies, and nobody would count the copy
+	if err == nil { // compression would make a copy that is not counted
 		err = grpc.SetSendCompressor(ctx, encoding.Identity)
 	}
 	if err != nil {
@@ -98,17 +99,17 @@ func counted(ctx context.Context, resp any, err error, done func()) (any, error)
 	return CountedAnswer{resp, done}, nil
 }
 
-// CountedAnswer is an answer that counts towards a limit of its connection until it is written. The
-// server's codec has to call its Marshal.
+// CountedAnswer is a response that counts toward a limit of its connection until it is written. The
+// server's codec must call its Marshal method.
 type CountedAnswer struct {
 	message any
 	done    func()
 }
 
-// Marshal encodes the answer. When gRPC gives the memory back, the answer counts no more.
+// Marshal encodes the response, which stops counting when gRPC frees the buffer.
 func (a CountedAnswer) Marshal() (mem.BufferSlice, error) {
 	data, err := proto.Marshal(a.message.(proto.Message))
-	if err != nil || mem.IsBelowBufferPoolingThreshold(cap(data)) { // gRPC does not give back so little
+	if err != nil || mem.IsBelowBufferPoolingThreshold(cap(data)) { // gRPC does not return small buffers to the pool
 		a.done()
 		return mem.BufferSlice{mem.SliceBuffer(data)}, err
 	}
@@ -118,5 +119,5 @@ func (a CountedAnswer) Marshal() (mem.BufferSlice, error) {
 // Get implements [mem.BufferPool].
 func (a CountedAnswer) Get(n int) *[]byte { return mem.DefaultBufferPool().Get(n) }
 
-// Put implements [mem.BufferPool]: gRPC has written the answer, or given up on it.
+// Put implements [mem.BufferPool]. gRPC calls it after writing or discarding the response.
 func (a CountedAnswer) Put(*[]byte) { a.done() }

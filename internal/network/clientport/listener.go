@@ -11,8 +11,9 @@ import (
 	"github.com/semanode/sema/internal/network/keepalive"
 )
 
-// Listen returns a listener that bounds its connections. When there are too many, the origin with
-// the most identified ones gives one up, and of the others the oldest goes.
+// Listen wraps lis to limit its connections. At the limit for authenticated connections, it closes one
+// from the origin that has the most. At the limit for unauthenticated connections, it closes the
+// oldest.
 func (p *Port) Listen(lis net.Listener) net.Listener {
 	if p.maxConns == 0 {
 		return lis
@@ -24,22 +25,22 @@ func (p *Port) Listen(lis net.Listener) net.Listener {
 type listener struct {
 	net.Listener
 	port       *Port
-	pending    *connlimit.FIFO // not identified yet
+	pending    *connlimit.FIFO // not yet authenticated
 	identified *connlimit.ByOrigin
 
 	mu     sync.Mutex
 	closed bool
 }
 
-// Close implements [net.Listener]. Connections that are not identified are closed too, as gRPC
-// waits for their handshakes.
+// Close implements [net.Listener]. It also closes unauthenticated connections, because gRPC would wait
+// for their handshakes.
 func (l *listener) Close() error {
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
 	err := l.Listener.Close()
 	for conn := l.pending.Evict(); conn != nil; conn = l.pending.Evict() {
-		_ = conn.Close() // whoever serves it sees it end
+		_ = conn.Close() // its reader gets an error
 	}
 	return err
 }
@@ -60,17 +61,17 @@ func (l *listener) Accept() (net.Conn, error) {
 		evicted, ok := l.add(conn)
 		if !ok {
 			_ = raw.Close()
-			continue // the next Accept says that the listener is closed
+			continue // the next Accept reports that the listener is closed
 		}
 		if evicted != nil {
-			_ = evicted.Close() // whoever serves it sees it end
+			_ = evicted.Close() // its reader gets an error
 			l.port.log.Warn("dropped client connection: too many unauthenticated connections", "from", evicted.RemoteAddr())
 		}
 		return conn, nil
 	}
 }
 
-// add takes in a connection that is not identified, unless the listener is closed.
+// add registers an unauthenticated connection, unless the listener is closed.
 func (l *listener) add(conn *listenedConn) (evicted net.Conn, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,9 +82,9 @@ func (l *listener) add(conn *listenedConn) (evicted net.Conn, ok bool) {
 	return evicted, true
 }
 
-// refuse closes a connection because there are too many identified ones.
+// drop closes a connection because the limit for authenticated connections is reached.
 func (l *listener) refuse(conn net.Conn) {
-	_ = conn.Close() // whoever serves it sees it end
+	_ = conn.Close() // its reader gets an error
 	l.port.log.Warn("dropped client connection: connection limit reached, and this address has the most",
 		"from", conn.RemoteAddr(), "limit", fmt.Sprintf("%d connections; find out what opens them, or spread clients across the nodes", l.port.maxConns))
 }
@@ -94,12 +95,12 @@ type listenedConn struct {
 	listener   *listener
 	pending    *list.Element
 	identified connlimit.Entry
-	toHTTP     *HTTPConn // the connection above this one, from the handshake until gRPC lets go of it
+	toHTTP     *HTTPConn // set from the handshake until gRPC releases the connection
 }
 
-// SetDeadline implements [net.Conn]. gRPC takes the deadline away when the handshakes, of TLS and
-// HTTP/2, are over, and tells that in no other way. It also does so after the handshake has handed
-// the connection away. Only then may the HTTP server have it, which sets deadlines of its own.
+// SetDeadline implements [net.Conn]. gRPC clears the deadline when the TLS and HTTP/2 handshakes are
+// complete, and gives no other signal of that. It also clears it after the handshake has dispatched the
+// connection. Only then may the HTTP server take over, because it sets its own deadlines.
 func (c *listenedConn) SetDeadline(t time.Time) error {
 	err := c.Conn.SetDeadline(t)
 	switch conn := c.toHTTP; {
@@ -113,7 +114,7 @@ func (c *listenedConn) SetDeadline(t time.Time) error {
 	return err
 }
 
-// identify counts the connection among the identified ones. It may be called again.
+// identify moves the connection to the authenticated set. It is idempotent.
 func (c *listenedConn) identify() {
 	c.listener.pending.Remove(c.pending)
 	if evicted := c.listener.identified.Add(&c.identified, c); evicted != nil {

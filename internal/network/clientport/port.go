@@ -1,17 +1,18 @@
-// Package clientport keeps clients from wearing a node out. Whoever can reach the port can try, so
-// what costs the node much and the client little is bounded:
+// Package clientport protects a node's client port from resource exhaustion. Any peer that can reach
+// the port could attack it, so the package limits everything that is cheap for a client and expensive
+// for the node:
 //
-//   - connections, each with memory and a handshake: [Port.Listen]
-//   - messages that are begun and not ended, and calls that are opened only to be given up: [Conn]
-//   - calls of clients that have not shown who they are: [Port.LimitAnonymousCalls]
-//   - health watches, which anybody may open: [Port.LimitWatches]
-//   - large requests, and answers that nobody reads: [LimitLargeRequests], [LimitLargeAnswers]
+//   - connections, which each cost memory and a handshake: [Port.Listen]
+//   - incomplete messages, and calls that are opened only to be reset: [Conn]
+//   - calls from unauthenticated clients: [Port.LimitAnonymousCalls]
+//   - health watches, which need no authentication: [Port.LimitWatches]
+//   - large requests and unread responses: [LimitLargeRequests], [LimitLargeAnswers]
 //
-// The port also tells clients that speak gRPC from those that speak HTTP/1.1, which have a server of their own:
+// The port also separates gRPC clients from HTTP/1.1 clients, which have their own server; see
 // [Port.HTTP].
 //
-// Where it can, the port makes a client wait instead of hanging up on it. One that costs too much
-// by mistake only notices that it is slow, and one that does it on purpose could come back at once.
+// Where possible, the port throttles a client instead of disconnecting it. A client that is expensive
+// by mistake then merely slows down, and an attacker could reconnect immediately anyway.
 package clientport
 
 import (
@@ -28,37 +29,37 @@ import (
 const (
 	// MaxMessageBytes is the largest message that the server accepts.
 	MaxMessageBytes = 1 << 20
-	// MaxStreams is how many calls of one connection may be open at once. An exchange is one
-	// call, whatever it carries.
+	// MaxStreams limits the concurrent calls on one connection. A multiplexed stream counts as one
+	// call.
 	MaxStreams = 10_000
 )
 
-// Config says whom a [Port] serves.
+// Config configures a [Port].
 type Config struct {
-	// MaxConns bounds the connections of each listener whose client is identified. Zero:
-	// whoever connects is trusted, and nothing is limited.
+	// MaxConns limits the authenticated connections of each listener. If it is zero, all clients are
+	// trusted and nothing is limited.
 	MaxConns int
-	// Identities says that a client is anonymous until [Conn.Identify]. Otherwise it is
-	// identified as soon as the handshakes, of TLS and HTTP/2, are over.
+	// Identities makes a client count as unauthenticated until [Conn.Identify] is called. Otherwise,
+	// completing the TLS and HTTP/2 handshakes is enough.
 	Identities bool
-	// HTTP says that clients may also speak HTTP/1.1: see [Port.HTTP]. It needs MaxConns.
+	// HTTP also allows HTTP/1.1 clients; see [Port.HTTP]. It requires MaxConns.
 	HTTP bool
-	// Logger, if set, is told whom the port has turned away, and why.
+	// Logger, if set, logs rejected connections with the reason.
 	Logger hclog.Logger
 }
 
-// Port has the limits of one server for clients.
+// Port enforces the limits of one client-facing server.
 type Port struct {
 	maxConns   int
 	identities bool
 	log        *ratelimit.Logger
-	http       *httpListener // nil: clients speak gRPC only
+	http       *httpListener // nil if only gRPC is served
 
-	anonymousCalls atomic.Int64 // that are open
+	anonymousCalls atomic.Int64 // open calls from unauthenticated clients
 	watches        counter
 }
 
-// New returns a Port, which has no goroutine of its own.
+// New returns a Port. It starts no goroutines.
 func New(cfg Config) *Port {
 	p := &Port{maxConns: cfg.MaxConns, identities: cfg.Identities, log: ratelimit.NewLogger(cfg.Logger)}
 	if cfg.HTTP && cfg.MaxConns > 0 {
@@ -67,8 +68,8 @@ func New(cfg Config) *Port {
 	return p
 }
 
-// Credentials returns what the server does with a connection before it reads calls: it speaks TLS
-// if config is not nil, and from then on reads through a [Conn].
+// Credentials returns the server's transport credentials. They perform a TLS handshake if config is not
+// nil, and then wrap the connection in a [Conn].
 func (p *Port) Credentials(config *tls.Config) credentials.TransportCredentials {
 	creds := insecure.NewCredentials()
 	if config != nil {

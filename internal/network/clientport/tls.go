@@ -16,12 +16,12 @@ import (
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
-// tlsCreds log which clients were refused in the TLS handshake, and why, as gRPC does not. They
-// also see to it that the client learns the reason.
+// tlsCreds logs failed TLS handshakes, which gRPC does not. It also makes sure that the client receives
+// the reason.
 type tlsCreds struct {
 	credentials.TransportCredentials
 	log  *ratelimit.Logger
-	http bool // clients may speak HTTP/1.1
+	http bool // HTTP/1.1 clients are allowed
 }
 
 // ServerHandshake implements [credentials.TransportCredentials].
@@ -35,7 +35,7 @@ func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // neither a probe, nor closed by the listener
 		c.log.Warn("rejected client connection", "from", raw.RemoteAddr(), "reason", clientFault(err))
 		if c.http && isPlainHTTP(err) {
-			_ = raw.SetWriteDeadline(time.Now().Add(hangupTime)) // it takes the answer, or goes without
+			_ = raw.SetWriteDeadline(time.Now().Add(hangupTime)) // best effort
 			_, _ = io.WriteString(raw, httpsAnswer)
 		}
 		awaitHangup(raw, err)
@@ -52,7 +52,7 @@ func (c tlsCreds) Clone() credentials.TransportCredentials {
 // handshakeConn stays open when the handshake fails, so that [awaitHangup] can read from it.
 type handshakeConn struct {
 	net.Conn
-	over bool // set before the connection is used by anybody else
+	over bool // set before any other goroutine uses the connection
 }
 
 // Close implements [net.Conn].
@@ -63,26 +63,27 @@ func (c *handshakeConn) Close() error {
 	return c.Conn.Close()
 }
 
-// How long a refused client has to hang up, and how much it may send meanwhile.
+// hangupTime and hangupBytes limit how long a rejected client may stay connected, and how much it may
+// send in that time.
 var hangupTime = 250 * time.Millisecond // a variable for tests
 
 const hangupBytes = 64 << 10
 
-// awaitHangup waits until a client that was refused in the handshake hangs up. With TLS 1.3 the
-// client may think that the handshake has succeeded, and send its first call. If the connection was
-// closed with that unread, it would be reset, and the client would find a broken pipe instead of
-// the alert that says why it was refused.
+// awaitHangup waits for a client to disconnect after a failed handshake. With TLS 1.3, the client may
+// consider the handshake successful and send its first call. Closing the connection with that data
+// unread would reset it, and the client would see a broken pipe instead of the alert that explains the
+// rejection.
 func awaitHangup(raw net.Conn, refusal error) {
 	var plain tls.RecordHeaderError
 	if errors.As(refusal, &plain) && !isPlainHTTP(refusal) || errors.Is(refusal, os.ErrDeadlineExceeded) {
-		return // it does not speak TLS and cannot read the alert, or was given time enough
+		return // the client cannot read a TLS alert, or has already timed out
 	}
 	if raw.SetReadDeadline(time.Now().Add(hangupTime)) == nil {
 		_, _ = io.CopyN(io.Discard, raw, hangupBytes)
 	}
 }
 
-// httpsAnswer is for clients that speak HTTP without TLS.
+// httpsRequiredResponse is sent to clients that use plain HTTP on a TLS port.
 var httpsAnswer = func() string {
 	const why = `{"error":{"code":"INVALID","message":"this port requires TLS: use https"}}`
 	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(why), why)
@@ -112,7 +113,7 @@ func clientFault(err error) error {
 	return fmt.Errorf("TLS handshake: %w", err)
 }
 
-// tlsWithHTTP are the credentials of gRPC's [credentials.NewTLS], but let in clients that speak HTTP/1.1, too.
+// tlsWithHTTP is like [credentials.NewTLS], but also accepts HTTP/1.1 clients.
 type tlsWithHTTP struct {
 	credentials.TransportCredentials
 	config *tls.Config
@@ -132,8 +133,9 @@ func newTLSWithHTTP(config *tls.Config) tlsWithHTTP {
 	return tlsWithHTTP{credentials.NewTLS(config), both}
 }
 
-// withHTTP returns a copy of a configuration that offers both protocols. Clients of gRPC know only h2. Whoever knows
-// both, such as browsers and curl, wants HTTP/1.1 here: over h2 this port has nothing but gRPC.
+// withHTTP returns a copy of config that offers both protocols and prefers HTTP/1.1. gRPC clients offer
+// only h2. Clients that offer both, such as browsers and curl, need HTTP/1.1, because this port serves
+// only gRPC over h2.
 func withHTTP(config *tls.Config) *tls.Config {
 	c := config.Clone()
 	c.NextProtos = []string{"http/1.1", "h2"}
@@ -146,7 +148,8 @@ func withHTTP(config *tls.Config) *tls.Config {
 	return c
 }
 
-// http2Suites has the cipher suites that HTTP/2 allows (RFC 9113, appendix A), of those that Go calls secure.
+// http2Suites lists the cipher suites that Go considers secure and that HTTP/2 allows (RFC 9113,
+// appendix A).
 var http2Suites = func() (ids []uint16) {
 	for _, suite := range tls.CipherSuites() {
 		if slices.Contains(suite.SupportedVersions, tls.VersionTLS13) || strings.HasPrefix(suite.Name, "TLS_ECDHE_") && !strings.Contains(suite.Name, "_CBC_") {
@@ -156,12 +159,12 @@ var http2Suites = func() (ids []uint16) {
 	return ids
 }()
 
-// ServerHandshake implements [credentials.TransportCredentials]. Unlike gRPC's, it lets in clients that say nothing
-// about protocols (ALPN), as many for HTTP/1.1 do not.
+// ServerHandshake implements [credentials.TransportCredentials]. Unlike gRPC's implementation, it
+// accepts clients without ALPN, which many HTTP/1.1 clients omit.
 func (c tlsWithHTTP) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn := tls.Server(raw, c.config)
 	if err := conn.Handshake(); err != nil { // within the connection's deadline
-		_ = conn.Close() // the reason is err
+		_ = conn.Close() // err is more informative
 		return nil, nil, err
 	}
 	return conn, credentials.TLSInfo{State: conn.ConnectionState(), CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}, nil

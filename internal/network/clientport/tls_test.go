@@ -27,9 +27,9 @@ func (l logged) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// refuse connects a client whose certificate has another authority. It returns after the client's
-// side of the handshake, when the server has refused the certificate. refused gets the server's
-// error when the server has closed the connection.
+// connectUntrusted connects a client whose certificate is from another CA. It returns once the client
+// has finished its handshake and the server has rejected the certificate. refused receives the server's
+// error after the server has closed the connection.
 func refuse(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-chan error) {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -69,7 +69,7 @@ func setHangupTime(t *testing.T, d time.Duration) {
 	t.Cleanup(func() { hangupTime = was })
 }
 
-// The connection stays open until a refused client has read the reason. With TLS 1.3 the client may
+// The connection stays open until a rejected client has read the reason. With TLS 1.3 the client may
 // already be sending by then.
 func TestRefusedClientReadsTheReason(t *testing.T) {
 	setHangupTime(t, patience)
@@ -88,7 +88,7 @@ func TestRefusedClientReadsTheReason(t *testing.T) {
 	}
 }
 
-// A refused client that goes on sending loses the connection after a short time and a few bytes.
+// A rejected client is disconnected after hangupTime or hangupBytes.
 func TestRefusedConnectionIsClosed(t *testing.T) {
 	for _, tc := range []struct {
 		name  string

@@ -11,14 +11,14 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Anybody may watch the node's health. A watch costs goroutines and some 20 KB for as long as its
-// client likes, so there are no more than this at once.
+// Health watches need no authentication, and each costs goroutines and about 20 KB for as long as the
+// client keeps it open, so their number is limited.
 const (
-	MaxWatches     = 1000 // of a server
-	MaxConnWatches = 8    // of a connection: a client needs one for each service, of which there are two
+	MaxWatches     = 1000 // per server
+	MaxConnWatches = 8    // per connection; a client needs one for each of the two services
 )
 
-// LimitWatches is a [grpc.StreamServerInterceptor].
+// LimitWatches is a [grpc.StreamServerInterceptor] that enforces [MaxWatches] and [MaxConnWatches].
 func (p *Port) LimitWatches(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	if info.FullMethod != healthv1.Health_Watch_FullMethodName {
 		return handle(srv, stream)
@@ -36,8 +36,8 @@ func (p *Port) LimitWatches(srv any, stream grpc.ServerStream, info *grpc.Stream
 	return handle(srv, watchStream{stream})
 }
 
-// watchStream gives all services that do not exist the same name. gRPC's health server remembers
-// every name that was ever watched, and clients could make up any number of them.
+// watchStream maps all unknown service names to a single one. gRPC's health server remembers every name
+// that was ever watched, so clients could otherwise exhaust its memory.
 type watchStream struct{ grpc.ServerStream }
 
 // RecvMsg implements [grpc.ServerStream].
@@ -49,13 +49,13 @@ func (s watchStream) RecvMsg(m any) error {
 	return err
 }
 
-// counter counts what is open.
+// counter counts open watches.
 type counter struct {
 	mu   sync.Mutex
 	open int
 }
 
-// add counts one more, unless there are as many as there may be.
+// add increments the counter and returns true, unless it has reached the limit.
 func (c *counter) add(most int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

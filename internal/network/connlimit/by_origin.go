@@ -8,26 +8,26 @@ import (
 	"sync"
 )
 
-// ByOrigin evicts the newest connection of the origin with most connections. So nobody can keep
-// others out by opening many.
+// ByOrigin evicts the newest connection of the origin that has the most, so that one origin cannot lock
+// out others by opening many.
 type ByOrigin struct {
 	max int
 
 	mu      sync.Mutex
 	size    int
 	origins map[netip.Prefix]*origin
-	largest byConns // a heap: the origin with the most connections is the first
+	largest byConns // max-heap by number of connections
 }
 
-// origin is the source of connections: an IPv4 address, or an IPv6 network of /64, as a single
-// machine usually has one. All other addresses count as one origin.
+// origin is a source of connections: an IPv4 address, or an IPv6 /64 network, which a single machine
+// usually owns. All non-TCP addresses count as one origin.
 type origin struct {
 	from  netip.Prefix
 	conns list.List // of *Entry, the oldest first
 	index int       // in the heap
 }
 
-// Entry is the place of one connection in a [ByOrigin].
+// Entry tracks one connection in a [ByOrigin].
 type Entry struct {
 	conn    net.Conn
 	removed bool
@@ -35,7 +35,7 @@ type Entry struct {
 	element *list.Element // of origin.conns
 }
 
-// NewByOrigin returns a ByOrigin for so many connections.
+// NewByOrigin returns a ByOrigin that holds at most max connections.
 func NewByOrigin(max int) *ByOrigin {
 	return &ByOrigin{max: max, origins: map[netip.Prefix]*origin{}}
 }
@@ -57,8 +57,9 @@ func (l *ByOrigin) Full(from net.Addr) bool {
 	return l.full(originOf(from))
 }
 
-// full is called with mu held. An origin gets the place of another one only if it then has no more
-// connections than that. Otherwise two origins with equally many would evict each other's in turn.
+// full implements Full. The caller holds mu. An origin may displace a connection of another only if it
+// does not end up with more connections than that one. Otherwise two origins of equal size would keep
+// evicting each other.
 func (l *ByOrigin) full(from netip.Prefix) bool {
 	if l.size < l.max {
 		return false
@@ -105,7 +106,7 @@ func (l *ByOrigin) Remove(e *Entry) {
 	l.remove(e)
 }
 
-// remove is called with mu held.
+// remove implements Remove. The caller holds mu.
 func (l *ByOrigin) remove(e *Entry) {
 	o := e.origin
 	if e.removed = true; o == nil {

@@ -15,9 +15,9 @@ type connFrom struct {
 
 func (c *connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.from, Port: 1} }
 
-// TestByOrigin adds and removes connections of a few origins at random. The limit is never passed.
-// The connection that has to give way is the newest of the origin with most of them, and no origin
-// gives way to one that then has more.
+// This test adds and removes connections of a few origins at random. The limit is never exceeded. The
+// evicted connection is the newest of the largest origin, and the origin that displaces it never ends
+// up larger.
 func TestByOrigin(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()

@@ -1,5 +1,5 @@
-// Package connlimit limits the number of connections to a port. A full port still accepts new ones;
-// each type has another rule for which connection is closed instead.
+// Package connlimit limits the number of connections to a port. A full port still accepts new
+// connections, and each type implements a different policy for which one to close.
 package connlimit
 
 import (
@@ -11,9 +11,9 @@ import (
 // MaxPending is how many unauthenticated connections a port may have.
 const MaxPending = 1024
 
-// FIFO evicts the oldest connection. That suits connections that stay in it for a short time only,
-// such as those that are not authenticated yet: honest clients need milliseconds for that, so of a
-// flood of silent connections the silent ones are evicted.
+// FIFO evicts the oldest connection. This suits short-lived states, such as waiting for authentication:
+// legitimate clients authenticate within milliseconds, so a flood of idle connections mostly evicts
+// itself.
 type FIFO struct {
 	max int
 
@@ -21,11 +21,11 @@ type FIFO struct {
 	conns list.List // of net.Conn, the oldest first
 }
 
-// NewFIFO returns a FIFO for so many connections.
+// NewFIFO returns a FIFO that holds at most max connections.
 func NewFIFO(max int) *FIFO { return &FIFO{max: max} }
 
-// Add adds a connection, and returns its place for [FIFO.Remove]. The caller has to close the
-// evicted connection, if any.
+// Add adds a connection and returns its element for [FIFO.Remove]. The caller must close the evicted
+// connection, if any.
 func (f *FIFO) Add(conn net.Conn) (place *list.Element, evicted net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,7 +35,7 @@ func (f *FIFO) Add(conn net.Conn) (place *list.Element, evicted net.Conn) {
 	return f.conns.PushBack(conn), evicted
 }
 
-// Remove removes a connection. It may be called again, and after an eviction.
+// Remove removes a connection. It is idempotent, and may be called after an eviction.
 func (f *FIFO) Remove(place *list.Element) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package hostport parses addresses as people write them: with the name of a port, with an IPv6
-// address without brackets, or as a URL. Addresses that [net.Dial] accepts are not changed.
+// Package hostport parses addresses leniently: it also accepts named ports, IPv6 addresses without
+// brackets, and URLs. Addresses that [net.Dial] accepts are not changed.
 package hostport
 
 import (
@@ -12,7 +12,7 @@ import (
 	"unicode"
 )
 
-// here is the host for an address to connect to that has none.
+// defaultHost is used to dial an address without a host.
 const here = "127.0.0.1"
 
 // Dial parses an address to connect to. ":7362" means a port of this machine.
@@ -27,7 +27,7 @@ func Dial(text string) (string, error) {
 	return a.remote()
 }
 
-// Remote parses an address to which others connect, which must have a host.
+// Remote parses an address that other machines connect to, which must include a host.
 func Remote(text string) (string, error) {
 	a, err := parse(text)
 	switch {
@@ -93,7 +93,7 @@ func withoutScheme(text string) string {
 	if _, known := schemes[strings.ToLower(scheme)]; !found || !known {
 		return text
 	}
-	return strings.TrimSuffix(strings.TrimPrefix(rest, "/"), "/") // gRPC's dns:///host:port has three
+	return strings.TrimSuffix(strings.TrimPrefix(rest, "/"), "/") // gRPC's dns:///host:port has three slashes
 }
 
 // address is a parsed address. text is the original text, or empty if it had to be changed.
@@ -126,7 +126,7 @@ func parse(text string) (a address, err error) {
 			return a, err
 		}
 	}
-	if strings.EqualFold(a.host, "localhost.") { // /etc/hosts does not know it, and a name server may say anything
+	if strings.EqualFold(a.host, "localhost.") { // it is not in /etc/hosts, and DNS could return any address
 		a.host, a.text = "localhost", ""
 	}
 	if strings.Contains(a.host, "@") { // it may follow a password, which must not be shown

@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema/internal/network/hostport"
 )
 
-// Addresses as people write them, and what they mean for dialling, for listening and as an address
-// for others. "!" begins the reason of a refusal.
+// Each case has the expected results of Dial, Listen and Remote. A result that starts with "!" is the
+// expected error.
 func TestAddresses(t *testing.T) {
 	for _, tc := range []struct{ text, dial, listen, remote string }{
 		{"10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
@@ -68,7 +68,6 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// The host for a certificate, from an address that somebody has copied.
 func TestHost(t *testing.T) {
 	for text, want := range map[string]string{
 		"10.0.0.1": "10.0.0.1", "10.0.0.1:7362": "10.0.0.1", "::1": "::1", "[::1]": "::1", "[2001:DB8::1]:7362": "2001:db8::1",

@@ -1,4 +1,4 @@
-// Package keepalive detects that the machine at the other end of a TCP connection is gone.
+// Package keepalive detects dead peers on TCP connections.
 package keepalive
 
 import (
@@ -10,10 +10,9 @@ import (
 // same option on connections that it sees as a [net.TCPConn].
 const userTimeout = 10 * time.Second
 
-// Enable makes reads and writes fail about eight seconds after the other machine is gone without a
-// message, as in a power cut. With the system's defaults, that takes minutes. It matters most while
-// a follower receives a snapshot: raft's main loop reads it, and the follower cannot vote until
-// that read returns.
+// Enable makes reads and writes fail about eight seconds after the peer disappears silently, as in a
+// power failure. With the system's defaults, that takes minutes. It matters most while a follower
+// receives a snapshot: raft's main loop reads it, and the follower cannot vote until that read returns.
 func Enable(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {

@@ -10,26 +10,26 @@ import (
 	"sync/atomic"
 )
 
-// Ports are taken from blocks. Each process reserves its own blocks by listening at their first
-// ports for as long as it runs. So no other process takes the port of a node that is about to
-// start, or to start again.
+// Ports are allocated in blocks. A process reserves a block by listening on its first port until the
+// process exits. This stops other processes from taking the port of a node that is about to start or
+// restart.
 const (
 	blockPorts = 128
 	lowest     = 10_000
 	blocks     = (lowestKept - lowest) / blockPorts
 
 	lowestKept = 30_720
-	kept       = 32_768 - lowestKept // below what systems give to outgoing connections
+	kept       = 32_768 - lowestKept // stays below the ephemeral port range
 )
 
 var reserved struct {
 	sync.Mutex
-	held      []net.Listener // the first port of each block that this process has
-	next, end int            // ports of the latest that were not given out
+	held      []net.Listener // the first port of each block that this process has reserved
+	next, end int            // unused ports of the latest block
 }
 
-// FreeAddr returns an address at which nobody listens, a different one each time. It stays reserved
-// until this process ends.
+// FreeAddr returns an unused address, a different one each time. It stays reserved until this process
+// exits.
 func FreeAddr() string {
 	reserved.Lock()
 	defer reserved.Unlock()
@@ -41,14 +41,14 @@ func FreeAddr() string {
 		addr := at(reserved.next)
 		reserved.next++
 		if lis, err := net.Listen("tcp", addr); err == nil {
-			_ = lis.Close() // nobody has connected
+			_ = lis.Close() // it has no connections
 			return addr
 		}
 	}
 }
 
-// takeBlock reserves a block and returns its first port. If all blocks are taken, which needs some
-// hundred processes, it returns one that another process has reserved.
+// reserveBlock reserves a block and returns its first port. If all blocks are taken, which requires
+// over a hundred processes, it returns one that another process has reserved.
 func takeBlock() int {
 	first := rand.IntN(blocks)
 	for i := range blocks {
@@ -66,13 +66,13 @@ var (
 	firstKept = rand.IntN(kept)
 )
 
-// KeptAddr returns an address at which nobody listens, a different one each time, for a node that
-// another process will start again later. [FreeAddr] never returns it.
+// KeptAddr returns an unused address, a different one each time, for a node that another process will
+// restart later. [FreeAddr] never returns it.
 func KeptAddr() string {
 	for {
 		addr := at(lowestKept + (firstKept+int(drawnKept.Add(1)))%kept)
 		if lis, err := net.Listen("tcp", addr); err == nil {
-			_ = lis.Close() // nobody has connected
+			_ = lis.Close() // it has no connections
 			return addr
 		}
 	}

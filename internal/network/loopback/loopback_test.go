@@ -28,7 +28,6 @@ func drawAddrs() (addrs []string) {
 	return addrs
 }
 
-// Processes that draw addresses at the same time get different ones.
 func TestProcessesGetDifferentPorts(t *testing.T) {
 	drawn := map[string]bool{}
 	note := func(addrs []string) {
@@ -78,7 +77,6 @@ func TestProcessesGetDifferentPorts(t *testing.T) {
 	}
 }
 
-// An address that a node keeps for a restart is not given to anybody else.
 func TestKeptAddr(t *testing.T) {
 	for _, addr := range append(drawAddrs(), at(lowest+blocks*blockPorts-1)) {
 		if addr >= at(lowestKept) {

@@ -7,5 +7,5 @@ import (
 	"os"
 )
 
-// lock fails: without locks a node could take the socket of another one.
+// lock fails on systems without flock, where a node could take over another node's socket.
 func lock(*os.File) error { return errors.ErrUnsupported }

@@ -1,5 +1,6 @@
-// Package nodesocket has the Unix socket that a running node keeps in its data directory. Whoever may use the directory
-// finds its node there, whatever address the node listens on and whatever it asks of clients.
+// Package nodesocket manages the Unix socket that a running node creates in its data directory. Any
+// user with access to the directory can reach the node through it, regardless of the node's listen
+// address and authentication settings.
 package nodesocket
 
 import (
@@ -17,10 +18,10 @@ import (
 // Name is the socket's name in the data directory. A killed process leaves it behind.
 const Name = "semanode.sock"
 
-// ErrBusy is the error of [Listen] while another process has the directory's socket.
+// ErrBusy is returned by [Listen] if another process owns the directory's socket.
 var ErrBusy = errors.New("another process is using the socket in this directory")
 
-// maxPath is the longest path of a socket that all systems take.
+// maxPath is the longest socket path that all systems accept.
 const maxPath = 103
 
 // listener removes the socket and unlocks the directory when it is closed.
@@ -30,8 +31,8 @@ type listener struct {
 	path string
 }
 
-// Listen makes the socket of a directory. The directory is locked meanwhile, so that only one process has the socket,
-// and one that was left behind can be told from one in use.
+// Listen creates the socket in dir. It locks the directory until the listener is closed, so that only
+// one process owns the socket, and a stale socket can be distinguished from a live one.
 func Listen(dir string) (_ net.Listener, err error) {
 	locked, err := os.Open(dir)
 	if err != nil {
@@ -60,9 +61,9 @@ func Listen(dir string) (_ net.Listener, err error) {
 	if err != nil {
 		return nil, err
 	}
-	lis.SetUnlinkOnClose(false) // it may have been bound by another path, which ends with the directory's file
+	lis.SetUnlinkOnClose(false) // the socket may be bound through a /proc path that becomes invalid with the descriptor
 	l := &listener{lis, locked, path}
-	if err := os.Chmod(path, 0o600|info.Mode().Perm()&0o060); err != nil { // a group that may write there may connect, too
+	if err := os.Chmod(path, 0o600|info.Mode().Perm()&0o060); err != nil { // a group that may write to the directory may also connect
 		return nil, errors.Join(err, os.Remove(path), lis.Close())
 	}
 	return l, nil
@@ -72,16 +73,16 @@ func Listen(dir string) (_ net.Listener, err error) {
 func (l *listener) Close() error {
 	err := l.Listener.Close()
 	if errors.Is(err, net.ErrClosed) {
-		return err // the socket may be another process's by now
+		return err // another process may own the socket by now
 	}
-	if removeErr := os.Remove(l.path); !errors.Is(removeErr, fs.ErrNotExist) { // somebody may have been quicker
+	if removeErr := os.Remove(l.path); !errors.Is(removeErr, fs.ErrNotExist) { // it may have been removed already
 		err = errors.Join(err, removeErr)
 	}
 	return errors.Join(err, l.dir.Close())
 }
 
-// Dial connects to the node of a directory. If no process has the socket, the error is that of a file which does not
-// exist, or of a refused connection after a process was killed.
+// Dial connects to the node that runs in dir. If there is none, the error matches [fs.ErrNotExist], or
+// is a refused connection if a killed node left its socket behind.
 func Dial(ctx context.Context, dir string) (net.Conn, error) {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -92,7 +93,8 @@ func Dial(ctx context.Context, dir string) (net.Conn, error) {
 	return dialer.DialContext(ctx, "unix", short(d, filepath.Join(dir, Name)))
 }
 
-// short returns another path to the socket if the usual one is too long for one. Only Linux has another.
+// shortPath returns an equivalent path through /proc if path is too long for a socket. This works only
+// on Linux.
 func short(dir *os.File, path string) string {
 	if len(path) <= maxPath || runtime.GOOS != "linux" {
 		return path

@@ -54,7 +54,7 @@ func TestOneProcessHasTheSocket(t *testing.T) {
 			t.Error(err)
 		}
 		info, err := os.Stat(filepath.Join(dir, nodesocket.Name))
-		if err != nil || info.Mode().Perm() != 0o640 { // the group may read the directory, and not write there
+		if err != nil || info.Mode().Perm() != 0o640 { // the group may read the directory, but not write to it
 			t.Errorf("%v, %v", info, err)
 		}
 		if err := lis.Close(); err != nil {

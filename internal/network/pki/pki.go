@@ -28,22 +28,22 @@ type Authority struct {
 	key  crypto.Signer
 }
 
-// Request says what a certificate is for.
+// Request describes a certificate to issue.
 type Request struct {
 	Name     string   // the common name
 	Hosts    []string // DNS names and IP addresses
-	Server   bool     // to be shown by a server
-	Client   bool     // to be shown by a client
+	Server   bool     // valid for server authentication
+	Client   bool     // valid for client authentication
 	From, To time.Time
 }
 
 // Pair is a certificate with its key, both in PEM.
 type Pair struct{ Cert, Key []byte }
 
-// TLS returns the pair as crypto/tls has it.
+// TLS converts the pair to a [tls.Certificate].
 func (p Pair) TLS() (tls.Certificate, error) { return tls.X509KeyPair(p.Cert, p.Key) }
 
-// Valid returns the period of a certificate that is valid from now on for this long.
+// Valid returns the validity period for a certificate that is issued now.
 func Valid(validity time.Duration) (from, to time.Time) {
 	now := time.Now()
 	return now.Add(-backdate), now.Add(validity)

@@ -12,11 +12,10 @@ import (
 	"github.com/semanode/sema/internal/network/connlimit"
 )
 
-// A connection between nodes begins with a TLS handshake, if the nodes use TLS. Then the node that
-// has connected sends a hello: "SEMA", the version, the kind of stream, the cluster id, and the
-// member that it wants to reach (see [Mux.Admit]), as a length byte and the name. The name is empty
-// if any node will do. The other node answers with a code of one byte, after which the stream
-// begins.
+// A connection between nodes starts with a TLS handshake, if TLS is enabled. The dialing node then
+// sends a hello: "SEMA", the version, the stream kind, the cluster ID, and the length-prefixed name of
+// the member that it wants to reach (see [Mux.Admit]). The name is empty if any node will do. The
+// accepting node responds with a one-byte code, and the stream starts.
 const (
 	magic        = "SEMA"
 	helloVersion = 2
@@ -25,14 +24,13 @@ const (
 )
 
 const (
-	handshakeTimeout = 3 * time.Second // with that of TLS
-	maxGuests        = 64              // at a time: each asks one question
-	// maxHandshakes leaves room for connections that were evicted and whose goroutine has not
-	// noticed yet.
+	handshakeTimeout = 3 * time.Second // includes the TLS handshake
+	maxGuests        = 64              // concurrent discovery connections; each makes one request
+	// maxHandshakes allows for evicted connections whose goroutines have not exited yet.
 	maxHandshakes = 2 * connlimit.MaxPending
 )
 
-// The codes with which a hello is answered. Numbers are on the wire: append only.
+// Response codes for a hello. They are part of the wire protocol: append only.
 const (
 	codeOK           = 1
 	codeOtherCluster = 2
@@ -44,7 +42,7 @@ const (
 	codeStarting     = 8
 )
 
-// refusals has the meanings of the codes.
+// codeErrors maps the rejection codes to errors.
 var refusals = map[byte]error{
 	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both"),
 	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),
@@ -66,7 +64,7 @@ func appendHello(b []byte, kind StreamKind, cluster [16]byte, member string) ([]
 	return append(b, member...), nil
 }
 
-// clientHandshake is the handshake on the side of the node that has connected.
+// clientHandshake performs the dialing side of the handshake.
 func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (net.Conn, error) {
 	deadline := time.Now().Add(handshakeTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
@@ -86,7 +84,7 @@ func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (
 		return nil, err
 	}
 	var code [1]byte
-	if _, err := io.ReadFull(conn, code[:]); err != nil { // with TLS 1.3, also if it refuses our certificate
+	if _, err := io.ReadFull(conn, code[:]); err != nil { // with TLS 1.3, a rejected certificate surfaces here
 		return nil, fmt.Errorf("no response to the peer handshake: %w", err)
 	}
 	if refusal := refusals[code[0]]; refusal != nil {
@@ -98,8 +96,7 @@ func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (
 	return conn, raw.SetDeadline(time.Time{})
 }
 
-// serverHandshake is the handshake on the other side. It returns which kind of stream the
-// connection is for.
+// serverHandshake performs the accepting side of the handshake, and returns the requested stream kind.
 func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, 0, err
@@ -124,7 +121,7 @@ func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 	return conn, kind, raw.SetDeadline(time.Time{})
 }
 
-// answerHello reads a hello and answers it. Data that is no hello gets no answer.
+// serveHello reads a hello and responds to it. It does not respond to data that is not a hello.
 func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
 	var hello [helloSize]byte
 	if _, err := io.ReadFull(conn, hello[:]); err != nil {
@@ -139,7 +136,7 @@ func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
 	rest := hello[len(magic):]
 	var name [maxMember]byte
 	n := 0
-	if rest[0] == helloVersion { // other versions may have something else in the last byte
+	if rest[0] == helloVersion { // other versions may use the last byte differently
 		if n = int(rest[len(rest)-1]); n > maxMember {
 			return 0, errNoNode
 		}
@@ -156,7 +153,7 @@ func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
 	return kind, err
 }
 
-// judge returns the code that answers a hello.
+// checkHello returns the response code for a hello.
 func (m *Mux) judge(version byte, kind StreamKind, cluster [16]byte, member []byte) (code byte) {
 	ours, self := m.self()
 	outside := byte(codeNoMember)

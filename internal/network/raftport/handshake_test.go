@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/network/raftport"
 )
 
-// helloConn is a connection that brings a hello, and records the answer.
+// helloConn is a connection that delivers a hello and records the response.
 type helloConn struct {
 	says   *bytes.Reader
 	answer bytes.Buffer

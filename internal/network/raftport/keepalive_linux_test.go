@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/network/raftport"
 )
 
-// TCP keepalive is on at both ends of a connection, so that a machine that has vanished is noticed.
+// TCP keepalive is enabled at both ends of a connection, so that either detects a dead peer.
 func TestVanishedMachinesAreNoticed(t *testing.T) {
 	t.Parallel()
 	lis := acceptedBy{listen(t), make(chan net.Conn, 1)}
@@ -38,7 +38,7 @@ func TestVanishedMachinesAreNoticed(t *testing.T) {
 	}
 }
 
-// acceptedBy is a listener that passes on to the test what it accepts.
+// recordingListener is a listener that also sends each accepted connection to the test.
 type acceptedBy struct {
 	net.Listener
 	conns chan net.Conn

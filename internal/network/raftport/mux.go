@@ -1,6 +1,6 @@
-// Package raftport implements the port at which the nodes of a cluster reach each other. [Mux]
-// shares it between raft and the calls that nodes pass on. It accepts only nodes of the same
-// cluster and, with TLS, only those that have the certificate of a node.
+// Package raftport implements the port on which the nodes of a cluster connect to each other. [Mux]
+// shares it between raft and forwarded calls. Apart from discovery, it accepts only nodes of the same
+// cluster. With TLS, every peer must present a node certificate.
 package raftport
 
 import (
@@ -23,65 +23,64 @@ import (
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
-// StreamKind is what a connection between nodes is used for.
+// StreamKind identifies the protocol that a connection between nodes carries.
 type StreamKind byte
 
-// The kinds of streams. Numbers are on the wire: append only.
+// The stream kinds. They are part of the wire protocol: append only.
 const (
 	RaftStream StreamKind = 1 // raft's own RPCs
 	GRPCStream StreamKind = 2 // sema.v1, from node to node
-	// GuestStream is sema.v1.Door, for nodes that are not members yet. They need not know
-	// the cluster's id.
+	// GuestStream carries the discovery service, sema.v1.Door, for nodes that are not members yet. They
+	// need not know the cluster ID.
 	GuestStream StreamKind = 3
 )
 
 // MuxConfig configures a [Mux].
 type MuxConfig struct {
 	Listener net.Listener // owned by the Mux from now on
-	// TLS, if set, is called before every handshake, so that renewed certificates and authorities
-	// are used. Only Certificates, RootCAs and VerifyConnection of its answer count: both sides of
-	// every connection must show a certificate that is signed by one of RootCAs and that
-	// [CheckNode] accepts. It is called by many goroutines.
+	// TLS, if set, is called before every handshake, so that renewed certificates and CAs take effect.
+	// Only Certificates, RootCAs and VerifyConnection of the result are used. Both sides of every
+	// connection must present a certificate that is signed by one of RootCAs and passes [CheckNode].
+	// TLS must be safe for concurrent use.
 	TLS func() *tls.Config
 	// Dial connects to another node's port. TCP if nil.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Logger hclog.Logger
-	// Returning means that the node is already a member and was restarted. Until [Mux.Admit], it
-	// answers other nodes that it is starting, instead of that it is no member.
+	// Returning means that the node is a member that has restarted. Until [Mux.Admit], it rejects other
+	// nodes with "starting" instead of "not a member".
 	Returning bool
-	// Claimed, if set, is called when a node of another cluster takes this one for a member of
-	// its own cluster, by the name that it has here. It must not block.
+	// Claimed, if set, is called when a node of another cluster dials this node's member name, which
+	// means that the other cluster lists it as a member. It must not block.
 	Claimed func()
 }
 
-// Mux shares one port between raft and gRPC, so that a node has one address for the others and
-// one to protect. It owns every connection that was made through it, in either direction, and
-// closes them all with itself.
+// Mux shares one port between raft and gRPC, so that a node has only one peer address to advertise and
+// protect. It owns all of its inbound and outbound connections, and closes them in Close.
 //
-// It serves guests from the beginning, nodes of its cluster as soon as it knows its cluster
-// ([Mux.Found]), and raft when the node is a member of it ([Mux.Admit]).
+// It accepts discovery connections from the start, gRPC connections once the cluster ID is known
+// ([Mux.Found]), and raft connections once the node is a member ([Mux.Admit]).
 //
-// Goroutines: one that accepts, and one for the handshake of each connection. Close waits for them.
+// It runs one goroutine that accepts connections, and one for each handshake. Close waits for them.
 type Mux struct {
 	cfg        MuxConfig
 	streams    map[StreamKind]chan net.Conn // fixed after NewMux
 	closing    chan struct{}
-	dialing    context.Context // ends with the Mux
+	dialing    context.Context // canceled by Close
 	stopDials  context.CancelFunc
-	pending    *connlimit.FIFO // before or in the handshake
+	pending    *connlimit.FIFO // connections that have not completed the handshake
 	guests     *connlimit.FIFO
-	handshakes chan struct{} // holds a token for each goroutine
+	handshakes chan struct{} // semaphore that limits the handshake goroutines
 	log        *ratelimit.Logger
 	wg         sync.WaitGroup
 
 	mu      sync.Mutex
-	cluster [16]byte // zero: not known yet
-	member  string   // as which this node is a member; "": it is not, as far as it knows
+	cluster [16]byte // zero until Found is called
+	member  string   // this node's member name; "" until Admit is called
 	conns   map[*muxConn]struct{}
 	closed  bool
 }
 
-// NewMux starts to accept connections.
+// NewMux returns a Mux that has started to accept connections.
 func NewMux(cfg MuxConfig) *Mux {
 	if cfg.Dial == nil {
 		var dialer net.Dialer
@@ -102,17 +101,16 @@ func NewMux(cfg MuxConfig) *Mux {
 	return m
 }
 
-// Found sets the id of the cluster. From then on, other nodes of the cluster may connect, and not
-// only guests.
+// Found sets the cluster ID. From then on, nodes of that cluster may open gRPC streams.
 func (m *Mux) Found(cluster [16]byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cluster = cluster
 }
 
-// Admit allows streams of raft in both directions, and sets the name under which this node is a
-// member. Streams to another member are refused. Otherwise a node that has the address of a former
-// member, or that lost its disk, could vote in that member's place.
+// Admit sets this node's member name and allows raft streams in both directions. Streams addressed to
+// another member are rejected. Otherwise a node that took over a former member's address, or that lost
+// its disk, could vote in that member's place.
 func (m *Mux) Admit(member string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -146,14 +144,15 @@ func (m *Mux) Close() error {
 	return err
 }
 
-// Dial connects to another node for one kind of stream. The node must be that member, unless
-// member is "". An error says why the node refused. The connection ends with the Mux.
+// Dial opens a stream of the given kind to another node, which must be the named member unless member
+// is "". If the node rejects the stream, the error gives the reason. Closing the Mux closes the
+// connection.
 func (m *Mux) Dial(ctx context.Context, kind StreamKind, addr, member string) (net.Conn, error) {
 	cluster, self := m.self()
 	if kind == RaftStream && self == "" {
 		return nil, errors.New("this node is not a member of the cluster yet")
 	}
-	if kind == GRPCStream && cluster == [16]byte{} { // the other one would refuse it, and log that as a mistake
+	if kind == GRPCStream && cluster == [16]byte{} { // the peer would reject the stream and log a warning
 		return nil, errors.New("this node has no cluster ID yet")
 	}
 	hello, err := appendHello(nil, kind, cluster, member)
@@ -173,7 +172,7 @@ func (m *Mux) Dial(ctx context.Context, kind StreamKind, addr, member string) (n
 	}
 	conn, err := m.clientHandshake(ctx, tracked, hello)
 	if err != nil {
-		_ = tracked.Close() // err says what went wrong
+		_ = tracked.Close() // err is more informative
 		return nil, fmt.Errorf("node at %s: %w", addr, err)
 	}
 	return conn, nil
@@ -192,13 +191,13 @@ func (m *Mux) accept() {
 	for backoff := 5 * time.Millisecond; ; {
 		raw, err := m.cfg.Listener.Accept()
 		if err != nil {
-			if m.isClosing() { // first, because the select below takes either case if both are ready
+			if m.isClosing() { // check first, because the select below picks at random if both cases are ready
 				return
 			}
 			select {
 			case <-m.closing:
 				return
-			case <-time.After(backoff): // it may pass, as when too many files are open
+			case <-time.After(backoff): // the error may be temporary, such as too many open files
 				m.log.Warn("cannot accept connections from other nodes", "error", err)
 				backoff = min(2*backoff, time.Second)
 				continue
@@ -216,15 +215,15 @@ func (m *Mux) accept() {
 				_ = evicted.Close() // its handshake fails, and logs that
 			}
 			m.wg.Go(func() { m.serve(conn, place) })
-		default: // connections come faster than those that were evicted end; nodes try again
+		default: // connections arrive faster than evicted ones exit; real nodes will retry
 			_ = conn.Close()
 		}
 	}
 }
 
-// serve does the handshake of a connection, and passes the connection on to the listener for its
-// kind of stream. Until the TLS handshake has succeeded (or the hello, without TLS), the memory
-// that it allocates does not depend on what the other side sends.
+// serve performs the handshake and delivers the connection to the listener for its stream kind. Until
+// the TLS handshake has succeeded (or the hello, without TLS), its memory use does not depend on what
+// the peer sends.
 func (m *Mux) serve(tracked *muxConn, place *list.Element) {
 	defer func() { <-m.handshakes }()
 	conn, kind, err := m.serverHandshake(tracked)
@@ -237,13 +236,13 @@ func (m *Mux) serve(tracked *muxConn, place *list.Element) {
 	if kind == GuestStream {
 		place, evicted := m.guests.Add(tracked)
 		if tracked.guest.Store(place); evicted != nil {
-			_ = evicted.Close() // the server of guests sees it end
+			_ = evicted.Close() // the discovery server gets a read error
 		}
 	}
 	select {
 	case m.streams[kind] <- conn:
 	case <-m.closing:
-	case <-time.After(handshakeTimeout): // nobody accepts this kind yet: the other node tries again
+	case <-time.After(handshakeTimeout): // this kind is not being accepted yet; the peer will retry
 		_ = conn.Close()
 	}
 }
@@ -262,15 +261,15 @@ func (m *Mux) logRefusal(tracked *muxConn, err error) {
 		return
 	}
 	if errors.Is(err, refusals[codeStarting]) || errors.Is(err, refusals[codeNoMember]) {
-		return // usual while a cluster starts; if this node stays outside, it logs why
+		return // normal during startup; a node that fails to join logs the reason itself
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		return // it has hung up: it was killed or paused, or only looked whether this process listens
+		return // the peer was killed or paused, or was only probing the port
 	}
 	m.log.Warn("rejected a connection to the raft port", "from", tracked.RemoteAddr(), "reason", err)
 }
 
-// track makes Close close the connection, too.
+// track registers a connection so that Close closes it.
 func (m *Mux) track(raw net.Conn) (*muxConn, error) {
 	keepalive.Enable(raw)
 	conn := &muxConn{Conn: raw, mux: m}
@@ -287,7 +286,7 @@ func (m *Mux) track(raw net.Conn) (*muxConn, error) {
 type muxConn struct {
 	net.Conn
 	mux   *Mux
-	guest atomic.Pointer[list.Element] // its place among the guests; nil: it is none
+	guest atomic.Pointer[list.Element] // element in Mux.guests; nil for other stream kinds
 }
 
 // Close implements [net.Conn].

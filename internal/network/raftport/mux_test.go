@@ -107,7 +107,7 @@ func TestMuxCloseBreaksConnections(t *testing.T) {
 	}
 }
 
-// Close ends a dial to a node that does not answer, and the caller learns of it at once.
+// Close immediately ends a dial to a node that does not respond.
 func TestMuxCloseEndsDials(t *testing.T) {
 	dialling := make(chan struct{})
 	m := raftport.NewMux(raftport.MuxConfig{Listener: listen(t), Dial: func(ctx context.Context, _ string) (net.Conn, error) {
@@ -130,16 +130,16 @@ func TestMuxCloseEndsDials(t *testing.T) {
 	}
 }
 
-// The port refuses raft connections while its node is no member yet, and those for another member
-// that had this address before.
+// The port rejects raft connections until its node is a member, and those for another member that
+// previously had this address.
 func TestMuxChecksTheMember(t *testing.T) {
-	const known, admitted = 1, 2 // states of the node before it is a member
+	const known, admitted = 1, 2 // how far the node has progressed toward membership
 	for _, c := range []struct {
 		name     string
 		progress int
 		kind     raftport.StreamKind
 		member   string
-		want     string // in the error; "": none
+		want     string // substring of the error; "" for success
 	}{
 		{"a guest, of a node that knows nothing", 0, raftport.GuestStream, "", ""},
 		{"a node, of a node that knows nothing", 0, raftport.GRPCStream, "", "not a member"},
@@ -196,7 +196,7 @@ func TestMuxChecksTheMember(t *testing.T) {
 	})
 }
 
-// A stream of a kind that nobody accepts yet frees its place.
+// A connection is closed if no listener accepts its stream kind in time.
 func TestUnacceptedStreamFreesItsPlace(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -9,18 +9,16 @@ import (
 	"slices"
 )
 
-// NodeName is the DNS name that the certificate of every node has among its subject alternative
-// names. Nodes verify it in place of a host name. So their addresses may change, and a client's
-// certificate of the same authority does not open the raft port. (Consul does the same with
-// server.<datacenter>.consul.)
+// NodeName is the DNS name that every node certificate has among its subject alternative names. Nodes
+// verify it instead of a host name. This lets their addresses change, and keeps client certificates
+// from the same CA out of the raft port. (Consul does the same with server.<datacenter>.consul.)
 const NodeName = "node.sema"
 
-// nodeProtocol is the protocol that nodes negotiate (ALPN). Because of it, a connection to or from
-// another service with the same certificate is refused.
+// nodeProtocol is the ALPN protocol that nodes negotiate. It rules out connections to or from another
+// service that uses the same certificate.
 const nodeProtocol = "sema-node"
 
-// CheckNode returns an error that says why a certificate is not one for a node. It does not look
-// at who signed it.
+// CheckNode returns an error if cert is not a valid node certificate. It does not verify the signature.
 func CheckNode(cert *x509.Certificate) error {
 	var errs []error
 	if err := cert.VerifyHostname(NodeName); err != nil {
@@ -38,21 +36,21 @@ func CheckNode(cert *x509.Certificate) error {
 	return nil
 }
 
-// hasUsage reports whether a certificate may be used like that. One that names no extended key
-// usage may be used for everything.
+// hasUsage reports whether cert allows the given usage. A certificate without extended key usages
+// allows all of them.
 func hasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
 	return len(cert.ExtKeyUsage) == 0 && len(cert.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(cert.ExtKeyUsage, usage) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
-// CheckNodeTLS returns an error that says why nodes cannot connect to each other with this
-// configuration: see [MuxConfig.TLS].
+// CheckNodeTLS returns an error if nodes could not connect to each other with this configuration. See
+// [MuxConfig.TLS].
 func CheckNodeTLS(c *tls.Config) error {
 	var errs []error
 	if c == nil {
 		return errors.New("the TLS configuration is nil")
 	}
-	if c.RootCAs == nil { // which means every authority that the operating system trusts
+	if c.RootCAs == nil { // nil would trust all of the operating system's CAs
 		errs = append(errs, errors.New("RootCAs is not set to the CA of the nodes"))
 	}
 	switch {
@@ -83,7 +81,7 @@ func mutualTLS(current func() *tls.Config) (*tls.Config, error) {
 	c = c.Clone()
 	c.MinVersion = tls.VersionTLS13
 	c.NextProtos = []string{nodeProtocol}
-	c.SessionTicketsDisabled, c.ClientSessionCache = true, nil // every connection shows its certificate
+	c.SessionTicketsDisabled, c.ClientSessionCache = true, nil // every connection must present its certificate
 	c.InsecureSkipVerify = false
 	c.GetConfigForClient = nil
 	c.ClientCAs, c.ClientAuth = c.RootCAs, tls.RequireAndVerifyClientCert
@@ -101,8 +99,8 @@ func mutualTLS(current func() *tls.Config) (*tls.Config, error) {
 	return c, nil
 }
 
-// tlsHandshake returns the connection above TLS, or raw itself if the nodes do not speak TLS. The
-// caller has set a deadline, and calls unlimit when the whole handshake has succeeded.
+// tlsHandshake returns the TLS connection, or raw if TLS is disabled. The caller must have set a
+// deadline, and must call unlimit once the whole handshake has succeeded.
 func (m *Mux) tlsHandshake(raw *muxConn, side func(net.Conn, *tls.Config) *tls.Conn) (_ net.Conn, unlimit func(), err error) {
 	if m.cfg.TLS == nil {
 		return raw, func() {}, nil
@@ -119,7 +117,7 @@ func (m *Mux) tlsHandshake(raw *muxConn, side func(net.Conn, *tls.Config) *tls.C
 	return conn, limited.unlimit, nil
 }
 
-// maxHandshakeBytes is how much is read of a connection before its handshake has succeeded.
+// maxHandshakeBytes limits how much is read from a connection before its handshake has succeeded.
 const maxHandshakeBytes = 64 << 10
 
 var errHandshakeBytes = errors.New("the peer sent too much data without completing the handshake")
@@ -128,7 +126,7 @@ var errHandshakeBytes = errors.New("the peer sent too much data without completi
 // unlimit and Read must not run at the same time.
 type limitedConn struct {
 	net.Conn
-	left int // -1: any number
+	left int // -1 means unlimited
 }
 
 // Read implements [net.Conn].

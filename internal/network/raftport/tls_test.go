@@ -17,10 +17,10 @@ import (
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
-// strangers returns certificates that the raft port refuses, from servers and from clients.
+// invalidCerts returns certificates that the raft port rejects, from both servers and clients.
 func strangers(t *testing.T, ca *pkitest.CA) map[string]struct {
 	cert tls.Certificate
-	why  string // the reason in the log of the node that is connected to
+	why  string // the reason that the accepting node logs
 } {
 	return map[string]struct {
 		cert tls.Certificate
@@ -37,8 +37,7 @@ func strangers(t *testing.T, ca *pkitest.CA) map[string]struct {
 	}
 }
 
-// TestRaftPortTakesNodesOnly tries every kind of wrong certificate on the raft port, as a client
-// and as a server.
+// This test tries every kind of invalid certificate, as a client and as a server.
 func TestRaftPortTakesNodesOnly(t *testing.T) {
 	ca := pkitest.New(t)
 	m, log := newTLSMux(t, ca.Config(nil))
@@ -100,7 +99,7 @@ func dialBothWays(a, b *raftport.Mux) error {
 	return nil
 }
 
-// expectServerRefused fails the test if a node talks to a server with this certificate.
+// expectServerRejected fails the test if a node accepts a server with this certificate.
 func expectServerRefused(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 	lis := tls.NewListener(listen(t), &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: []string{"sema-node"}})
 	done := make(chan struct{})
@@ -113,7 +112,7 @@ func expectServerRefused(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 			}
 			_ = conn.SetDeadline(time.Now().Add(patience))
 			if _, err := io.ReadFull(conn, make([]byte, len(hello))); err == nil {
-				_, _ = conn.Write([]byte{1}) // the answer to a good hello
+				_, _ = conn.Write([]byte{1}) // codeOK
 			}
 			_ = conn.Close()
 		}
@@ -128,7 +127,7 @@ func expectServerRefused(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 	t.Log(err)
 }
 
-// If only one of two nodes uses TLS, the errors of both say so.
+// If only one of two nodes uses TLS, both report that.
 func TestOneSideSpeaksTLS(t *testing.T) {
 	ca := pkitest.New(t)
 	secure, secureLog := newTLSMux(t, ca.Config(nil))
@@ -152,7 +151,7 @@ func TestOneSideSpeaksTLS(t *testing.T) {
 	}
 }
 
-// Certificate and authority can be replaced while the mux is in use.
+// The certificate and the CA can be replaced while the mux is in use.
 func TestRenewedPeerTLS(t *testing.T) {
 	before, after := pkitest.New(t), pkitest.New(t)
 	var mu sync.Mutex
@@ -184,7 +183,7 @@ func TestRenewedPeerTLS(t *testing.T) {
 	}
 }
 
-// Nodes that are killed or paused break off their handshakes. They were not turned away.
+// Nodes that are killed or paused abort their handshakes. That must not be logged as a rejection.
 func TestHangingUpIsNoRefusal(t *testing.T) {
 	m, log := newTLSMux(t, pkitest.New(t).Config(nil))
 	dial := func() *net.TCPConn {

@@ -95,8 +95,7 @@ func TestLinesKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// If nobody reads the output, logging does not block. A line in the output tells how many lines
-// were lost at that point.
+// Logging does not block if the output does. A later line reports how many lines were dropped.
 func TestBlockedOutputDropsLines(t *testing.T) {
 	t.Parallel()
 	for name := range loggers(nil) {

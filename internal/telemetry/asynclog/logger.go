@@ -13,11 +13,11 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// Logger logs through another logger, which may block, without blocking its callers.
+// Logger wraps a logger that may block, so that its callers never do.
 type Logger struct {
 	hclog.Logger
 	q      *queue
-	direct bool // it writes to a Writer, which does not block
+	direct bool // the output is a Writer, so no further queue is needed
 }
 
 var _ hclog.Logger = (*Logger)(nil)
@@ -35,8 +35,8 @@ func Wrap(l hclog.Logger) *Logger {
 
 const lossText = "dropped log lines: the log output was too slow or blocked"
 
-// New is [hclog.New]. If the output is a [Writer], the result is a Logger: its lines have the time
-// at which they were logged, and the line that reports lost ones has the same format.
+// New is like [hclog.New]. If the output is a [Writer], the result is a [Logger] whose lines carry the
+// time at which they were logged, and which reports dropped lines in the same format.
 func New(options hclog.LoggerOptions) hclog.Logger {
 	w, ok := options.Output.(*Writer)
 	if !ok {
@@ -51,7 +51,8 @@ func New(options hclog.LoggerOptions) hclog.Logger {
 	return l
 }
 
-// Lost returns how many lines these loggers have lost. It counts those of type Logger only.
+// Lost returns the number of lines that the loggers have dropped. It ignores loggers that are not of
+// type [Logger].
 func Lost(loggers ...hclog.Logger) (lines uint64) {
 	for q := range queuesOf(loggers) {
 		lines += q.losses()
@@ -59,8 +60,8 @@ func Lost(loggers ...hclog.Logger) (lines uint64) {
 	return lines
 }
 
-// Flush waits until everything is written that was logged before, for each Logger no longer than
-// limit. The output of a [Writer] has its own Flush.
+// Flush waits until all earlier lines are written, for at most limit per Logger. It skips loggers whose
+// output is a [Writer]; use [Writer.Flush] for those.
 func Flush(limit time.Duration, loggers ...hclog.Logger) {
 	for q, direct := range queuesOf(loggers) {
 		if !direct {
@@ -69,8 +70,8 @@ func Flush(limit time.Duration, loggers ...hclog.Logger) {
 	}
 }
 
-// queuesOf returns the queues of loggers, of which several may share one. The value is true for
-// that of a Writer.
+// queuesOf returns the distinct queues of the loggers. A value is true if the queue belongs to a
+// Writer.
 func queuesOf(loggers []hclog.Logger) map[*queue]bool {
 	queues := map[*queue]bool{}
 	for _, l := range loggers {
@@ -81,11 +82,11 @@ func queuesOf(loggers []hclog.Logger) map[*queue]bool {
 	return queues
 }
 
-// lateAfter is the delay from which on a line says when it was logged, since its own time is that
-// of writing.
+// lateAfter is the delay beyond which a line gets an "at" field with the time it was logged. Its
+// timestamp shows only when it was written.
 const lateAfter = time.Second
 
-// Log implements [hclog.Logger], as do the methods below.
+// Log implements [hclog.Logger].
 func (l *Logger) Log(level hclog.Level, msg string, args ...any) {
 	if l.direct || failpoint.On(failpoint.BlockingLog) {
 		l.Logger.Log(level, msg, args...)
@@ -114,8 +115,8 @@ func hide(args []any) {
 	}
 }
 
-// formatArgs returns args with their present values, as callers may change them later, and their
-// size in bytes.
+// formatArgs returns a snapshot of args, which callers may modify later, and its approximate size in
+// bytes.
 func formatArgs(args []any) (now []any, size int) {
 	now = make([]any, len(args))
 	for i, arg := range args {
@@ -141,19 +142,19 @@ func formatArgs(args []any) (now []any, size int) {
 	return now, size
 }
 
-// Trace is Log at that level.
+// Trace implements [hclog.Logger].
 func (l *Logger) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
 
-// Debug is Log at that level.
+// Debug implements [hclog.Logger].
 func (l *Logger) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }
 
-// Info is Log at that level.
+// Info implements [hclog.Logger].
 func (l *Logger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
 
-// Warn is Log at that level.
+// Warn implements [hclog.Logger].
 func (l *Logger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
 
-// Error is Log at that level.
+// Error implements [hclog.Logger].
 func (l *Logger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
 // With returns a Logger that shares the queue.
@@ -167,12 +168,12 @@ func (l *Logger) ResetNamed(name string) hclog.Logger { return l.sub(l.Logger.Re
 
 func (l *Logger) sub(inner hclog.Logger) *Logger { return &Logger{inner, l.q, l.direct} }
 
-// StandardLogger logs through the queue, too.
+// StandardLogger returns a standard logger that shares the queue.
 func (l *Logger) StandardLogger(opts *hclog.StandardLoggerOptions) *log.Logger {
 	return log.New(l.StandardWriter(opts), "", 0)
 }
 
-// StandardWriter logs through the queue, too.
+// StandardWriter returns a writer that shares the queue.
 func (l *Logger) StandardWriter(opts *hclog.StandardLoggerOptions) io.Writer {
 	if l.direct {
 		return l.Logger.StandardWriter(opts)

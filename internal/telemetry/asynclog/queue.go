@@ -1,7 +1,6 @@
-// Package asynclog writes logs in the background, so that nobody who logs waits for the output: the
-// reader of a pipe may have stopped reading, and a disk may hang. Lines wait in a queue of bounded
-// size, which a goroutine empties. When the queue is full, lines are dropped and counted. Once there is
-// room again, a line says how many were lost.
+// Package asynclog writes logs in the background, so that logging never blocks on a full pipe or a hung
+// disk. A goroutine drains a bounded queue of lines. When the queue is full, lines are dropped and
+// counted, and their number is logged once there is space again.
 package asynclog
 
 import (
@@ -9,7 +8,7 @@ import (
 	"time"
 )
 
-// capacity is the most that may wait, in bytes: some 8,000 lines.
+// capacity is the size limit of a queue in bytes, about 8,000 lines.
 const capacity = 1 << 20
 
 // queue holds the lines that wait to be written. Its goroutine runs only while there are any, so
@@ -17,10 +16,10 @@ const capacity = 1 << 20
 type queue struct {
 	mu         sync.Mutex
 	waiting    []line
-	size       int                // of waiting, and of the line that is being written
-	unreported uint64             // lines that were lost since the last report
-	lost       uint64             // all lines that were lost
-	report     func(lines uint64) // writes how many lines were lost
+	size       int                // bytes in waiting and in the line being written
+	unreported uint64             // lines dropped since the last report
+	lost       uint64             // total lines dropped
+	report     func(lines uint64) // logs the number of dropped lines
 	idle       chan struct{}      // closed when the goroutine has ended; nil if there is none
 }
 
@@ -34,7 +33,7 @@ func (q *queue) add(size int, write func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	full := q.size > 0 && q.size+size > capacity
-	if full || q.unreported > 0 && q.size > capacity/2 { // after a loss, wait until half is free, so that one report covers many lines
+	if full || q.unreported > 0 && q.size > capacity/2 { // after a drop, wait until the queue is half empty, so that one report covers many lines
 		q.unreported++
 		q.lost++
 		return
@@ -43,7 +42,8 @@ func (q *queue) add(size int, write func()) {
 	q.push(line{size, write})
 }
 
-// reportLost adds a line that says how many were lost at this point. mu is held.
+// reportLost queues a line with the number of lines that were dropped at this point. The caller holds
+// mu.
 func (q *queue) reportLost() {
 	if n := q.unreported; n > 0 {
 		q.unreported = 0
@@ -51,13 +51,13 @@ func (q *queue) reportLost() {
 	}
 }
 
-// push has mu held.
+// push appends a line and starts the goroutine if necessary. The caller holds mu.
 func (q *queue) push(l line) {
 	q.waiting = append(q.waiting, l)
 	q.size += l.size
 	if q.idle == nil {
 		q.idle = make(chan struct{})
-		go q.run(q.idle) // until all is written; flush waits for it
+		go q.run(q.idle) // exits when the queue is empty; flush waits for it
 	}
 }
 
@@ -103,7 +103,7 @@ func (q *queue) losses() uint64 {
 	return q.lost
 }
 
-// flush waits until everything is written that was added before, but no longer than limit.
+// flush waits until all earlier lines are written, for at most limit.
 func (q *queue) flush(limit time.Duration) {
 	q.mu.Lock()
 	idle := q.idle

@@ -7,26 +7,25 @@ import (
 	"time"
 )
 
-// Writer writes to an output that may block, without blocking its callers. The data of one call is
-// a line, which is written or lost as a whole. It is safe for use by many goroutines.
+// Writer wraps an output that may block, so that its callers never do. The data of each Write is one
+// line, which is written or dropped as a whole. A Writer is safe for concurrent use.
 type Writer struct {
 	to io.Writer
 	q  *queue
 }
 
-// NewWriter returns a Writer. It reports lost lines in plain text, unless [Writer.OnLost] sets another
-// way.
+// NewWriter returns a Writer. It reports dropped lines in plain text, unless [Writer.OnLost] is called.
 func NewWriter(to io.Writer) *Writer {
 	w := &Writer{to, new(queue)}
 	w.OnLost(func(to io.Writer, lines uint64) { fmt.Fprintf(to, "dropped %d log lines\n", lines) })
 	return w
 }
 
-// WithOutput returns a Writer to another output. It shares the queue of w, so that the lines of both are
-// written in the order in which they came.
+// WithOutput returns a Writer for another output. It shares the queue of w, which keeps the lines of
+// both in order.
 func (w *Writer) WithOutput(to io.Writer) *Writer { return &Writer{to, w.q} }
 
-// OnLost sets the function that writes how many lines were lost.
+// OnLost sets the function that reports the number of dropped lines.
 func (w *Writer) OnLost(tell func(to io.Writer, lines uint64)) {
 	w.q.mu.Lock()
 	defer w.q.mu.Unlock()
@@ -44,5 +43,5 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Flush waits until everything is written that came before, but no longer than limit.
+// Flush waits until all earlier lines are written, for at most limit.
 func (w *Writer) Flush(limit time.Duration) { w.q.flush(limit) }

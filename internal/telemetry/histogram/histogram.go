@@ -1,6 +1,6 @@
-// Package histogram counts values where a command takes microseconds. The counts get names and
-// labels only when somebody reads them. It does not use a metrics library, since clients import
-// this package and should not depend on one, and because counting here costs two additions.
+// Package histogram implements histograms for hot paths, where an observation costs two atomic
+// additions. Names and labels are attached only when the counts are read. It avoids a metrics library,
+// because clients import this package and should not depend on one.
 package histogram
 
 import (
@@ -11,11 +11,11 @@ import (
 	"github.com/semanode/sema/internal/tally"
 )
 
-// Histogram counts values in buckets with fixed bounds. A nil Histogram counts nothing. It is safe
-// for use by many goroutines.
+// Histogram counts values in buckets with fixed bounds. A nil Histogram discards all values. It is safe
+// for concurrent use.
 type Histogram struct {
-	bounds   []int64         // ascending; a value equal to a bound belongs below it
-	counts   []atomic.Uint64 // one more than bounds, for values above all of them
+	bounds   []int64         // inclusive upper bounds, ascending
+	counts   []atomic.Uint64 // one per bound, plus one for larger values
 	duration bool            // sum is in microseconds: see Snapshot
 	sum      atomic.Int64
 }
@@ -53,11 +53,11 @@ func (h *Histogram) Observe(v int64) {
 	h.counts[i].Add(1)
 }
 
-// Snapshot is what a histogram has counted.
+// Snapshot holds the counts of a histogram at one point in time.
 type Snapshot = tally.Snapshot
 
-// Read returns the counts. A value that is observed meanwhile may be in the sum but not in the
-// counts yet.
+// Read returns the counts. A concurrent observation may be included in the sum but not yet in the
+// counts.
 func (h *Histogram) Read() Snapshot {
 	if h == nil {
 		return Snapshot{}

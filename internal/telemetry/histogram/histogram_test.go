@@ -29,8 +29,8 @@ func TestHistogram(t *testing.T) {
 	}
 }
 
-// The sum may be larger than 64 bits of nanoseconds allow, such as ten thousand locks held for
-// eleven days. When it overflows it starts again at zero, as counters do, and is never negative.
+// The sum may exceed 64 bits of nanoseconds, as with 10,000 locks held for 11 days. On overflow it
+// wraps to zero like a counter, and is never negative.
 func TestSumOfLongDurations(t *testing.T) {
 	t.Parallel()
 	h := histogram.Durations(time.Second)

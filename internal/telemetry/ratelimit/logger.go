@@ -6,21 +6,20 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Anybody who can reach a port can cause such warnings. This many are logged at once, and then one
-// per interval.
+// A Logger allows a burst of warningBurst lines, and then one per warningEvery.
 const (
 	warnings     = 20
 	warningEvery = time.Second
 )
 
-// Logger logs warnings that strangers can cause, without filling the disk. Warnings beyond the
-// limit are only counted, and the next one that is logged has their number.
+// Logger logs warnings that unauthenticated peers can trigger, without filling the disk. Warnings
+// beyond the limit are counted, and the next logged line includes their number.
 type Logger struct {
 	log   hclog.Logger
 	limit *Limiter
 }
 
-// NewLogger returns a Logger that writes to log, or nowhere if that is nil.
+// NewLogger returns a Logger that writes to log. If log is nil, it discards everything.
 func NewLogger(log hclog.Logger) *Logger {
 	if log == nil {
 		log = hclog.NewNullLogger()
@@ -28,7 +27,7 @@ func NewLogger(log hclog.Logger) *Logger {
 	return &Logger{log: log, limit: New(warningEvery, warnings)}
 }
 
-// Warn writes a warning, as [hclog.Logger] does, unless there were too many.
+// Warn logs a warning like [hclog.Logger], unless the rate limit is exceeded.
 func (l *Logger) Warn(message string, args ...any) {
 	omitted, ok := l.limit.Allow()
 	if !ok {

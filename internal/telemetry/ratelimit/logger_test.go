@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
-// Of thousands of refusals only a few are logged, with the number of those that were left out.
+// Only a few of thousands of warnings are logged, along with the number that were suppressed.
 func TestAFloodDoesNotFillTheLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -1,5 +1,5 @@
-// Package ratelimit limits how often a line is logged that others can cause, for example by
-// connecting again and again.
+// Package ratelimit limits the rate of log lines that remote peers can trigger, for example by
+// connecting repeatedly.
 package ratelimit
 
 import (
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Limiter is a token bucket: it allows burst lines at once, and then one per interval. The zero
-// value allows nothing. It is safe for use by many goroutines.
+// Limiter is a token bucket: it allows burst lines at once, and then one per interval. The zero value
+// allows nothing. It is safe for concurrent use.
 type Limiter struct {
 	interval time.Duration
 	burst    int
@@ -16,7 +16,7 @@ type Limiter struct {
 	mu         sync.Mutex
 	tokens     int // lines that are allowed now
 	refilled   time.Time
-	suppressed int // lines that were refused since the last one that was allowed
+	suppressed int // lines suppressed since the last allowed one
 }
 
 // New returns a Limiter.
@@ -24,8 +24,8 @@ func New(every time.Duration, burst int) *Limiter {
 	return &Limiter{interval: every, burst: burst, tokens: burst, refilled: time.Now()}
 }
 
-// Allow reports whether a line may be logged, and how many were refused since the last one. The
-// line should include that number.
+// Allow reports whether a line may be logged, and how many were suppressed since the last one. The line
+// should include that number.
 func (l *Limiter) Allow() (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

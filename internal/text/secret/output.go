@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Writer returns a writer that hides secrets in what is written to it. It finds a secret only
-// within a single call of Write; a log line or an error is written in one.
+// Writer returns a writer that hides secrets. It detects a secret only within a single Write, which is
+// how log lines and errors are written.
 func Writer(to io.Writer) io.Writer { return &writer{to} }
 
 type writer struct{ to io.Writer }
@@ -26,7 +26,7 @@ func (w *writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Unwrap returns the writer behind it.
+// Unwrap returns the underlying writer.
 func (w *writer) Unwrap() io.Writer { return w.to }
 
 // Error returns err with secrets hidden in its text. errors.Is and errors.As work as with err.
@@ -48,9 +48,9 @@ func SuspectError(err error) error {
 	return err
 }
 
-// FileError is [Error] for a file that contains a secret and could not be opened. Somebody may have
-// given the secret itself in place of the path. So a path that does not exist is shown only if it
-// has a slash, a backslash or a dot in it.
+// FileError is like [Error], for a failure to open a file that contains a secret. The user may have
+// passed the secret itself instead of the path, so a missing path is shown only if it contains a slash,
+// a backslash or a dot.
 func FileError(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) && errors.Is(err, fs.ErrNotExist) && !strings.ContainsAny(path.Path, `./\`) {

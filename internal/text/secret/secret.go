@@ -1,10 +1,10 @@
-// Package secret finds secrets in text that people read, and hides them. If a user passes a secret
-// in the wrong place, an error would repeat it, and from there it would get into logs and copies of
-// them. So everything that goes to a terminal or a log passes through [Hide].
+// Package secret detects and hides secrets in human-readable text. If a user passes a secret in the
+// wrong place, an error message would repeat it and leak it into logs. All output to a terminal or a
+// log therefore passes through [Hide].
 //
-// It finds access tokens, also without their prefix, truncated or broken in two; private keys in
-// PEM; and passwords in URLs. A password by itself looks like any other word, so code that expects
-// a password must not print the value.
+// It detects access tokens, even if they lack their prefix, are truncated or are split in two; PEM
+// private keys; and passwords in URLs. A bare password looks like any other word, so code that expects
+// one must not print the value.
 package secret
 
 import "strings"
@@ -12,7 +12,7 @@ import "strings"
 // Hidden replaces a secret.
 const Hidden = "(not shown)"
 
-// Find returns which kind of secret is certainly in a text, "an access token" or "a private key",
+// Find returns the kind of secret that text certainly contains, "an access token" or "a private key",
 // or "" if there is none.
 func Find(text string) string {
 	token := replaceWords(text, isTokenChar, func(word string) string {
@@ -67,9 +67,8 @@ func hideKeys(text string) string {
 	return before + Hidden + hideKeys(after)
 }
 
-// keyPrefixes are how the base64 text of a private key begins, for the kinds of elliptic-curve
-// keys, in SEC 1 and PKCS #8. RSA keys begin with their length, so findKeyBody looks for what
-// follows it.
+// keyPrefixes lists how base64-encoded elliptic-curve private keys start, in SEC 1 and PKCS #8. RSA
+// keys start with their length, so findKeyBody searches for what follows it.
 var keyPrefixes = []string{"MHcCAQEE", "MIGkAgEBB", "MIHcAgEBB", "MIGHAgEAMB", "MIG2AgEAMB", "MIHuAgEAMB", "MC4CAQAwBQ"}
 
 // findKeyBody returns where the base64 text of a private key begins, or -1.
@@ -100,8 +99,8 @@ func IsLogin(text string) bool {
 	return text != "" && strings.HasPrefix(hideLogins(text, false), Hidden)
 }
 
-// hideLogins hides USER:PASSWORD before an @. With inURLs it does so in URLs only, because the
-// owner of a hold, such as nightly:root@host:7, looks like a login.
+// hideLogins hides USER:PASSWORD before an @. If inURLs is set, it does so only in URLs, because a lock
+// owner such as nightly:root@host:7 looks like a login.
 func hideLogins(text string, inURLs bool) string {
 	return replaceWords(text, func(c byte) bool { return c > ' ' && !strings.ContainsRune(`"'<>`, rune(c)) }, func(word string) string {
 		at := strings.LastIndexByte(word, '@')
@@ -111,7 +110,7 @@ func hideLogins(text string, inURLs bool) string {
 		first, inURL := 0, false
 		if scheme := strings.Index(word, "://"); scheme >= 0 && scheme < at {
 			first, inURL = scheme+len("://"), true
-		} else if user, _, found := strings.Cut(word[:at], ":"); found { // a path may stand before the user
+		} else if user, _, found := strings.Cut(word[:at], ":"); found { // a path may precede the user
 			first = strings.LastIndexByte(user, '/') + 1
 		}
 		if isLogin(word[first:at]) && (inURL || !inURLs) {
@@ -128,8 +127,8 @@ func isLogin(text string) bool {
 	return found && !strings.Contains(user, "/") && !(path && strings.Trim(port, "0123456789") == "")
 }
 
-// hideRandom hides words that look random. known means that the text certainly has a secret in it,
-// so that shorter words are suspicious, too.
+// hideRandom hides words that look random. If known is set, the text certainly contains a secret, so
+// shorter words are also suspicious.
 func hideRandom(text string, known bool) string {
 	return replaceWords(text, isTokenChar, func(word string) string {
 		if w := analyze(word); known && (w.looksRandom(12) || w.manyCapitals(16)) || w.digits > 0 && w.manyCapitals(20) {
@@ -148,7 +147,7 @@ func hideRandom(text string, known bool) string {
 type wordShape struct {
 	length               int
 	upper, lower, digits int
-	kindChanges          int // from one kind to another
+	kindChanges          int // transitions between character classes
 }
 
 func analyze(word string) wordShape {
@@ -173,15 +172,15 @@ func analyze(word string) wordShape {
 	return w
 }
 
-// looksRandom reports whether a word of at least minLength bytes mixes capitals, small letters and
-// digits like random text. There, two of three characters are followed by one of another kind; in
-// names, fewer.
+// looksRandom reports whether a word of at least minLength bytes mixes upper case, lower case and
+// digits as random text does. In random text, two out of three characters are followed by one of
+// another class; names change class less often.
 func (w wordShape) looksRandom(minLength int) bool {
 	return w.length >= minLength && w.upper > 0 && w.upper < w.length && 3*w.kindChanges >= w.length-1
 }
 
-// manyCapitals reports whether a word of at least minLength bytes has more capitals among its small
-// letters than names have.
+// manyCapitals reports whether a mixed-case word of at least minLength bytes has more upper-case
+// letters than is usual for a name.
 func (w wordShape) manyCapitals(minLength int) bool {
 	return w.length >= minLength && w.upper >= 4 && w.lower > 0
 }

@@ -22,7 +22,7 @@ import (
 // like a word.
 func newToken(n int) string { return secret.NewToken(sha256.Sum256([]byte{byte(n), byte(n >> 8)})) }
 
-// shows reports whether the text has a part of a secret that is long enough to be of use.
+// leaks reports whether text contains a part of a secret that is long enough to be useful.
 func shows(text, hidden string) bool {
 	for at := 0; at+16 <= len(hidden); at++ {
 		if strings.Contains(text, hidden[at:at+16]) {
@@ -139,7 +139,7 @@ func TestHidePasswords(t *testing.T) {
 	}
 }
 
-// Names, hashes, identities and metrics stay readable, as logs are for them.
+// Names, hashes, identities and metrics must stay readable in logs.
 func TestHideNothingElse(t *testing.T) {
 	for _, text := range []string{
 		"", "sema_", "sema_log_level is below 2", "sema_raft_commit_seconds_bucket sema_p99_milliseconds_total",

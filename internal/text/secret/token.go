@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// An access token is TokenPrefix, followed by base64url without padding of TokenRandom random bytes
-// and their CRC-32C, big endian. The prefix lets secret scanners find tokens. The checksum tells a
-// truncated token from one that was withdrawn.
+// An access token is TokenPrefix followed by the unpadded base64url encoding of TokenRandom random
+// bytes and their big-endian CRC-32C. The prefix lets secret scanners find tokens. The checksum
+// distinguishes a truncated token from a revoked one.
 const (
 	TokenPrefix     = "sema_"
 	TokenRandom     = 32

@@ -1,4 +1,4 @@
-// Package shellquote writes text so that people can copy it into a shell.
+// Package shellquote quotes text so that users can paste it into a shell.
 package shellquote
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/internal/text/escape"
 )
 
-// unquoted are the characters that no shell gives a meaning of its own, wherever they stand.
+// unquoted lists the characters that have no special meaning in any shell, in any position.
 const unquoted = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.:@%+-"
 
 // Quote returns s as one word for a POSIX shell, in quotes only if it needs them. Invisible characters are written

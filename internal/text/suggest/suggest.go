@@ -1,12 +1,12 @@
-// Package suggest finds the name that was probably meant by a misspelt one.
+// Package suggest finds the closest match for a misspelled name.
 package suggest
 
 // maxWord is the length in bytes of the longest word that is compared. The cost grows with the
 // length, and words may come from any file.
 const maxWord = 64
 
-// Nearest returns the index of the name that is most similar to word, -1 if all differ by more than
-// maxChanges. Of equally similar names it returns the first.
+// Nearest returns the index of the name that is most similar to word, or -1 if all differ by more than
+// maxChanges. The first name wins a tie.
 func Nearest(word string, names []string, maxChanges int) int {
 	if len(word) > maxWord {
 		return -1

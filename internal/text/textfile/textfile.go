@@ -1,5 +1,5 @@
-// Package textfile reads text files in the forms in which editors and shells save them: in UTF-8 or
-// UTF-16, with or without a byte order mark, and with any line ends.
+// Package textfile reads text files as editors and shells save them: in UTF-8 or UTF-16, with or
+// without a byte order mark, and with any line endings.
 package textfile
 
 import (
@@ -15,17 +15,17 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// Fault is an error in a line of a file.
+// Fault is an error at a line of a file.
 type Fault struct {
-	Line int // from 1
+	Line int // 1-based
 	Why  string
 }
 
 // Error implements error.
 func (f *Fault) Error() string { return fmt.Sprintf("line %d: %s", f.Line, f.Why) }
 
-// Plain returns the text of a file in UTF-8, without a byte order mark and with \n as the line end.
-// Data that is no text, and bytes that are not valid UTF-8, stay as they are: see [Check].
+// Plain converts a file to UTF-8 without a byte order mark and with LF line endings. Binary data and
+// invalid UTF-8 are left unchanged; see [Check].
 func Plain(data []byte) []byte {
 	if order, wide := utf16(data); wide {
 		if text, err := unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(data); err == nil {
@@ -39,8 +39,8 @@ func Plain(data []byte) []byte {
 	return bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 }
 
-// utf16 reports whether a file is in UTF-16. It recognises that by the byte order mark or, since
-// all files here begin with ASCII, by the first character.
+// utf16 reports whether a file is in UTF-16. It checks for a byte order mark, or for a zero byte in the
+// first character, because all of Sema's files start with ASCII.
 func utf16(data []byte) (unicode.Endianness, bool) {
 	switch {
 	case len(data) < 2 || len(data)%2 != 0:
@@ -52,7 +52,7 @@ func utf16(data []byte) (unicode.Endianness, bool) {
 	return unicode.LittleEndian, false
 }
 
-// Check returns a [Fault] for the first character that cannot be read.
+// Check returns a [Fault] for the first byte that is not valid UTF-8.
 func Check(text []byte) error {
 	for rest := text; len(rest) > 0; {
 		r, size := utf8.DecodeRune(rest)
@@ -82,8 +82,8 @@ var reasons = []struct{ said, means string }{
 	{"did not find expected '-' indicator", "expected a list item: start the line with - or indent it less"},
 }
 
-// Explain returns the line and the cause of an error of the YAML library. The library's own
-// messages count lines from 0 or from 1, and leave out the first.
+// Explain returns the line and the cause of an error from the YAML library. The library's own messages
+// number lines from either 0 or 1, and omit the number for the first line.
 func Explain(text []byte, err error) *Fault {
 	f := &Fault{1, strings.TrimPrefix(err.Error(), "yaml: ")}
 	if number, why, found := strings.Cut(strings.TrimPrefix(f.Why, "line "), ": "); found {

@@ -1,4 +1,4 @@
-// Package browsertest_test uses the page as people do, in Chromium.
+// Package browsertest_test tests the web UI end to end in Chromium.
 package browsertest_test
 
 import (
@@ -19,8 +19,8 @@ import (
 const require = "SEMA_REQUIRE_CHROMIUM"
 
 var (
-	browser   context.Context // of which tabs are made
-	noBrowser error           // why there is none
+	browser   context.Context // parent context of all tabs
+	noBrowser error           // why the browser is unavailable
 )
 
 func TestMain(m *testing.M) {
@@ -41,7 +41,7 @@ func start() (stop func()) {
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-gpu", true),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"))
 	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // it refuses to run as root with one
+		options = append(options, chromedp.NoSandbox) // Chromium's sandbox does not run as root
 	}
 	allocator, end := chromedp.NewExecAllocator(context.Background(), options...)
 	var cancel context.CancelFunc
@@ -77,7 +77,7 @@ type tab struct {
 	close func()
 }
 
-// open returns a tab that shows an address. An error of the page's scripts fails the test.
+// open opens url in a new tab. An uncaught exception in the page fails the test.
 func open(t *testing.T, url string, before ...action) tab {
 	t.Helper()
 	switch {
@@ -131,7 +131,7 @@ func (p tab) shows(selector string, texts ...string) {
 	p.until(fmt.Sprintf(`%s.every((text) => document.querySelector(%q)?.innerText.includes(text))`, wanted, selector))
 }
 
-// press clicks at the first element that a selector finds, as soon as it can be seen.
+// press clicks the first element that matches selector, once it is visible.
 func (p tab) press(selector string) {
 	p.Helper()
 	p.do(chromedp.Click(selector, chromedp.NodeVisible))

@@ -11,7 +11,8 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// "semanode ui" shows a cluster that asks for tokens, and releases by force for those who may.
+// "semanode ui" works with a cluster that requires tokens. Force-releasing a lock requires the force
+// permission.
 func TestForceReleaseWithAndWithoutTheRight(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -1,5 +1,5 @@
-// Tests of the page in Chromium, in a module of their own so that those who embed Sema do not inherit what drives a
-// browser.
+// Browser tests of the web UI. They are a separate module so that programs that embed Sema do not depend on
+// chromedp.
 module github.com/semanode/sema/internal/webui/browsertest
 
 go 1.25.0

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// nodes is a cluster in this process, whose nodes serve the page.
+// nodes is an in-process cluster whose nodes serve the web UI.
 type nodes struct {
 	*testing.T
 	cfgs []cluster.Config
@@ -52,11 +52,11 @@ func (c nodes) start(i int) {
 	if err != nil {
 		c.Fatal(err)
 	}
-	c.Cleanup(func() { _ = node.Close() }) // a node that was killed says so
+	c.Cleanup(func() { _ = node.Close() }) // fails for a node that was killed
 	c.all[i] = node
 }
 
-// leader waits until one of the nodes leads, and returns which.
+// leader waits for a leader and returns its index.
 func (c nodes) leader() int {
 	c.Helper()
 	for late := time.After(patience); ; {
@@ -71,17 +71,17 @@ func (c nodes) leader() int {
 	}
 }
 
-// url returns the address of a node's page.
+// url returns the address of a node's web UI.
 func (c nodes) url(i int) string { return "http://" + c.all[i].GRPCAddr() + "/" }
 
-// client returns a client at a node, for another program than the page.
+// client returns a client of node i, which plays the role of another program.
 func (c nodes) client(i int) *client.Client {
 	made := c.all[i].Client()
 	c.Cleanup(func() { _ = made.Close() })
 	return made
 }
 
-// hold acquires a name for an hour, as soon as it can be had. It returns the token.
+// hold waits for a lock, acquires it with a TTL of one hour, and returns the token.
 func (c nodes) hold(by *client.Client, name, owner string) uint64 {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
@@ -93,7 +93,7 @@ func (c nodes) hold(by *client.Client, name, owner string) uint64 {
 	return info.Token
 }
 
-// holdMany acquires names that are made of numbers.
+// holdMany acquires n locks, named by name.
 func (c nodes) holdMany(by *client.Client, n int, name func(i int) string) {
 	c.Helper()
 	var working sync.WaitGroup

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// What other programs do appears by itself: a hold, somebody who waits, the end.
+// Acquires, waiters and releases by other programs appear without a reload.
 func TestLive(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -46,11 +46,11 @@ func TestLive(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.shows("#semaphores", "short", "carol")
-	c.hold(other, "short", "dave") // ends the overdue hold
+	c.hold(other, "short", "dave") // reclaims the expired lock
 	p.shows("#ended", "short", "expired", "was held by carol")
 }
 
-// The page goes on with the nodes that are left, and with its own node when that comes back.
+// The UI keeps working after the leader dies, and reconnects after its own node restarts.
 func TestLeaderIsKilled(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, "")
@@ -74,7 +74,7 @@ func TestLeaderIsKilled(t *testing.T) {
 	p.shows("#semaphores", "afterwards", "again", "bob")
 }
 
-// Names and owners are text, whatever is in them.
+// Names and owners are never interpreted as HTML.
 func TestHostileNames(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -93,7 +93,7 @@ func TestHostileNames(t *testing.T) {
 	p.shows("#semaphores", `deploy\u202eyolped`)
 }
 
-// A prefix finds what begins with it, and is in the address.
+// The prefix filters the locks, and is kept in the URL.
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -112,7 +112,7 @@ func TestSearch(t *testing.T) {
 	p.shows("#count", "3 locks with prefix “backup/”.")
 }
 
-// Of more holds than it can follow, the page shows the first, and finds the others.
+// If there are too many locks to watch, the UI shows the first ones, and the filter finds the rest.
 func TestManyHolds(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -128,7 +128,8 @@ func TestManyHolds(t *testing.T) {
 	p.shows("#connection", "Live")
 }
 
-// A browser opens six connections to a node. So not every tab has a stream, but all go on.
+// A browser opens only six connections per node, so some tabs poll instead of watching. All of them
+// stay up to date.
 func TestManyTabs(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -145,7 +146,7 @@ func TestManyTabs(t *testing.T) {
 	}
 }
 
-// Everything can be done with the keyboard alone, and the focus never gets lost.
+// The UI is usable with the keyboard alone, and never loses the focus.
 func TestKeyboard(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -177,13 +178,14 @@ func TestKeyboard(t *testing.T) {
 	}
 }
 
-// slash presses that key. For [chromedp.KeyEvent], the character would come even if the page had prevented that.
+// slash presses the / key. [chromedp.KeyEvent] would insert the character even if the page prevented
+// the default action.
 func slash(ctx context.Context, t *chromedp.Target) (none chromedp.Void, err error) {
 	_, err = cdp.Call(ctx, t, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeKeyDown, Key: "/", Text: "/"})
 	return none, err
 }
 
-// A screen reader has a name for everything that can be used, and reads the table as one.
+// Every control has an accessible name, and the table keeps its semantics on narrow screens.
 func TestAccessibilityTree(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
@@ -210,7 +212,7 @@ func TestAccessibilityTree(t *testing.T) {
 	}
 }
 
-// accessible returns a line "role: name" for each element that a screen reader knows.
+// accessible returns a "role: name" line for each node of the accessibility tree.
 func (p tab) accessible() string {
 	p.Helper()
 	var b strings.Builder

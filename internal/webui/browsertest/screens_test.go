@@ -24,7 +24,7 @@ var screens = flag.String("screens", "", "write pictures of the page to this `DI
 
 type object = map[string]any
 
-// ago is a time so long before the answer that tells it.
+// ago is a time relative to when the response is encoded.
 type ago time.Duration
 
 // MarshalText implements [encoding.TextMarshaler].
@@ -32,14 +32,14 @@ func (a ago) MarshalText() ([]byte, error) {
 	return time.Now().Add(-time.Duration(a)).UTC().MarshalText()
 }
 
-// scene is what a server tells the page that makes up its answers.
+// scene holds the canned responses of a fake server.
 type scene struct {
 	status     object
 	semaphores []object
 	ended      []object
-	denied     bool // to watch and list
+	denied     bool // reject all API requests
 	next       string
-	click      string // what to click at before the picture is taken
+	click      string // script to run before the screenshot
 }
 
 func (s scene) serve(t *testing.T) string {
@@ -71,7 +71,7 @@ func (s scene) serve(t *testing.T) string {
 	return server.URL
 }
 
-// TestScreens draws the page in states that are hard to bring about, for people who change it.
+// TestScreens takes screenshots of states that are hard to produce, for developers who change the UI.
 func TestScreens(t *testing.T) {
 	if *screens == "" {
 		t.Skip("run it with -screens DIR")

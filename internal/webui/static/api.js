@@ -1,5 +1,5 @@
 // @ts-check
-// Calls of the node that served this page.
+// Client for the HTTP API of the server that delivered the UI.
 
 /**
  * @typedef {{owner: string, holderToken: string, timeout: string, expiresAt: string, createdAt: string, slots?: number[],
@@ -16,7 +16,7 @@
  * @typedef {{nodes: Node[], warnings?: string[]}} Status
  */
 
-/** An answer that is not what was asked for. The code is UNREACHABLE if there was none. */
+/** An error response. The code is UNREACHABLE if there was no response. */
 export class Refusal extends Error {
   /** @param {string} code @param {string} message */
   constructor(code, message) {
@@ -27,12 +27,12 @@ export class Refusal extends Error {
 
 const answerTime = 10_000;
 
-// "semanode ui" puts a secret behind the # of the address, which browsers send to nobody. A cookie would go to every
-// port of this machine, and so to its other users.
+// "semanode ui" puts a secret in the URL fragment, which browsers never send. A cookie would be sent to every port of
+// this machine, and so leak to its other users.
 let secret = location.hash.slice(1);
 history.replaceState(null, '', location.pathname + location.search);
-addEventListener('hashchange', () => location.reload()); // somebody pastes the whole address here
-if (secret.startsWith('once-')) { // a code, which other users of this machine may have seen, and which works once
+addEventListener('hashchange', () => location.reload()); // the user pasted the full URL into this tab
+if (secret.startsWith('once-')) { // a single-use code, because other users of this machine may have seen it
   const exchanged = await fetch('secret', { method: 'POST', headers: { 'Sema-Secret': secret } }).catch(() => null);
   secret = exchanged?.ok ? (await exchanged.json()).secret : '';
 }
@@ -42,10 +42,10 @@ try {
   }
   secret = sessionStorage.getItem('sema-secret') ?? '';
 } catch {
-  // The browser stores nothing: to load the page again takes the whole address.
+  // Storage is unavailable, so reloading the page requires the full URL.
 }
 
-/** Whether "semanode ui" serves this page, and not a node. */
+/** Whether "semanode ui" serves this page, rather than a node. */
 export const throughCommand = secret !== '';
 
 /**
@@ -88,7 +88,7 @@ export async function post(path, body) {
 }
 
 /**
- * The changes of a watch. EventSource could not send the secret.
+ * Yields the events of a watch. EventSource is unsuitable, because it cannot send the secret.
  * @param {string} prefix @param {AbortSignal} signal
  * @returns {AsyncGenerator<Change>}
  */

@@ -1,12 +1,12 @@
 // @ts-check
-// Elements. Whatever comes from the cluster is set as text, and never as HTML.
+// DOM helpers. Data from the cluster is always inserted as text, never as HTML.
 
 /** @param {string} id @returns {any} */
 export const byID = (id) => document.getElementById(id);
 
 /**
- * A new element. Names and owners belong into a bdi, so that their writing direction changes nothing around them, and
- * are made readable.
+ * Creates an element. Put names and owners in a bdi element, which escapes their invisible characters and keeps their
+ * text direction from affecting their surroundings.
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} tag @param {string} [className] @param {...(string | Node)} children
  * @returns {HTMLElementTagNameMap[Tag]}
@@ -20,13 +20,13 @@ export function element(tag, className = '', ...children) {
   return made;
 }
 
-// Characters that nobody sees, or that change what is seen of others: a name must not look like another one.
+// Characters that are invisible or change how others are displayed. They could make one name look like another.
 const invisible = /[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]/gu;
 
-/** A name or an owner as people can read it: what would be invisible is written as its code. @param {string} text */
+/** Replaces the invisible characters in a name or an owner with escapes. @param {string} text */
 export const readable = (text) => text.replace(invisible, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
-/** Sets text where it has changed, so that a selection stays. @param {Element} to @param {string} text */
+/** Sets text only if it changed, to preserve the selection. @param {Element} to @param {string} text */
 export function setText(to, text) {
   if (to.textContent !== text) {
     to.textContent = text;
@@ -34,8 +34,8 @@ export function setText(to, text) {
 }
 
 /**
- * Makes the children of an element those for items, which must stay in the same order among themselves. Elements stay
- * where they are, and so does the focus.
+ * Updates an element's children to match items, whose relative order must not change. Existing children are not
+ * moved, which preserves the focus.
  * @template Item
  * @param {Element} parent @param {Item[]} items
  * @param {(item: Item) => string} keyOf
@@ -68,7 +68,7 @@ export function syncChildren(parent, items, keyOf, create, update) {
   });
 }
 
-/** Moves the focus out of an element that goes away to the next one, or to the search. @param {Element} from */
+/** Moves the focus from an element being removed to the next one, or to the filter. @param {Element} from */
 function passFocus(from) {
   if (from.contains(document.activeElement)) {
     const next = from.nextElementSibling ?? from.previousElementSibling;

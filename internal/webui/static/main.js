@@ -12,9 +12,9 @@ const began = Date.now();
 const search = byID('prefix');
 
 let drawing = false;
-let pause = 50; // before the next time, in ms
+let pause = 50; // delay before the next redraw, in ms
 
-/** Draws what has changed, soon. Many changes are drawn at once, so that most of the time is left to who uses the page. */
+/** Schedules a redraw. Changes are batched, so that the page stays responsive. */
 function draw() {
   if (!drawing) {
     drawing = true;
@@ -34,12 +34,12 @@ function drawNow() {
 
 const nodes = new Nodes(() => {
   if (nodes.refusal?.code === 'UNREACHABLE' && semaphores.followed) {
-    semaphores.reconnect(); // a stream from a machine that has vanished would only fall silent
+    semaphores.reconnect(); // a stream from a dead machine stalls without an error
   }
   draw();
 });
 const semaphores = new Semaphores(draw);
-setInterval(draw, 1000); // time passes
+setInterval(draw, 1000); // updates the displayed durations
 
 function drawEnded() {
   const ended = semaphores.ended.filter((e) => e.name.startsWith(semaphores.prefix));

@@ -10,16 +10,16 @@ import { setClock } from './time.js';
 const askEvery = 2000;
 
 export class Nodes {
-  /** @type {Status} as last told */
+  /** @type {Status} the latest status */
   status = { nodes: [] };
   known = false;
-  /** @type {Refusal | null} why the last question had no answer */
+  /** @type {Refusal | null} the error of the last poll */
   refusal = null;
-  committed = 0; // what was committed when the question before was answered
+  committed = 0; // commit index at the previous poll
   #committedNow = 0;
   #changed;
 
-  /** @param {() => void} changed is called after each answer, or without one */
+  /** @param {() => void} changed is called after each poll, even a failed one */
   constructor(changed) {
     this.#changed = changed;
     this.#keepAsking();
@@ -74,7 +74,7 @@ function updateNode(item, node, nodes) {
 }
 
 /**
- * A node lags if it has not applied what was committed at the question before. Less than that is on its way.
+ * A node lags if it has not applied what was committed at the previous poll. Later entries may be in flight.
  * @param {Node} node @param {number} committed
  */
 function lagText(node, committed) {
@@ -82,7 +82,7 @@ function lagText(node, committed) {
   return behind > 0 ? `${behind.toLocaleString()} entries behind` : 'up to date';
 }
 
-/** What is scarce. @param {Node} node */
+/** Describes the resources that are running low. @param {Node} node */
 function roomTexts({ room }) {
   if (!room) {
     return [];

@@ -1,5 +1,5 @@
 // @ts-check
-// Releasing by force, after asking.
+// The confirmation dialog for a forced release.
 
 import { post, Refusal } from './api.js';
 import { byID, readable, setText } from './dom.js';
@@ -40,7 +40,7 @@ confirm.addEventListener('click', async () => {
 });
 
 dialog.addEventListener('close', () => {
-  if (document.activeElement === document.body) { // the button that had the focus before has gone with its hold
+  if (document.activeElement === document.body) { // the focused button was removed with its lock
     byID('prefix').focus();
   }
 });

@@ -1,33 +1,32 @@
 // @ts-check
-// What is held under a prefix, as far as this page knows it.
+// The UI's view of the locks under a prefix.
 
 import { get, Refusal, watch } from './api.js';
 
 /** @import { Ended, Page, Semaphore } from './api.js' */
 
-const mostFollowed = 10_000; // of more names the page does not follow every change
-const mostStreams = 4; // in all tabs together: browsers open six connections to a node, and questions need some
+const mostFollowed = 10_000; // with more names, the UI polls instead of watching
+const mostStreams = 4; // across all tabs: browsers open six connections per node, and other requests need some
 const mostEnded = 50;
 const refreshEvery = 3000;
 const longestPause = 5000;
 
 /**
- * One stream tells the changes. Touches are not among them, so the time that is left is asked for now and then, for
- * what is shown. If there is too much to follow, or the node has no such stream, everything shown is asked for like
- * that.
+ * A watch stream delivers the changes. It omits renewals, so the expiry times of the displayed locks are polled. If
+ * there are too many locks to watch, or the node does not support watches, all displayed data is polled.
  */
 export class Semaphores {
   prefix = '';
   wanted = 100; // how many to show
   /** @type {Map<string, Semaphore>} */
   held = new Map();
-  /** @type {Ended[]} the latest first */
+  /** @type {Ended[]} newest first */
   ended = [];
-  known = false; // whether anything has been told yet
-  followed = false; // whether each change is told
-  more = false; // whether there are others that are not in held
-  tooMuch = false; // whether the page has given up following every change
-  /** @type {Refusal | null} why nothing is told */
+  known = false; // whether any data has arrived
+  followed = false; // whether the watch is live
+  more = false; // whether more locks exist than are in held
+  tooMuch = false; // whether the UI has fallen back to polling
+  /** @type {Refusal | null} the error that prevents updates */
   refusal = null;
 
   #stream = new AbortController();
@@ -41,7 +40,7 @@ export class Semaphores {
     this.#keepAsking();
   }
 
-  /** Those to show, in order of name. */
+  /** Returns the semaphores to display, sorted by name. */
   get shown() {
     const all = [...this.held.values()].filter((s) => s.name.startsWith(this.prefix));
     all.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -62,7 +61,7 @@ export class Semaphores {
     this.refresh();
   }
 
-  /** Begins a new stream, as the one that there is may tell nothing any more. */
+  /** Restarts the watch, because the current stream may have stalled. */
   reconnect() {
     this.followed = this.tooMuch = false;
     this.#stream.abort();
@@ -77,7 +76,7 @@ export class Semaphores {
       try {
         full = await takeStream(() => this.#readChanges(signal));
       } catch {
-        this.refresh(); // tells what is the matter, if more than the stream is
+        this.refresh(); // reports the error if it affects more than the watch
       }
       if (signal.aborted && !full) {
         pause = 125;
@@ -100,7 +99,7 @@ export class Semaphores {
     }
   }
 
-  /** Returns true if there is too much to follow. @param {AbortSignal} signal */
+  /** Returns true if there are too many locks to watch. @param {AbortSignal} signal */
   async #readChanges(signal) {
     /** @type {Map<string, Semaphore>} */
     let told = new Map();
@@ -110,7 +109,7 @@ export class Semaphores {
         return false;
       }
       if (change.restart) {
-        told = new Map(); // what is shown stays until everything has been told again
+        told = new Map(); // keep displaying the old state until the new one is complete
         synced = false;
       }
       for (const semaphore of change.semaphores ?? []) {
@@ -148,7 +147,7 @@ export class Semaphores {
     }
   }
 
-  /** Asks for what is shown. */
+  /** Polls the displayed locks. */
   async refresh() {
     const { prefix } = this;
     /** @type {Semaphore[]} */
@@ -196,11 +195,11 @@ export class Semaphores {
 }
 
 /**
- * Reads a stream, unless other tabs have as many as there may be. Then it returns true: that is too much, too.
+ * Reads a stream. If other tabs already use all streams, it returns true, so that the caller polls instead.
  * @param {() => Promise<boolean>} read
  */
 async function takeStream(read) {
-  if (!navigator.locks) { // browsers have them only over TLS and on this machine
+  if (!navigator.locks) { // Web Locks are available only over TLS and on localhost
     return read();
   }
   for (let i = 0; i < mostStreams; i++) {

@@ -42,7 +42,7 @@ function countText(semaphores, all, shown) {
   return shown < all ? `Showing the first ${shown} of ${locks}` : locks;
 }
 
-/** @param {string} className @param {string} label for narrow screens, where the table has no head */
+/** @param {string} className @param {string} label for narrow screens, where the table has no header row */
 function cell(className, label) {
   const made = element('td', className);
   made.setAttribute('role', 'cell');

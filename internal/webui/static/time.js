@@ -1,10 +1,10 @@
 // @ts-check
-// Durations for people, by the clock of the cluster.
+// Formats times and durations, using the server's clock.
 
 let ahead = 0; // how far the server's clock is ahead of this one, in ms
 
 /**
- * Takes the time from the Date header of an answer. It has whole seconds, so smaller differences are left alone.
+ * Reads the server's time from a Date header. That has whole seconds, so smaller differences are ignored.
  * @param {string | null} date
  */
 export function setClock(date) {
@@ -20,7 +20,7 @@ export const between = (from, to = now()) => Math.max(0, (typeof to === 'string'
 const units = /** @type {const} */ ([['d', 86400], ['h', 3600], ['min', 60], ['s', 1]]);
 
 /**
- * A duration in its one or two largest units.
+ * Formats a duration in its one or two largest units.
  * @param {number} ms
  */
 export function duration(ms) {
