@@ -69,19 +69,19 @@ func (a *audit) logDenial(now time.Time, identity, from, method string, err erro
 	if splitErr != nil {
 		host = from
 	}
-	who := denialKey{identity, host, rightOf(err)}
-	d := a.denied[who]
+	key := denialKey{identity, host, rightOf(err)}
+	d := a.denied[key]
 	if d == nil {
 		if len(a.denied) >= maxDenied {
-			who = denialKey{}
-			d = a.denied[who]
+			key = denialKey{}
+			d = a.denied[key]
 		}
 		if d == nil {
 			d = new(denialCount)
 			if a.denied == nil {
 				a.denied = map[denialKey]*denialCount{}
 			}
-			a.denied[who] = d
+			a.denied[key] = d
 		}
 	}
 	if !d.since.IsZero() && now.Sub(d.since) < deniedEvery {
@@ -101,16 +101,16 @@ func (a *audit) logDenial(now time.Time, identity, from, method string, err erro
 func (a *audit) flush(now time.Time, all bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for who, d := range a.denied {
+	for key, d := range a.denied {
 		if !all && now.Sub(d.since) < deniedEvery {
 			continue
 		}
 		if d.suppressed == 0 {
-			delete(a.denied, who)
+			delete(a.denied, key)
 			continue
 		}
-		args := []any{"identity", who.identity, "from", who.host, "right", who.right, "suppressed", d.suppressed}
-		if who == (denialKey{}) {
+		args := []any{"identity", key.identity, "from", key.host, "right", key.right, "suppressed", d.suppressed}
+		if key == (denialKey{}) {
 			args = []any{"suppressed", d.suppressed, "of", "many identities and addresses"}
 		}
 		a.log.Warn("further requests denied", args...)

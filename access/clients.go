@@ -31,16 +31,16 @@ func (c *Control) Client(id *Identity, client sema.ClientID) error {
 		return nil
 	}
 	now := time.Now()
-	known := c.clients.get(id.name, func() *clientSet {
+	set := c.clients.get(id.name, func() *clientSet {
 		if !c.Policy().countsClients(id.name) {
 			return nil
 		}
 		return &clientSet{current: map[sema.ClientID]struct{}{}, rotateAt: now.Add(ClientRetention)}
 	})
-	if known == nil { // the limit was just removed, so a new set would never be dropped
+	if set == nil { // the limit was just removed, so a new set would never be dropped
 		return nil
 	}
-	return known.admit(id, client, now)
+	return set.admit(id, client, now)
 }
 
 func (p *Policy) countsClients(name string) bool {
@@ -48,40 +48,40 @@ func (p *Policy) countsClients(name string) bool {
 	return id != nil && id.limits.Clients > 0
 }
 
-func (known *clientSet) admit(id *Identity, client sema.ClientID, now time.Time) error {
-	known.mu.Lock()
-	defer known.mu.Unlock()
-	known.rotate(now)
-	if _, young := known.current[client]; young {
+func (set *clientSet) admit(id *Identity, client sema.ClientID, now time.Time) error {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.rotate(now)
+	if _, inCurrent := set.current[client]; inCurrent {
 		return nil
 	}
-	if _, old := known.previous[client]; old {
-		delete(known.previous, client)
-	} else if uint64(len(known.current)+len(known.previous)) >= uint64(id.limits.Clients) {
-		return known.limitError(id, now)
+	if _, inPrevious := set.previous[client]; inPrevious {
+		delete(set.previous, client)
+	} else if uint64(len(set.current)+len(set.previous)) >= uint64(id.limits.Clients) {
+		return set.limitError(id, now)
 	}
-	known.current[client] = struct{}{}
+	set.current[client] = struct{}{}
 	return nil
 }
 
 // rotate starts a new generation if one is due. The caller holds mu.
-func (known *clientSet) rotate(now time.Time) {
-	late := now.Sub(known.rotateAt)
+func (set *clientSet) rotate(now time.Time) {
+	late := now.Sub(set.rotateAt)
 	if late < 0 {
 		return
 	}
-	known.previous, known.current = known.current, map[sema.ClientID]struct{}{}
+	set.previous, set.current = set.current, map[sema.ClientID]struct{}{}
 	if late >= ClientRetention { // long enough for two rotations
-		known.previous = nil
+		set.previous = nil
 	}
-	known.rotateAt = known.rotateAt.Add(late.Truncate(ClientRetention) + ClientRetention)
+	set.rotateAt = set.rotateAt.Add(late.Truncate(ClientRetention) + ClientRetention)
 }
 
 // limitError returns the error for a new client beyond the limit. Its RetryAfter is the time until a
 // generation with clients is dropped. The caller holds mu.
-func (known *clientSet) limitError(id *Identity, now time.Time) error {
-	wait := known.rotateAt.Sub(now)
-	if len(known.previous) == 0 {
+func (set *clientSet) limitError(id *Identity, now time.Time) error {
+	wait := set.rotateAt.Sub(now)
+	if len(set.previous) == 0 {
 		wait += ClientRetention
 	}
 	return &sema.LimitError{Of: "clients for identity " + id.name, Most: uint64(id.limits.Clients), RetryAfter: (wait + time.Second - 1).Truncate(time.Second)}

@@ -61,12 +61,12 @@ func (c *clientTest) expectAccepted(step, who string, clients ...int) {
 }
 
 // expectRejected checks that each client is rejected with the given limit and retry delay.
-func (c *clientTest) expectRefused(step, who string, most uint64, wait time.Duration, clients ...int) {
+func (c *clientTest) expectRejected(step, who string, limitValue uint64, wait time.Duration, clients ...int) {
 	c.t.Helper()
 	for _, n := range clients {
 		var limit *sema.LimitError
-		if err := c.call(who, n); !errors.As(err, &limit) || *limit != (sema.LimitError{Of: "clients for identity " + who, Most: most, RetryAfter: wait}) {
-			c.t.Errorf("%s: client %d of %s: %v, want a limit of %d for %v", step, n, who, err, most, wait)
+		if err := c.call(who, n); !errors.As(err, &limit) || *limit != (sema.LimitError{Of: "clients for identity " + who, Most: limitValue, RetryAfter: wait}) {
+			c.t.Errorf("%s: client %d of %s: %v, want a limit of %d for %v", step, n, who, err, limitValue, wait)
 		}
 	}
 }
@@ -89,42 +89,42 @@ func (c *clientTest) expectRemembered(step string, want int) {
 
 // New clients are accepted up to the limit, and known ones always. A client stops counting one to two
 // hours after its last request.
-func TestClients(t *testing.T) {
+func TestClientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 3")
 		c.expectAccepted("at first", "a", 1, 2, 3)
-		c.expectRefused("beyond the limit", "a", 3, 2*time.Hour, 4, 5)
+		c.expectRejected("beyond the limit", "a", 3, 2*time.Hour, 4, 5)
 		c.expectAccepted("known", "a", 3, 2, 1)
 		c.expectAccepted("of another identity", "b", 4, 5)
-		c.expectRefused("of another identity, beyond its own limit", "b", 2, 2*time.Hour, 1)
+		c.expectRejected("of another identity, beyond its own limit", "b", 2, 2*time.Hour, 1)
 		if err := c.Client(c.Policy().ByName("a"), sema.ClientID{}); err != nil {
 			t.Errorf("no client: %v", err)
 		}
 		time.Sleep(time.Hour)
 		c.expectAccepted("after an hour", "a", 1, 2)
-		c.expectRefused("while all are remembered", "a", 3, time.Hour, 4)
+		c.expectRejected("while all are remembered", "a", 3, time.Hour, 4)
 		time.Sleep(time.Hour - time.Millisecond)
-		c.expectRefused("just before the second turn", "a", 3, time.Second, 4)
+		c.expectRejected("just before the second turn", "a", 3, time.Second, 4)
 		time.Sleep(time.Millisecond)
 		c.expectAccepted("where one was silent for two hours", "a", 4)
-		c.expectRefused("which was one, and is unknown now", "a", 3, time.Hour, 3, 5)
+		c.expectRejected("which was one, and is unknown now", "a", 3, time.Hour, 3, 5)
 		c.expectAccepted("who spoke an hour ago", "a", 1, 2)
 		time.Sleep(100 * time.Hour)
 		c.expectAccepted("all were silent", "a", 6, 7, 8)
-		c.expectRefused("beyond the limit again", "a", 3, 2*time.Hour, 1)
+		c.expectRejected("beyond the limit again", "a", 3, 2*time.Hour, 1)
 		c.expectRemembered("at the end", 3)
 	})
 }
 
 // Clients that stay active never free capacity for new ones.
-func TestReturningClientsFreeNoRoom(t *testing.T) {
+func TestActiveClientsKeepCountingTowardLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 10")
-		let := 0
+		accepted := 0
 		for hour := range 50 {
 			for n := 10*hour + 9; n >= 0; n-- { // ten new clients, and all earlier ones
 				if c.call("a", n+1) == nil && n >= 10*hour {
-					let++
+					accepted++
 				}
 			}
 			if got, _ := c.Clients("a"); got > 10 {
@@ -132,22 +132,22 @@ func TestReturningClientsFreeNoRoom(t *testing.T) {
 			}
 			time.Sleep(time.Hour)
 		}
-		if let != 10 {
-			t.Errorf("%d clients were let in, want the 10 that came first and kept coming", let)
+		if accepted != 10 {
+			t.Errorf("%d clients were let in, want the 10 that came first and kept coming", accepted)
 		}
 	})
 }
 
 // A lower limit does not affect known clients, and a higher one applies immediately. Without a limit,
 // no clients are remembered.
-func TestClientsWhenTheLimitChanges(t *testing.T) {
+func TestClientLimitChangesOnReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 3")
 		c.expectAccepted("at first", "a", 1, 2, 3)
 		before := c.Policy().ByName("a")
 		c.reload("clients: 1")
 		c.expectAccepted("known, with a lower limit", "a", 1, 2, 3)
-		c.expectRefused("new, with a lower limit", "a", 1, 2*time.Hour, 4)
+		c.expectRejected("new, with a lower limit", "a", 1, 2*time.Hour, 4)
 		c.reload("clients: 4")
 		c.expectAccepted("with a higher limit", "a", 4)
 		c.expectRemembered("with a higher limit", 4)
@@ -165,7 +165,7 @@ func TestClientsWhenTheLimitChanges(t *testing.T) {
 }
 
 // The clients of removed identities are forgotten, so the access file bounds the memory.
-func TestClientsOfManyIdentities(t *testing.T) {
+func TestClientsOfRemovedIdentitiesAreForgotten(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "access.yaml")
 	rules := func(n int) string {
@@ -190,10 +190,10 @@ func TestClientsOfManyIdentities(t *testing.T) {
 	}
 }
 
-func TestClientsAtOnce(t *testing.T) {
+func TestClientLimitHoldsUnderConcurrency(t *testing.T) {
 	t.Parallel()
 	c := newClientTest(t, "clients: 100")
-	var let atomic.Int64
+	var accepted atomic.Int64
 	var wg sync.WaitGroup
 	begin := make(chan struct{})
 	for worker := range 8 {
@@ -201,7 +201,7 @@ func TestClientsAtOnce(t *testing.T) {
 			<-begin
 			for n := range 1000 {
 				if c.call("a", worker*1000+n+1) == nil {
-					let.Add(1)
+					accepted.Add(1)
 				}
 				_ = c.call("b", n+1)
 			}
@@ -213,8 +213,8 @@ func TestClientsAtOnce(t *testing.T) {
 		c.reload("clients: 100")
 	}
 	wg.Wait()
-	if let.Load() != 100 {
-		t.Errorf("%d clients were let in, want 100", let.Load())
+	if accepted.Load() != 100 {
+		t.Errorf("%d clients were let in, want 100", accepted.Load())
 	}
 	if of, _ := c.Clients("b"); of != 2 {
 		t.Errorf("%d clients of b are remembered, want 2", of)
@@ -238,7 +238,7 @@ func TestKnownClientsAllocateNothing(t *testing.T) {
 	}
 }
 
-func TestClientRetention(t *testing.T) {
+func TestClientRetentionMatchesStateMachine(t *testing.T) {
 	if access.ClientRetention != fsm.ClientRetention {
 		t.Errorf("clients are remembered for %v here, and for %v by the state machine", access.ClientRetention, fsm.ClientRetention)
 	}

@@ -51,13 +51,13 @@ type Control struct {
 	buckets perIdentity[tokenBucket]
 	clients perIdentity[clientSet]
 
-	end  chan struct{}
-	stop sync.Once
-	wg   sync.WaitGroup
+	closing chan struct{}
+	stop    sync.Once
+	wg      sync.WaitGroup
 
-	mu     sync.Mutex
-	seen   [sha256.Size]byte // hash of the file when it was last read
-	broken string            // last logged error about the file; "" if the file is in effect
+	mu        sync.Mutex
+	seen      [sha256.Size]byte // hash of the file when it was last read
+	lastError string            // last logged error about the file; "" if the file is in effect
 
 	changeMu sync.Mutex
 	changes  map[*func()]struct{} // functions registered with OnChange
@@ -78,7 +78,7 @@ func Open(cfg Config) (*Control, error) {
 	if cfg.AuditLogger == nil {
 		cfg.AuditLogger = cfg.Logger.Named("audit")
 	}
-	c := &Control{cfg: cfg, log: cfg.Logger, end: make(chan struct{}), changes: map[*func()]struct{}{}}
+	c := &Control{cfg: cfg, log: cfg.Logger, closing: make(chan struct{}), changes: map[*func()]struct{}{}}
 	data, err := c.readSettled()
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func Open(cfg Config) (*Control, error) {
 // Close stops watching the file and logs the number of suppressed denials. The last policy remains
 // in effect. Close is idempotent.
 func (c *Control) Close() {
-	c.stop.Do(func() { close(c.end) })
+	c.stop.Do(func() { close(c.closing) })
 	c.wg.Wait()
 	c.audit.flush(time.Now(), true)
 }
@@ -135,7 +135,7 @@ func (c *Control) watch() {
 	defer ticker.Stop()
 	for {
 		select {
-		case <-c.end:
+		case <-c.closing:
 			return
 		case <-ticker.C:
 			_ = c.Reload() // the error was logged
@@ -158,7 +158,7 @@ func (c *Control) reload() (changed bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	data, err := read(c.cfg.File)
-	if err == nil && sha256.Sum256(data) == c.seen && c.broken == "" {
+	if err == nil && sha256.Sum256(data) == c.seen && c.lastError == "" {
 		return false, nil
 	}
 	if err == nil {
@@ -178,7 +178,7 @@ func (c *Control) reload() (changed bool, err error) {
 		c.keepRules(err)
 		return false, err
 	}
-	c.broken = ""
+	c.lastError = ""
 	c.buckets.retain(func(name string) bool { return policy.identities[name] != nil })
 	c.policy.Store(policy)
 	c.clients.retain(policy.countsClients) // after Store, as calls that use the previous policy could add them again
@@ -188,8 +188,8 @@ func (c *Control) reload() (changed bool, err error) {
 
 // keepRules logs why the file was rejected, once for each distinct error. The caller holds mu.
 func (c *Control) keepRules(err error) {
-	if text := err.Error(); text != c.broken {
-		c.broken = text
+	if text := err.Error(); text != c.lastError {
+		c.lastError = text
 		c.log.Error("access file rejected, keeping the previous rules: correct the file", "error", strings.ReplaceAll(text, "\n", "; "))
 	}
 }
@@ -213,11 +213,11 @@ func (c *Control) readSettled() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		rest := time.NewTimer(c.cfg.Settle)
+		timer := time.NewTimer(c.cfg.Settle)
 		select {
-		case <-rest.C:
-		case <-c.end:
-			rest.Stop()
+		case <-timer.C:
+		case <-c.closing:
+			timer.Stop()
 			return nil, errClosed
 		}
 		closed := !hasWriter(c.cfg.File) // check first, because a writer may finish after the read

@@ -121,7 +121,7 @@ func TestReload(t *testing.T) {
 }
 
 // The file is replaced by changing a link to its directory, as Kubernetes does.
-func TestReloadOfALink(t *testing.T) {
+func TestReloadFollowsSymlink(t *testing.T) {
 	dir := t.TempDir()
 	for _, prefix := range []string{"x", "y"} {
 		if err := os.Mkdir(filepath.Join(dir, prefix), 0o700); err != nil {
@@ -142,7 +142,7 @@ func TestReloadOfALink(t *testing.T) {
 	}
 }
 
-func TestWatch(t *testing.T) {
+func TestChangedFileIsReloadedAutomatically(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
 		write(t, file, rulesFor("x"))
@@ -156,7 +156,7 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsInvalidFile(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "bad"), "rules: [")
 	for _, file := range []string{filepath.Join(dir, "none"), filepath.Join(dir, "bad"), dir} {
@@ -204,7 +204,7 @@ func TestSpend(t *testing.T) {
 }
 
 // Rejections are paced at the identity's rate, however many requests it sends.
-func TestRefusalsArePaced(t *testing.T) {
+func TestRejectionsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
 		write(t, file, rulesFor("x")) // 10 per second, with a burst of 3
@@ -235,7 +235,7 @@ func TestRefusalsArePaced(t *testing.T) {
 
 // One denial per minute is logged for each caller, and about 256 in total, however many callers there
 // are.
-func TestDenialsAreCounted(t *testing.T) {
+func TestDenialLogIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
 		write(t, file, rulesFor("x"))
@@ -262,7 +262,7 @@ func TestDenialsAreCounted(t *testing.T) {
 }
 
 // A file that is still being written is ignored, even if its first part is valid and allows more.
-func TestPartlyWrittenFile(t *testing.T) {
+func TestPartlyWrittenFileIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
 		whole := `identities: [{name: a, tokens: ["` + hash(1) + `"]}]
@@ -334,7 +334,7 @@ rules:
 }
 
 // A file is not read while a process has it open for writing, however long that takes.
-func TestSlowWriter(t *testing.T) {
+func TestReloadWaitsForOpenWriter(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux tells who has a file open")
 	}
@@ -400,7 +400,7 @@ func TestCharge(t *testing.T) {
 	})
 }
 
-func TestDenialsByRight(t *testing.T) {
+func TestDenialsAreLoggedPerPermission(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "access.yaml")
 	write(t, file, rulesFor("x"))
 	c, log := open(t, file, time.Hour)

@@ -26,7 +26,7 @@ const (
 	MaxIdentityBytes = 64   // length of an identity's name, which is stored in log entries
 	MaxPrefixes      = 1024 // per identity and permission; they are sent with each List
 	maxTokens        = 16   // per identity; rotating a token needs only two
-	maxFaults        = 100  // errors reported at once
+	maxErrors        = 100  // errors reported at once
 	maxGrants        = 1 << 20
 )
 
@@ -43,12 +43,12 @@ func Parse(data []byte) (*Policy, error) {
 	p := &parser{groups: map[string]group{}, names: map[string]string{}, certNames: map[certName]string{}, hashes: map[Hash]string{},
 		policy: &Policy{identities: map[string]*Identity{}, byToken: map[uint64][]credential{}, byName: map[certName]*Identity{}, sum: sha256.Sum256(data)}}
 	p.file(root)
-	if p.faults != nil {
-		return nil, errors.Join(p.faults...)
+	if p.errs != nil {
+		return nil, errors.Join(p.errs...)
 	}
 	p.build()
-	if p.faults != nil {
-		return nil, errors.Join(p.faults...)
+	if p.errs != nil {
+		return nil, errors.Join(p.errs...)
 	}
 	return p.policy, nil
 }
@@ -81,7 +81,7 @@ func document(data []byte) (*yaml.Node, error) {
 // parser parses an access file and collects all of its errors.
 type parser struct {
 	policy *Policy
-	faults []error
+	errs   []error
 	groups map[string]group
 	rules  []rule
 	// These maps detect duplicates among identity and group names, certificate names and token hashes.
@@ -109,14 +109,14 @@ type rule struct {
 
 // reject records an error. Any text in the file could be a misplaced token, so text that looks like one
 // is hidden.
-func (p *parser) fault(line int, path, value, limit string) {
-	if len(p.faults) == maxFaults {
+func (p *parser) reject(line int, path, value, limit string) {
+	if len(p.errs) == maxErrors {
 		return
 	}
 	if value = secret.Suspect(value); len(value) > 128 {
 		value = value[:128] + "..."
 	}
-	p.faults = append(p.faults, &sema.InvalidError{Field: fmt.Sprintf("line %d: %s", line, secret.Suspect(path)), Value: value, Limit: secret.Suspect(limit)})
+	p.errs = append(p.errs, &sema.InvalidError{Field: fmt.Sprintf("line %d: %s", line, secret.Suspect(path)), Value: value, Limit: secret.Suspect(limit)})
 }
 
 // section pairs a key of a mapping with the function that reads its value.
@@ -130,7 +130,7 @@ type section struct {
 func (p *parser) mapping(n *yaml.Node, path string, sections ...section) (seen map[string]int) {
 	seen = map[string]int{}
 	if n.Kind != yaml.MappingNode {
-		p.fault(n.Line, path, kindOf(n), "a mapping")
+		p.reject(n.Line, path, kindOf(n), "a mapping")
 		return seen
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -138,9 +138,9 @@ func (p *parser) mapping(n *yaml.Node, path string, sections ...section) (seen m
 		at := slices.IndexFunc(sections, func(s section) bool { return s.key == key.Value && key.Kind == yaml.ScalarNode })
 		switch {
 		case at < 0:
-			p.fault(key.Line, path, key.Value, "a known key"+didYouMean(key.Value, sections))
+			p.reject(key.Line, path, key.Value, "a known key"+didYouMean(key.Value, sections))
 		case seen[key.Value] != 0:
-			p.fault(key.Line, join(path, key.Value), key.Value, fmt.Sprintf("a unique key: it is also on line %d", seen[key.Value]))
+			p.reject(key.Line, join(path, key.Value), key.Value, fmt.Sprintf("a unique key: it is also on line %d", seen[key.Value]))
 		default:
 			seen[key.Value] = key.Line
 			sections[at].read(value, join(path, key.Value))
@@ -157,13 +157,13 @@ func join(path, key string) string {
 }
 
 // each visits the elements of a sequence.
-func (p *parser) each(n *yaml.Node, path string, most int, visit func(n *yaml.Node, path string)) {
+func (p *parser) each(n *yaml.Node, path string, limit int, visit func(n *yaml.Node, path string)) {
 	if n.Kind != yaml.SequenceNode {
-		p.fault(n.Line, path, kindOf(n), "a list")
+		p.reject(n.Line, path, kindOf(n), "a list")
 		return
 	}
-	if len(n.Content) > most {
-		p.fault(n.Line, path, fmt.Sprintf("%d elements", len(n.Content)), fmt.Sprintf("at most %d", most))
+	if len(n.Content) > limit {
+		p.reject(n.Line, path, fmt.Sprintf("%d elements", len(n.Content)), fmt.Sprintf("at most %d", limit))
 		return
 	}
 	for i, element := range n.Content {
@@ -175,23 +175,23 @@ func (p *parser) each(n *yaml.Node, path string, most int, visit func(n *yaml.No
 // true.
 func (p *parser) text(n *yaml.Node, path string) (string, bool) {
 	if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!str" {
-		p.fault(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
+		p.reject(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
 		return "", false
 	}
 	if !utf8.ValidString(n.Value) {
-		p.fault(n.Line, path, "(not UTF-8)", "UTF-8")
+		p.reject(n.Line, path, "(not UTF-8)", "UTF-8")
 		return "", false
 	}
 	if secret.IsToken(n.Value) || secret.IsToken(secret.TokenPrefix+n.Value) {
-		p.fault(n.Line, path, secret.Hidden, "a value that is not an access token: revoke this token, because anyone who can read the file can use it")
+		p.reject(n.Line, path, secret.Hidden, "a value that is not an access token: revoke this token, because anyone who can read the file can use it")
 		return "", false
 	}
 	return n.Value, true
 }
 
 // texts reads a list of strings.
-func (p *parser) texts(n *yaml.Node, path string, most int, to *[]string) {
-	p.each(n, path, most, func(n *yaml.Node, path string) {
+func (p *parser) texts(n *yaml.Node, path string, limit int, to *[]string) {
+	p.each(n, path, limit, func(n *yaml.Node, path string) {
 		if s, ok := p.text(n, path); ok {
 			*to = append(*to, s)
 		}
@@ -203,7 +203,7 @@ func (p *parser) number(to *uint32) func(*yaml.Node, string) {
 	return func(n *yaml.Node, path string) {
 		v, err := strconv.ParseUint(n.Value, 10, 32)
 		if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!int" || err != nil || v == 0 {
-			p.fault(n.Line, path, n.Value, "an integer from 1 to 4294967295; omit the key for no limit")
+			p.reject(n.Line, path, n.Value, "an integer from 1 to 4294967295; omit the key for no limit")
 			return
 		}
 		*to = uint32(v)
@@ -213,7 +213,7 @@ func (p *parser) number(to *uint32) func(*yaml.Node, string) {
 func (p *parser) boolean(to *bool) func(*yaml.Node, string) {
 	return func(n *yaml.Node, path string) {
 		if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!bool" || n.Decode(to) != nil {
-			p.fault(n.Line, path, n.Value, "true or false")
+			p.reject(n.Line, path, n.Value, "true or false")
 		}
 	}
 }

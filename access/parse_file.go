@@ -13,16 +13,16 @@ import (
 )
 
 // allIdentities is the wildcard that matches every identity in a rule.
-const everybody = "*"
+const allIdentities = "*"
 
 // file reads the whole file. References, such as from a rule to a group, are resolved by build.
 func (p *parser) file(n *yaml.Node) {
 	if n == nil {
-		p.fault(1, "access file", "nothing", "identities and rules: without them, every request would be denied")
+		p.reject(1, "access file", "nothing", "identities and rules: without them, every request would be denied")
 		return
 	}
 	if n.Kind == yaml.ScalarNode { // probably a file with a token or a key, whose content must not be logged
-		p.fault(n.Line, "access file", "a single string", "identities and rules; see docs/security.md")
+		p.reject(n.Line, "access file", "a single string", "identities and rules; see docs/security.md")
 		return
 	}
 	seen := p.mapping(n, "access file",
@@ -37,7 +37,7 @@ func (p *parser) file(n *yaml.Node) {
 	)
 	for _, key := range []string{"identities", "rules"} {
 		if seen[key] == 0 && n.Kind == yaml.MappingNode {
-			p.fault(n.Line, key, "nothing", "a list: without it, every request would be denied")
+			p.reject(n.Line, key, "nothing", "a list: without it, every request would be denied")
 		}
 	}
 }
@@ -58,7 +58,7 @@ func (p *parser) identity(n *yaml.Node, path string) {
 		}},
 		section{"tokens", func(n *yaml.Node, path string) {
 			if n.Kind == yaml.ScalarNode && n.Value != "" {
-				p.fault(n.Line, path, hashOrHidden(n.Value), "a list of hashes in brackets")
+				p.reject(n.Line, path, hashOrHidden(n.Value), "a list of hashes in brackets")
 				tokens++
 				return
 			}
@@ -67,10 +67,10 @@ func (p *parser) identity(n *yaml.Node, path string) {
 		section{"limits", func(n *yaml.Node, path string) { p.readLimits(n, path, &id.limits) }},
 	)
 	if n.Kind == yaml.MappingNode && seen["name"] == 0 {
-		p.fault(n.Line, path+".name", "nothing", "a name")
+		p.reject(n.Line, path+".name", "nothing", "a name")
 	}
 	if n.Kind == yaml.MappingNode && seen["certificate"] == 0 && tokens == 0 {
-		p.fault(n.Line, path, id.name, "a certificate or tokens: without either, no client can authenticate as this identity")
+		p.reject(n.Line, path, id.name, "a certificate or tokens: without either, no client can authenticate as this identity")
 	}
 	if id.name != "" {
 		p.identities = append(p.identities, id)
@@ -85,10 +85,10 @@ func (p *parser) newName(n *yaml.Node, path, what string) string {
 	case !ok:
 		return ""
 	case !ValidName(name):
-		p.fault(n.Line, path, name, fmt.Sprintf("1 to %d characters from a-z A-Z 0-9 . _ - @ / :", MaxIdentityBytes))
+		p.reject(n.Line, path, name, fmt.Sprintf("1 to %d characters from a-z A-Z 0-9 . _ - @ / :", MaxIdentityBytes))
 		return ""
 	case p.names[name] != "":
-		p.fault(n.Line, path, name, "a unique name: "+p.names[name]+" already has this name")
+		p.reject(n.Line, path, name, "a unique name: "+p.names[name]+" already has this name")
 		return ""
 	}
 	p.names[name] = what
@@ -113,7 +113,7 @@ func (p *parser) certificate(n *yaml.Node, path, kind string, id *Identity) {
 	}
 	key := certName{kind, value}
 	if _, taken := p.certNames[key]; taken || value == "" {
-		p.fault(n.Line, path, value, "a non-empty certificate name that no other identity uses")
+		p.reject(n.Line, path, value, "a non-empty certificate name that no other identity uses")
 		return
 	}
 	p.certNames[key] = path
@@ -124,13 +124,13 @@ func (p *parser) token(n *yaml.Node, path string, id *Identity) {
 	hash, ok := ParseHash(n.Value)
 	switch {
 	case n.Kind != yaml.ScalarNode || n.ShortTag() == "!!null":
-		p.fault(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
+		p.reject(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
 	case !ok && hashOrHidden(n.Value) == secret.Hidden:
-		p.fault(n.Line, path, secret.Hidden, `the hash that "semanode token new" prints, not the token itself: revoke this token, because it is no longer secret`)
+		p.reject(n.Line, path, secret.Hidden, `the hash that "semanode token new" prints, not the token itself: revoke this token, because it is no longer secret`)
 	case !ok:
-		p.fault(n.Line, path, n.Value, "sha256: followed by 64 lowercase hexadecimal digits")
+		p.reject(n.Line, path, n.Value, "sha256: followed by 64 lowercase hexadecimal digits")
 	case p.hashes[hash] != "":
-		p.fault(n.Line, path, n.Value, "a unique token: it is also at "+p.hashes[hash])
+		p.reject(n.Line, path, n.Value, "a unique token: it is also at "+p.hashes[hash])
 	default:
 		p.hashes[hash] = path
 		p.policy.byToken[hash.index()] = append(p.policy.byToken[hash.index()], credential{hash, id})
@@ -152,13 +152,13 @@ func (p *parser) readLimits(n *yaml.Node, path string, to *Limits) {
 		section{"requests-per-second", p.number(&to.Requests)}, section{"burst", p.number(&to.Burst)},
 		section{"clients", p.number(&to.Clients)})
 	if seen["burst"] != 0 && seen["requests-per-second"] == 0 {
-		p.fault(seen["burst"], path+".burst", "", "requests-per-second to be set as well")
+		p.reject(seen["burst"], path+".burst", "", "requests-per-second to be set as well")
 	}
 }
 
 func (p *parser) readGroups(n *yaml.Node, path string) {
 	if n.Kind != yaml.MappingNode {
-		p.fault(n.Line, path, kindOf(n), "a mapping from group names to lists of identities")
+		p.reject(n.Line, path, kindOf(n), "a mapping from group names to lists of identities")
 		return
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -179,7 +179,7 @@ func (p *parser) rule(n *yaml.Node, path string) {
 			p.each(n, path, MaxPrefixes, func(n *yaml.Node, path string) {
 				if prefix, ok := p.text(n, path); ok {
 					if prefix != "" && sema.ValidateName(prefix) != nil {
-						p.fault(n.Line, path, prefix, "a valid name prefix")
+						p.reject(n.Line, path, prefix, "a valid name prefix")
 					}
 					r.names = append(r.names, prefix)
 				}
@@ -190,7 +190,7 @@ func (p *parser) rule(n *yaml.Node, path string) {
 				text, ok := p.text(n, path)
 				i := slices.Index(rightNames[:], text)
 				if ok && i < 0 {
-					p.fault(n.Line, path, text, "read, acquire, force or admin")
+					p.reject(n.Line, path, text, "read, acquire, force or admin")
 				} else if ok {
 					r.rights = append(r.rights, Right(i))
 				}
@@ -203,11 +203,11 @@ func (p *parser) rule(n *yaml.Node, path string) {
 	admin := slices.Contains(r.rights, Admin)
 	switch {
 	case seen["who"] == 0 || seen["rights"] == 0:
-		p.fault(n.Line, path, "", "the keys who and rights")
+		p.reject(n.Line, path, "", "the keys who and rights")
 	case admin && (len(r.rights) > 1 || seen["names"] != 0):
-		p.fault(n.Line, path, "admin", "a separate rule without names: admin applies to the whole cluster")
+		p.reject(n.Line, path, "admin", "a separate rule without names: admin applies to the whole cluster")
 	case !admin && len(r.names) == 0:
-		p.fault(n.Line, path, "", `names: a list of name prefixes, or "" for all names`)
+		p.reject(n.Line, path, "", `names: a list of name prefixes, or "" for all names`)
 	}
 	p.rules = append(p.rules, r)
 }
@@ -224,15 +224,15 @@ func (p *parser) build() {
 	for _, name := range slices.Sorted(maps.Keys(p.groups)) {
 		for _, member := range p.groups[name].members {
 			if p.policy.identities[member] == nil {
-				p.fault(p.groups[name].line, "groups."+name, member, "an identity defined in this file")
+				p.reject(p.groups[name].line, "groups."+name, member, "an identity defined in this file")
 			}
 		}
 	}
 	grants := 0
 	for _, r := range p.rules {
-		for _, id := range p.whoIs(r) {
+		for _, id := range p.identitiesOf(r) {
 			if grants += 1 + len(r.rights)*len(r.names); grants > maxGrants {
-				p.fault(r.line, "rules", "", fmt.Sprintf("at most %d permissions on name prefixes across all identities", maxGrants))
+				p.reject(r.line, "rules", "", fmt.Sprintf("at most %d permissions on name prefixes across all identities", maxGrants))
 				return
 			}
 			for _, right := range r.rights {
@@ -248,21 +248,21 @@ func (p *parser) build() {
 		for right := range Admin {
 			id.names[right] = newPrefixes(granted[id][right])
 			if n := len(id.names[right]); n > MaxPrefixes {
-				p.fault(1, "rules", fmt.Sprintf("%d name prefixes with the permission %v for %s", n, right, id.name), fmt.Sprintf("at most %d", MaxPrefixes))
+				p.reject(1, "rules", fmt.Sprintf("%d name prefixes with the permission %v for %s", n, right, id.name), fmt.Sprintf("at most %d", MaxPrefixes))
 			}
 		}
 	}
 }
 
 // identitiesOf returns the identities that a rule applies to.
-func (p *parser) whoIs(r rule) []*Identity {
+func (p *parser) identitiesOf(r rule) []*Identity {
 	var all []*Identity
 	for i, who := range r.who {
 		g, isGroup := p.groups[who]
 		switch id := p.policy.identities[who]; {
 		case slices.Contains(r.who[:i], who):
-			p.fault(r.line, "who", who, "no duplicates")
-		case who == everybody:
+			p.reject(r.line, "who", who, "no duplicates")
+		case who == allIdentities:
 			all = append(all, p.identities...)
 		case id != nil:
 			all = append(all, id)
@@ -273,7 +273,7 @@ func (p *parser) whoIs(r rule) []*Identity {
 				}
 			}
 		default:
-			p.fault(r.line, "who", who, `an identity or group defined in this file, or "*"`)
+			p.reject(r.line, "who", who, `an identity or group defined in this file, or "*"`)
 		}
 	}
 	return all

@@ -52,7 +52,7 @@ func parse(t testing.TB, text string) *access.Policy {
 	return p
 }
 
-func TestRights(t *testing.T) {
+func TestPermissions(t *testing.T) {
 	p := parse(t, example)
 	for _, tc := range []struct {
 		who   string
@@ -135,7 +135,7 @@ func TestLimits(t *testing.T) {
 
 // Only quotas on locks, waiters and names require counting by the cluster. Each node enforces the
 // request rate locally.
-func TestCounts(t *testing.T) {
+func TestCountsReportsClusterWideQuotas(t *testing.T) {
 	const some = "rules: [{who: [a], rights: [admin]}]\nidentities: [{name: a, tokens: [\"sha256:0000000000000000000000000000000000000000000000000000000000000001\"]"
 	for end, want := range map[string]bool{
 		"}]":                                   false,
@@ -151,7 +151,7 @@ func TestCounts(t *testing.T) {
 }
 
 // All errors are reported at once, each with its line.
-func TestFaults(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	const some = "identities: [{name: a, tokens: [\"sha256:0000000000000000000000000000000000000000000000000000000000000001\"]}]\n"
 	const rules = "rules: [{who: [a], rights: [admin]}]\n"
 	for name, tc := range map[string]struct {
@@ -231,7 +231,7 @@ func FuzzParse(f *testing.F) {
 }
 
 // All common encodings and line endings are accepted. The error for an unreadable file names the line.
-func TestFilesAsTheyAreSaved(t *testing.T) {
+func TestParseAcceptsCommonEncodings(t *testing.T) {
 	text := rulesFor("caf\u00e9/")
 	wide := []byte{0xff, 0xfe}
 	for _, unit := range utf16.Encode([]rune(text)) {

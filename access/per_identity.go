@@ -14,18 +14,18 @@ type perIdentity[T any] struct {
 func (p *perIdentity[T]) get(name string, create func() *T) *T {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	kept := p.byName[name]
-	if kept != nil {
-		return kept
+	value := p.byName[name]
+	if value != nil {
+		return value
 	}
-	if kept = create(); kept == nil {
+	if value = create(); value == nil {
 		return nil
 	}
 	if p.byName == nil {
 		p.byName = map[string]*T{}
 	}
-	p.byName[name] = kept
-	return kept
+	p.byName[name] = value
+	return value
 }
 
 // retain removes the values of identities for which needed returns false.

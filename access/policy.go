@@ -167,7 +167,7 @@ func (h Hash) index() uint64 { return binary.BigEndian.Uint64(h[:]) }
 func (p *Policy) ByCertificate(cert *x509.Certificate) (*Identity, error) {
 	var found *Identity
 	several := false
-	look := func(kind, value string) {
+	match := func(kind, value string) {
 		id := p.byName[certName{kind, value}]
 		if id == nil || id == found {
 			return
@@ -175,12 +175,12 @@ func (p *Policy) ByCertificate(cert *x509.Certificate) (*Identity, error) {
 		several = several || found != nil
 		found = id
 	}
-	look(kindCN, cert.Subject.CommonName)
+	match(kindCN, cert.Subject.CommonName)
 	for _, name := range cert.DNSNames {
-		look(kindDNS, name)
+		match(kindDNS, name)
 	}
 	for _, uri := range cert.URIs {
-		look(kindURI, uri.String())
+		match(kindURI, uri.String())
 	}
 	switch {
 	case several:

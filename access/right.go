@@ -41,13 +41,13 @@ type prefixes []string
 // newPrefixes sorts the prefixes and drops those that a shorter one covers.
 func newPrefixes(all []string) prefixes {
 	sorted := slices.Sorted(slices.Values(all))
-	var least prefixes
+	var minimal prefixes
 	for _, p := range sorted {
-		if n := len(least); n == 0 || !strings.HasPrefix(p, least[n-1]) {
-			least = append(least, p)
+		if n := len(minimal); n == 0 || !strings.HasPrefix(p, minimal[n-1]) {
+			minimal = append(minimal, p)
 		}
 	}
-	return least
+	return minimal
 }
 
 // cover reports whether name starts with one of the prefixes, in O(log n) comparisons. Only the

@@ -7,10 +7,10 @@ import (
 
 // tokenBucket limits the request rate of an identity (Turner, New Directions in Communications, 1986).
 type tokenBucket struct {
-	mu          sync.Mutex
-	tokens      float64 // current balance; negative after an expensive request
-	filledAt    time.Time
-	lastRefusal time.Time // when the latest rejection is due to be sent; may be in the future
+	mu            sync.Mutex
+	tokens        float64 // current balance; negative after an expensive request
+	filledAt      time.Time
+	lastRejection time.Time // when the latest rejection is due to be sent; may be in the future
 }
 
 // Spend applies the identity's rate limit, a token bucket, to a request with the given cost. It
@@ -48,52 +48,52 @@ const (
 
 func newTokenBucket() *tokenBucket { return new(tokenBucket) }
 
-func (m *tokenBucket) spend(id *Identity, cost int, now time.Time) (pause time.Duration, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if rate := m.refill(id, now); m.tokens < 1 {
-		return m.refusalDelay(rate, now), tooManyRequests(id, time.Duration((1-m.tokens)/rate*float64(time.Second)))
+func (b *tokenBucket) spend(id *Identity, cost int, now time.Time) (pause time.Duration, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if rate := b.refill(id, now); b.tokens < 1 {
+		return b.rejectionDelay(rate, now), tooManyRequests(id, time.Duration((1-b.tokens)/rate*float64(time.Second)))
 	}
-	m.tokens -= float64(cost)
+	b.tokens -= float64(cost)
 	return 0, nil
 }
 
-func (m *tokenBucket) charge(id *Identity, cost int, now time.Time) (pause time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	rate := m.refill(id, now)
-	least := min(m.tokens, -rate*maxDebt.Seconds())
-	if m.tokens -= float64(cost); m.tokens < least {
-		m.tokens = least
-		pause = m.refusalDelay(rate, now)
+func (b *tokenBucket) charge(id *Identity, cost int, now time.Time) (pause time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	rate := b.refill(id, now)
+	floor := min(b.tokens, -rate*maxDebt.Seconds())
+	if b.tokens -= float64(cost); b.tokens < floor {
+		b.tokens = floor
+		pause = b.rejectionDelay(rate, now)
 	}
 	return pause
 }
 
 // refill adds the tokens that have accrued since the last call, and returns the rate. The caller holds
 // mu.
-func (m *tokenBucket) refill(id *Identity, now time.Time) (rate float64) {
+func (b *tokenBucket) refill(id *Identity, now time.Time) (rate float64) {
 	rate, burst := float64(id.limits.Requests), float64(id.limits.Burst)
-	if m.filledAt.IsZero() {
-		m.tokens = burst
-	} else if since := now.Sub(m.filledAt); since > 0 {
-		m.tokens = min(burst, m.tokens+since.Seconds()*rate)
+	if b.filledAt.IsZero() {
+		b.tokens = burst
+	} else if since := now.Sub(b.filledAt); since > 0 {
+		b.tokens = min(burst, b.tokens+since.Seconds()*rate)
 	}
-	if now.After(m.filledAt) {
-		m.filledAt = now
+	if now.After(b.filledAt) {
+		b.filledAt = now
 	}
 	return rate
 }
 
 // rejectionDelay returns how long to delay the next rejection, so that rejections are sent at the given
 // rate. The caller holds mu.
-func (m *tokenBucket) refusalDelay(rate float64, now time.Time) time.Duration {
-	if m.lastRefusal.Before(now) {
-		m.lastRefusal = now
+func (b *tokenBucket) rejectionDelay(rate float64, now time.Time) time.Duration {
+	if b.lastRejection.Before(now) {
+		b.lastRejection = now
 	}
-	m.lastRefusal = m.lastRefusal.Add(time.Duration(float64(time.Second) / rate))
-	if latest := now.Add(maxPause); m.lastRefusal.After(latest) {
-		m.lastRefusal = latest
+	b.lastRejection = b.lastRejection.Add(time.Duration(float64(time.Second) / rate))
+	if latest := now.Add(maxPause); b.lastRejection.After(latest) {
+		b.lastRejection = latest
 	}
-	return m.lastRefusal.Sub(now)
+	return b.lastRejection.Sub(now)
 }

@@ -70,21 +70,21 @@ func FuzzParseToken(f *testing.F) {
 
 // While both hashes are in the file, both tokens are accepted. No other token is, even if its hash has
 // the same prefix.
-func TestRotation(t *testing.T) {
-	old, young, withdrawn := access.NewToken(), access.NewToken(), access.NewToken()
-	near := withdrawn.Hash()
+func TestTokenRotation(t *testing.T) {
+	old, renewed, revoked := access.NewToken(), access.NewToken(), access.NewToken()
+	near := revoked.Hash()
 	near[len(near)-1] ^= 1 // in the same hash bucket, and different in the last bit only
 	p := parse(t, `
 identities:
-  - {name: a, tokens: ["`+old.Hash().String()+`", "`+young.Hash().String()+`"]}
+  - {name: a, tokens: ["`+old.Hash().String()+`", "`+renewed.Hash().String()+`"]}
   - {name: b, tokens: ["`+near.String()+`"]}
 rules: []`)
-	for _, token := range []access.Token{old, young} {
+	for _, token := range []access.Token{old, renewed} {
 		if id, err := p.ByToken(string(token)); err != nil || id.Name() != "a" {
 			t.Errorf("%v: %v", id, err)
 		}
 	}
-	for _, token := range []string{string(withdrawn), string(access.NewToken()), "", "sema_", old.Hash().String()} {
+	for _, token := range []string{string(revoked), string(access.NewToken()), "", "sema_", old.Hash().String()} {
 		if id, err := p.ByToken(token); !errors.Is(err, sema.ErrUnauthenticated) || id != nil || token != "" && strings.Contains(err.Error(), token) {
 			t.Errorf("%q: %v, %v", token, id, err)
 		}

@@ -45,7 +45,7 @@ func Status(err error) int {
 
 // writeError responds to a rejected request. It hides errors from the store, which may contain
 // addresses and user names. To log those, wrap the [Store].
-func refuse(w http.ResponseWriter, err error) {
+func writeError(w http.ResponseWriter, err error) {
 	code := Status(err)
 	text := err.Error()
 	if code == http.StatusServiceUnavailable {
@@ -54,8 +54,8 @@ func refuse(w http.ResponseWriter, err error) {
 	http.Error(w, text, code)
 }
 
-func stale(resource string, came, kept list) error {
-	return fmt.Errorf("%w (resource %q, token %d, highest seen %d)", ErrStale, resource, came[0], kept[0])
+func staleError(resource string, incoming, kept list) error {
+	return fmt.Errorf("%w (resource %q, token %d, highest seen %d)", ErrStale, resource, incoming[0], kept[0])
 }
 
 func checkResource(resource string) error {

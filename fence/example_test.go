@@ -84,7 +84,7 @@ func ExampleRequire() {
 
 // A Store has one method. This one wraps another and logs its errors.
 func ExampleStore() {
-	store := loud{new(fence.Memory)}
+	store := loggingStore{new(fence.Memory)}
 	fmt.Println(store.Advance(context.Background(), "report", 42))
 	fmt.Println(errors.Is(store.Advance(context.Background(), "report", 41), fence.ErrStale))
 	// Output:
@@ -93,9 +93,9 @@ func ExampleStore() {
 	// true
 }
 
-type loud struct{ fence.Store }
+type loggingStore struct{ fence.Store }
 
-func (l loud) Advance(ctx context.Context, resource string, token uint64) error {
+func (l loggingStore) Advance(ctx context.Context, resource string, token uint64) error {
 	err := l.Store.Advance(ctx, resource, token)
 	if err != nil {
 		fmt.Println("logged:", err)

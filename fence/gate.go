@@ -65,7 +65,7 @@ type Gate struct {
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return Require(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := g.serve(w, r, next); err != nil {
-			refuse(w, err)
+			writeError(w, err)
 		}
 	}))
 }

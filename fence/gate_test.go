@@ -21,7 +21,7 @@ func wantCode(t *testing.T, what string, w *httptest.ResponseRecorder, code int)
 	}
 }
 
-func TestStaleIsRefusedEqualAndHigherPass(t *testing.T) {
+func TestGateRejectsOnlyLowerTokens(t *testing.T) {
 	gate := fence.Gate{Resource: byPath}
 	h := gate.Wrap(echoToken)
 	for _, step := range []struct {
@@ -46,14 +46,14 @@ func TestStaleIsRefusedEqualAndHigherPass(t *testing.T) {
 	}
 }
 
-func TestOneResourceUnlessTold(t *testing.T) {
+func TestGateDefaultsToOneResource(t *testing.T) {
 	var gate fence.Gate
 	h := gate.Wrap(echoToken)
 	wantCode(t, "token 5", send(h, "/a", "5"), 200)
 	wantCode(t, "token 4 on another path", send(h, "/b", "4"), 412)
 }
 
-func TestBadResourceIsRefused(t *testing.T) {
+func TestGateRejectsInvalidResource(t *testing.T) {
 	for _, resource := range []string{"", strings.Repeat("x", 513), "a\x00b", "a\nb", "\xff"} {
 		gate := fence.Gate{Resource: func(*http.Request) string { return resource }}
 		w := send(gate.Wrap(echoToken), "/", "5")
@@ -87,7 +87,7 @@ func TestPanicLeavesTheGateOpen(t *testing.T) {
 }
 
 // A request that arrives already canceled means that its connection is unusable, so the gate closes it.
-func TestDeadRequestClosesItsConnection(t *testing.T) {
+func TestCanceledRequestClosesConnection(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	end()
 	r := httptest.NewRequestWithContext(ctx, http.MethodPut, "/", nil)
@@ -174,7 +174,7 @@ func TestNewerTokenWaitsForOlderHandlers(t *testing.T) {
 	})
 }
 
-func TestEqualTokensRunSideBySide(t *testing.T) {
+func TestEqualTokensRunConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		req := newTestHandler(&fence.Gate{})
 		req.startRequest(t.Context(), "one", "/", "5")
@@ -196,7 +196,7 @@ func TestEqualTokensRunSideBySide(t *testing.T) {
 }
 
 // Concurrent holders are admitted together. A newer holder waits only for former ones.
-func TestHoldersSideBySide(t *testing.T) {
+func TestGateAdmitsConcurrentHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		req := newTestHandler(&fence.Gate{})
 		for who, text := range map[string]string{"one": "5", "two": "6,5", "three": "7,6,5"} {
@@ -263,7 +263,7 @@ func TestOnlyTheHighestTokenWaits(t *testing.T) {
 	})
 }
 
-func TestWaiterThatGivesUp(t *testing.T) {
+func TestCanceledWaiterIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := fence.Gate{}
 		req := newTestHandler(&gate)
@@ -285,7 +285,7 @@ type failingStore struct{ err error }
 
 func (f failingStore) Advance(context.Context, string, uint64) error { return f.err }
 
-func TestNothingRunsWithoutTheStore(t *testing.T) {
+func TestStoreFailureSkipsHandler(t *testing.T) {
 	gate := fence.Gate{Store: failingStore{errors.New("dial db-1.internal: connection refused")}}
 	ran := false
 	w := send(gate.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ran = true })), "/", "5")
@@ -299,7 +299,7 @@ func TestNothingRunsWithoutTheStore(t *testing.T) {
 }
 
 // A plain Store supports exclusive locks. For a longer fence, the error names the missing interface.
-func TestStoreOfTokensAlone(t *testing.T) {
+func TestPlainStoreSupportsOnlyExclusiveLocks(t *testing.T) {
 	h := (&fence.Gate{Store: struct{ fence.Store }{new(fence.Memory)}}).Wrap(echoToken)
 	wantCode(t, "a token", send(h, "/", "5"), 200)
 	w := send(h, "/", "6,5")
@@ -324,7 +324,7 @@ func (h *hangingStore) Advance(ctx context.Context, resource string, token uint6
 	return h.Memory.Advance(ctx, resource, token)
 }
 
-func TestSupersededAtTheStore(t *testing.T) {
+func TestRequestSupersededDuringStoreCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		req := newTestHandler(&fence.Gate{Store: &hangingStore{}})
 		old := req.startRequest(t.Context(), "old", "/", "5")

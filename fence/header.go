@@ -38,7 +38,7 @@ func Require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fence, err := parse(r.Header.Values(Header))
 		if err != nil {
-			refuse(w, err)
+			writeError(w, err)
 			return
 		}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), fenceKey{}, fence)))

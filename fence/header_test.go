@@ -102,7 +102,7 @@ func numbersDown(n int) string {
 	return text
 }
 
-func TestFenceTravels(t *testing.T) {
+func TestFenceRoundTripsThroughHeader(t *testing.T) {
 	var hold sema.Info
 	hold.Token = 42
 	exclusive := hold.Fence()
@@ -137,7 +137,7 @@ func TestSetHeaderReplaces(t *testing.T) {
 	}
 }
 
-func TestNoHoldIsRefused(t *testing.T) {
+func TestZeroTokenIsRejected(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPut, "/", nil)
 	for what, set := range map[string]func(){
 		"token": func() { fence.SetHeader(r, sema.Info{}.Token) },
@@ -152,7 +152,7 @@ func TestNoHoldIsRefused(t *testing.T) {
 	}
 }
 
-func TestNoTokenInAnyOtherContext(t *testing.T) {
+func TestFromContextOutsideMiddleware(t *testing.T) {
 	if token, ok := fence.FromContext(t.Context()); token != 0 || ok {
 		t.Errorf("FromContext = %d, %v outside the middleware", token, ok)
 	}

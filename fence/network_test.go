@@ -20,7 +20,7 @@ import (
 
 // A holder that stalls during its upload does not block the next one. Its handler, which is blocked
 // reading the body, gets an error.
-func TestStoppedUploadDoesNotBlock(t *testing.T) {
+func TestStalledUploadDoesNotBlock(t *testing.T) {
 	for name, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(name, func(t *testing.T) {
 			reading := make(chan error, 2)
@@ -75,7 +75,7 @@ func TestStoppedUploadDoesNotBlock(t *testing.T) {
 
 // docs/fencing.md recommends limiting requests with a context around the gate, and warns against
 // http.TimeoutHandler. If that case no longer fails, the warning can be removed.
-func TestStoppedUploadWithinALimit(t *testing.T) {
+func TestStalledUploadBehindTimeoutMiddleware(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit func(http.Handler) http.Handler
 		code  int
@@ -142,7 +142,7 @@ func within(d time.Duration, next http.Handler) http.Handler {
 
 // An older request that has read its whole body is canceled, but not interrupted: its response is sent,
 // and its connection stays usable.
-func TestSupersededIsStillAnswered(t *testing.T) {
+func TestSupersededRequestStillGetsResponse(t *testing.T) {
 	for name, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(name, func(t *testing.T) {
 			inside := make(chan struct{}, 1)
@@ -189,11 +189,11 @@ func putWithToken(ctx context.Context, server *httptest.Server, client *http.Cli
 		return 0, err
 	}
 	fence.SetHeader(r, token)
-	answer, err := client.Do(r)
+	resp, err := client.Do(r)
 	if err != nil {
 		return 0, err
 	}
-	return answer.StatusCode, answer.Body.Close()
+	return resp.StatusCode, resp.Body.Close()
 }
 
 // This test covers how net/http alters or rejects the header before the gate sees it.
@@ -216,20 +216,20 @@ func TestHeaderOverTheNetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Header["sema-token"] = c.value // the case does not matter
-		answer, err := server.Client().Do(r)
+		resp, err := server.Client().Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = answer.Body.Close()
-		if answer.StatusCode != c.code {
-			t.Errorf("%.20q was answered with %d, want %d", c.value, answer.StatusCode, c.code)
+		_ = resp.Body.Close()
+		if resp.StatusCode != c.code {
+			t.Errorf("%.20q was answered with %d, want %d", c.value, resp.StatusCode, c.code)
 		}
 	}
 }
 
 // Several goroutines send tokens in random order. Handlers with different tokens must never run
 // concurrently.
-func TestNeverTwoTokensInside(t *testing.T) {
+func TestDifferentTokensNeverRunConcurrently(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	var mu sync.Mutex
@@ -237,7 +237,7 @@ func TestNeverTwoTokensInside(t *testing.T) {
 	gate := fence.Gate{Resource: byPath}
 	h := gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		token, _ := fence.FromContext(r.Context())
-		look := func(what string, want func(uint64) bool) {
+		check := func(what string, want func(uint64) bool) {
 			mu.Lock()
 			defer mu.Unlock()
 			if got := last[r.URL.Path]; !want(got) {
@@ -245,10 +245,10 @@ func TestNeverTwoTokensInside(t *testing.T) {
 			}
 			last[r.URL.Path] = token
 		}
-		look("when it came in", func(got uint64) bool { return got <= token })
+		check("when it came in", func(got uint64) bool { return got <= token })
 		for range 20 {
 			runtime.Gosched()
-			look("while it was inside", func(got uint64) bool { return got == token })
+			check("while it was inside", func(got uint64) bool { return got == token })
 		}
 	}))
 	var wait sync.WaitGroup
@@ -275,13 +275,13 @@ func TestNeverTwoTokensInside(t *testing.T) {
 
 // A former holder must never be admitted together with a later one, even if the lock has concurrent
 // holders.
-func TestNoPastHolderInside(t *testing.T) {
+func TestFormerHolderNeverRunsWithLaterOne(t *testing.T) {
 	type insideKey struct{}
 	var gate fence.Gate
 	h := gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Context().Value(insideKey{}).(func())()
 	}))
-	storetest.AtOnce(t, 1000, func(text string, inside func()) {
+	storetest.Concurrent(t, 1000, func(text string, inside func()) {
 		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), insideKey{}, inside), http.MethodPut, "/", nil)
 		fence.SetFence(r, text)
 		w := httptest.NewRecorder()

@@ -92,13 +92,13 @@ func (p Postgres) Advance(ctx context.Context, resource string, token uint64) er
 		return err
 	}
 	// The token may belong to a holder that is concurrent with the newest one.
-	var several bool
-	if err := p.DB.QueryRowContext(ctx, "SELECT to_regclass('sema_fence_holder') IS NOT NULL").Scan(&several); err != nil {
+	var hasHolders bool
+	if err := p.DB.QueryRowContext(ctx, "SELECT to_regclass('sema_fence_holder') IS NOT NULL").Scan(&hasHolders); err != nil {
 		return fmt.Errorf("fence: check for table sema_fence_holder: %w", err)
 	}
-	if several {
-		if known, errKnown := p.knows(ctx, resource, token); known || errKnown != nil {
-			return errKnown
+	if hasHolders {
+		if current, lookupErr := p.isCurrent(ctx, resource, token); current || lookupErr != nil {
+			return lookupErr
 		}
 	}
 	return err

@@ -49,7 +49,7 @@ ON CONFLICT (resource, number) DO UPDATE SET beside = excluded.beside`
 // rejectFormer stops former holders from entering new transactions. Otherwise one that always has a
 // transaction open would block the next holder forever. It skips rows that another session is changing,
 // because the two could deadlock.
-const refusePast = `UPDATE sema_fence_holder SET beside = 0
+const rejectFormer = `UPDATE sema_fence_holder SET beside = 0
 WHERE resource = $1 AND number IN (
 	SELECT number FROM sema_fence_holder
 	WHERE resource = $1 AND number <> ALL ($2::bigint[]) AND beside > 0 AND beside < ($2::bigint[])[1]
@@ -65,15 +65,15 @@ const enter = `SELECT FROM sema_fence_holder WHERE resource = $1 AND number = $2
 // If this holder is the first to write since earlier holders lost the lock, AdvanceFence waits for
 // their open transactions.
 func (p Postgres) AdvanceFence(ctx context.Context, resource, fence string) error {
-	came, err := parseRow(resource, fence)
+	incoming, err := parseRow(resource, fence)
 	if err != nil {
 		return err
 	}
-	if known, err := p.knows(ctx, resource, came[0]); known || err != nil {
+	if current, err := p.isCurrent(ctx, resource, incoming[0]); current || err != nil {
 		return err
 	}
 	numbers := "{" + fence + "}"
-	if _, err := exec(ctx, p.DB, refusePast, resource, numbers); err != nil {
+	if _, err := exec(ctx, p.DB, rejectFormer, resource, numbers); err != nil {
 		return fmt.Errorf("fence: reject holders older than %s on %q: %w", fence, resource, err)
 	}
 	rows, err := exec(ctx, p.DB, advanceFence, resource, numbers)
@@ -84,23 +84,23 @@ func (p Postgres) AdvanceFence(ctx context.Context, resource, fence string) erro
 		return nil
 	}
 	// A newer holder wrote first, but its fence may include this one.
-	if known, err := p.knows(ctx, resource, came[0]); known || err != nil {
+	if current, err := p.isCurrent(ctx, resource, incoming[0]); current || err != nil {
 		return err
 	}
-	return past(resource, came[0])
+	return formerHolderError(resource, incoming[0])
 }
 
 func parseRow(resource, fence string) (list, error) {
-	came, err := parseList("fence", fence)
+	incoming, err := parseList("fence", fence)
 	if err != nil {
 		return nil, err
 	}
-	return came, checkRow(resource, came[0])
+	return incoming, checkRow(resource, incoming[0])
 }
 
 // isCurrent reports whether the newest fence includes the holder. If the holder is marked as a former
 // one, the error matches ErrStale.
-func (p Postgres) knows(ctx context.Context, resource string, number uint64) (bool, error) {
+func (p Postgres) isCurrent(ctx context.Context, resource string, number uint64) (bool, error) {
 	var beside int64
 	err := p.DB.QueryRowContext(ctx, "SELECT beside FROM sema_fence_holder WHERE resource = $1 AND number = $2", resource, int64(number)).Scan(&beside)
 	switch {
@@ -109,12 +109,12 @@ func (p Postgres) knows(ctx context.Context, resource string, number uint64) (bo
 	case err != nil:
 		return false, fmt.Errorf("fence: look up holder %d of %q (HoldersSchema creates the table): %w", number, resource, err)
 	case beside == 0:
-		return false, past(resource, number)
+		return false, formerHolderError(resource, number)
 	}
 	return true, nil
 }
 
-func past(resource string, number uint64) error {
+func formerHolderError(resource string, number uint64) error {
 	return fmt.Errorf("%w (resource %q, number %d)", ErrStale, resource, number)
 }
 
@@ -126,26 +126,26 @@ func past(resource string, number uint64) error {
 // The errors, the idle limit and the rule for ordering several resources are the same as for
 // Advance.
 func Enter(ctx context.Context, tx *sql.Tx, resource, fence string) error {
-	came, err := parseRow(resource, fence)
+	incoming, err := parseRow(resource, fence)
 	if err != nil {
 		return err
 	}
 	if err := setIdleLimit(ctx, tx); err != nil {
 		return err
 	}
-	rows, err := exec(ctx, tx, enter, resource, int64(came[0]))
+	rows, err := exec(ctx, tx, enter, resource, int64(incoming[0]))
 	if err != nil {
-		return fmt.Errorf("fence: enter %q as holder %d (HoldersSchema creates the table): %w", resource, came[0], err)
+		return fmt.Errorf("fence: enter %q as holder %d (HoldersSchema creates the table): %w", resource, incoming[0], err)
 	}
 	if rows > 0 {
 		return nil
 	}
 	var advanced bool
-	if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM sema_fence WHERE resource = $1 AND token >= $2)", resource, int64(came[0])).Scan(&advanced); err != nil {
+	if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM sema_fence WHERE resource = $1 AND token >= $2)", resource, int64(incoming[0])).Scan(&advanced); err != nil {
 		return fmt.Errorf("fence: look up the newest holder of %q: %w", resource, err)
 	}
 	if !advanced {
-		return fmt.Errorf("fence: holder %d is not registered for %q: call Postgres.AdvanceFence before the transaction", came[0], resource)
+		return fmt.Errorf("fence: holder %d is not registered for %q: call Postgres.AdvanceFence before the transaction", incoming[0], resource)
 	}
-	return past(resource, came[0])
+	return formerHolderError(resource, incoming[0])
 }

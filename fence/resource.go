@@ -7,10 +7,10 @@ import (
 
 // A resourceState tracks the admitted and waiting requests of one resource. Gate.mu guards its fields.
 type resourceState struct {
-	kept    list                  // highest fence since this state was created; initially nil
-	inside  map[*request]struct{} // admitted requests; the Store may still reject them
-	waiting int
-	changed chan struct{} // closed and replaced when the highest fence changes or an admitted request ends
+	highest  list                  // highest fence since this state was created; initially nil
+	admitted map[*request]struct{} // admitted requests; the Store may still reject them
+	waiting  int
+	changed  chan struct{} // closed and replaced when the highest fence changes or an admitted request ends
 }
 
 // A request is an HTTP request that is admitted or waiting for admission.
@@ -28,15 +28,15 @@ func (g *Gate) enter(ctx context.Context, resource string, req *request) error {
 	defer g.mu.Unlock()
 	state := g.state(resource)
 	defer g.forgetUnused(resource, state)
-	if slices.Compare(req.fence, state.kept) > 0 {
+	if slices.Compare(req.fence, state.highest) > 0 {
 		state.supersede(req.fence)
 	}
 	for {
-		if state.kept.refuses(req.fence[0]) {
-			return stale(resource, req.fence, state.kept)
+		if state.highest.rejects(req.fence[0]) {
+			return staleError(resource, req.fence, state.highest)
 		}
 		if state.admits(req.fence) {
-			state.inside[req] = struct{}{}
+			state.admitted[req] = struct{}{}
 			return nil
 		}
 		state.waiting++
@@ -59,7 +59,7 @@ func (g *Gate) leave(resource string, req *request) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	state := g.resources[resource]
-	delete(state.inside, req)
+	delete(state.admitted, req)
 	if state.waiting > 0 {
 		state.broadcast()
 	}
@@ -72,7 +72,7 @@ func (g *Gate) state(resource string) *resourceState {
 		if g.resources == nil {
 			g.resources = make(map[string]*resourceState)
 		}
-		state = &resourceState{inside: make(map[*request]struct{}), changed: make(chan struct{})}
+		state = &resourceState{admitted: make(map[*request]struct{}), changed: make(chan struct{})}
 		g.resources[resource] = state
 	}
 	return state
@@ -80,15 +80,15 @@ func (g *Gate) state(resource string) *resourceState {
 
 // forgetUnused drops the state of a resource without requests. The Store keeps its highest token.
 func (g *Gate) forgetUnused(resource string, state *resourceState) {
-	if len(state.inside) == 0 && state.waiting == 0 {
+	if len(state.admitted) == 0 && state.waiting == 0 {
 		delete(g.resources, resource)
 	}
 }
 
 // admits reports whether every running request is still valid under fence.
 func (state *resourceState) admits(fence list) bool {
-	for req := range state.inside {
-		if fence.refuses(req.fence[0]) {
+	for req := range state.admitted {
+		if fence.rejects(req.fence[0]) {
 			return false
 		}
 	}
@@ -97,9 +97,9 @@ func (state *resourceState) admits(fence list) bool {
 
 // supersede records a higher fence and cancels the running requests that it makes stale.
 func (state *resourceState) supersede(fence list) {
-	state.kept = fence
-	for req := range state.inside {
-		if !fence.refuses(req.fence[0]) {
+	state.highest = fence
+	for req := range state.admitted {
+		if !fence.rejects(req.fence[0]) {
 			continue
 		}
 		req.cancel(ErrStale)

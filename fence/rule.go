@@ -19,16 +19,16 @@ const maxNumbers = 101
 
 // rejects reports whether a resource that stores l rejects the holder with the given number. It does if
 // that holder is older and not listed, because its grant had then ended before l was issued.
-func (l list) refuses(number uint64) bool { return number < l[0] && !slices.Contains(l, number) }
+func (l list) rejects(number uint64) bool { return number < l[0] && !slices.Contains(l, number) }
 
 // next returns the fence to store after a write: the higher of the two, compared number by number. l is
 // nil before the first write. ok is false if the write is rejected.
-func (l list) next(came list) (keep list, ok bool) {
+func (l list) next(incoming list) (keep list, ok bool) {
 	switch {
-	case l != nil && l.refuses(came[0]):
+	case l != nil && l.rejects(incoming[0]):
 		return l, false
-	case slices.Compare(l, came) < 0:
-		return came, true
+	case slices.Compare(l, incoming) < 0:
+		return incoming, true
 	}
 	return l, true
 }
@@ -59,9 +59,9 @@ func parseList(field, text string) (list, error) {
 }
 
 func malformed(field, value string) error {
-	const most = 32
-	if len(value) > most {
-		value = fmt.Sprintf("%s... (%d bytes)", value[:most], len(value))
+	const maxShown = 32
+	if len(value) > maxShown {
+		value = fmt.Sprintf("%s... (%d bytes)", value[:maxShown], len(value))
 	}
 	return &sema.InvalidError{Field: field, Value: value,
 		Limit: "one decimal number from 1 to 18446744073709551615 without leading zeros, or up to 101 such numbers, comma-separated and descending"}
@@ -74,7 +74,7 @@ func malformed(field, value string) error {
 //
 // A fence is the result of [sema.Info.Fence], or a token in decimal.
 func Admit(kept, fence string) (keep string, err error) {
-	came, err := parseList("fence", fence)
+	incoming, err := parseList("fence", fence)
 	if err != nil {
 		return kept, err
 	}
@@ -84,9 +84,9 @@ func Admit(kept, fence string) (keep string, err error) {
 			return kept, err
 		}
 	}
-	after, ok := before.next(came)
+	after, ok := before.next(incoming)
 	if !ok {
-		return kept, fmt.Errorf("%w (number %d, stored fence %s)", ErrStale, came[0], kept)
+		return kept, fmt.Errorf("%w (number %d, stored fence %s)", ErrStale, incoming[0], kept)
 	}
 	return after.String(), nil
 }

@@ -42,8 +42,8 @@ func TestAdmit(t *testing.T) {
 
 // No current holder is rejected, and no late write is accepted after a write by a later holder. Late
 // writes therefore never exceed the permit limit or follow an exclusive holder.
-func TestHistories(t *testing.T) {
-	for name, place := range map[string]func() func(storetest.Writer) bool{
+func TestRandomHistoriesAreSafe(t *testing.T) {
+	for name, newResource := range map[string]func() func(storetest.Writer) bool{
 		"Admit": func() func(storetest.Writer) bool {
 			kept := ""
 			return func(w storetest.Writer) bool {
@@ -59,8 +59,8 @@ func TestHistories(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			storetest.Histories(t, 1000, place)
-			storetest.LargePool(t, place())
+			storetest.Histories(t, 1000, newResource)
+			storetest.LargePool(t, newResource())
 		})
 	}
 }
@@ -73,7 +73,7 @@ func inMemory(t *testing.T) func(storetest.Writer) bool {
 // The random histories must be able to find violations: those of a resource that checks only tokens,
 // and those that docs/fencing.md describes for more than a hundred holders. If they no longer occur,
 // that section can be removed.
-func TestHistoriesFindFaults(t *testing.T) {
+func TestRandomHistoriesFindViolations(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var refused, tooMany bool
 	for i := 0; i < 50_000 && !(refused && tooMany); i++ {
@@ -82,7 +82,7 @@ func TestHistoriesFindFaults(t *testing.T) {
 			w.Fence = strconv.FormatUint(w.Token, 10)
 			return write(w)
 		})
-		refused = refused || wrong[storetest.GoodRefused] != ""
+		refused = refused || wrong[storetest.ValidRejected] != ""
 		wrong = storetest.History(random, 2, inMemory(t))
 		tooMany = tooMany || wrong[storetest.LateTooMany] != ""
 	}

@@ -59,20 +59,20 @@ func (m *Memory) Advance(_ context.Context, resource string, token uint64) error
 
 // AdvanceFence implements [FenceStore]. It does not block.
 func (m *Memory) AdvanceFence(_ context.Context, resource, fence string) error {
-	came, err := parseList("fence", fence)
+	incoming, err := parseList("fence", fence)
 	if err != nil {
 		return err
 	}
-	return m.advance(resource, came)
+	return m.advance(resource, incoming)
 }
 
-func (m *Memory) advance(resource string, came list) error {
+func (m *Memory) advance(resource string, incoming list) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	kept, known := m.kept[resource]
-	keep, ok := kept.next(came)
+	keep, ok := kept.next(incoming)
 	if !ok {
-		return stale(resource, came, kept)
+		return staleError(resource, incoming, kept)
 	}
 	if !known && len(m.kept) >= m.max() {
 		return fmt.Errorf("fence: the in-memory store is full (%d resources): raise Memory.Max or use a durable Store", m.max())

@@ -40,7 +40,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestFullMemoryIsNotTheClientsFault(t *testing.T) {
+func TestFullMemoryReturns503(t *testing.T) {
 	gate := fence.Gate{Resource: byPath, Store: &fence.Memory{Max: 1}}
 	h := gate.Wrap(echoToken)
 	wantCode(t, "the first resource", send(h, "/a", "5"), 200)
@@ -49,7 +49,7 @@ func TestFullMemoryIsNotTheClientsFault(t *testing.T) {
 }
 
 // A restarted process has a new Gate.
-func TestRestart(t *testing.T) {
+func TestOnlyDurableStoreSurvivesRestart(t *testing.T) {
 	t.Run("with a store that lasts, nothing is forgotten", func(t *testing.T) {
 		disk := new(fence.Memory) // simulates a durable store
 		before, after := fence.Gate{Store: disk}, fence.Gate{Store: disk}

@@ -39,7 +39,7 @@ func TestPostgresStoreIsSeenByOthers(t *testing.T) {
 	wantErr(t, "another process, later", advance(t, db.begin(nil), 5), fence.ErrStale)
 }
 
-func TestRefusedBeforeAnythingIsSent(t *testing.T) {
+func TestInvalidArgumentsNeedNoDatabase(t *testing.T) {
 	nowhere, err := sql.Open("pgx", "host=/nonexistent")
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func (db database) holderWrites(body string, token uint64) {
 	wantErr(db.t, body, holder(db.t, db.begin(nil), body, token), nil)
 }
 
-func TestAdvanceStalledHolderIsRefused(t *testing.T) {
+func TestAdvanceRejectsStalledHolder(t *testing.T) {
 	db := open(t)
 	db.holderWrites("old", 5)
 	db.holderWrites("old, again", 5)
@@ -142,7 +142,7 @@ func lostRace(err error) bool {
 
 // While one transaction is between its check and its write, others wait. That holds even for the first
 // write to a resource, which has no row to lock yet.
-func TestAdvanceWaitsForTheOther(t *testing.T) {
+func TestAdvanceWaitsForOpenTransaction(t *testing.T) {
 	for name, first := range map[string]bool{"a resource that is known": false, "the first write": true} {
 		t.Run(name, func(t *testing.T) {
 			db := open(t)
@@ -152,7 +152,7 @@ func TestAdvanceWaitsForTheOther(t *testing.T) {
 			t.Run("new inside, old waits", func(t *testing.T) {
 				newer := db.begin(nil)
 				wantErr(t, "new", advance(t, newer, 9), nil)
-				old := beside(t, db, 5)
+				old := startHolder(t, db, 5)
 				db.untilBlocked("the old one")
 				wantErr(t, "new writes", write(t, newer, "new", 9), nil)
 				db.commit(newer)
@@ -162,7 +162,7 @@ func TestAdvanceWaitsForTheOther(t *testing.T) {
 			t.Run("old inside, new waits and has the last word", func(t *testing.T) {
 				old := db.begin(nil)
 				wantErr(t, "old", advance(t, old, 11), nil)
-				newer := beside(t, db, 13)
+				newer := startHolder(t, db, 13)
 				db.untilBlocked("the new one")
 				wantErr(t, "old writes", write(t, old, "old", 11), nil)
 				db.commit(old)
@@ -172,7 +172,7 @@ func TestAdvanceWaitsForTheOther(t *testing.T) {
 			t.Run("new inside gives up, old goes on", func(t *testing.T) {
 				newer := db.begin(nil)
 				wantErr(t, "new", advance(t, newer, 21), nil)
-				old := beside(t, db, 17)
+				old := startHolder(t, db, 17)
 				db.untilBlocked("the old one")
 				if err := newer.Rollback(); err != nil {
 					t.Fatal(err)
@@ -185,7 +185,7 @@ func TestAdvanceWaitsForTheOther(t *testing.T) {
 }
 
 // startHolder runs a holder's transaction in the background.
-func beside(t *testing.T, db database, token uint64) <-chan error {
+func startHolder(t *testing.T, db database, token uint64) <-chan error {
 	t.Helper()
 	done := make(chan error, 1)
 	tx := db.begin(nil)
@@ -208,13 +208,13 @@ func TestAdvanceRolledBackIsForgotten(t *testing.T) {
 // and two first writers would both succeed.
 func TestSelectForUpdate(t *testing.T) {
 	db := open(t)
-	look := func(tx *sql.Tx) (token uint64, err error) {
+	lockRow := func(tx *sql.Tx) (token uint64, err error) {
 		err = tx.QueryRow(selectForUpdate, "report").Scan(&token)
 		return token, err
 	}
 	old, newer := db.begin(nil), db.begin(nil)
-	_, errOld := look(old)
-	_, errNew := look(newer)
+	_, errOld := lockRow(old)
+	_, errNew := lockRow(newer)
 	if errOld != sql.ErrNoRows || errNew != sql.ErrNoRows {
 		t.Errorf("both look at a row that is not there: %v, %v", errOld, errNew)
 	}
@@ -222,13 +222,13 @@ func TestSelectForUpdate(t *testing.T) {
 
 	db.holderWrites("first", 3)
 	newer = db.begin(nil)
-	if token, err := look(newer); token != 3 || err != nil {
+	if token, err := lockRow(newer); token != 3 || err != nil {
 		t.Fatalf("the new one sees token %d, %v", token, err)
 	}
 	seen := make(chan uint64, 1)
 	old = db.begin(nil)
 	go func() {
-		token, _ := look(old)
+		token, _ := lockRow(old)
 		seen <- token
 	}()
 	db.untilBlocked("the old one's look")

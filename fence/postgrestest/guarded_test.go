@@ -24,7 +24,7 @@ WHERE r.token <= excluded.token`
 func TestDocumentation(t *testing.T) {
 	for file, parts := range map[string][]string{
 		"../../docs/fencing.md": {fence.Schema, reports, guardedUpdate, guardedUpsert, selectForUpdate,
-			fencedReports, fencedUpdate, fencedUpsert, addFence, besideTokens},
+			fencedReports, fencedUpdate, fencedUpsert, addFence, mixedUpdate},
 		"../../docs/concepts.md": {guardedUpdate},
 	} {
 		text, err := os.ReadFile(file)
@@ -116,14 +116,14 @@ func TestGuardedStatementsOldWaits(t *testing.T) {
 				db.must(guardedUpsert, "first", uint64(5), 7)
 				newer := db.begin(nil)
 				wantRows(t, "new", changed(t, newer, statement, "new", uint64(9), 7), 1)
-				type answer struct {
+				type result struct {
 					rows int64
 					err  error
 				}
-				old := make(chan answer, 1)
+				old := make(chan result, 1)
 				go func() {
 					rows, err := run(t, db, statement, "old", uint64(5), 7)
-					old <- answer{rows, err}
+					old <- result{rows, err}
 				}()
 				db.untilBlocked("the old one's write")
 				if end == "commit" {
@@ -162,7 +162,7 @@ func TestSeparateCheckAndWriteLoseTheUpdate(t *testing.T) {
 
 // A token beyond the range of bigint is rejected if it is passed as a uint64. If it is converted first,
 // it becomes negative and violates the table's CHECK.
-func TestTokensABigintCannotHold(t *testing.T) {
+func TestTokensBeyondBigintAreRejected(t *testing.T) {
 	db := open(t)
 	db.must(guardedUpsert, "first", uint64(5), 7)
 	for _, token := range []uint64{math.MaxInt64 + 1, math.MaxUint64} {

@@ -32,7 +32,7 @@ WHERE excluded.fence[1] >= r.fence[1] OR excluded.fence[1] = ANY (r.fence)`
 
 	addFence = `ALTER TABLE report ADD COLUMN fence bigint[]`
 
-	besideTokens = `UPDATE report SET body = $1, token = greatest(token, $2[1]), fence = greatest(fence, $2)
+	mixedUpdate = `UPDATE report SET body = $1, token = greatest(token, $2[1]), fence = greatest(fence, $2)
 WHERE id = $3 AND (($2::bigint[])[1] >= token OR token = fence[1] AND $2[1] = ANY (fence))`
 )
 
@@ -62,7 +62,7 @@ func (db database) enters(text string) *sql.Tx {
 	return tx
 }
 
-func TestHoldersDoNotWait(t *testing.T) {
+func TestConcurrentHoldersDoNotWait(t *testing.T) {
 	db := openForHolders(t)
 	one := db.enters("5")
 	two := db.enters("6,5") // newer, while the transaction of the first is open
@@ -76,21 +76,21 @@ func TestHoldersDoNotWait(t *testing.T) {
 
 // A newer holder waits only for the transactions of former holders. Those cannot enter new transactions
 // in the meantime, even if they always keep one open.
-func TestHoldersWaitForPastOnes(t *testing.T) {
+func TestNewHolderWaitsForFormerHolders(t *testing.T) {
 	db := openForHolders(t)
-	past, beside := db.enters("5"), db.enters("6,5")
-	came := make(chan error, 1)
+	former, concurrent := db.enters("5"), db.enters("6,5")
+	done := make(chan error, 1)
 	go func() {
-		came <- fence.Postgres{DB: db.DB}.AdvanceFence(context.WithoutCancel(t.Context()), "report", "7,6")
+		done <- fence.Postgres{DB: db.DB}.AdvanceFence(context.WithoutCancel(t.Context()), "report", "7,6")
 	}()
 	db.untilBlocked("the newer one")
 	_, err := enter(db, "5")
 	wantErr(t, "the past one, again", err, fence.ErrStale)
-	wantErr(t, "its write in time", write(t, past, "in time", 5), nil)
-	db.commit(past)
-	wantErr(t, "the newer one", <-came, nil)
+	wantErr(t, "its write in time", write(t, former, "in time", 5), nil)
+	db.commit(former)
+	wantErr(t, "the newer one", <-done, nil)
 	newer := db.enters("7,6")
-	db.commit(beside)
+	db.commit(concurrent)
 	db.commit(newer)
 }
 
@@ -104,13 +104,13 @@ func TestEnterAfterAStaleRead(t *testing.T) {
 		t.Run(level.String(), func(t *testing.T) {
 			db := openForHolders(t)
 			db.commit(db.enters("5"))
-			past := db.begin(&sql.TxOptions{Isolation: level})
+			former := db.begin(&sql.TxOptions{Isolation: level})
 			var reports int
-			if err := past.QueryRow("SELECT count(*) FROM report").Scan(&reports); err != nil {
+			if err := former.QueryRow("SELECT count(*) FROM report").Scan(&reports); err != nil {
 				t.Fatal(err)
 			}
 			db.commit(db.enters("7,6"))
-			if err := fence.Enter(context.WithoutCancel(t.Context()), past, "report", "5"); !want(err) {
+			if err := fence.Enter(context.WithoutCancel(t.Context()), former, "report", "5"); !want(err) {
 				t.Errorf("the past holder enters: %v", err)
 			}
 		})
@@ -119,35 +119,35 @@ func TestEnterAfterAStaleRead(t *testing.T) {
 
 // A program that uses only tokens acts as an exclusive holder, even toward programs that use fences on
 // the same resource.
-func TestAdvanceBesideHolders(t *testing.T) {
+func TestAdvanceActsAsExclusiveHolder(t *testing.T) {
 	db := openForHolders(t)
 	db.holderWrites("a token alone", 4)
 	first, second := db.enters("5"), db.enters("6,5")
-	alone := beside(t, db, 8)
+	exclusiveDone := startHolder(t, db, 8)
 	db.untilBlocked("the exclusive holder")
 	db.commit(first)
 	db.commit(second)
-	wantErr(t, "the exclusive holder", <-alone, nil)
+	wantErr(t, "the exclusive holder", <-exclusiveDone, nil)
 	db.wantReport("waited", 8)
 	_, err := enter(db, "6,5")
 	wantErr(t, "a past holder", err, fence.ErrStale)
 
 	exclusive := db.begin(nil)
 	wantErr(t, "the next exclusive holder", advance(t, exclusive, 9), nil)
-	came := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		_, err := enter(db, "11")
-		came <- err
+		done <- err
 	}()
 	db.untilBlocked("the holder after it")
 	db.commit(exclusive)
-	wantErr(t, "the holder after it", <-came, nil)
+	wantErr(t, "the holder after it", <-done, nil)
 	wantErr(t, "the exclusive holder, late", advance(t, db.begin(nil), 9), fence.ErrStale)
 }
 
 // A program that uses only tokens needs no access to the new table: neither its privileges nor its
 // search_path must change.
-func TestOldProgramsKeepTheirRights(t *testing.T) {
+func TestOldProgramsNeedNoNewPrivileges(t *testing.T) {
 	db := openForHolders(t)
 	db.must("CREATE ROLE old_program")
 	defer db.must("DROP OWNED BY old_program; DROP ROLE old_program")
@@ -177,7 +177,7 @@ func TestEnterHistories(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var allowed []string
 			if name == "some with tokens" {
-				allowed = []string{storetest.GoodRefused} // writers with plain tokens act as exclusive holders
+				allowed = []string{storetest.ValidRejected} // writers with plain tokens act as exclusive holders
 			}
 			storetest.Histories(t, 20, func() func(storetest.Writer) bool {
 				db.must("DELETE FROM sema_fence")
@@ -217,9 +217,9 @@ func TestEnterLargePool(t *testing.T) {
 	})
 }
 
-func TestTransactionsAtOnce(t *testing.T) {
+func TestConcurrentTransactions(t *testing.T) {
 	db := openForHolders(t)
-	storetest.AtOnce(t, 100, func(text string, inside func()) {
+	storetest.Concurrent(t, 100, func(text string, inside func()) {
 		tx, err := enter(db, text)
 		if err == nil {
 			inside()
@@ -277,7 +277,7 @@ func TestFencedStatements(t *testing.T) {
 }
 
 // Old writers, which use only the token column, share a row with new writers that use fences.
-func TestTokensBesideFences(t *testing.T) {
+func TestTokensMixedWithFences(t *testing.T) {
 	db := open(t)
 	db.must(addFence)
 	id := 0
@@ -288,7 +288,7 @@ func TestTokensBesideFences(t *testing.T) {
 	}
 	t.Run("large pool", func(t *testing.T) {
 		id := row()
-		storetest.LargePool(t, func(w storetest.Writer) bool { return db.must(besideTokens, "", "{"+w.Fence+"}", id) == 1 })
+		storetest.LargePool(t, func(w storetest.Writer) bool { return db.must(mixedUpdate, "", "{"+w.Fence+"}", id) == 1 })
 	})
 	t.Run("exclusive locks", func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
@@ -298,7 +298,7 @@ func TestTokensBesideFences(t *testing.T) {
 				if w.Exclusive && random.IntN(2) == 0 {
 					return db.must(guardedUpdate, "", w.Token, id) == 1
 				}
-				return db.must(besideTokens, "", "{"+w.Fence+"}", id) == 1
+				return db.must(mixedUpdate, "", "{"+w.Fence+"}", id) == 1
 			}
 		})
 	})
@@ -310,8 +310,8 @@ func TestTokensBesideFences(t *testing.T) {
 				if random.IntN(2) == 0 {
 					return db.must(guardedUpdate, "", w.Token, id) == 1
 				}
-				return db.must(besideTokens, "", "{"+w.Fence+"}", id) == 1
+				return db.must(mixedUpdate, "", "{"+w.Fence+"}", id) == 1
 			}
-		}, storetest.GoodRefused)
+		}, storetest.ValidRejected)
 	})
 }

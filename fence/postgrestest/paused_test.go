@@ -69,7 +69,7 @@ func TestIdleLimit(t *testing.T) {
 }
 
 // With concurrent holders, a paused one blocks only those that acquire the lock after it has lost it.
-func TestPausedHolderBesideOthers(t *testing.T) {
+func TestPausedConcurrentHolderDoesNotBlock(t *testing.T) {
 	db := openForHolders(t)
 	t.Parallel() // takes IdleLimit
 	paused := db.enters("5")

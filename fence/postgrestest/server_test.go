@@ -103,17 +103,17 @@ func start(bin string) (_ *server, err error) {
 		return nil, err
 	}
 	lines := bufio.NewScanner(log)
-	var said []string
+	var output []string
 	for lines.Scan() {
 		if strings.Contains(lines.Text(), "ready to accept connections") {
 			go func() { _, _ = io.Copy(io.Discard, log) }() // ends with the server
 			return s, nil
 		}
-		if said = append(said, lines.Text()); strings.Contains(lines.Text(), "FATAL") {
+		if output = append(output, lines.Text()); strings.Contains(lines.Text(), "FATAL") {
 			break
 		}
 	}
-	return nil, fmt.Errorf("postgres did not start:\n%s", strings.Join(said, "\n"))
+	return nil, fmt.Errorf("postgres did not start:\n%s", strings.Join(output, "\n"))
 }
 
 func (s *server) stop() {

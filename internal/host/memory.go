@@ -17,16 +17,16 @@ const memoryPeriod = 5 * time.Second
 
 // systemMemory caches how much memory this process may use.
 type systemMemory struct {
-	mu    sync.Mutex
-	looks time.Time // time of the next query
-	bytes uint64
+	mu        sync.Mutex
+	nextQuery time.Time // time of the next query
+	bytes     uint64
 }
 
 func (m *systemMemory) read() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := time.Now(); !now.Before(m.looks) {
-		m.looks, m.bytes = now.Add(memoryPeriod), available(memlimit.FromCgroup, memlimit.FromSystem, debug.SetMemoryLimit(-1))
+	if now := time.Now(); !now.Before(m.nextQuery) {
+		m.nextQuery, m.bytes = now.Add(memoryPeriod), available(memlimit.FromCgroup, memlimit.FromSystem, debug.SetMemoryLimit(-1))
 	}
 	return m.bytes
 }
@@ -35,15 +35,15 @@ func (m *systemMemory) read() uint64 {
 // none is known. It ignores a GOMEMLIMIT that is [GoShare] of one of the others, because that was
 // derived from it.
 func available(group, machine memlimit.Provider, goLimit int64) uint64 {
-	var most uint64
-	for _, ask := range []memlimit.Provider{group, machine} {
-		if bytes, err := ask(); err == nil && bytes > 0 && (most == 0 || bytes < most) {
-			most = bytes
+	var limit uint64
+	for _, query := range []memlimit.Provider{group, machine} {
+		if bytes, err := query(); err == nil && bytes > 0 && (limit == 0 || bytes < limit) {
+			limit = bytes
 		}
 	}
 	const none = 1 << 62 // Go uses the largest number for "no limit"
-	if goLimit < none && (most == 0 || float64(goLimit) < 0.99*GoShare*float64(most)) {
-		most = uint64(goLimit)
+	if goLimit < none && (limit == 0 || float64(goLimit) < 0.99*GoShare*float64(limit)) {
+		limit = uint64(goLimit)
 	}
-	return most
+	return limit
 }

@@ -11,7 +11,7 @@ import (
 
 const (
 	// cachedLookupTimeout limits a DNS lookup for a name whose previous addresses are cached.
-	lookupPatience = 500 * time.Millisecond
+	cachedLookupTimeout = 500 * time.Millisecond
 	// dialStagger is how long to wait for one address before also trying the next.
 	dialStagger = 250 * time.Millisecond
 	// maxNames limits the number of cached names. Clusters have far fewer members.
@@ -51,7 +51,7 @@ func (t *tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.first(ctx, hosts, port)
+	return t.dialFirst(ctx, hosts, port)
 }
 
 // resolve returns the addresses of a name.
@@ -61,7 +61,7 @@ func (t *tcp) resolve(ctx context.Context, name string) ([]string, error) {
 	t.mu.Unlock()
 	if known != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, lookupPatience)
+		ctx, cancel = context.WithTimeout(ctx, cachedLookupTimeout)
 		defer cancel()
 	}
 	found, err := t.lookup(ctx, name)
@@ -82,7 +82,7 @@ func (t *tcp) resolve(ctx context.Context, name string) ([]string, error) {
 
 // dialFirst returns the first connection that succeeds. It dials the addresses in order, dialStagger
 // apart.
-func (t *tcp) first(ctx context.Context, hosts []string, port string) (net.Conn, error) {
+func (t *tcp) dialFirst(ctx context.Context, hosts []string, port string) (net.Conn, error) {
 	type result struct {
 		conn net.Conn
 		err  error

@@ -35,7 +35,7 @@ func TestDialTriesAllAddressesOfAName(t *testing.T) {
 		{name: "the first refuses", lookup: [2]string{"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.2"}, alive: []string{"10.0.0.2"}, want: "10.0.0.2"},
 		{name: "the first is silent", lookup: [2]string{"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.2"}, hangs: []string{"10.0.0.1"}, alive: []string{"10.0.0.2"}, want: "10.0.0.2", took: dialStagger},
 		{name: "the name is not known any more", lookup: [2]string{"10.0.0.1", ""}, alive: []string{"10.0.0.1"}, want: "10.0.0.1"},
-		{name: "the name service hangs", lookup: [2]string{"10.0.0.1", "hangs"}, alive: []string{"10.0.0.1"}, want: "10.0.0.1", took: lookupPatience},
+		{name: "the name service hangs", lookup: [2]string{"10.0.0.1", "hangs"}, alive: []string{"10.0.0.1"}, want: "10.0.0.1", took: cachedLookupTimeout},
 		{name: "the node has moved", lookup: [2]string{"10.0.0.1", "10.0.0.2"}, alive: []string{"10.0.0.1", "10.0.0.2"}, want: "10.0.0.2"},
 		{name: "nobody answers", lookup: [2]string{"10.0.0.1 10.0.0.2", ""}},
 		{name: "the name was never known"},
@@ -43,10 +43,10 @@ func TestDialTriesAllAddressesOfAName(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := newTCP()
-				looks := 0
+				lookups := 0
 				network.lookup = func(ctx context.Context, host string) ([]string, error) {
-					found := c.lookup[min(looks, 1)]
-					looks++
+					found := c.lookup[min(lookups, 1)]
+					lookups++
 					if found == "hangs" {
 						<-ctx.Done()
 						return nil, ctx.Err()

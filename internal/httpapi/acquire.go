@@ -42,25 +42,25 @@ type refusalJSON struct {
 	Waiting         int         `json:"waiting"`
 }
 
-func refused(info sema.Info) answer {
-	return answer{status: http.StatusConflict, body: refusalJSON{Status: info.Status, Name: info.Name, Holder: info.Owner, HolderToken: token(info.Token),
+func refused(info sema.Info) response {
+	return response{status: http.StatusConflict, body: refusalJSON{Status: info.Status, Name: info.Name, Holder: info.Owner, HolderToken: token(info.Token),
 		HolderTimeout: duration(info.Timeout), HolderExpiresAt: info.ExpiresAt.UTC(), HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
 		Waiting: info.Waiting}}
 }
 
 // acquire responds with 200 only if the caller holds the lock.
-func (a *api) acquire(r *http.Request, req *acquireRequest) (answer, error) {
+func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 	backend := a.Backend(r)
 	caller := backend.Identity()
 	in, err := req.toTransport(caller, r.RemoteAddr)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	ctx, op, wait := r.Context(), a.newOperation(backend), time.Duration(req.Wait)
 	if req.Attempt == nil {
 		info, attempt, err := op.acquireUnkeyed(ctx, a.numberers.get(caller), in, wait)
 		if err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 		return acquired(info, func() error {
 			op := a.newOperation(backend)
@@ -77,7 +77,7 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (answer, error) {
 	} else {
 		in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
 		if info, err = op.acquireText(ctx, in, wait); err == nil && info.Status == sema.Acquired && !grantedAs(in, info) {
-			return answer{}, &sema.InvalidError{Field: "attempt", Value: *req.Attempt,
+			return response{}, &sema.InvalidError{Field: "attempt", Value: *req.Attempt,
 				Limit: "a new value, or the same timeout and lock options as the request that acquired the lock"}
 		}
 	}
@@ -103,11 +103,11 @@ func grantedAs(req transport.AcquireRequest, hold sema.Info) bool {
 }
 
 // acquired returns the response to an acquire. If undo is not nil, it is called when a grant cannot be delivered.
-func acquired(info sema.Info, undo func() error) answer {
+func acquired(info sema.Info, undo func() error) response {
 	if info.Status != sema.Acquired {
 		return refused(info)
 	}
-	return answer{status: http.StatusOK, body: heldToJSON(info), undelivered: undo}
+	return response{status: http.StatusOK, body: heldToJSON(info), undelivered: undo}
 }
 
 // toTransport converts the request, except for a text attempt. It returns all validation errors, joined.
@@ -120,20 +120,20 @@ func (req *acquireRequest) toTransport(caller, from string) (in transport.Acquir
 	if req.Timeout != nil {
 		in.Timeout = time.Duration(*req.Timeout)
 	}
-	faults := []error{in.Validate(), terms.Validate()}
+	errs := []error{in.Validate(), terms.Validate()}
 	if req.Wait < 0 {
-		faults = append(faults, &sema.InvalidError{Field: "wait", Value: time.Duration(req.Wait).String(), Limit: "0s or more"})
+		errs = append(errs, &sema.InvalidError{Field: "wait", Value: time.Duration(req.Wait).String(), Limit: "0s or more"})
 	}
 	numbers := clientAttempt{caller, req.Client, req.Attempt, req.LowestOpen}
 	if numbers.given() {
 		in.Retry = req.Retry
 		in.Attempt, err = numbers.toTransport()
-		faults = append(faults, err)
+		errs = append(errs, err)
 	} else if req.Attempt != nil {
-		faults = append(faults, validateAttempt(*req.Attempt))
+		errs = append(errs, validateAttempt(*req.Attempt))
 	}
 	in.Terms = terms.Pointer()
-	return in, errors.Join(faults...)
+	return in, errors.Join(errs...)
 }
 
 // defaultOwner returns the owner for a request without one: the caller's identity, or else its address.

@@ -24,7 +24,7 @@ func inBubble(t *testing.T, cfg Config, test func(h *harness)) {
 func TestAttemptAcquiresOnceThroughAnyNode(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		const mine, yours = `{"name": "a", "timeout": "1m", "attempt": "mine"}`, `{"name": "a", "attempt": "yours"}`
-		other := h.beside(Config{})
+		other := h.otherNode(Config{})
 		first := h.want(200, "POST", "/v1/acquire", mine)
 		time.Sleep(50 * time.Second)
 		again := other.want(200, "POST", "/v1/acquire", mine)
@@ -43,7 +43,7 @@ func TestAttemptAcquiresOnceThroughAnyNode(t *testing.T) {
 }
 
 // A caller that reuses an attempt with other options must not be led to believe that they were granted.
-func TestAttemptThatAsksForSomethingElse(t *testing.T) {
+func TestReusedAttemptWithOtherOptionsIsRejected(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "attempt": "x", "shared": true}`)
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "attempt": "x", "shared": true, "timeout": "30s", "weight": 1, "wait": "1m"}`)
@@ -56,7 +56,7 @@ func TestAttemptThatAsksForSomethingElse(t *testing.T) {
 }
 
 // Two machines that use the same idempotency key must not both get the lock.
-func TestSameAttemptOfOthersIsAnother(t *testing.T) {
+func TestAttemptIsScopedToCallerOwnerAndName(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.caller = "anna"
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "owner": "one", "attempt": "nightly"}`)
@@ -67,7 +67,7 @@ func TestSameAttemptOfOthersIsAnother(t *testing.T) {
 	})
 }
 
-func TestWaitInLine(t *testing.T) {
+func TestAcquireWaitsInQueue(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "owner": "first", "timeout": "1h"}`)
 		for _, attempt := range []string{"", `, "attempt": "x"`} {
@@ -93,13 +93,13 @@ func TestWaitInLine(t *testing.T) {
 
 // A caller that disconnects loses its queue position, unless it has an attempt with which it can
 // return.
-func TestCallerHangsUpWhileItWaits(t *testing.T) {
+func TestDisconnectWhileWaiting(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
 		for line, attempt := range []string{"", `, "attempt": "x"`} { // the second request stays queued
-			ctx, hangUp := context.WithTimeout(h.t.Context(), time.Minute)
+			ctx, disconnect := context.WithTimeout(h.t.Context(), time.Minute)
 			h.send(ctx, "POST", "/v1/acquire", `{"name": "a", "wait": "10m"`+attempt+`}`)
-			hangUp()
+			disconnect()
 			if got := h.node.Line("a"); len(got) != line {
 				t.Errorf("%q: %q wait, want %d", attempt, got, line)
 			}
@@ -108,17 +108,17 @@ func TestCallerHangsUpWhileItWaits(t *testing.T) {
 }
 
 // The caller disconnects after the grant, but before the response.
-func TestCallerIsGoneWhenItIsGranted(t *testing.T) {
+func TestDisconnectBeforeResponseUndoesUnkeyedGrant(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		for _, tt := range []struct {
 			options string
 			held    bool
 		}{{"", false}, {`, "wait": "10m"`, false}, {`, "attempt": "x"`, true}} {
-			ctx, hangUp := context.WithCancel(h.t.Context())
+			ctx, disconnect := context.WithCancel(h.t.Context())
 			h.node.Intercept(func(_ context.Context, req any, apply func() error) error {
 				err := apply()
 				if _, releases := req.(transport.ReleaseRequest); !releases {
-					hangUp()
+					disconnect()
 				}
 				return err
 			})
@@ -131,21 +131,21 @@ func TestCallerIsGoneWhenItIsGranted(t *testing.T) {
 }
 
 // disconnectingWriter simulates a caller that disconnects as soon as it has read the response.
-type hangsUp struct {
+type disconnectingWriter struct {
 	*httptest.ResponseRecorder
-	hangUp func()
+	disconnect func()
 }
 
-func (w hangsUp) Flush() {
+func (w disconnectingWriter) Flush() {
 	w.ResponseRecorder.Flush()
-	w.hangUp()
+	w.disconnect()
 }
 
 // Most callers disconnect after reading the response. That must not release their lock.
-func TestCallerHangsUpWithTheAnswer(t *testing.T) {
+func TestDisconnectAfterResponseKeepsLock(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
-		ctx, hangUp := context.WithCancel(h.t.Context())
-		w := hangsUp{httptest.NewRecorder(), hangUp}
+		ctx, disconnect := context.WithCancel(h.t.Context())
+		w := disconnectingWriter{httptest.NewRecorder(), disconnect}
 		h.handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "http://127.0.0.1/v1/acquire", strings.NewReader(`{"name": "a"}`)))
 		if held := h.node.Holder("a"); w.Code != 200 || held.Token == 0 || ctx.Err() == nil {
 			t.Errorf("the caller was told %d %s, and now it is held by %+v", w.Code, w.Body, held)
@@ -154,7 +154,7 @@ func TestCallerHangsUpWithTheAnswer(t *testing.T) {
 }
 
 // Without a leader, the lock's state is unknown, so the response must not claim that it is held.
-func TestNoLeader(t *testing.T) {
+func TestAcquireWithoutLeaderReturns503(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a"}`)
 		h.node.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
@@ -168,7 +168,7 @@ func TestNoLeader(t *testing.T) {
 	})
 }
 
-func TestAnswerIsLost(t *testing.T) {
+func TestLostResponseIsAnUnknownOutcome(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		h.node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 			return errors.Join(apply(), fakenode.ErrLost)
@@ -197,7 +197,7 @@ func TestAttemptOutlastsAnElection(t *testing.T) {
 }
 
 // The cluster remembers client IDs for hours, and may limit how many an identity uses.
-func TestCallersAreFewClients(t *testing.T) {
+func TestEachIdentityUsesTwoClientIDs(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		clients := map[sema.ClientID]string{}
 		for _, caller := range []string{"anna", "ben"} {
@@ -301,7 +301,7 @@ func TestNumberedAttemptsAreChecked(t *testing.T) {
 func TestWaitsEndWithTheNode(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		stopping, stop := context.WithCancel(h.t.Context())
-		h = h.beside(Config{Stopping: stopping})
+		h = h.otherNode(Config{Stopping: stopping})
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
 		go func() {
 			time.Sleep(time.Minute)

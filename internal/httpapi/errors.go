@@ -48,7 +48,7 @@ var errorCodes = []struct {
 var fieldNames = map[string]string{"at least": "atLeast", "page_token": "after"}
 
 // retryUnavailable is the Retry-After value of a 503 response. Most elections finish within this time.
-const soon = time.Second
+const retryUnavailable = time.Second
 
 // requestError is an error that is specific to HTTP.
 type requestError struct {
@@ -59,9 +59,9 @@ type requestError struct {
 func (e *requestError) Error() string { return e.message }
 
 // errorResponse returns the response for an error.
-func errorAnswer(err error) answer {
+func errorResponse(err error) response {
 	details := errorDetails{Code: "INTERNAL", Message: err.Error()}
-	reply := answer{status: http.StatusInternalServerError}
+	reply := response{status: http.StatusInternalServerError}
 	var own *requestError
 	var unknown *unknownFieldError
 	switch {
@@ -92,7 +92,7 @@ func errorAnswer(err error) answer {
 	case errors.As(err, &limit):
 		reply.retryAfter = limit.RetryAfter
 	case reply.status == http.StatusServiceUnavailable:
-		reply.retryAfter = soon
+		reply.retryAfter = retryUnavailable
 	}
 	reply.body = errorJSON{details}
 	return reply

@@ -81,13 +81,13 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
 			h.Set("Connection", "close") // otherwise the server waits for the body before it responds
 		}
-		errorAnswer(err).write(w, r)
+		errorResponse(err).write(w, r)
 		return
 	}
 	body, err := readBody(w, r)
 	if err != nil {
 		h.Set("Connection", "close") // the rest of the body would be parsed as the next request
-		errorAnswer(bodyError(err)).write(w, r)
+		errorResponse(bodyError(err)).write(w, r)
 		return
 	}
 	if !strings.HasPrefix(r.URL.Path, "/v1/") { // API routes set the deadline when their response is ready

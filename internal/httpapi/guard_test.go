@@ -25,22 +25,22 @@ var echo = bodyHandlerFunc(func(w http.ResponseWriter, _ *http.Request, body []b
 
 // parseError returns the status and the error of a response. It fails the test if the error is not
 // JSON.
-func refusal(t *testing.T, resp *http.Response) (status int, code, message string) {
+func parseError(t *testing.T, resp *http.Response) (status int, code, message string) {
 	t.Helper()
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {
 		return resp.StatusCode, "", ""
 	}
-	var answer struct {
+	var decoded struct {
 		Error struct{ Code, Message string }
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || answer.Error.Message == "" {
-		t.Errorf("%s: %+v, %v", resp.Status, answer, err)
+	if err := json.NewDecoder(resp.Body).Decode(&decoded); err != nil || decoded.Error.Message == "" {
+		t.Errorf("%s: %+v, %v", resp.Status, decoded, err)
 	}
-	return resp.StatusCode, answer.Error.Code, answer.Error.Message
+	return resp.StatusCode, decoded.Error.Code, decoded.Error.Message
 }
 
-func TestGuardRefusesOtherSites(t *testing.T) {
+func TestGuardRejectsForeignSites(t *testing.T) {
 	t.Parallel()
 	g := newGuard([]string{"N1.example.com:7362", ":7362", "", "*.Corp.example:80"}, nil, echo)
 	for _, tc := range []struct {
@@ -116,7 +116,7 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		w := httptest.NewRecorder()
 		g.ServeHTTP(w, r)
 		resp := w.Result()
-		status, _, message := refusal(t, resp)
+		status, _, message := parseError(t, resp)
 		if status != tc.want {
 			t.Errorf("%s, %s: %d, want %d", tc.request, tc.headers, status, tc.want)
 		}
@@ -130,7 +130,7 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 }
 
 // An oversized body is rejected, even if its length is not known in advance.
-func TestGuardBoundsBodies(t *testing.T) {
+func TestGuardLimitsBodySize(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(newGuard(nil, nil, echo))
 	defer server.Close()
@@ -145,7 +145,7 @@ func TestGuardBoundsBodies(t *testing.T) {
 				t.Errorf("%d bytes: %v", size, err)
 				continue
 			}
-			if status, _, message := refusal(t, resp); status != want {
+			if status, _, message := parseError(t, resp); status != want {
 				t.Errorf("%d bytes: %d %s, want %d", size, status, message, want)
 			}
 		}
@@ -171,7 +171,7 @@ func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // A client that does not finish its body gets an error and is disconnected. The limit does not apply to
 // waiting for the response.
-func TestGuardBoundsTheTimeOfBodies(t *testing.T) {
+func TestGuardLimitsBodyTime(t *testing.T) {
 	t.Parallel()
 	for _, refused := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -200,24 +200,24 @@ func TestGuardBoundsTheTimeOfBodies(t *testing.T) {
 			if _, err := fmt.Fprintf(near, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Length: 10\r\n\r\n12345", host); err != nil {
 				t.Fatal(err)
 			}
-			answer, err := io.ReadAll(near)
+			body, err := io.ReadAll(near)
 			if took := time.Since(start); took != bodyTime || err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("%q after %v, %v", answer, took, err)
+				t.Errorf("%q after %v, %v", body, took, err)
 			}
 			want := "408"
 			if refused {
 				want = "421"
 			}
-			if !strings.Contains(string(answer), " "+want+" ") {
-				t.Errorf("%q, want %s", answer, want)
+			if !strings.Contains(string(body), " "+want+" ") {
+				t.Errorf("%q, want %s", body, want)
 			}
 			near, far = net.Pipe()
 			lis.conns <- far
 			if _, err := io.WriteString(near, "POST /v1/acquire HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\nContent-Length: 5\r\n\r\n12345"); err != nil {
 				t.Fatal(err)
 			}
-			if answer, err := io.ReadAll(near); err != nil || !strings.HasSuffix(string(answer), "12345") {
-				t.Errorf("%q, %v", answer, err)
+			if body, err := io.ReadAll(near); err != nil || !strings.HasSuffix(string(body), "12345") {
+				t.Errorf("%q, %v", body, err)
 			}
 			_ = server.Close()
 			<-done

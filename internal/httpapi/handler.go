@@ -17,7 +17,7 @@ import (
 )
 
 // responseTime limits a call that does not wait in a queue, including its retries.
-const answerTime = 10 * time.Second
+const responseTime = 10 * time.Second
 
 // Backend makes calls on behalf of the sender of one request. It must not report a guess as a result: if a call may have
 // taken effect, the error must match [sema.ErrOutcomeUnknown]. The handler retries where that is safe.

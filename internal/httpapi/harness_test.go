@@ -28,11 +28,11 @@ func (b fakeBackend) Identity() string { return b.identity }
 
 func newHarness(t *testing.T, cfg Config) *harness {
 	h := &harness{t: t, node: &fakenode.Node{Ages: true}}
-	return h.beside(cfg)
+	return h.otherNode(cfg)
 }
 
 // otherNode returns a harness for another node of the same cluster.
-func (h *harness) beside(cfg Config) *harness {
+func (h *harness) otherNode(cfg Config) *harness {
 	other := *h
 	cfg.Backend = func(*http.Request) Backend { return fakeBackend{other.node, other.caller} }
 	other.handler = New(cfg)

@@ -35,13 +35,13 @@ func heldToJSON(info sema.Info) heldJSON {
 		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), Slots: info.Slots(), Fence: info.Fence()}
 }
 
-func (a *api) touch(r *http.Request, req *holdRequest) (answer, error) {
+func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {
 	if err := validateHold(req.Name, req.Token); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	op := a.newOperation(a.Backend(r))
 	info, err := op.touch(r.Context(), transport.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
-	return answer{status: http.StatusOK, body: heldToJSON(info)}, op.result(err)
+	return response{status: http.StatusOK, body: heldToJSON(info)}, op.result(err)
 }
 
 func validateHold(name string, t token) error {
@@ -73,11 +73,11 @@ var errMaybeReleased = &sema.OutcomeUnknownError{
 
 // release releases the caller's lock. It fails if the lock is not held, even if the semaphore is free, because another
 // client may have held it in the meantime. It continues if the caller disconnects.
-func (a *api) release(r *http.Request, req *releaseRequest) (answer, error) {
+func (a *api) release(r *http.Request, req *releaseRequest) (response, error) {
 	backend := a.Backend(r)
 	in, err := req.toTransport(backend)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	op := a.newOperation(backend)
 	err = op.release(context.WithoutCancel(r.Context()), func(ctx context.Context) error {
@@ -87,7 +87,7 @@ func (a *api) release(r *http.Request, req *releaseRequest) (answer, error) {
 		}
 		return err
 	})
-	return answer{status: http.StatusOK, body: releasedJSON{req.Name, req.Token, true}}, err
+	return response{status: http.StatusOK, body: releasedJSON{req.Name, req.Token, true}}, err
 }
 
 // release retries a release or a forced release, and returns the error to report.
@@ -127,10 +127,10 @@ type endedJSON struct {
 	UpdatedAt   time.Time   `json:"updatedAt,omitzero"`
 }
 
-func (a *api) forceRelease(r *http.Request, req *holdRequest) (answer, error) {
+func (a *api) forceRelease(r *http.Request, req *holdRequest) (response, error) {
 	in := transport.ForceReleaseRequest{Name: req.Name, Token: uint64(req.Token)}
 	if err := in.Validate(); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	var info sema.Info
 	op := a.newOperation(a.Backend(r))
@@ -138,6 +138,6 @@ func (a *api) forceRelease(r *http.Request, req *holdRequest) (answer, error) {
 		info, err = op.backend.ForceRelease(ctx, in)
 		return err
 	})
-	return answer{status: http.StatusOK, body: endedJSON{Status: sema.ForcedReleased, Name: info.Name, Owner: info.Owner, HolderToken: token(info.Token),
+	return response{status: http.StatusOK, body: endedJSON{Status: sema.ForcedReleased, Name: info.Name, Owner: info.Owner, HolderToken: token(info.Token),
 		Timeout: duration(info.Timeout), ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC()}}, err
 }

@@ -15,6 +15,6 @@ var openAPIDocument []byte
 func (a *api) openAPI(w http.ResponseWriter, _ *http.Request, _ *struct{}) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(openAPIDocument)))
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTime)) // fails only in tests without a connection
-	_, _ = w.Write(openAPIDocument)                                                // fails only if the client is gone
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTime)) // fails only in tests without a connection
+	_, _ = w.Write(openAPIDocument)                                                  // fails only if the client is gone
 }

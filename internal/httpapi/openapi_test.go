@@ -21,14 +21,14 @@ type document struct {
 	Paths      map[string]map[string]documentedOperation
 	Components struct {
 		Schemas   map[string]*schema
-		Responses map[string]*response
+		Responses map[string]*documentedResponse
 	}
 }
 
 type documentedOperation struct {
 	Parameters  []parameter
 	RequestBody struct{ Content map[string]media }
-	Responses   map[string]*response
+	Responses   map[string]*documentedResponse
 }
 
 type parameter struct {
@@ -36,7 +36,7 @@ type parameter struct {
 	Schema *schema
 }
 
-type response struct {
+type documentedResponse struct {
 	Ref     string `json:"$ref"`
 	Content map[string]media
 }
@@ -69,7 +69,7 @@ func (d *document) schema(s *schema) *schema {
 }
 
 // responseSchema returns the schema of a response, or nil.
-func (d *document) answer(method, path string, status int) *schema {
+func (d *document) responseSchema(method, path string, status int) *schema {
 	r := d.Paths[path][strings.ToLower(method)].Responses[fmt.Sprint(status)]
 	if r != nil && r.Ref != "" {
 		r = d.Components.Responses[strings.TrimPrefix(r.Ref, "#/components/responses/")]
@@ -122,7 +122,7 @@ func (d *document) compare(where string, value any, s *schema) (differences []st
 func checkDocumented(t *testing.T, method, path string, status int, body any) {
 	t.Helper()
 	d := readDocument()
-	want := d.answer(method, path, status)
+	want := d.responseSchema(method, path, status)
 	if d.Paths[path][strings.ToLower(method)].Responses == nil { // there is no such route
 		want = d.Components.Schemas["Error"]
 	}
@@ -186,17 +186,17 @@ func documentedType(t reflect.Type) string {
 
 // No other test sees every optional field of a response, so this one compares the types with the
 // document.
-func TestDocumentHasTheFieldsOfAnswers(t *testing.T) {
+func TestDocumentHasTheResponseFields(t *testing.T) {
 	t.Parallel()
 	d := readDocument()
-	for name, answer := range map[string]any{
+	for name, value := range map[string]any{
 		"Hold": heldJSON{}, "Refusal": refusalJSON{}, "Released": releasedJSON{}, "ForceReleased": endedJSON{}, "Semaphore": getJSON{},
 		"Holder": holderJSON{}, "Ticket": ticketJSON{}, "Page": pageJSON{}, "Change": changeJSON{}, "EndedHold": endedWatchJSON{},
 		"Status": statusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))
 		var got, required []string
-		for _, f := range reflect.VisibleFields(reflect.TypeOf(answer)) {
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(value)) {
 			if f.Anonymous {
 				continue
 			}

@@ -46,7 +46,7 @@ func TestOnly401HasAChallenge(t *testing.T) {
 	t.Parallel()
 	for err, want := range map[error]string{sema.ErrUnauthenticated: `Bearer realm="sema"`, sema.ErrDenied: ""} {
 		w := httptest.NewRecorder()
-		errorAnswer(err).write(w, httptest.NewRequest(http.MethodGet, "/", nil))
+		errorResponse(err).write(w, httptest.NewRequest(http.MethodGet, "/", nil))
 		if got := w.Header().Get("WWW-Authenticate"); got != want {
 			t.Errorf("%v: WWW-Authenticate is %q, want %q", err, got, want)
 		}

@@ -25,26 +25,26 @@ type getJSON struct {
 	ExpiresIn *duration `json:"expiresIn,omitempty"` // see [transport.GetResult]
 }
 
-func (a *api) get(r *http.Request, req *getRequest) (answer, error) {
+func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	in := transport.GetRequest{Name: req.Name, Line: req.Line, Holders: maxHolders}
 	if err := in.Validate(); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	op := a.newOperation(a.Backend(r))
 	got, err := op.get(r.Context(), in)
 	if errors.Is(err, sema.ErrNotFound) {
 		free := true
-		return answer{status: http.StatusOK, body: getJSON{semaphoreJSON: semaphoreToJSON(sema.Semaphore{Name: req.Name}), Free: &free}}, nil
+		return response{status: http.StatusOK, body: getJSON{semaphoreJSON: semaphoreToJSON(sema.Semaphore{Name: req.Name}), Free: &free}}, nil
 	}
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	body := getJSON{semaphoreJSON: semaphoreToJSON(semaphoreOf(got.Info, got.Holders, got.Line))}
 	if got.ExpiresIn != nil {
 		free := got.Reclaimable()
 		body.Free, body.ExpiresIn = &free, (*duration)(got.ExpiresIn)
 	}
-	return answer{status: http.StatusOK, body: body}, nil
+	return response{status: http.StatusOK, body: body}, nil
 }
 
 // get reads a semaphore.
@@ -68,10 +68,10 @@ type pageJSON struct {
 	Next       string          `json:"next,omitempty"` // value of "after" for the next page; omitted on the last page
 }
 
-func (a *api) list(r *http.Request, req *listRequest) (answer, error) {
+func (a *api) list(r *http.Request, req *listRequest) (response, error) {
 	in := transport.ListRequest{Prefix: req.Prefix, After: req.After, Line: req.Line, Holders: maxHolders}
 	if err := in.Validate(); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	var got transport.ListResult
 	op := a.newOperation(a.Backend(r))
@@ -80,11 +80,11 @@ func (a *api) list(r *http.Request, req *listRequest) (answer, error) {
 		return err
 	})
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	page := pageJSON{Semaphores: []semaphoreJSON{}, Next: got.Next}
 	for _, info := range got.Infos {
 		page.Semaphores = append(page.Semaphores, semaphoreToJSON(semaphoreOf(info, got.Holders[info.Name], got.Lines[info.Name])))
 	}
-	return answer{status: http.StatusOK, body: page}, nil
+	return response{status: http.StatusOK, body: page}, nil
 }

@@ -167,12 +167,12 @@ func invalidValue(name string, t reflect.Type, value []byte, cause error) error 
 
 // shortened truncates a rejected value for an error message.
 func shortened(value []byte) string {
-	const most = 64
+	const maxShown = 64
 	text := strings.Trim(string(value), `"`)
-	if len(text) <= most {
+	if len(text) <= maxShown {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return strings.ToValidUTF8(text[:maxShown], "") + "…"
 }
 
 // unknownFieldError is the error for a field or parameter that the route does not have.

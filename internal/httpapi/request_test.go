@@ -66,7 +66,7 @@ func TestMalformedBodyNamesTheCause(t *testing.T) {
 		{"null", "", "does not start with {"},
 	} {
 		_, err := decode[acquireRequest](tc.body, tc.header)
-		if err == nil || !strings.Contains(err.Error(), tc.want) || errorAnswer(err).status != http.StatusBadRequest {
+		if err == nil || !strings.Contains(err.Error(), tc.want) || errorResponse(err).status != http.StatusBadRequest {
 			t.Errorf("%q with %q: got %v, want status 400 and %q", tc.body, tc.header, err, tc.want)
 		}
 	}

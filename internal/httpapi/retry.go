@@ -69,9 +69,9 @@ func leaderless(err error) bool {
 	return errors.Is(err, sema.ErrNotLeader) || errors.Is(err, sema.ErrNoLeader)
 }
 
-// call retries a call that does not wait in a queue, for at most answerTime.
+// call retries a call that does not wait in a queue, for at most responseTime.
 func (op *operation) call(ctx context.Context, try func(context.Context) error) error {
-	return op.retry(ctx, time.Now().Add(answerTime-tryTime), func() error {
+	return op.retry(ctx, time.Now().Add(responseTime-tryTime), func() error {
 		ctx, cancel := context.WithTimeout(ctx, op.tryLimit())
 		defer cancel()
 		return try(ctx)

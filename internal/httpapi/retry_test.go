@@ -266,7 +266,7 @@ func TestRetriedReleaseDoesNotGuess(t *testing.T) {
 	}
 }
 
-func TestCallsLeaveALeaderThatHangs(t *testing.T) {
+func TestCallsAreRetriedAfterLeaderHangs(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
 		for _, r := range [][3]string{
 			{"POST", "/v1/acquire", `{"name": "a"}`}, {"POST", "/v1/touch", `{"name": "a", "token": "1"}`}, {"GET", "/v1/get?name=a"},
@@ -294,7 +294,7 @@ func TestReadsNeverHaveAnUnknownOutcome(t *testing.T) {
 func TestWaitKeepsItsPositionThroughAnElection(t *testing.T) {
 	inBubbles(t, []string{"", textAttempt, numberedAttempt}, func(h *harness, attempt string) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
-		second := h.beside(Config{})
+		second := h.otherNode(Config{})
 		interrupt := h.interruptWaits()
 		first := h.start(`{"name": "a", "owner": "first", "wait": "10m"` + attempt + `}`)
 		second.start(`{"name": "a", "owner": "second", "wait": "10m"}`)
@@ -356,7 +356,7 @@ func TestNumberedWaitStaysQueuedBehindTheSameOwner(t *testing.T) {
 func TestWaitWithAttemptEndsWithTheNode(t *testing.T) {
 	inBubbles(t, []string{textAttempt, numberedAttempt}, func(h *harness, attempt string) {
 		stopping, stop := context.WithCancel(h.t.Context())
-		h = h.beside(Config{Stopping: stopping})
+		h = h.otherNode(Config{Stopping: stopping})
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
 		waiting := h.start(`{"name": "a", "wait": "10m"` + attempt + `}`)
 		stop()
@@ -397,7 +397,7 @@ func TestFailedUndoAfterADisconnectIsAnUnknownOutcome(t *testing.T) {
 	ctx, disconnect := context.WithCancel(t.Context())
 	disconnect()
 	w := httptest.NewRecorder()
-	answer{status: 200, undelivered: func() error { return sema.ErrNoLeader }}.write(w, httptest.NewRequestWithContext(ctx, "POST", "/", nil))
+	response{status: 200, undelivered: func() error { return sema.ErrNoLeader }}.write(w, httptest.NewRequestWithContext(ctx, "POST", "/", nil))
 	if w.Code != http.StatusGatewayTimeout {
 		t.Errorf("got %d %s, want 504", w.Code, w.Body)
 	}

@@ -33,7 +33,7 @@ func handle[Request any](method, path string, do func(*api, http.ResponseWriter,
 	return route{method, path, *new(Request), func(a *api, w http.ResponseWriter, r *http.Request, body []byte) {
 		request := new(Request)
 		if err := fields.read(r, body, request); err != nil {
-			errorAnswer(err).write(w, r)
+			errorResponse(err).write(w, r)
 			return
 		}
 		do(a, w, r, request)
@@ -41,11 +41,11 @@ func handle[Request any](method, path string, do func(*api, http.ResponseWriter,
 }
 
 // call returns a route whose response is a single JSON value.
-func call[Request any](method, path string, do func(*api, *http.Request, *Request) (answer, error)) route {
+func call[Request any](method, path string, do func(*api, *http.Request, *Request) (response, error)) route {
 	return handle(method, path, func(a *api, w http.ResponseWriter, r *http.Request, request *Request) {
 		reply, err := do(a, r, request)
 		if err != nil {
-			reply = errorAnswer(err)
+			reply = errorResponse(err)
 		}
 		reply.write(w, r)
 	})
@@ -69,7 +69,7 @@ func (a *api) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 		a.Page.ServeHTTP(w, r)
 		return
 	}
-	errorAnswer(unknownPath(r.URL.Path)).write(w, r)
+	errorResponse(unknownPath(r.URL.Path)).write(w, r)
 }
 
 func (route *route) rejectMethod(w http.ResponseWriter, r *http.Request) {
@@ -78,7 +78,7 @@ func (route *route) rejectMethod(w http.ResponseWriter, r *http.Request) {
 		allow = "GET, HEAD"
 	}
 	w.Header().Set("Allow", allow)
-	errorAnswer(&requestError{http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED", "use " + route.method + " for " + route.path}).write(w, r)
+	errorResponse(&requestError{http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED", "use " + route.method + " for " + route.path}).write(w, r)
 }
 
 // unknownPath returns the error for a path without a route. It suggests the closest match.

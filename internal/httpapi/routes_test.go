@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestLifeOfALock(t *testing.T) {
+func TestLockLifecycle(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	if free := h.want(200, "GET", "/v1/get?name=nightly", ""); free.text != `{"name":"nightly","holders":[],"holding":0,"waiting":0,"free":true}`+"\n" {
@@ -62,7 +62,7 @@ func TestForceRelease(t *testing.T) {
 	h.want(404, "POST", "/v1/force-release", body)
 }
 
-func TestListGoesOnWhereItStopped(t *testing.T) {
+func TestListIsPaginated(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	const all = 150
@@ -86,13 +86,13 @@ func TestListGoesOnWhereItStopped(t *testing.T) {
 
 // Invalid requests are rejected with a specific error. Ignoring a misspelled field could give a lock a
 // different TTL than its holder assumes.
-func TestMistakesAreNamed(t *testing.T) {
+func TestInvalidRequestsNameTheField(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	for _, tt := range []struct {
-		method, path, body string
-		status             int
-		code, field, says  string
+		method, path, body   string
+		status               int
+		code, field, message string
 	}{
 		{"POST", "/v1/acquire", `{"name": "a", "timout": "1m"}`, 400, "INVALID", "timout", "timeout (closest match)"},
 		{"POST", "/v1/acquire", `{"name": "a", "timeout": 60}`, 400, "INVALID", "timeout", `30s`},
@@ -131,8 +131,8 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"GET", "/", ``, 404, "NO_SUCH_PATH", "", "/v1/openapi.json"},
 	} {
 		r := h.want(tt.status, tt.method, tt.path, tt.body)
-		if r.error("code") != tt.code || r.error("field") != tt.field || !strings.Contains(r.error("message"), tt.says) {
-			t.Errorf("%s %s %.60s: %s\nwant code %s, field %q, and %q in the message", tt.method, tt.path, tt.body, r.text, tt.code, tt.field, tt.says)
+		if r.error("code") != tt.code || r.error("field") != tt.field || !strings.Contains(r.error("message"), tt.message) {
+			t.Errorf("%s %s %.60s: %s\nwant code %s, field %q, and %q in the message", tt.method, tt.path, tt.body, r.text, tt.code, tt.field, tt.message)
 		}
 	}
 	if allow := h.want(http.StatusMethodNotAllowed, "DELETE", "/v1/get", "").header.Get("Allow"); allow != "GET, HEAD" {

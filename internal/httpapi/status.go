@@ -43,7 +43,7 @@ type roomJSON struct {
 
 type statusRequest struct{}
 
-func (a *api) status(r *http.Request, _ *statusRequest) (answer, error) {
+func (a *api) status(r *http.Request, _ *statusRequest) (response, error) {
 	var st transport.ClusterStatus
 	op := a.newOperation(a.Backend(r))
 	err := op.call(r.Context(), func(ctx context.Context) (err error) {
@@ -51,9 +51,9 @@ func (a *api) status(r *http.Request, _ *statusRequest) (answer, error) {
 		return err
 	})
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return answer{status: http.StatusOK, body: statusToJSON(st)}, nil
+	return response{status: http.StatusOK, body: statusToJSON(st)}, nil
 }
 
 func statusToJSON(st transport.ClusterStatus) statusJSON {

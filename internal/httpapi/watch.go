@@ -19,7 +19,7 @@ import (
 const (
 	// heartbeatInterval is how often an idle stream sends a comment. Proxies close connections that are
 	// idle for about a minute.
-	streamAlive = 15 * time.Second
+	heartbeatInterval = 15 * time.Second
 	// streamWriteTime limits each write to a stream.
 	streamWriteTime = 30 * time.Second
 )
@@ -60,7 +60,7 @@ func changeToJSON(c sema.Change) changeJSON {
 func (a *api) watch(w http.ResponseWriter, r *http.Request, req *watchRequest) {
 	in := transport.WatchRequest{Prefix: req.Prefix}
 	if err := in.Validate(); err != nil {
-		errorAnswer(err).write(w, r)
+		errorResponse(err).write(w, r)
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
@@ -113,27 +113,27 @@ func (op *operation) watch(ctx context.Context, req transport.WatchRequest, chan
 // response.
 func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan change) {
 	s := eventStream{w: w, control: http.NewResponseController(w)}
-	alive := time.NewTicker(streamAlive)
-	defer alive.Stop()
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
 	for {
 		var err error
 		select {
 		case c, ok := <-changes:
 			switch {
 			case !ok && !s.begun:
-				errorAnswer(sema.ErrClosed).write(w, r)
+				errorResponse(sema.ErrClosed).write(w, r)
 				return
 			case !ok:
 				return
 			case c.err != nil && !s.begun:
-				errorAnswer(c.err).write(w, r)
+				errorResponse(c.err).write(w, r)
 				return
 			case c.err != nil:
-				_ = s.send("event: error\ndata: ", errorAnswer(c.err).body)
+				_ = s.send("event: error\ndata: ", errorResponse(c.err).body)
 				return
 			}
 			err = s.send("data: ", changeToJSON(c.Change))
-		case <-alive.C:
+		case <-heartbeat.C:
 			err = s.sendText(":\n\n")
 		}
 		if err != nil || r.Method == http.MethodHead { // the client is gone or too slow, or wants only the headers

@@ -59,10 +59,10 @@ func NewPrefix() string { return "bench/" + strings.ToLower(rand.Text()[:12]) }
 
 // Validate returns all errors, joined. Each is a [sema.InvalidError].
 func (c Config) Validate() error {
-	var faults []error
+	var errs []error
 	check := func(ok bool, field, value, limit string) {
 		if !ok {
-			faults = append(faults, &sema.InvalidError{Field: field, Value: value, Limit: limit})
+			errs = append(errs, &sema.InvalidError{Field: field, Value: value, Limit: limit})
 		}
 	}
 	check(slices.Contains(Modes(), c.Mode), "mode", string(c.Mode), list(Modes()))
@@ -75,7 +75,7 @@ func (c Config) Validate() error {
 	if c.Prefix != "" {
 		check(sema.ValidateName(keptName(c.Prefix, MaxWorkers)) == nil, "prefix", c.Prefix, "a valid name prefix that leaves 16 bytes for a suffix")
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (c Config) withDefaults() Config {

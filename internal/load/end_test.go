@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-func TestCtrlCGivesTheResultSoFar(t *testing.T) {
+func TestInterruptReturnsPartialResult(t *testing.T) {
 	for _, rate := range []float64{0, 1000} {
 		t.Run(fmt.Sprint("rate ", rate), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestCtrlCGivesTheResultSoFar(t *testing.T) {
 
 // The run is interrupted while calls hang, before anything was measured. It must end soon, with a
 // result and no errors.
-func TestCtrlCWhileCallsHang(t *testing.T) {
+func TestInterruptWhileCallsHang(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newService(func(op string, at time.Duration) (time.Duration, error) {
 			if op == "acquire" {
@@ -58,7 +58,7 @@ func TestCtrlCWhileCallsHang(t *testing.T) {
 	})
 }
 
-func TestCtrlCBeforeTheLoad(t *testing.T) {
+func TestInterruptDuringSetup(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newService(callsTaking(5 * time.Second))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -136,15 +136,15 @@ func TestDialFails(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newService(callsTaking(ms))
 		refused := errors.New("refused")
-		var asked []int
+		var dialed []int
 		_, err := load.Run(t.Context(), load.Config{Mode: load.Poll, Workers: 3, Duration: time.Second}, func(worker int) (load.Locker, error) {
-			if asked = append(asked, worker); worker == 3 {
+			if dialed = append(dialed, worker); worker == 3 {
 				return nil, refused
 			}
 			return s.dial(worker)
 		})
-		if !errors.Is(err, refused) || !slices.Equal(asked, []int{0, 1, 2, 3}) {
-			t.Errorf("asked for %v, then %v", asked, err)
+		if !errors.Is(err, refused) || !slices.Equal(dialed, []int{0, 1, 2, 3}) {
+			t.Errorf("asked for %v, then %v", dialed, err)
 		}
 		s.expectNothingHeld(t)
 	})

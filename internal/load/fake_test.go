@@ -19,13 +19,13 @@ type service struct {
 	// is the time since the service was created. It is not called concurrently.
 	call func(op string, at time.Duration) (time.Duration, error)
 
-	born   time.Time
-	mu     sync.Mutex
-	all    map[string]*semaphore
-	calls  map[string]int
-	names  map[string]bool
-	opened int
-	closed int
+	created time.Time
+	mu      sync.Mutex
+	all     map[string]*semaphore
+	calls   map[string]int
+	names   map[string]bool
+	opened  int
+	closed  int
 }
 
 // callsTaking returns a call function for calls that take d and succeed.
@@ -34,7 +34,7 @@ func callsTaking(d time.Duration) func(string, time.Duration) (time.Duration, er
 }
 
 func newService(call func(op string, at time.Duration) (time.Duration, error)) *service {
-	return &service{call: call, born: time.Now(), all: map[string]*semaphore{},
+	return &service{call: call, created: time.Now(), all: map[string]*semaphore{},
 		calls: map[string]int{}, names: map[string]bool{}}
 }
 
@@ -61,7 +61,7 @@ func (s *service) expectNothingHeld(t *testing.T) {
 }
 
 // releaseAll frees all locks. It is for use in call, which runs with mu held.
-func (s *service) endAllHolds() {
+func (s *service) releaseAll() {
 	for _, sem := range s.all {
 		sem.free()
 	}
@@ -94,7 +94,7 @@ type locker struct{ *service }
 // enter waits as long as the call takes.
 func (l *locker) enter(ctx context.Context, op, name string) error {
 	l.mu.Lock()
-	took, err := l.call(op, time.Since(l.born))
+	took, err := l.call(op, time.Since(l.created))
 	l.calls[op]++
 	l.names[name] = true
 	l.mu.Unlock()

@@ -133,7 +133,7 @@ func TestWarmupBacklogIsDropped(t *testing.T) {
 	})
 }
 
-func TestErrorsCountApart(t *testing.T) {
+func TestErrorsAreCountedSeparately(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		acquires := 0
 		s := newService(func(op string, _ time.Duration) (time.Duration, error) {
@@ -212,12 +212,12 @@ func TestPollWithoutLocks(t *testing.T) {
 }
 
 // A successful poll is an error, because another client should hold the lock.
-func TestPollThatAcquires(t *testing.T) {
+func TestSuccessfulPollIsAnError(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var s *service
 		s = newService(func(_ string, at time.Duration) (time.Duration, error) {
 			if at > time.Second {
-				s.endAllHolds()
+				s.releaseAll()
 			}
 			return ms, nil
 		})
@@ -236,7 +236,7 @@ func TestTouchAfterALoss(t *testing.T) {
 		s = newService(func(_ string, at time.Duration) (time.Duration, error) {
 			if at > time.Second && !lost {
 				lost = true
-				s.endAllHolds()
+				s.releaseAll()
 			}
 			return ms, nil
 		})
@@ -275,13 +275,13 @@ func TestFailedReleaseIsRepeated(t *testing.T) {
 
 func TestProgress(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		var told []load.Progress
+		var reports []load.Progress
 		mustRun(t, newService(callsTaking(10*ms)), load.Config{Mode: load.Cycle, Workers: 1, Rate: 100,
-			Warmup: 1500 * ms, Duration: 2 * time.Second, Progress: func(p load.Progress) { told = append(told, p) }})
-		if len(told) != 3 {
-			t.Fatalf("told %d times", len(told))
+			Warmup: 1500 * ms, Duration: 2 * time.Second, Progress: func(p load.Progress) { reports = append(reports, p) }})
+		if len(reports) != 3 {
+			t.Fatalf("told %d times", len(reports))
 		}
-		for i, p := range told {
+		for i, p := range reports {
 			expectNear(t, "elapsed", p.Elapsed.Seconds(), float64(i+1), 0.01)
 			expectNear(t, "per second", p.PerSecond, 50, 1)
 			expectNear(t, "cycles", float64(p.Cycles), float64(50*(i+1)), 1)

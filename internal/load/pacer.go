@@ -48,7 +48,7 @@ func (p *pacer) dueBy(t time.Duration) int64 {
 
 // pace starts units until the run stops.
 func (p *pacer) pace() error {
-	fine, err := newSleeper()
+	precise, err := newSleeper()
 	if err != nil {
 		return fmt.Errorf("load: create timer: %w", err)
 	}
@@ -58,7 +58,7 @@ func (p *pacer) pace() error {
 		p.skipWarmup()
 		at := p.dueAt(p.next.Load())
 		var over bool
-		if over, err = p.sleepUntil(at, timer, fine); over || err != nil {
+		if over, err = p.sleepUntil(at, timer, precise); over || err != nil {
 			break
 		}
 		select {
@@ -70,7 +70,7 @@ func (p *pacer) pace() error {
 		break
 	}
 	p.countBacklog()
-	return errors.Join(err, fine.close())
+	return errors.Join(err, precise.close())
 }
 
 // skipWarmup drops the units that are late when the window begins: they belong to the warm-up.
@@ -81,14 +81,14 @@ func (p *pacer) skipWarmup() {
 }
 
 // sleepUntil waits until at. It reports whether the run stopped first.
-func (p *pacer) sleepUntil(at time.Duration, timer *time.Timer, fine sleeper) (over bool, err error) {
+func (p *pacer) sleepUntil(at time.Duration, timer *time.Timer, precise sleeper) (over bool, err error) {
 	for {
 		left := at - p.run.now()
 		if left <= 0 {
 			return false, nil
 		}
 		if left <= timerError {
-			if err := fine.sleep(left); err != nil {
+			if err := precise.sleep(left); err != nil {
 				return false, err
 			}
 			continue

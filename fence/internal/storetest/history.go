@@ -14,16 +14,16 @@ import (
 
 // The violations that a resource can commit.
 const (
-	GoodRefused    = "it rejected a valid holder"
-	LateAfterLater = "it accepted a late write after a write by a holder that acquired the lock after that grant ended"
-	LateAfterAlone = "it accepted a late write after a write by a later exclusive holder"
-	LateAfterID    = "it accepted a late write after a write by a holder that acquired the lock after all grants with that fence ID ended"
-	LateTooMany    = "it accepted a late write that took the number of writers above the permit limit"
+	ValidRejected      = "it rejected a valid holder"
+	LateAfterLater     = "it accepted a late write after a write by a holder that acquired the lock after that grant ended"
+	LateAfterExclusive = "it accepted a late write after a write by a later exclusive holder"
+	LateAfterID        = "it accepted a late write after a write by a holder that acquired the lock after all grants with that fence ID ended"
+	LateTooMany        = "it accepted a late write that took the number of writers above the permit limit"
 )
 
 // maxConcurrent is the number of concurrent holders that a real cluster lists in a fence. Some
 // histories use fewer.
-const allNamed = 100
+const maxConcurrent = 100
 
 // Writer is a current or former holder that writes to the resource.
 type Writer struct {
@@ -36,18 +36,18 @@ type Writer struct {
 // that is not allowed. It runs n with the cluster's fence length. It runs n more with fences of at most
 // three numbers, so that holders share fence IDs and some late writes are accepted. Those switch from
 // the rule of feature level 3 to the current one at a random token.
-func Histories(t *testing.T, n int, place func() func(Writer) bool, allowed ...string) {
+func Histories(t *testing.T, n int, newResource func() func(Writer) bool, allowed ...string) {
 	t.Helper()
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range 2 * n {
-		named, allowed := allNamed, allowed
+		listed, allowed := maxConcurrent, allowed
 		if i%2 == 1 {
-			named, allowed = 2, append([]string{LateAfterLater, LateTooMany}, allowed...)
+			listed, allowed = 2, append([]string{LateAfterLater, LateTooMany}, allowed...)
 		}
-		for fault, story := range History(random, named, place()) {
-			if !slices.Contains(allowed, fault) {
-				t.Fatalf("seed %d: %s:\n%s", seed, fault, story)
+		for violation, trace := range History(random, listed, newResource()) {
+			if !slices.Contains(allowed, violation) {
+				t.Fatalf("seed %d: %s:\n%s", seed, violation, trace)
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func Histories(t *testing.T, n int, place func() func(Writer) bool, allowed ...s
 func LargePool(t *testing.T, write func(Writer) bool) {
 	t.Helper()
 	const size = 110
-	s := semaphore{named: allNamed}
+	s := semaphore{listed: maxConcurrent}
 	check := func(i int, want bool) {
 		t.Helper()
 		if h := s.all[max(0, i)]; write(Writer{Fence: h.fence(), Token: h.token}) != want {
@@ -81,15 +81,15 @@ func LargePool(t *testing.T, write func(Writer) bool) {
 // History runs one random history in which clients acquire a semaphore, lose it and write to one
 // resource. Clients also write after they have lost the lock, as they would after a pause. History
 // returns each violation with the trace that led to it.
-func History(random *rand.Rand, named int, write func(Writer) bool) (wrong map[string]string) {
-	s := semaphore{named: named, terms: worlds[random.IntN(len(worlds))], upgrade: random.Uint64N(10)}
-	var story []string
-	tell := func(h *holder, does string) { story = append(story, fmt.Sprintf("%s %s", h.fence(), does)) }
-	wrong = map[string]string{}
+func History(random *rand.Rand, listed int, write func(Writer) bool) (found map[string]string) {
+	s := semaphore{listed: listed, terms: optionSets[random.IntN(len(optionSets))], upgrade: random.Uint64N(10)}
+	var trace []string
+	record := func(h *holder, event string) { trace = append(trace, fmt.Sprintf("%s %s", h.fence(), event)) }
+	found = map[string]string{}
 	for range 30 {
 		if random.IntN(5) < 2 {
 			if h := s.acquire(s.terms[random.IntN(len(s.terms))]); h != nil {
-				tell(h, fmt.Sprintf("gets in with %+v", h.terms))
+				record(h, fmt.Sprintf("gets in with %+v", h.terms))
 			}
 		}
 		if len(s.all) == 0 {
@@ -97,28 +97,28 @@ func History(random *rand.Rand, named int, write func(Writer) bool) (wrong map[s
 		}
 		h := s.all[max(0, len(s.all)-1-random.IntN(7))]
 		if random.IntN(3) == 0 {
-			if h.works() {
+			if h.active() {
 				s.end(h)
 				h.finished = random.IntN(3) == 0
-				tell(h, "ends")
+				record(h, "ends")
 			}
 			continue
 		}
-		_, permits := h.takesAndTolerates()
-		in := write(Writer{h.fence(), h.token, permits == 1})
-		tell(h, map[bool]string{true: "writes", false: "is refused"}[in])
-		for _, what := range s.faults(h, in) {
-			if wrong[what] == "" {
-				wrong[what] = strings.Join(story, "\n")
+		_, permits := h.weightAndPermits()
+		accepted := write(Writer{h.fence(), h.token, permits == 1})
+		record(h, map[bool]string{true: "writes", false: "is refused"}[accepted])
+		for _, what := range s.violations(h, accepted) {
+			if found[what] == "" {
+				found[what] = strings.Join(trace, "\n")
 			}
 		}
-		h.written = h.written || in
+		h.written = h.written || accepted
 	}
-	return wrong
+	return found
 }
 
 // optionSets lists combinations of lock options. All clients of one history choose from the same set.
-var worlds = [][]sema.Terms{
+var optionSets = [][]sema.Terms{
 	{{}},
 	{{Permits: 3}},
 	{{Permits: 3}, {}},
@@ -130,10 +130,10 @@ var worlds = [][]sema.Terms{
 
 // semaphore models a counting semaphore without a queue.
 type semaphore struct {
-	terms []sema.Terms
-	named int
-	last  uint64 // last token granted
-	all   []*holder
+	terms  []sema.Terms
+	listed int
+	last   uint64 // last token granted
+	all    []*holder
 
 	upgrade uint64 // the last token that is granted at feature level 3
 }
@@ -148,12 +148,12 @@ type holder struct {
 	written  bool
 }
 
-func (h *holder) works() bool { return h.ended == 0 }
+func (h *holder) active() bool { return h.ended == 0 }
 func (h *holder) fence() string {
 	return strings.Trim(strings.ReplaceAll(fmt.Sprint(h.numbers), " ", ","), "[]")
 }
 
-func (h *holder) takesAndTolerates() (weight, permits int) {
+func (h *holder) weightAndPermits() (weight, permits int) {
 	if h.terms.Shared {
 		return 1, 1 << 30
 	}
@@ -162,25 +162,25 @@ func (h *holder) takesAndTolerates() (weight, permits int) {
 
 // fits reports whether the holders can hold the semaphore concurrently.
 func fits(holders ...*holder) bool {
-	sum, most := 0, 1<<30
+	sum, limit := 0, 1<<30
 	for _, h := range holders {
-		weight, permits := h.takesAndTolerates()
-		sum, most = sum+weight, min(most, permits)
+		weight, permits := h.weightAndPermits()
+		sum, limit = sum+weight, min(limit, permits)
 	}
-	return sum <= most
+	return sum <= limit
 }
 
 func (s *semaphore) acquire(terms sema.Terms) *holder {
 	h := &holder{terms: terms}
 	together := []*holder{h}
-	var beside []uint64
-	working := 0
+	var others []uint64
+	activeCount := 0
 	for _, other := range s.all {
-		if other.works() {
-			working++
-			beside = append(beside, other.numbers[0])
+		if other.active() {
+			activeCount++
+			others = append(others, other.numbers[0])
 		}
-		if other.works() || other.finished {
+		if other.active() || other.finished {
 			together = append(together, other)
 		}
 	}
@@ -189,11 +189,11 @@ func (s *semaphore) acquire(terms sema.Terms) *holder {
 	}
 	s.last++
 	h.token = s.last
-	slices.Sort(beside)
-	switch h.numbers = slices.Compact(beside); {
-	case h.token <= s.upgrade && working > s.named:
+	slices.Sort(others)
+	switch h.numbers = slices.Compact(others); {
+	case h.token <= s.upgrade && activeCount > s.listed:
 		h.numbers = h.numbers[:1]
-	case len(h.numbers) <= s.named:
+	case len(h.numbers) <= s.listed:
 		h.numbers = append(h.numbers, h.token)
 	}
 	slices.Reverse(h.numbers)
@@ -205,7 +205,7 @@ func (s *semaphore) acquire(terms sema.Terms) *holder {
 func (s *semaphore) end(h *holder) {
 	h.ended = s.last
 	same := slices.DeleteFunc(slices.Clone(s.all), func(other *holder) bool { return other.numbers[0] != h.numbers[0] })
-	if !slices.ContainsFunc(same, (*holder).works) {
+	if !slices.ContainsFunc(same, (*holder).active) {
 		for _, other := range same {
 			other.retired = s.last
 		}
@@ -213,42 +213,42 @@ func (s *semaphore) end(h *holder) {
 }
 
 // violations returns the violations that result from accepting or rejecting a write by h.
-func (s *semaphore) faults(h *holder, in bool) (faults []string) {
-	if h.works() && !in {
-		return []string{GoodRefused}
+func (s *semaphore) violations(h *holder, accepted bool) (violations []string) {
+	if h.active() && !accepted {
+		return []string{ValidRejected}
 	}
-	if h.works() || !in {
+	if h.active() || !accepted {
 		return nil
 	}
 	together := []*holder{h}
 	for _, other := range s.all {
-		if other.written && other.works() {
+		if other.written && other.active() {
 			together = append(together, other)
 		}
 		if other.written && h.retired != 0 && other.token > max(h.retired, s.upgrade) {
-			faults = append(faults, LateAfterID)
+			violations = append(violations, LateAfterID)
 		}
 		if other.written && other.token > h.ended {
-			faults = append(faults, LateAfterLater)
-			if _, permits := other.takesAndTolerates(); permits == 1 {
-				faults = append(faults, LateAfterAlone)
+			violations = append(violations, LateAfterLater)
+			if _, permits := other.weightAndPermits(); permits == 1 {
+				violations = append(violations, LateAfterExclusive)
 			}
 		}
 	}
 	if !fits(together...) {
-		faults = append(faults, LateTooMany)
+		violations = append(violations, LateTooMany)
 	}
-	return faults
+	return violations
 }
 
 // Concurrent makes several workers write concurrently, using the grants of one random history. do must
 // request admission for a fence and call inside while it is admitted. The test fails if a holder is
 // admitted together with one whose grant ended before its own began.
-func AtOnce(t *testing.T, holds int, do func(fence string, inside func())) {
+func Concurrent(t *testing.T, holds int, do func(fence string, inside func())) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	s := semaphore{named: allNamed}
+	s := semaphore{listed: maxConcurrent}
 	for len(s.all) < holds {
 		if h := s.all; len(h) > 0 && random.IntN(2) == 0 {
 			h[max(0, len(h)-1-random.IntN(4))].ended = s.last

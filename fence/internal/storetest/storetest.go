@@ -37,7 +37,7 @@ func Run(t *testing.T, store fence.Store) {
 		advance(t, "añd 日本 '; DROP TABLE sema_fence; --", 1, nil)
 		advance(t, "apart", 4, fence.ErrStale)
 	})
-	t.Run("one step", func(t *testing.T) { oneStep(t, store) })
+	t.Run("one step", func(t *testing.T) { checkAtomic(t, store) })
 }
 
 // RunFences tests an empty store with concurrent holders. It complements Run.
@@ -72,7 +72,7 @@ func RunFences(t *testing.T, store fence.FenceStore) {
 // checkAtomic checks that Advance compares and stores atomically while several goroutines advance the
 // same resource. The highest token must remain, and no goroutine may see a lower token accepted after a
 // higher one.
-func oneStep(t *testing.T, store fence.Store) {
+func checkAtomic(t *testing.T, store fence.Store) {
 	const workers, tokens = 4, 50
 	var wait sync.WaitGroup
 	for w := range workers {

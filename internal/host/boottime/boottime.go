@@ -17,11 +17,11 @@ const maxReading = time.Millisecond
 
 // processStart is when this process started. Clocks are compared by how far they have advanced since
 // then.
-var began = time.Now()
+var processStart = time.Now()
 
 // Time is a point in time on this machine. The zero Time is far in the past.
 type Time struct {
-	ran       time.Duration // the result of Raw, plus longAgo
+	elapsed   time.Duration // the result of Raw, plus longAgo
 	suspended time.Duration // total suspension since the process started
 }
 
@@ -29,21 +29,21 @@ const longAgo = 1 << 61 // about 70 years
 
 // Now returns the current time.
 func Now() Time {
-	ran := time.Since(began)
-	if isVirtual(ran) {
-		return Time{ran: longAgo + virtual(ran)}
+	elapsed := time.Since(processStart)
+	if isVirtual(elapsed) {
+		return Time{elapsed: longAgo + virtual(elapsed)}
 	}
-	return Time{longAgo + ran - slewed(ran), suspended()}
+	return Time{longAgo + elapsed - slewed(elapsed), suspended()}
 }
 
 // Raw returns the time since an arbitrary fixed point. It is never slewed, and it stops while the
 // machine is suspended. A call costs little more than [time.Since].
 func Raw() time.Duration {
-	ran := time.Since(began)
-	if isVirtual(ran) {
-		return virtual(ran)
+	elapsed := time.Since(processStart)
+	if isVirtual(elapsed) {
+		return virtual(elapsed)
 	}
-	return ran - slewed(ran)
+	return elapsed - slewed(elapsed)
 }
 
 // Elapsed returns the time since t.
@@ -51,7 +51,7 @@ func (t Time) Elapsed() time.Duration { return Now().Sub(t) }
 
 // Sub returns the time from before to t.
 func (t Time) Sub(before Time) time.Duration {
-	return t.ran - before.ran + t.suspended - before.suspended
+	return t.elapsed - before.elapsed + t.suspended - before.suspended
 }
 
 // Suspended returns how long the machine has been suspended since t.
@@ -70,15 +70,15 @@ func (t Time) Until(d time.Duration) time.Duration { return d - t.Elapsed() }
 
 // isVirtual reports whether the caller runs in a testing/synctest bubble, whose time is unrelated to
 // the machine's clocks. Virtual time starts in the year 2000, before this process.
-func isVirtual(ran time.Duration) bool { return ran < 0 }
+func isVirtual(elapsed time.Duration) bool { return elapsed < 0 }
 
 // slewSlow is the simulated slew in parts per million. See SlewSlow.
 var slewSlow atomic.Int64
 
 // SlewSlow simulates a slewed clock in virtual time: Go's clock and timers run slower than [Raw] by the
 // given parts per million. It is for tests, which must call it before [Now].
-func SlewSlow(millionths int64) { slewSlow.Store(millionths) }
+func SlewSlow(ppm int64) { slewSlow.Store(ppm) }
 
-func virtual(ran time.Duration) time.Duration {
-	return ran + ran/1e6*time.Duration(slewSlow.Load())
+func virtual(elapsed time.Duration) time.Duration {
+	return elapsed + elapsed/1e6*time.Duration(slewSlow.Load())
 }

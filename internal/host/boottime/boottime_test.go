@@ -10,27 +10,27 @@ import (
 
 func TestElapsedRunsWithTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := Now()
+		start := Now()
 		time.Sleep(time.Hour)
-		if d := began.Elapsed(); d < time.Hour-5*time.Millisecond || d > time.Hour+5*time.Millisecond {
+		if d := start.Elapsed(); d < time.Hour-5*time.Millisecond || d > time.Hour+5*time.Millisecond {
 			t.Fatalf("an hour took %v", d)
 		}
-		if d := began.Until(2 * time.Hour); d < time.Hour-5*time.Millisecond || d > time.Hour+5*time.Millisecond {
+		if d := start.Until(2 * time.Hour); d < time.Hour-5*time.Millisecond || d > time.Hour+5*time.Millisecond {
 			t.Fatalf("%v left of two hours", d)
 		}
-		if d := Now().Sub(began); d < time.Hour-5*time.Millisecond || d > time.Hour+5*time.Millisecond {
+		if d := Now().Sub(start); d < time.Hour-5*time.Millisecond || d > time.Hour+5*time.Millisecond {
 			t.Fatalf("an hour later is %v later", d)
 		}
 	})
 }
 
-func TestTimeSuspendedCounts(t *testing.T) {
-	began := Now()
-	began.suspended -= time.Hour // as if the machine had been suspended for an hour since then
-	if d := began.Elapsed(); d < time.Hour-time.Second {
+func TestElapsedIncludesSuspension(t *testing.T) {
+	start := Now()
+	start.suspended -= time.Hour // as if the machine had been suspended for an hour since then
+	if d := start.Elapsed(); d < time.Hour-time.Second {
 		t.Fatalf("an hour of sleep counts as %v", d)
 	}
-	if d := Now().SuspendedSince(began); d < time.Hour-time.Second {
+	if d := Now().SuspendedSince(start); d < time.Hour-time.Second {
 		t.Fatalf("an hour of sleep is %v", d)
 	}
 	if now := Now(); now.SuspendedSince(now) != 0 || now.Suspended() != 0 {
@@ -60,9 +60,9 @@ func TestSuspendedIsStable(t *testing.T) {
 func TestRawClockAdvances(t *testing.T) {
 	type reading struct{ before, raw, after time.Duration }
 	read := func() (r reading) {
-		r.before = time.Since(began)
+		r.before = time.Since(processStart)
 		r.raw = Raw()
-		r.after = time.Since(began)
+		r.after = time.Since(processStart)
 		return r
 	}
 	first := read()
@@ -70,8 +70,8 @@ func TestRawClockAdvances(t *testing.T) {
 		<-time.After(time.Millisecond)
 		last = read()
 		least, most := last.before-first.after, last.after-first.before
-		if ran := last.raw - first.raw; ran < least-least/9-2*maxReading || ran > most+most/9+2*maxReading {
-			t.Fatalf("in %v to %v the raw clock went on by %v", least, most, ran)
+		if elapsed := last.raw - first.raw; elapsed < least-least/9-2*maxReading || elapsed > most+most/9+2*maxReading {
+			t.Fatalf("in %v to %v the raw clock went on by %v", least, most, elapsed)
 		}
 	}
 }
@@ -80,9 +80,9 @@ func TestSlewedClock(t *testing.T) {
 	SlewSlow(100_000)
 	defer SlewSlow(0)
 	synctest.Test(t, func(t *testing.T) {
-		began, raw := Now(), Raw()
+		start, raw := Now(), Raw()
 		time.Sleep(10 * time.Second)
-		if d := began.Elapsed(); d != 11*time.Second || Raw()-raw != d {
+		if d := start.Elapsed(); d != 11*time.Second || Raw()-raw != d {
 			t.Fatalf("10 s of a clock that is slewed slow by a tenth are %v, and by the raw clock %v", d, Raw()-raw)
 		}
 	})

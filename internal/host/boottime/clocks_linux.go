@@ -14,7 +14,7 @@ const (
 )
 
 // The clocks' readings when the process started.
-var rawBegan, bootBegan = gettime(clockRaw), gettime(clockBoottime)
+var rawStart, bootStart = gettime(clockRaw), gettime(clockBoottime)
 
 // clockOffset records how far Go's clock was ahead of CLOCK_MONOTONIC_RAW at one point in time.
 type clockOffset struct{ at, ahead time.Duration }
@@ -24,12 +24,12 @@ var lastOffset atomic.Pointer[clockOffset]
 // slewed returns how far Go's clock is ahead of CLOCK_MONOTONIC_RAW. ran is the time since the process
 // started. To save system calls, it compares the clocks at most once per maxReading, during which they
 // can drift apart by only a tenth of that.
-func slewed(ran time.Duration) time.Duration {
-	if c := lastOffset.Load(); c != nil && ran-c.at < maxReading {
+func slewed(elapsed time.Duration) time.Duration {
+	if c := lastOffset.Load(); c != nil && elapsed-c.at < maxReading {
 		return c.ahead
 	}
 	at, raw := readBoth(clockRaw)
-	c := &clockOffset{at, at - (raw - rawBegan)}
+	c := &clockOffset{at, at - (raw - rawStart)}
 	lastOffset.Store(c)
 	return c.ahead
 }
@@ -45,7 +45,7 @@ func suspended() time.Duration {
 	for {
 		last := lastSuspended.Load() // load before reading the clocks, so that the result never decreases
 		at, boot := readBoth(clockBoottime)
-		now := boot - bootBegan - at
+		now := boot - bootStart - at
 		if d := now - time.Duration(last); d > -2*maxReading && d < 2*maxReading {
 			return time.Duration(last)
 		}
@@ -57,11 +57,11 @@ func suspended() time.Duration {
 
 // readBoth reads Go's clock and the given one. It retries if the thread was descheduled between the
 // readings.
-func readBoth(clock uintptr) (ran, other time.Duration) {
-	for before := time.Since(began); ; before = ran {
+func readBoth(clock uintptr) (elapsed, other time.Duration) {
+	for before := time.Since(processStart); ; before = elapsed {
 		other = gettime(clock)
-		if ran = time.Since(began); ran-before <= maxReading {
-			return ran, other
+		if elapsed = time.Since(processStart); elapsed-before <= maxReading {
+			return elapsed, other
 		}
 	}
 }

@@ -70,10 +70,10 @@ func WithDefaultTimerSlack(start func() error) error { return withSlack(defaultS
 func withSlack(slack uintptr, start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	mine, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
+	previous, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil || unix.Prctl(unix.PR_SET_TIMERSLACK, slack, 0, 0, 0) != nil {
 		return start()
 	}
-	defer func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(mine), 0, 0, 0) }() // cannot fail: the call above did not
+	defer func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(previous), 0, 0, 0) }() // cannot fail: the call above did not
 	return start()
 }

@@ -25,33 +25,33 @@ func TestMain(m *testing.M) {
 		if err := os.Remove(os.Args[0]); err != nil {
 			fmt.Println(err)
 		}
-		tellFiles()
+		printFileLimit()
 		TimerSlack()
-		tellFiles()
+		printFileLimit()
 	}
-	tell("itself")
+	printSlack("itself")
 	cmd := exec.Command("/bin/sh", "-c", "cat /proc/self/timerslack_ns; echo env; env | grep -c "+restartedEnv)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := WithDefaultTimerSlack(cmd.Start); err != nil {
 		fmt.Println(err)
 	}
 	_ = cmd.Wait() // fails, as grep finds nothing
-	tell("still")
+	printSlack("still")
 }
 
-func tell(who string) {
+func printSlack(who string) {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	fmt.Println(who, os.Getpid(), slack, os.Args[1:], err)
 }
 
-func tellFiles() {
+func printFileLimit() {
 	var files unix.Rlimit
 	err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files)
 	fmt.Println("files", files.Cur, files.Max, err)
 }
 
 // process starts the test binary in a role, and returns its output and process id.
-func process(t *testing.T, as string, env ...string) (said string, pid int) {
+func process(t *testing.T, as string, env ...string) (output string, pid int) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "a", "b c")
 	cmd.Env = append(append(os.Environ(), role+"="+as), env...)
@@ -64,32 +64,32 @@ func process(t *testing.T, as string, env ...string) (said string, pid int) {
 
 // The process re-executes itself with timer slack. Its children do not inherit the slack.
 func TestTimerSlack(t *testing.T) {
-	said, pid := process(t, "tuned")
+	output, pid := process(t, "tuned")
 	want := fmt.Sprintf("itself %d %d [a b c] <nil>\n%d\nenv\n0\nstill %d %d [a b c] <nil>\n", pid, timerSlack, defaultSlack, pid, timerSlack)
-	if said != want {
-		t.Errorf("it says\n%s\nwant\n%s", said, want)
+	if output != want {
+		t.Errorf("it says\n%s\nwant\n%s", output, want)
 	}
 }
 
 // If the slack does not survive the restart, the process does not restart again.
-func TestTimerSlackThatExecResets(t *testing.T) {
-	said, pid := process(t, "tuned", restartedEnv+"=1")
-	if want := fmt.Sprintf("itself %d %d [a b c] <nil>\n", pid, defaultSlack); !strings.HasPrefix(said, want) {
-		t.Errorf("it says\n%s\nwant\n%s", said, want)
+func TestTimerSlackRestartsOnlyOnce(t *testing.T) {
+	output, pid := process(t, "tuned", restartedEnv+"=1")
+	if want := fmt.Sprintf("itself %d %d [a b c] <nil>\n", pid, defaultSlack); !strings.HasPrefix(output, want) {
+		t.Errorf("it says\n%s\nwant\n%s", output, want)
 	}
 }
 
-func TestTimerSlackOfTheServiceManager(t *testing.T) {
-	var said string
+func TestTimerSlackKeepsLargerInheritedSlack(t *testing.T) {
+	var output string
 	for _, as := range []string{"tuned", "plain"} {
 		if err := withSlack(3*timerSlack, func() error {
-			said, _ = process(t, as)
+			output, _ = process(t, as)
 			return nil
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if words := strings.Fields(said); len(words) < 3 || !slices.Contains(words[:3], fmt.Sprint(3*timerSlack)) {
-			t.Errorf("%s: it says\n%s", as, said)
+		if words := strings.Fields(output); len(words) < 3 || !slices.Contains(words[:3], fmt.Sprint(3*timerSlack)) {
+			t.Errorf("%s: it says\n%s", as, output)
 		}
 	}
 }

@@ -47,10 +47,10 @@ func TestProcessorsByHeap(t *testing.T) {
 	before := runtime.GOMAXPROCS(4)
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
 	t.Setenv("GOMAXPROCS", "")
-	told := make(chan int)
+	changed := make(chan int)
 	ProcessorsByHeap(t.Context(), 0, func(processors int) {
 		select {
-		case told <- processors:
+		case changed <- processors:
 		case <-t.Context().Done():
 		}
 	})
@@ -59,13 +59,13 @@ func TestProcessorsByHeap(t *testing.T) {
 	}
 	large := make([]byte, largeBytes)
 	runtime.GC()
-	if n := <-told; n != 4 {
+	if n := <-changed; n != 4 {
 		t.Errorf("with a large heap it computes on %d processors, want 4", n)
 	}
 	runtime.KeepAlive(large)
 	large = nil
 	runtime.GC()
-	if n := <-told; n != 2 {
+	if n := <-changed; n != 2 {
 		t.Errorf("with a small heap again it computes on %d processors, want 2", n)
 	}
 }

@@ -20,7 +20,7 @@ const (
 	// in debt, it also earns creditPerSecond.
 	creditPerSecond = 1000
 	// initialCredit is small, so that reconnecting gains less than the handshake costs.
-	firstCredit = 100
+	initialCredit = 100
 	// maxCredit lets a client cancel all of its calls at once.
 	maxCredit = MaxStreams
 
@@ -74,32 +74,32 @@ type Conn struct {
 
 	mu         sync.Mutex
 	delayed    int           // number of rejections being delayed
-	room       chan struct{} // closed when delayed falls below maxDelayed; nil if Read is not waiting
+	belowLimit chan struct{} // closed when delayed falls below maxDelayed; nil if Read is not waiting
 	nextDenial time.Time     // when the latest permission denial is due to be sent
 	expiry     *time.Timer   // fires when the client certificate expires; nil without one
 }
 
 func newConn(conn net.Conn, p *Port) *Conn {
-	return &Conn{Conn: conn, port: p, closed: make(chan struct{}), largeAnswers: make(chan struct{}, MaxLargeAnswers), credit: firstCredit, paidAt: time.Now()}
+	return &Conn{Conn: conn, port: p, closed: make(chan struct{}), largeAnswers: make(chan struct{}, MaxLargeAnswers), credit: initialCredit, paidAt: time.Now()}
 }
 
 // Read implements [net.Conn].
 func (c *Conn) Read(b []byte) (int, error) {
-	c.awaitTurn()
+	c.throttle()
 	if err := c.setReadDeadline(); err != nil {
 		return 0, err
 	}
 	n, err := c.readPeeked(b)
 	opened, useless := c.frames.scan(b[:n])
 	c.credit += float64(opened)/2 - float64(useless)
-	most := maxUnfinished
+	limit := maxUnfinished
 	if !c.identified.Load() {
-		most = maxAnonymousUnfinished
+		limit = maxAnonymousUnfinished
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = errStalled
-	case err == nil && c.frames.unfinished > most:
+	case err == nil && c.frames.unfinished > limit:
 		err = errUnfinished
 	}
 	if err == errStalled || err == errUnfinished {
@@ -137,10 +137,10 @@ func (c *Conn) Identify() {
 }
 
 // throttle blocks until the connection may be read or is closed.
-func (c *Conn) awaitTurn() {
-	for room := c.awaitRoom(); room != nil; room = c.awaitRoom() {
+func (c *Conn) throttle() {
+	for belowLimit := c.delayLimitCleared(); belowLimit != nil; belowLimit = c.delayLimitCleared() {
 		select {
-		case <-room:
+		case <-belowLimit:
 		case <-c.closed:
 			return
 		}
@@ -165,16 +165,16 @@ func (c *Conn) awaitTurn() {
 
 // delayLimitCleared returns a channel that is closed when the number of delayed rejections falls below
 // maxDelayed, or nil if it already is below.
-func (c *Conn) awaitRoom() <-chan struct{} {
+func (c *Conn) delayLimitCleared() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.delayed < maxDelayed {
 		return nil
 	}
-	if c.room == nil {
-		c.room = make(chan struct{})
+	if c.belowLimit == nil {
+		c.belowLimit = make(chan struct{})
 	}
-	return c.room
+	return c.belowLimit
 }
 
 // Delay waits for d before the caller sends a rejection. It returns early if ctx is done or the
@@ -186,15 +186,15 @@ func (c *Conn) Delay(ctx context.Context, d time.Duration) {
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.delayed--; c.delayed < maxDelayed && c.room != nil {
-			close(c.room)
-			c.room = nil
+		if c.delayed--; c.delayed < maxDelayed && c.belowLimit != nil {
+			close(c.belowLimit)
+			c.belowLimit = nil
 		}
 	}()
-	over := time.NewTimer(d)
-	defer over.Stop()
+	timer := time.NewTimer(d)
+	defer timer.Stop()
 	select {
-	case <-over.C:
+	case <-timer.C:
 	case <-ctx.Done():
 	case <-c.closed:
 	}
@@ -217,8 +217,8 @@ func (c *Conn) Denied() time.Duration {
 
 // hangUp closes the underlying connection. Closing the TLS connection would send an alert, which could
 // block.
-func (c *Conn) hangUp(why error) {
-	c.logHangup(why)
+func (c *Conn) hangUp(reason error) {
+	c.logHangup(reason)
 	var raw net.Conn = c.Conn
 	if c.raw != nil {
 		raw = c.raw
@@ -226,8 +226,8 @@ func (c *Conn) hangUp(why error) {
 	_ = raw.Close() // the reader gets an error
 }
 
-func (c *Conn) logHangup(why error) {
-	c.port.log.Warn("closed client connection", "from", c.RemoteAddr(), "reason", why)
+func (c *Conn) logHangup(reason error) {
+	c.port.log.Warn("closed client connection", "from", c.RemoteAddr(), "reason", reason)
 }
 
 // expireWith closes the connection when the client's certificate, if any, expires. Otherwise the

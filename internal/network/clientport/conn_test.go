@@ -93,7 +93,7 @@ func TestUnfinishedMessages(t *testing.T) {
 // A connection is closed if it has too many incomplete messages, or stalls in one.
 func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 	t.Parallel()
-	begun := func(streams, bytesOfEach int) []byte {
+	partial := func(streams, bytesOfEach int) []byte {
 		var b bytes.Buffer
 		b.WriteString(http2.ClientPreface)
 		w := http2.NewFramer(&b, nil)
@@ -116,11 +116,11 @@ func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 		want  error
 		after time.Duration
 	}{
-		{"a stranger's", begun(1, maxAnonymousUnfinished-100), false, errStalled, nextBytesTime},
-		{"a stranger's that are too large", begun(2, maxAnonymousUnfinished-100), false, errUnfinished, 0},
-		{"a client's", begun(7, MaxMessageBytes), true, errStalled, nextBytesTime},
-		{"a client's that are too large", begun(9, MaxMessageBytes), true, errUnfinished, 0},
-		{"a client's that are too many", begun(maxBegun+1, 6), true, errUnfinished, 0},
+		{"a stranger's", partial(1, maxAnonymousUnfinished-100), false, errStalled, nextBytesTime},
+		{"a stranger's that are too large", partial(2, maxAnonymousUnfinished-100), false, errUnfinished, 0},
+		{"a client's", partial(7, MaxMessageBytes), true, errStalled, nextBytesTime},
+		{"a client's that are too large", partial(9, MaxMessageBytes), true, errUnfinished, 0},
+		{"a client's that are too many", partial(maxPartial+1, 6), true, errUnfinished, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
@@ -142,7 +142,7 @@ func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 }
 
 // A slow message is tolerated while bytes keep arriving, but only up to messageTime.
-func TestSlowMessage(t *testing.T) {
+func TestSlowMessageTimesOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -194,7 +194,7 @@ func FuzzFrames(f *testing.F) {
 		if o1+o2 != opened || u1+u2 != useless || 9*(opened+useless) > len(b) {
 			t.Fatalf("%d and %d, in two parts %d and %d", opened, useless, o1+o2, u1+u2)
 		}
-		if whole.unfinished != parts.unfinished || whole.unfinished < 0 || len(whole.begun) <= maxBegun/2 && whole.unfinished > len(b) {
+		if whole.unfinished != parts.unfinished || whole.unfinished < 0 || len(whole.partial) <= maxPartial/2 && whole.unfinished > len(b) {
 			t.Fatalf("%d bytes are unfinished of %d, and %d in two parts", whole.unfinished, len(b), parts.unfinished)
 		}
 	})
@@ -211,7 +211,7 @@ func (s byteSource) Close() error               { return nil }
 
 func (s byteSource) SetReadDeadline(time.Time) error { return nil }
 
-func TestPace(t *testing.T) {
+func TestResetsAreThrottled(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name     string
@@ -238,7 +238,7 @@ func TestPace(t *testing.T) {
 }
 
 // If too many rejections are delayed, reading pauses until one is sent or the connection is closed.
-func TestDelayedRefusals(t *testing.T) {
+func TestDelayedRejectionsPauseReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := newConn(byteSource{r: bytes.NewReader(make([]byte, 1<<20))}, New(Config{}))
 		read := make(chan time.Duration, 1)
@@ -266,7 +266,7 @@ func TestDelayedRefusals(t *testing.T) {
 	})
 }
 
-func TestAConnectionEndsWithItsCertificate(t *testing.T) {
+func TestConnClosesWhenCertificateExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)
 		near, far := net.Pipe()

@@ -19,19 +19,19 @@ type frameScanner struct {
 	padding bool    // the next byte is the pad length
 	current message // incomplete message in the current frame
 
-	begun      map[uint32]message // incomplete messages from earlier frames, by stream ID
+	partial    map[uint32]message // incomplete messages from earlier frames, by stream ID
 	unfinished int                // bytes received of all incomplete messages
 }
 
 // message is an incomplete gRPC message.
 type message struct {
-	prefix [5]byte   // compression flag and length
-	got    int       // bytes received, including the prefix
-	since  time.Time // zero until oldest first sees the message
+	prefix   [5]byte   // compression flag and length
+	received int       // bytes received, including the prefix
+	since    time.Time // zero until oldest first sees the message
 }
 
 // maxPartial limits the number of tracked messages. Each further one counts as [maxUnfinished] bytes.
-const maxBegun = 1024
+const maxPartial = 1024
 
 // scan consumes the next bytes. It returns the number of calls opened, and the number of frames that
 // cost the server work without making a request.
@@ -84,15 +84,15 @@ func (f *frameScanner) frame() (opened, useless int) {
 	switch http2.FrameType(f.header[3]) {
 	case http2.FrameData:
 		f.data, f.skip, f.padding = length, 0, length > 0 && f.has(http2.FlagDataPadded)
-		f.current = f.begun[f.stream()]
-		delete(f.begun, f.stream())
+		f.current = f.partial[f.stream()]
+		delete(f.partial, f.stream())
 		f.endOfData()
 	case http2.FrameHeaders:
 		opened++
 	case http2.FrameRSTStream:
 		useless++
-		f.unfinished -= f.begun[f.stream()].got
-		delete(f.begun, f.stream())
+		f.unfinished -= f.partial[f.stream()].received
+		delete(f.partial, f.stream())
 	case http2.FrameSettings, http2.FramePriority:
 		useless++
 	}
@@ -104,40 +104,40 @@ func (f *frameScanner) read(b []byte) {
 	m := &f.current
 	for len(b) > 0 {
 		n := 0
-		if m.got < len(m.prefix) {
-			n = copy(m.prefix[m.got:], b)
+		if m.received < len(m.prefix) {
+			n = copy(m.prefix[m.received:], b)
 		} else {
-			n = int(min(uint32(len(b)), m.left()))
+			n = int(min(uint32(len(b)), m.remaining()))
 		}
-		m.got += n
+		m.received += n
 		f.unfinished += n
 		b = b[n:]
-		if m.got >= len(m.prefix) && m.left() == 0 {
-			f.unfinished -= m.got
+		if m.received >= len(m.prefix) && m.remaining() == 0 {
+			f.unfinished -= m.received
 			*m = message{}
 		}
 	}
 }
 
 // remaining returns the number of bytes still missing from the message. The prefix must be complete.
-func (m *message) left() uint32 {
-	return binary.BigEndian.Uint32(m.prefix[1:]) - uint32(m.got-len(m.prefix))
+func (m *message) remaining() uint32 {
+	return binary.BigEndian.Uint32(m.prefix[1:]) - uint32(m.received-len(m.prefix))
 }
 
 // endOfData saves the current incomplete message if its DATA frame has ended. Otherwise it does
 // nothing.
 func (f *frameScanner) endOfData() {
-	if f.data > 0 || f.padding || f.current.got == 0 {
+	if f.data > 0 || f.padding || f.current.received == 0 {
 		return
 	}
 	if f.has(http2.FlagDataEndStream) { // the rest will never arrive, and gRPC drops the message
-		f.unfinished -= f.current.got
+		f.unfinished -= f.current.received
 	} else {
-		if f.begun == nil {
-			f.begun = map[uint32]message{}
+		if f.partial == nil {
+			f.partial = map[uint32]message{}
 		}
-		if len(f.begun) < maxBegun {
-			f.begun[f.stream()] = f.current
+		if len(f.partial) < maxPartial {
+			f.partial[f.stream()] = f.current
 		} else {
 			f.unfinished += maxUnfinished
 		}
@@ -149,14 +149,14 @@ func (f *frameScanner) endOfData() {
 // timed from the first call to oldest that sees it, so that scan does not have to read the clock.
 func (f *frameScanner) oldest(now time.Time) time.Time {
 	first := now
-	if f.current.got > 0 {
+	if f.current.received > 0 {
 		first = f.current.seen(now)
 	}
-	for id, m := range f.begun {
+	for id, m := range f.partial {
 		if at := m.seen(now); at.Before(first) {
 			first = at
 		}
-		f.begun[id] = m
+		f.partial[id] = m
 	}
 	return first
 }

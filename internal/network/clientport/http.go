@@ -71,7 +71,7 @@ func (l *httpListener) Close() error {
 func (l *httpListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // deliver passes a connection to Accept, or closes it if the listener is closed.
-func (l *httpListener) hand(conn *HTTPConn) {
+func (l *httpListener) deliver(conn *HTTPConn) {
 	select {
 	case l.conns <- conn:
 	case <-l.closed:

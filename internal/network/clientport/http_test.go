@@ -35,7 +35,7 @@ func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 // connect connects a client to a port and imitates gRPC: it sets a deadline, runs the handshake and
 // clears the deadline. The server's connection arrives on http if the port dispatches it to HTTP, and
 // on grpc otherwise.
-func shake(t *testing.T, port *Port, config *tls.Config) (client net.Conn, grpc <-chan net.Conn, http <-chan net.Conn) {
+func connect(t *testing.T, port *Port, config *tls.Config) (client net.Conn, grpc <-chan net.Conn, http <-chan net.Conn) {
 	t.Helper()
 	waiting := make(pipes, 1)
 	lis := port.Listen(waiting)
@@ -80,7 +80,7 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 		about  string
 		tls    bool
 		offers []string // ALPN protocols
-		says   string
+		sends  string
 		http   bool
 	}{
 		{"gRPC", false, nil, http2.ClientPreface, false},
@@ -99,12 +99,12 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 				current := ca.Config(nil)
 				config = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }} // as a node configures it
 			}
-			client, grpc, http := shake(t, New(Config{MaxConns: 1, HTTP: true}), config)
+			client, grpc, http := connect(t, New(Config{MaxConns: 1, HTTP: true}), config)
 			if tc.tls {
 				client = tls.Client(client, &tls.Config{RootCAs: ca.Pool(), ServerName: "127.0.0.1", NextProtos: tc.offers})
 			}
 			go func() {
-				for _, b := range []byte(tc.says) {
+				for _, b := range []byte(tc.sends) {
 					time.Sleep(10 * time.Millisecond) // of virtual time
 					if _, err := client.Write([]byte{b}); err != nil {
 						return // the test has failed
@@ -118,8 +118,8 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 			if !ok {
 				t.Fatalf("%s: it was given to the other server, or to none", tc.about)
 			}
-			got := make([]byte, len(tc.says))
-			if _, err := io.ReadFull(conn, got); err != nil || string(got) != tc.says {
+			got := make([]byte, len(tc.sends))
+			if _, err := io.ReadFull(conn, got); err != nil || string(got) != tc.sends {
 				t.Errorf("%s: read %q, %v", tc.about, got, err)
 			}
 			_ = conn.Close()
@@ -129,11 +129,11 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 
 // A silent client is disconnected at the handshake deadline. A probe that disconnects is cleaned up
 // immediately.
-func TestSilentClientsAreNotHandedOn(t *testing.T) {
+func TestSilentClientsAreNotDispatched(t *testing.T) {
 	t.Parallel()
 	for _, patient := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			client, grpc, http := shake(t, New(Config{MaxConns: 1, HTTP: true}), nil)
+			client, grpc, http := connect(t, New(Config{MaxConns: 1, HTTP: true}), nil)
 			start := time.Now()
 			if _, err := client.Write([]byte("PR")); err != nil {
 				t.Fatal(err)
@@ -153,13 +153,13 @@ func TestSilentClientsAreNotHandedOn(t *testing.T) {
 	}
 }
 
-func TestHTTPEndsWithTheCertificate(t *testing.T) {
+func TestHTTPConnClosesWhenCertificateExpires(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)
 		server := ca.Config(nil)
 		server.ClientCAs, server.ClientAuth = server.RootCAs, tls.VerifyClientCertIfGiven
-		raw, _, accepted := shake(t, New(Config{MaxConns: 1, HTTP: true}), server)
+		raw, _, accepted := connect(t, New(Config{MaxConns: 1, HTTP: true}), server)
 		config := ca.Config(func(r *pki.Request) {
 			pkitest.AsClient(r)
 			r.To = time.Now().Add(time.Hour)
@@ -182,10 +182,10 @@ func TestHTTPEndsWithTheCertificate(t *testing.T) {
 	})
 }
 
-func TestPlainHTTPToTLSIsAnswered(t *testing.T) {
+func TestPlainHTTPOnTLSPortGetsError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		client, _, _ := shake(t, New(Config{MaxConns: 1, HTTP: true}), pkitest.New(t).Config(nil))
+		client, _, _ := connect(t, New(Config{MaxConns: 1, HTTP: true}), pkitest.New(t).Config(nil))
 		go func() {
 			_, _ = io.WriteString(client, "POST /v1/acquire HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}")
 		}()

@@ -8,7 +8,7 @@ import (
 )
 
 // TCP keepalive is on for every accepted connection.
-func TestVanishedMachinesAreNoticed(t *testing.T) {
+func TestKeepaliveIsEnabled(t *testing.T) {
 	t.Parallel()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -53,7 +53,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if l.identified.Full(raw.RemoteAddr()) { // it would be refused after the handshake
-			l.refuse(raw)
+			l.drop(raw)
 			continue
 		}
 		keepalive.Enable(raw)
@@ -83,7 +83,7 @@ func (l *listener) add(conn *listenedConn) (evicted net.Conn, ok bool) {
 }
 
 // drop closes a connection because the limit for authenticated connections is reached.
-func (l *listener) refuse(conn net.Conn) {
+func (l *listener) drop(conn net.Conn) {
 	_ = conn.Close() // its reader gets an error
 	l.port.log.Warn("dropped client connection: connection limit reached, and this address has the most",
 		"from", conn.RemoteAddr(), "limit", fmt.Sprintf("%d connections; find out what opens them, or spread clients across the nodes", l.port.maxConns))
@@ -107,7 +107,7 @@ func (c *listenedConn) SetDeadline(t time.Time) error {
 	case !t.IsZero():
 	case conn != nil:
 		c.toHTTP = nil
-		c.listener.port.http.hand(conn)
+		c.listener.port.http.deliver(conn)
 	case !c.listener.port.identities:
 		c.identify()
 	}
@@ -118,7 +118,7 @@ func (c *listenedConn) SetDeadline(t time.Time) error {
 func (c *listenedConn) identify() {
 	c.listener.pending.Remove(c.pending)
 	if evicted := c.listener.identified.Add(&c.identified, c); evicted != nil {
-		c.listener.refuse(evicted)
+		c.listener.drop(evicted)
 	}
 }
 

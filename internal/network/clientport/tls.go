@@ -29,14 +29,14 @@ func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	handshake := &handshakeConn{Conn: raw}
 	conn, info, err := c.TransportCredentials.ServerHandshake(handshake)
 	if err == nil {
-		handshake.over = true
+		handshake.done = true
 		return conn, info, nil
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // neither a probe, nor closed by the listener
-		c.log.Warn("rejected client connection", "from", raw.RemoteAddr(), "reason", clientFault(err))
+		c.log.Warn("rejected client connection", "from", raw.RemoteAddr(), "reason", explainHandshakeError(err))
 		if c.http && isPlainHTTP(err) {
 			_ = raw.SetWriteDeadline(time.Now().Add(hangupTime)) // best effort
-			_, _ = io.WriteString(raw, httpsAnswer)
+			_, _ = io.WriteString(raw, httpsRequiredResponse)
 		}
 		awaitHangup(raw, err)
 	}
@@ -52,12 +52,12 @@ func (c tlsCreds) Clone() credentials.TransportCredentials {
 // handshakeConn stays open when the handshake fails, so that [awaitHangup] can read from it.
 type handshakeConn struct {
 	net.Conn
-	over bool // set before any other goroutine uses the connection
+	done bool // set before any other goroutine uses the connection
 }
 
 // Close implements [net.Conn].
 func (c *handshakeConn) Close() error {
-	if !c.over {
+	if !c.done {
 		return nil
 	}
 	return c.Conn.Close()
@@ -73,9 +73,9 @@ const hangupBytes = 64 << 10
 // consider the handshake successful and send its first call. Closing the connection with that data
 // unread would reset it, and the client would see a broken pipe instead of the alert that explains the
 // rejection.
-func awaitHangup(raw net.Conn, refusal error) {
+func awaitHangup(raw net.Conn, handshakeErr error) {
 	var plain tls.RecordHeaderError
-	if errors.As(refusal, &plain) && !isPlainHTTP(refusal) || errors.Is(refusal, os.ErrDeadlineExceeded) {
+	if errors.As(handshakeErr, &plain) && !isPlainHTTP(handshakeErr) || errors.Is(handshakeErr, os.ErrDeadlineExceeded) {
 		return // the client cannot read a TLS alert, or has already timed out
 	}
 	if raw.SetReadDeadline(time.Now().Add(hangupTime)) == nil {
@@ -84,7 +84,7 @@ func awaitHangup(raw net.Conn, refusal error) {
 }
 
 // httpsRequiredResponse is sent to clients that use plain HTTP on a TLS port.
-var httpsAnswer = func() string {
+var httpsRequiredResponse = func() string {
 	const why = `{"error":{"code":"INVALID","message":"this port requires TLS: use https"}}`
 	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(why), why)
 }()
@@ -102,7 +102,7 @@ func isPlainHTTP(err error) bool {
 	return false
 }
 
-func clientFault(err error) error {
+func explainHandshakeError(err error) error {
 	var plain tls.RecordHeaderError
 	if isPlainHTTP(err) {
 		return errors.New("client sent HTTP without TLS: use https")

@@ -30,7 +30,7 @@ func (l logged) Write(p []byte) (int, error) {
 // connectUntrusted connects a client whose certificate is from another CA. It returns once the client
 // has finished its handshake and the server has rejected the certificate. refused receives the server's
 // error after the server has closed the connection.
-func refuse(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-chan error) {
+func connectUntrusted(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-chan error) {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -46,11 +46,11 @@ func refuse(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-chan error) {
 	}
 	config := pkitest.New(t).Config(nil)
 	config.ClientCAs, config.ClientAuth = config.RootCAs, tls.RequireAndVerifyClientCert
-	log, verdict := make(logged), make(chan error, 1)
+	log, result := make(logged), make(chan error, 1)
 	creds := New(Config{MaxConns: 1, Logger: hclog.New(&hclog.LoggerOptions{Output: log})}).Credentials(config)
 	go func() {
 		_, _, err := creds.ServerHandshake(accepted)
-		verdict <- err
+		result <- err
 	}()
 	t.Cleanup(func() { _ = raw.Close() })
 	other := pkitest.New(t).Config(pkitest.AsClient)
@@ -60,7 +60,7 @@ func refuse(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-chan error) {
 		t.Fatalf("TLS 1.3: the client should think that it is in: %v", err)
 	}
 	<-log
-	return raw, conn, verdict
+	return raw, conn, result
 }
 
 func setHangupTime(t *testing.T, d time.Duration) {
@@ -71,9 +71,9 @@ func setHangupTime(t *testing.T, d time.Duration) {
 
 // The connection stays open until a rejected client has read the reason. With TLS 1.3 the client may
 // already be sending by then.
-func TestRefusedClientReadsTheReason(t *testing.T) {
+func TestRejectedClientReadsTheReason(t *testing.T) {
 	setHangupTime(t, patience)
-	raw, conn, refused := refuse(t)
+	raw, conn, refused := connectUntrusted(t)
 	for range 50 {
 		if _, err := raw.Write([]byte("what a client says first")); err != nil {
 			t.Fatalf("it is reset before it has read why: %v", err)
@@ -89,17 +89,17 @@ func TestRefusedClientReadsTheReason(t *testing.T) {
 }
 
 // A rejected client is disconnected after hangupTime or hangupBytes.
-func TestRefusedConnectionIsClosed(t *testing.T) {
+func TestRejectedConnectionIsClosed(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		time  time.Duration
-		talks bool
+		name    string
+		time    time.Duration
+		sending bool
 	}{{"it says nothing", 50 * time.Millisecond, false}, {"it talks on", patience, true}} {
 		t.Run(tc.name, func(t *testing.T) {
 			setHangupTime(t, tc.time)
-			raw, _, refused := refuse(t)
+			raw, _, refused := connectUntrusted(t)
 			var err error
-			if tc.talks {
+			if tc.sending {
 				for err == nil {
 					_, err = raw.Write(make([]byte, 32<<10))
 				}

@@ -23,8 +23,8 @@ func TestByOrigin(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	const most = 20
-	l := NewByOrigin(most)
+	const limit = 20
+	l := NewByOrigin(limit)
 	var in []*connFrom // the oldest first
 	count := func(from byte) (n int) {
 		for _, conn := range in {
@@ -47,18 +47,18 @@ func TestByOrigin(t *testing.T) {
 			largest = max(largest, count(other))
 		}
 		conn := &connFrom{from: net.IP{10, 0, 0, from}}
-		room := len(in) < most || count(from)+1 < largest
-		if l.Full(conn.RemoteAddr()) == room {
-			t.Fatalf("there is room: %v; it says otherwise", room)
+		fits := len(in) < limit || count(from)+1 < largest
+		if l.Full(conn.RemoteAddr()) == fits {
+			t.Fatalf("there is room: %v; it says otherwise", fits)
 		}
 		evicted := l.Add(&conn.entry, conn)
-		if l.Add(&conn.entry, conn) != nil && room {
+		if l.Add(&conn.entry, conn) != nil && fits {
 			t.Fatal("it came twice")
 		}
 		switch {
-		case !room && evicted != conn, room && (evicted != nil) != (len(in) == most):
-			t.Fatalf("with %d connections, and room %v, %v has to go", len(in), room, evicted)
-		case !room:
+		case !fits && evicted != conn, fits && (evicted != nil) != (len(in) == limit):
+			t.Fatalf("with %d connections, and room %v, %v has to go", len(in), fits, evicted)
+		case !fits:
 			continue
 		case evicted != nil:
 			i := slices.Index(in, evicted.(*connFrom))

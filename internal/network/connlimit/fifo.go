@@ -26,7 +26,7 @@ func NewFIFO(max int) *FIFO { return &FIFO{max: max} }
 
 // Add adds a connection and returns its element for [FIFO.Remove]. The caller must close the evicted
 // connection, if any.
-func (f *FIFO) Add(conn net.Conn) (place *list.Element, evicted net.Conn) {
+func (f *FIFO) Add(conn net.Conn) (elem *list.Element, evicted net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.conns.Len() >= f.max {
@@ -36,10 +36,10 @@ func (f *FIFO) Add(conn net.Conn) (place *list.Element, evicted net.Conn) {
 }
 
 // Remove removes a connection. It is idempotent, and may be called after an eviction.
-func (f *FIFO) Remove(place *list.Element) {
+func (f *FIFO) Remove(elem *list.Element) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.conns.Remove(place)
+	f.conns.Remove(elem)
 }
 
 // Evict removes and returns the oldest connection, nil if there is none.

@@ -13,7 +13,7 @@ import (
 )
 
 // defaultHost is used to dial an address without a host.
-const here = "127.0.0.1"
+const defaultHost = "127.0.0.1"
 
 // Dial parses an address to connect to. ":7362" means a port of this machine.
 func Dial(text string) (string, error) {
@@ -22,7 +22,7 @@ func Dial(text string) (string, error) {
 	case err != nil:
 		return "", err
 	case a.host == "":
-		a.host, a.text = here, ""
+		a.host, a.text = defaultHost, ""
 	}
 	return a.remote()
 }

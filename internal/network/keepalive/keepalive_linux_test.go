@@ -28,9 +28,9 @@ func TestEnable(t *testing.T) {
 	}
 	for option, want := range map[int]int{unix.TCP_KEEPIDLE: 3, unix.TCP_KEEPINTVL: 1, unix.TCP_KEEPCNT: 5, unix.TCP_USER_TIMEOUT: 10_000} {
 		var got int
-		var fault error
-		if err := raw.Control(func(fd uintptr) { got, fault = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, option) }); err != nil || fault != nil {
-			t.Fatal(err, fault)
+		var optErr error
+		if err := raw.Control(func(fd uintptr) { got, optErr = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, option) }); err != nil || optErr != nil {
+			t.Fatal(err, optErr)
 		}
 		if got != want {
 			t.Errorf("option %d is %d, want %d", option, got, want)

@@ -19,7 +19,7 @@ const (
 	blocks     = (lowestKept - lowest) / blockPorts
 
 	lowestKept = 30_720
-	kept       = 32_768 - lowestKept // stays below the ephemeral port range
+	keptPorts  = 32_768 - lowestKept // stays below the ephemeral port range
 )
 
 var reserved struct {
@@ -35,7 +35,7 @@ func FreeAddr() string {
 	defer reserved.Unlock()
 	for {
 		if reserved.next == reserved.end {
-			first := takeBlock()
+			first := reserveBlock()
 			reserved.next, reserved.end = first+1, first+blockPorts
 		}
 		addr := at(reserved.next)
@@ -49,7 +49,7 @@ func FreeAddr() string {
 
 // reserveBlock reserves a block and returns its first port. If all blocks are taken, which requires
 // over a hundred processes, it returns one that another process has reserved.
-func takeBlock() int {
+func reserveBlock() int {
 	first := rand.IntN(blocks)
 	for i := range blocks {
 		port := lowest + (first+i)%blocks*blockPorts
@@ -63,14 +63,14 @@ func takeBlock() int {
 
 var (
 	drawnKept atomic.Int64
-	firstKept = rand.IntN(kept)
+	firstKept = rand.IntN(keptPorts)
 )
 
 // KeptAddr returns an unused address, a different one each time, for a node that another process will
 // restart later. [FreeAddr] never returns it.
 func KeptAddr() string {
 	for {
-		addr := at(lowestKept + (firstKept+int(drawnKept.Add(1)))%kept)
+		addr := at(lowestKept + (firstKept+int(drawnKept.Add(1)))%keptPorts)
 		if lis, err := net.Listen("tcp", addr); err == nil {
 			_ = lis.Close() // it has no connections
 			return addr

@@ -77,7 +77,7 @@ func TestProcessesGetDifferentPorts(t *testing.T) {
 	}
 }
 
-func TestKeptAddr(t *testing.T) {
+func TestKeptAndFreeAddrsAreDisjoint(t *testing.T) {
 	for _, addr := range append(drawAddrs(), at(lowest+blocks*blockPorts-1)) {
 		if addr >= at(lowestKept) {
 			t.Errorf("FreeAddr may give out %s", addr)
@@ -86,7 +86,7 @@ func TestKeptAddr(t *testing.T) {
 	drawn := map[string]bool{}
 	for range 3 {
 		addr := KeptAddr()
-		if addr < at(lowestKept) || addr >= at(lowestKept+kept) || drawn[addr] {
+		if addr < at(lowestKept) || addr >= at(lowestKept+keptPorts) || drawn[addr] {
 			t.Errorf("%s after %v", addr, drawn)
 		}
 		drawn[addr] = true

@@ -51,13 +51,13 @@ func Listen(dir string) (_ net.Listener, err error) {
 		return nil, err
 	}
 	path := filepath.Join(dir, Name)
-	if left, err := os.Lstat(path); err == nil && left.Mode().Type() != fs.ModeSocket {
+	if stale, err := os.Lstat(path); err == nil && stale.Mode().Type() != fs.ModeSocket {
 		return nil, fmt.Errorf("%s is not a socket: move or remove it", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	lis, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: short(locked, path)})
+	lis, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: shortPath(locked, path)})
 	if err != nil {
 		return nil, err
 	}
@@ -90,12 +90,12 @@ func Dial(ctx context.Context, dir string) (net.Conn, error) {
 	}
 	defer d.Close()
 	var dialer net.Dialer
-	return dialer.DialContext(ctx, "unix", short(d, filepath.Join(dir, Name)))
+	return dialer.DialContext(ctx, "unix", shortPath(d, filepath.Join(dir, Name)))
 }
 
 // shortPath returns an equivalent path through /proc if path is too long for a socket. This works only
 // on Linux.
-func short(dir *os.File, path string) string {
+func shortPath(dir *os.File, path string) string {
 	if len(path) <= maxPath || runtime.GOOS != "linux" {
 		return path
 	}

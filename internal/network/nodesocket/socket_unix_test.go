@@ -31,12 +31,12 @@ func TestOneProcessHasTheSocket(t *testing.T) {
 	if err := dial(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a node: %v", err)
 	}
-	left, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: filepath.Join(t.TempDir(), nodesocket.Name)})
+	stale, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: filepath.Join(t.TempDir(), nodesocket.Name)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	left.SetUnlinkOnClose(false)
-	if err := errors.Join(left.Close(), os.Rename(left.Addr().String(), filepath.Join(dir, nodesocket.Name))); err != nil {
+	stale.SetUnlinkOnClose(false)
+	if err := errors.Join(stale.Close(), os.Rename(stale.Addr().String(), filepath.Join(dir, nodesocket.Name))); err != nil {
 		t.Fatal(err)
 	}
 	if err := dial(); !errors.Is(err, syscall.ECONNREFUSED) {

@@ -43,7 +43,7 @@ const (
 )
 
 // codeErrors maps the rejection codes to errors.
-var refusals = map[byte]error{
+var codeErrors = map[byte]error{
 	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both"),
 	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),
 	codeUnknownKind:  errors.New("unsupported stream type"),
@@ -53,7 +53,7 @@ var refusals = map[byte]error{
 	codeSpeakTLS:     errors.New("only one of the two nodes uses TLS: give both --peer-tls-ca and a node certificate"),
 }
 
-var errNoNode = errors.New("the peer is not a Sema node")
+var errNotANode = errors.New("the peer is not a Sema node")
 
 func appendHello(b []byte, kind StreamKind, cluster [16]byte, member string) ([]byte, error) {
 	if len(member) > maxMember {
@@ -87,8 +87,8 @@ func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (
 	if _, err := io.ReadFull(conn, code[:]); err != nil { // with TLS 1.3, a rejected certificate surfaces here
 		return nil, fmt.Errorf("no response to the peer handshake: %w", err)
 	}
-	if refusal := refusals[code[0]]; refusal != nil {
-		return nil, fmt.Errorf("peer handshake rejected: %w", refusal)
+	if rejection := codeErrors[code[0]]; rejection != nil {
+		return nil, fmt.Errorf("peer handshake rejected: %w", rejection)
 	} else if code[0] != codeOK {
 		return nil, fmt.Errorf("peer handshake rejected with code %d", code[0])
 	}
@@ -108,12 +108,12 @@ func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 			return nil, 0, errors.New("the peer does not use TLS")
 		}
 		_, _ = raw.Write([]byte{codeSpeakTLS}) // so that the other node logs the reason too
-		return nil, 0, refusals[codeSpeakTLS]
+		return nil, 0, codeErrors[codeSpeakTLS]
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("TLS handshake: %w", err)
 	}
-	kind, err := m.answerHello(conn)
+	kind, err := m.serveHello(conn)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -122,43 +122,43 @@ func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 }
 
 // serveHello reads a hello and responds to it. It does not respond to data that is not a hello.
-func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
+func (m *Mux) serveHello(conn io.ReadWriter) (StreamKind, error) {
 	var hello [helloSize]byte
 	if _, err := io.ReadFull(conn, hello[:]); err != nil {
 		return 0, fmt.Errorf("read peer handshake: %w", err)
 	}
 	if string(hello[:len(magic)]) != magic {
 		if hello[0] == 0x16 && hello[1] == 3 && m.cfg.TLS == nil { // the first bytes of a TLS handshake
-			return 0, refusals[codeSpeakTLS]
+			return 0, codeErrors[codeSpeakTLS]
 		}
-		return 0, errNoNode
+		return 0, errNotANode
 	}
 	rest := hello[len(magic):]
 	var name [maxMember]byte
 	n := 0
 	if rest[0] == helloVersion { // other versions may use the last byte differently
 		if n = int(rest[len(rest)-1]); n > maxMember {
-			return 0, errNoNode
+			return 0, errNotANode
 		}
 		if _, err := io.ReadFull(conn, name[:n]); err != nil {
 			return 0, fmt.Errorf("read peer handshake: %w", err)
 		}
 	}
 	kind := StreamKind(rest[1])
-	code := m.judge(rest[0], kind, [16]byte(rest[2:]), name[:n])
+	code := m.checkHello(rest[0], kind, [16]byte(rest[2:]), name[:n])
 	_, err := conn.Write([]byte{code})
-	if refusal := refusals[code]; refusal != nil {
-		return 0, refusal
+	if rejection := codeErrors[code]; rejection != nil {
+		return 0, rejection
 	}
 	return kind, err
 }
 
 // checkHello returns the response code for a hello.
-func (m *Mux) judge(version byte, kind StreamKind, cluster [16]byte, member []byte) (code byte) {
+func (m *Mux) checkHello(version byte, kind StreamKind, cluster [16]byte, member []byte) (code byte) {
 	ours, self := m.self()
-	outside := byte(codeNoMember)
+	notMember := byte(codeNoMember)
 	if m.cfg.Returning {
-		outside = codeStarting
+		notMember = codeStarting
 	}
 	switch {
 	case version != helloVersion:
@@ -168,14 +168,14 @@ func (m *Mux) judge(version byte, kind StreamKind, cluster [16]byte, member []by
 	case kind == GuestStream:
 		return codeOK
 	case ours == [16]byte{}: // this node does not know its cluster yet
-		return outside
+		return notMember
 	case cluster != ours:
 		if kind == RaftStream && len(member) > 0 && string(member) == self && m.cfg.Claimed != nil {
 			m.cfg.Claimed()
 		}
 		return codeOtherCluster
 	case kind == RaftStream && self == "":
-		return outside
+		return notMember
 	case len(member) > 0 && string(member) != self:
 		return codeOtherNode
 	}

@@ -10,12 +10,12 @@ import (
 
 // helloConn is a connection that delivers a hello and records the response.
 type helloConn struct {
-	says   *bytes.Reader
-	answer bytes.Buffer
+	input    *bytes.Reader
+	response bytes.Buffer
 }
 
-func (i *helloConn) Read(p []byte) (int, error)  { return i.says.Read(p) }
-func (i *helloConn) Write(p []byte) (int, error) { return i.answer.Write(p) }
+func (i *helloConn) Read(p []byte) (int, error)  { return i.input.Read(p) }
+func (i *helloConn) Write(p []byte) (int, error) { return i.response.Write(p) }
 
 // isValidHello reports whether this is a hello to member n1 of cluster 1. It does not use the code
 // under test.
@@ -52,15 +52,15 @@ func FuzzHello(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"))
 	f.Add([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 and a ClientHello"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		conn := &helloConn{says: bytes.NewReader(data)}
+		conn := &helloConn{input: bytes.NewReader(data)}
 		kind, err := raftport.ReadHello(conn)
 		if good := isValidHello(data); (err == nil) != good {
 			t.Fatalf("kind %d, %v, want welcome %v", kind, err, good)
 		}
-		if answer := conn.answer.Bytes(); len(answer) > 1 || err == nil && !bytes.Equal(answer, []byte{1}) || err != nil && bytes.Equal(answer, []byte{1}) {
-			t.Fatalf("it is answered %x: %v", answer, err)
+		if response := conn.response.Bytes(); len(response) > 1 || err == nil && !bytes.Equal(response, []byte{1}) || err != nil && bytes.Equal(response, []byte{1}) {
+			t.Fatalf("it is answered %x: %v", response, err)
 		}
-		if read := len(data) - conn.says.Len(); read > len(hello)+128 {
+		if read := len(data) - conn.input.Len(); read > len(hello)+128 {
 			t.Fatalf("%d bytes were read", read)
 		}
 	})

@@ -11,9 +11,9 @@ import (
 )
 
 // TCP keepalive is enabled at both ends of a connection, so that either detects a dead peer.
-func TestVanishedMachinesAreNoticed(t *testing.T) {
+func TestKeepaliveIsEnabled(t *testing.T) {
 	t.Parallel()
-	lis := acceptedBy{listen(t), make(chan net.Conn, 1)}
+	lis := recordingListener{listen(t), make(chan net.Conn, 1)}
 	dialed := make(chan net.Conn, 1)
 	m := raftport.NewMux(raftport.MuxConfig{Listener: lis, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -39,12 +39,12 @@ func TestVanishedMachinesAreNoticed(t *testing.T) {
 }
 
 // recordingListener is a listener that also sends each accepted connection to the test.
-type acceptedBy struct {
+type recordingListener struct {
 	net.Listener
 	conns chan net.Conn
 }
 
-func (l acceptedBy) Accept() (net.Conn, error) {
+func (l recordingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err == nil {
 		l.conns <- conn

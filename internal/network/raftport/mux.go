@@ -210,11 +210,11 @@ func (m *Mux) accept() {
 		}
 		select {
 		case m.handshakes <- struct{}{}:
-			place, evicted := m.pending.Add(conn)
+			elem, evicted := m.pending.Add(conn)
 			if evicted != nil {
 				_ = evicted.Close() // its handshake fails, and logs that
 			}
-			m.wg.Go(func() { m.serve(conn, place) })
+			m.wg.Go(func() { m.serve(conn, elem) })
 		default: // connections arrive faster than evicted ones exit; real nodes will retry
 			_ = conn.Close()
 		}
@@ -224,18 +224,18 @@ func (m *Mux) accept() {
 // serve performs the handshake and delivers the connection to the listener for its stream kind. Until
 // the TLS handshake has succeeded (or the hello, without TLS), its memory use does not depend on what
 // the peer sends.
-func (m *Mux) serve(tracked *muxConn, place *list.Element) {
+func (m *Mux) serve(tracked *muxConn, elem *list.Element) {
 	defer func() { <-m.handshakes }()
 	conn, kind, err := m.serverHandshake(tracked)
-	m.pending.Remove(place)
+	m.pending.Remove(elem)
 	if err != nil {
 		_ = tracked.Close()
-		m.logRefusal(tracked, err)
+		m.logRejection(tracked, err)
 		return
 	}
 	if kind == GuestStream {
-		place, evicted := m.guests.Add(tracked)
-		if tracked.guest.Store(place); evicted != nil {
+		elem, evicted := m.guests.Add(tracked)
+		if tracked.guest.Store(elem); evicted != nil {
 			_ = evicted.Close() // the discovery server gets a read error
 		}
 	}
@@ -256,11 +256,11 @@ func (m *Mux) isClosing() bool {
 	}
 }
 
-func (m *Mux) logRefusal(tracked *muxConn, err error) {
+func (m *Mux) logRejection(tracked *muxConn, err error) {
 	if m.isClosing() {
 		return
 	}
-	if errors.Is(err, refusals[codeStarting]) || errors.Is(err, refusals[codeNoMember]) {
+	if errors.Is(err, codeErrors[codeStarting]) || errors.Is(err, codeErrors[codeNoMember]) {
 		return // normal during startup; a node that fails to join logs the reason itself
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
@@ -294,8 +294,8 @@ func (c *muxConn) Close() error {
 	c.mux.mu.Lock()
 	delete(c.mux.conns, c)
 	c.mux.mu.Unlock()
-	if place := c.guest.Load(); place != nil {
-		c.mux.guests.Remove(place)
+	if elem := c.guest.Load(); elem != nil {
+		c.mux.guests.Remove(elem)
 	}
 	return c.Conn.Close()
 }

@@ -38,7 +38,7 @@ func TestMuxSeparatesStreamKinds(t *testing.T) {
 	}
 }
 
-func TestMuxRefusesStrangers(t *testing.T) {
+func TestMuxRejectsInvalidHello(t *testing.T) {
 	m := newMux(t, 1)
 	t.Run("another cluster, who is told", func(t *testing.T) {
 		_, err := newMux(t, 2).Dial(context.Background(), raftport.RaftStream, m.Addr().String(), "")
@@ -197,7 +197,7 @@ func TestMuxChecksTheMember(t *testing.T) {
 }
 
 // A connection is closed if no listener accepts its stream kind in time.
-func TestUnacceptedStreamFreesItsPlace(t *testing.T) {
+func TestUnacceptedStreamIsClosed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		lis := bufconn.Listen(1 << 10)

@@ -18,7 +18,7 @@ import (
 )
 
 // invalidCerts returns certificates that the raft port rejects, from both servers and clients.
-func strangers(t *testing.T, ca *pkitest.CA) map[string]struct {
+func invalidCerts(t *testing.T, ca *pkitest.CA) map[string]struct {
 	cert tls.Certificate
 	why  string // the reason that the accepting node logs
 } {
@@ -38,7 +38,7 @@ func strangers(t *testing.T, ca *pkitest.CA) map[string]struct {
 }
 
 // This test tries every kind of invalid certificate, as a client and as a server.
-func TestRaftPortTakesNodesOnly(t *testing.T) {
+func TestMuxRequiresNodeCertificates(t *testing.T) {
 	ca := pkitest.New(t)
 	m, log := newTLSMux(t, ca.Config(nil))
 	t.Run("a node", func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestRaftPortTakesNodesOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	knock := func(t *testing.T, change func(*tls.Config)) error {
+	tryHandshake := func(t *testing.T, change func(*tls.Config)) error {
 		c := ca.Config(nil)
 		c.ServerName, c.NextProtos = raftport.NodeName, []string{"sema-node"}
 		change(c)
@@ -65,21 +65,21 @@ func TestRaftPortTakesNodesOnly(t *testing.T) {
 		_, err = io.ReadFull(conn, make([]byte, 1))
 		return err
 	}
-	if err := knock(t, func(*tls.Config) {}); err != nil {
+	if err := tryHandshake(t, func(*tls.Config) {}); err != nil {
 		t.Fatalf("who does as nodes do is not let in, so what follows shows nothing: %v", err)
 	}
 	refused := func(name, why string, change func(*tls.Config)) {
 		t.Run(name, func(t *testing.T) {
-			if err := knock(t, change); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			if err := tryHandshake(t, change); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Fatalf("it was let in, or left waiting: %v", err)
 			}
 			waitUntil(t, "the log says "+why, func() bool { return strings.Contains(log.String(), why) })
 			log.clear()
 		})
 	}
-	for name, s := range strangers(t, ca) {
+	for name, s := range invalidCerts(t, ca) {
 		refused(name, s.why, func(c *tls.Config) { c.Certificates = []tls.Certificate{s.cert} })
-		t.Run("to a node that is "+name, func(t *testing.T) { expectServerRefused(t, ca, s.cert) })
+		t.Run("to a node that is "+name, func(t *testing.T) { expectServerRejected(t, ca, s.cert) })
 	}
 	refused("nothing to show", "didn't provide a certificate", func(c *tls.Config) { c.Certificates = nil })
 	refused("an older TLS", "unsupported versions", func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 })
@@ -100,7 +100,7 @@ func dialBothWays(a, b *raftport.Mux) error {
 }
 
 // expectServerRejected fails the test if a node accepts a server with this certificate.
-func expectServerRefused(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
+func expectServerRejected(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 	lis := tls.NewListener(listen(t), &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: []string{"sema-node"}})
 	done := make(chan struct{})
 	go func() {
@@ -128,7 +128,7 @@ func expectServerRefused(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 }
 
 // If only one of two nodes uses TLS, both report that.
-func TestOneSideSpeaksTLS(t *testing.T) {
+func TestTLSMismatchIsReported(t *testing.T) {
 	ca := pkitest.New(t)
 	secure, secureLog := newTLSMux(t, ca.Config(nil))
 	plain, plainLog := newTLSMux(t, nil)
@@ -184,7 +184,7 @@ func TestRenewedPeerTLS(t *testing.T) {
 }
 
 // Nodes that are killed or paused abort their handshakes. That must not be logged as a rejection.
-func TestHangingUpIsNoRefusal(t *testing.T) {
+func TestDisconnectIsNotLogged(t *testing.T) {
 	m, log := newTLSMux(t, pkitest.New(t).Config(nil))
 	dial := func() *net.TCPConn {
 		conn, err := net.DialTCP("tcp", nil, m.Addr().(*net.TCPAddr))
@@ -197,12 +197,12 @@ func TestHangingUpIsNoRefusal(t *testing.T) {
 	if err := errors.Join(closed.Close(), reset.SetLinger(0), reset.Close()); err != nil {
 		t.Fatal(err)
 	}
-	stranger := dial()
-	defer stranger.Close()
-	if _, err := io.WriteString(stranger, strings.Repeat("nonsense", 20)); err != nil {
+	invalid := dial()
+	defer invalid.Close()
+	if _, err := io.WriteString(invalid, strings.Repeat("nonsense", 20)); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the stranger is logged", func() bool { return strings.Contains(log.String(), stranger.LocalAddr().String()) })
+	waitUntil(t, "the stranger is logged", func() bool { return strings.Contains(log.String(), invalid.LocalAddr().String()) })
 	if strings.Count(log.String(), "rejected a connection") != 1 {
 		t.Errorf("not only the stranger is logged:\n%s", log)
 	}

@@ -133,7 +133,7 @@ func TestBlockedOutputDropsLines(t *testing.T) {
 }
 
 // Arguments are formatted when the line is logged, not when it is written.
-func TestArgumentsAreFormattedAtOnce(t *testing.T) {
+func TestArgumentsAreFormattedWhenLogged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for name := range loggers(nil) {

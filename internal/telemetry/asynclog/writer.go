@@ -26,10 +26,10 @@ func NewWriter(to io.Writer) *Writer {
 func (w *Writer) WithOutput(to io.Writer) *Writer { return &Writer{to, w.q} }
 
 // OnLost sets the function that reports the number of dropped lines.
-func (w *Writer) OnLost(tell func(to io.Writer, lines uint64)) {
+func (w *Writer) OnLost(report func(to io.Writer, lines uint64)) {
 	w.q.mu.Lock()
 	defer w.q.mu.Unlock()
-	w.q.report = func(lines uint64) { tell(w.to, lines) }
+	w.q.report = func(lines uint64) { report(w.to, lines) }
 }
 
 // Write implements [io.Writer]. It returns no errors: a line that cannot be written counts as lost.

@@ -51,7 +51,7 @@ func TestSumOfLongDurations(t *testing.T) {
 	}
 }
 
-func TestHistogramOfNothing(t *testing.T) {
+func TestNilHistogram(t *testing.T) {
 	t.Parallel()
 	var h *histogram.Histogram
 	h.Observe(1)

@@ -8,7 +8,7 @@ import (
 
 // A Logger allows a burst of warningBurst lines, and then one per warningEvery.
 const (
-	warnings     = 20
+	warningBurst = 20
 	warningEvery = time.Second
 )
 
@@ -24,7 +24,7 @@ func NewLogger(log hclog.Logger) *Logger {
 	if log == nil {
 		log = hclog.NewNullLogger()
 	}
-	return &Logger{log: log, limit: New(warningEvery, warnings)}
+	return &Logger{log: log, limit: New(warningEvery, warningBurst)}
 }
 
 // Warn logs a warning like [hclog.Logger], unless the rate limit is exceeded.

@@ -13,7 +13,7 @@ import (
 )
 
 // Only a few of thousands of warnings are logged, along with the number that were suppressed.
-func TestAFloodDoesNotFillTheLog(t *testing.T) {
+func TestLoggerSuppressesFlood(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

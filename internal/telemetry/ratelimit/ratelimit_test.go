@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
-func TestGate(t *testing.T) {
+func TestLimiter(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := ratelimit.New(time.Minute, 2)

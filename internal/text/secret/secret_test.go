@@ -23,7 +23,7 @@ import (
 func newToken(n int) string { return secret.NewToken(sha256.Sum256([]byte{byte(n), byte(n >> 8)})) }
 
 // leaks reports whether text contains a part of a secret that is long enough to be useful.
-func shows(text, hidden string) bool {
+func leaks(text, hidden string) bool {
 	for at := 0; at+16 <= len(hidden); at++ {
 		if strings.Contains(text, hidden[at:at+16]) {
 			return true
@@ -48,12 +48,12 @@ func TestHideTokens(t *testing.T) {
 			token[:30] + " " + token[30:], token[:30] + "\n    " + token[30:],
 			fmt.Sprintf("%q", token[:30]+"\n"+token[30:]),
 		} {
-			if got := secret.Hide(text); shows(got, digits) || !strings.Contains(got, secret.Hidden) {
+			if got := secret.Hide(text); leaks(got, digits) || !strings.Contains(got, secret.Hidden) {
 				t.Fatalf("%q became %q", text, got)
 			}
 		}
 		for _, text := range []string{digits[:40], "x: " + digits[8:]} {
-			if got := secret.Suspect(text); shows(got, digits) {
+			if got := secret.Suspect(text); leaks(got, digits) {
 				t.Fatalf("%q became %q", text, got)
 			}
 		}
@@ -72,7 +72,7 @@ func TestHideKeys(t *testing.T) {
 			for _, message := range []string{form, fmt.Sprintf("invalid tls-key %q: want a file", form), "open " + form + ": no such file"} {
 				got := secret.Hide(message)
 				for line := range strings.Lines(body) {
-					if line = strings.TrimSpace(line); !strings.HasPrefix(line, "-----") && shows(got, line) {
+					if line = strings.TrimSpace(line); !strings.HasPrefix(line, "-----") && leaks(got, line) {
 						t.Errorf("%s: %q became %q", name, message, got)
 					}
 				}
@@ -140,7 +140,7 @@ func TestHidePasswords(t *testing.T) {
 }
 
 // Names, hashes, identities and metrics must stay readable in logs.
-func TestHideNothingElse(t *testing.T) {
+func TestHideKeepsOrdinaryText(t *testing.T) {
 	for _, text := range []string{
 		"", "sema_", "sema_log_level is below 2", "sema_raft_commit_seconds_bucket sema_p99_milliseconds_total",
 		"sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08", "sema_Nightly-Report", "sema_BillingNightlyRun",

@@ -66,7 +66,7 @@ func Check(text []byte) error {
 }
 
 // reasons maps messages of the YAML library to explanations for the author of the file.
-var reasons = []struct{ said, means string }{
+var reasons = []struct{ message, explanation string }{
 	{"cannot start any token", "a value that begins with @, ` or % must be quoted"},
 	{"unknown anchor", "a value that begins with * must be quoted"},
 	{"mapping values are not allowed", "unexpected colon: check the indentation, and quote any value that contains a colon followed by a space"},
@@ -108,8 +108,8 @@ func Explain(text []byte, err error) *Fault {
 		}
 	}
 	for _, r := range reasons {
-		if strings.Contains(f.Why, r.said) {
-			f.Why = r.means
+		if strings.Contains(f.Why, r.message) {
+			f.Why = r.explanation
 			return f
 		}
 	}

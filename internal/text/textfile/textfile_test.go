@@ -42,7 +42,7 @@ func TestPlain(t *testing.T) {
 }
 
 // Errors name the line, in terms that the file's author knows.
-func TestFaults(t *testing.T) {
+func TestErrorsNameLineAndCause(t *testing.T) {
 	for _, tc := range []struct {
 		text string
 		line int

@@ -13,7 +13,7 @@ import (
 
 // "semanode ui" works with a cluster that requires tokens. Force-releasing a lock requires the force
 // permission.
-func TestForceReleaseWithAndWithoutTheRight(t *testing.T) {
+func TestForceReleaseRequiresPermission(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	operator, reader := access.NewToken(), access.NewToken()

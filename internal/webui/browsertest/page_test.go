@@ -18,7 +18,7 @@ import (
 )
 
 // Acquires, waiters and releases by other programs appear without a reload.
-func TestLive(t *testing.T) {
+func TestLiveUpdates(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
 	other := c.client(0)
@@ -113,7 +113,7 @@ func TestSearch(t *testing.T) {
 }
 
 // If there are too many locks to watch, the UI shows the first ones, and the filter finds the rest.
-func TestManyHolds(t *testing.T) {
+func TestManyLocks(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
 	c.holdMany(c.client(0), 10_200, func(i int) string { return fmt.Sprintf("job/%05d", i) })

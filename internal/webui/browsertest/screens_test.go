@@ -45,16 +45,16 @@ type scene struct {
 func (s scene) serve(t *testing.T) string {
 	mux := http.NewServeMux()
 	mux.Handle("/", webui.Handler())
-	answer := func(code int, body any) http.HandlerFunc {
+	respond := func(code int, body any) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(code)
 			_ = json.NewEncoder(w).Encode(body)
 		}
 	}
 	refusal := func(code, message string) object { return object{"error": object{"code": code, "message": message}} }
-	mux.Handle("GET /v1/status", answer(200, s.status))
-	mux.Handle("GET /v1/list", answer(200, object{"semaphores": s.semaphores, "next": s.next}))
-	mux.Handle("POST /v1/force-release", answer(403, refusal("DENIED", "client alice may not force-release nightly-report")))
+	mux.Handle("GET /v1/status", respond(200, s.status))
+	mux.Handle("GET /v1/list", respond(200, object{"semaphores": s.semaphores, "next": s.next}))
+	mux.Handle("POST /v1/force-release", respond(403, refusal("DENIED", "client alice may not force-release nightly-report")))
 	mux.HandleFunc("GET /v1/watch", func(w http.ResponseWriter, r *http.Request) {
 		text, _ := json.Marshal(object{"semaphores": s.semaphores, "ended": s.ended, "synced": true})
 		fmt.Fprintf(w, "data: %s\n\n", text)
@@ -64,7 +64,7 @@ func (s scene) serve(t *testing.T) string {
 	if s.denied {
 		mux = http.NewServeMux()
 		mux.Handle("/", webui.Handler())
-		mux.Handle("/v1/", answer(401, refusal("UNAUTHENTICATED", "the request has no access token")))
+		mux.Handle("/v1/", respond(401, refusal("UNAUTHENTICATED", "the request has no access token")))
 	}
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.CloseClientConnections)

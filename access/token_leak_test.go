@@ -14,7 +14,7 @@ import (
 )
 
 // leaks reports whether text contains a part of the token that is long enough to be useful.
-func shows(text, token string) bool {
+func leaks(text, token string) bool {
 	digits := strings.TrimPrefix(token, "sema_")
 	for at := 0; at+12 <= len(digits); at++ {
 		if strings.Contains(text, digits[at:at+12]) {
@@ -70,7 +70,7 @@ func TestMisplacedTokenIsNotShown(t *testing.T) {
 			_, err := access.Parse([]byte(strings.ReplaceAll(file, "T", text)))
 			if err == nil {
 				t.Errorf("%s, %s: it is taken", where, form)
-			} else if shows(err.Error(), text) {
+			} else if leaks(err.Error(), text) {
 				t.Errorf("%s, %s: %v", where, form, err)
 			}
 		}
@@ -103,10 +103,10 @@ func TestRunningNodeHidesToken(t *testing.T) {
 	for _, text := range []string{string(token), `["` + string(token) + `"]`} {
 		log.Reset()
 		write(text)
-		if err := c.Reload(); err == nil || shows(err.Error(), string(token)) {
+		if err := c.Reload(); err == nil || leaks(err.Error(), string(token)) {
 			t.Errorf("%v", err)
 		}
-		if shows(log.String(), string(token)) || !strings.Contains(log.String(), "line 3: identities[0].tokens") {
+		if leaks(log.String(), string(token)) || !strings.Contains(log.String(), "line 3: identities[0].tokens") {
 			t.Errorf("the log: %s", log.String())
 		}
 		if id, err := c.Policy().ByToken(string(token)); err != nil || id.Name() != "a" {
@@ -116,7 +116,7 @@ func TestRunningNodeHidesToken(t *testing.T) {
 }
 
 // A complete token is rejected even where any text is allowed, because other users could read it there.
-func TestCompleteTokenIsAFault(t *testing.T) {
+func TestParseRejectsCompleteToken(t *testing.T) {
 	token := string(access.NewToken())
 	for _, file := range []string{
 		`{identities: [{name: T, certificate: {cn: [a]}}], rules: []}`,
@@ -126,7 +126,7 @@ func TestCompleteTokenIsAFault(t *testing.T) {
 	} {
 		for _, text := range []string{token, strings.TrimPrefix(token, "sema_")} {
 			_, err := access.Parse([]byte(strings.ReplaceAll(file, "T", `"`+text+`"`)))
-			if err == nil || !strings.Contains(err.Error(), "revoke this token") || shows(err.Error(), token) {
+			if err == nil || !strings.Contains(err.Error(), "revoke this token") || leaks(err.Error(), token) {
 				t.Errorf("%s: %v", file, err)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // response is a JSON response.
-type answer struct {
+type response struct {
 	status int
 	body   any // encoded as JSON
 	// retryAfter, if set, is sent as the Retry-After header.
@@ -21,9 +21,9 @@ type answer struct {
 	undelivered func() error
 }
 
-// errHungUp replaces the response to a client that has disconnected. The status must not be 200, in case the client
+// errDisconnected replaces the response to a client that has disconnected. The status must not be 200, in case the client
 // has closed only its sending side and still reads it.
-var errHungUp = &requestError{http.StatusServiceUnavailable, "CLOSED", "the client disconnected, so the lock was not acquired"}
+var errDisconnected = &requestError{http.StatusServiceUnavailable, "CLOSED", "the client disconnected, so the lock was not acquired"}
 
 // Header values that all responses share. They must not be modified in place.
 var (
@@ -65,12 +65,12 @@ func (e *encoder) release() {
 
 // write sends the response. It counts as delivered once the connection has accepted it, because a client that
 // disconnects after that may have read it, as curl does.
-func (a answer) write(w http.ResponseWriter, r *http.Request) {
+func (a response) write(w http.ResponseWriter, r *http.Request) {
 	if a.undelivered != nil && r.Context().Err() != nil {
 		if err := a.undelivered(); err != nil {
-			a = errorAnswer(&sema.OutcomeUnknownError{Cause: err})
+			a = errorResponse(&sema.OutcomeUnknownError{Cause: err})
 		} else {
-			a = errorAnswer(errHungUp)
+			a = errorResponse(errDisconnected)
 		}
 	}
 	e := encoders.Get().(*encoder)
@@ -93,7 +93,7 @@ func (a answer) write(w http.ResponseWriter, r *http.Request) {
 	}
 	// The deadline must outlast the handler, because the server flushes afterwards. The server then clears it.
 	conn := http.NewResponseController(w)
-	_ = conn.SetWriteDeadline(time.Now().Add(answerTime)) // fails only in tests without a connection
+	_ = conn.SetWriteDeadline(time.Now().Add(responseTime)) // fails only in tests without a connection
 	w.WriteHeader(a.status)
 	_, err := w.Write(body)
 	if a.undelivered != nil && (err != nil || conn.Flush() != nil) {

@@ -43,8 +43,8 @@ type watchStream struct{ grpc.ServerStream }
 // RecvMsg implements [grpc.ServerStream].
 func (s watchStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
-	if asked, ok := m.(*healthv1.HealthCheckRequest); ok && asked.Service != "" && asked.Service != semav1.Sema_ServiceDesc.ServiceName {
-		asked.Service = "unknown"
+	if req, ok := m.(*healthv1.HealthCheckRequest); ok && req.Service != "" && req.Service != semav1.Sema_ServiceDesc.ServiceName {
+		req.Service = "unknown"
 	}
 	return err
 }
@@ -56,10 +56,10 @@ type counter struct {
 }
 
 // add increments the counter and returns true, unless it has reached the limit.
-func (c *counter) add(most int) bool {
+func (c *counter) add(limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open >= most {
+	if c.open >= limit {
 		return false
 	}
 	c.open++
