@@ -92,7 +92,7 @@ func (c *clientTest) expectRemembered(step string, want int) {
 func TestClientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 3")
-		c.expectAccepted("at first", "a", 1, 2, 3)
+		c.expectAccepted("initially", "a", 1, 2, 3)
 		c.expectRejected("beyond the limit", "a", 3, 2*time.Hour, 4, 5)
 		c.expectAccepted("known", "a", 3, 2, 1)
 		c.expectAccepted("of another identity", "b", 4, 5)
@@ -104,13 +104,13 @@ func TestClientLimit(t *testing.T) {
 		c.expectAccepted("after an hour", "a", 1, 2)
 		c.expectRejected("while all are remembered", "a", 3, time.Hour, 4)
 		time.Sleep(time.Hour - time.Millisecond)
-		c.expectRejected("just before the second turn", "a", 3, time.Second, 4)
+		c.expectRejected("just before the second rotation", "a", 3, time.Second, 4)
 		time.Sleep(time.Millisecond)
-		c.expectAccepted("where one was silent for two hours", "a", 4)
-		c.expectRejected("which was one, and is unknown now", "a", 3, time.Hour, 3, 5)
-		c.expectAccepted("who spoke an hour ago", "a", 1, 2)
+		c.expectAccepted("after client 3 was idle for two hours", "a", 4)
+		c.expectRejected("the forgotten client and a new one", "a", 3, time.Hour, 3, 5)
+		c.expectAccepted("active an hour ago", "a", 1, 2)
 		time.Sleep(100 * time.Hour)
-		c.expectAccepted("all were silent", "a", 6, 7, 8)
+		c.expectAccepted("after all were idle", "a", 6, 7, 8)
 		c.expectRejected("beyond the limit again", "a", 3, 2*time.Hour, 1)
 		c.expectRemembered("at the end", 3)
 	})
@@ -133,7 +133,7 @@ func TestActiveClientsKeepCountingTowardLimit(t *testing.T) {
 			time.Sleep(time.Hour)
 		}
 		if accepted != 10 {
-			t.Errorf("%d clients were let in, want the 10 that came first and kept coming", accepted)
+			t.Errorf("%d clients were accepted, want only the first 10, which stayed active", accepted)
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestActiveClientsKeepCountingTowardLimit(t *testing.T) {
 func TestClientLimitChangesOnReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClientTest(t, "clients: 3")
-		c.expectAccepted("at first", "a", 1, 2, 3)
+		c.expectAccepted("initially", "a", 1, 2, 3)
 		before := c.Policy().ByName("a")
 		c.reload("clients: 1")
 		c.expectAccepted("known, with a lower limit", "a", 1, 2, 3)
@@ -155,11 +155,11 @@ func TestClientLimitChangesOnReload(t *testing.T) {
 		c.expectAccepted("without a limit", "a", 1, 2, 3, 4, 5, 6, 7)
 		for n := range 10 { // authorized under the old policy, but executed after the reload
 			if err := c.Client(before, clientID(n+1)); err != nil {
-				t.Errorf("by rules that are gone: %v", err)
+				t.Errorf("under the old policy: %v", err)
 			}
 		}
 		if of, identities := c.Clients("a"); of != 0 || identities != 0 {
-			t.Errorf("%d clients are remembered of who has no limit, and those of %d identities", of, identities)
+			t.Errorf("got %d clients and %d identities remembered without a limit, want none", of, identities)
 		}
 	})
 }
@@ -185,7 +185,7 @@ func TestClientsOfRemovedIdentitiesAreForgotten(t *testing.T) {
 			}
 		}
 		if of, identities := c.Clients(name); of != 5 || identities != 1 {
-			t.Errorf("%d clients of %s are remembered, and those of %d identities", of, name, identities)
+			t.Errorf("got %d clients of %s and %d identities remembered, want 5 and 1", of, name, identities)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestClientLimitHoldsUnderConcurrency(t *testing.T) {
 	}
 	wg.Wait()
 	if accepted.Load() != 100 {
-		t.Errorf("%d clients were let in, want 100", accepted.Load())
+		t.Errorf("%d clients were accepted, want 100", accepted.Load())
 	}
 	if of, _ := c.Clients("b"); of != 2 {
 		t.Errorf("%d clients of b are remembered, want 2", of)
@@ -225,7 +225,7 @@ func TestKnownClientsAllocateNothing(t *testing.T) {
 	c := newClientTest(t, "clients: 1000")
 	id := c.Policy().ByName("a")
 	for n := range 1000 {
-		c.expectAccepted("at first", "a", n+1)
+		c.expectAccepted("initially", "a", n+1)
 	}
 	n := 0
 	if allocs := testing.AllocsPerRun(1000, func() {

@@ -110,14 +110,14 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("gone", "z", 1, 2, true)
-	expect("gone still", "z", 0, 2, true)
+	expect("still missing", "z", 0, 2, true)
 	write(t, file, strings.Repeat("#", access.MaxFileBytes+1))
 	expect("too large", "z", 1, 2, true)
 	write(t, file, rulesFor("z"))
 	expect("back", "z", 1, 3, false)
 	stop()
 	write(t, file, rulesFor("x"))
-	expect("nobody listens", "x", 1, 3, false)
+	expect("after the callback is removed", "x", 1, 3, false)
 }
 
 // The file is replaced by changing a link to its directory, as Kubernetes does.
@@ -138,7 +138,7 @@ func TestReloadFollowsSymlink(t *testing.T) {
 	c, _ := open(t, filepath.Join(dir, "now", "access.yaml"), time.Hour)
 	link("y")
 	if err := c.Reload(); err != nil || !reads(c, "y") || reads(c, "x") {
-		t.Errorf("the link leads elsewhere and the rules are the old ones: %v", err)
+		t.Errorf("the rules did not follow the changed link: %v", err)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestChangedFileIsReloadedAutomatically(t *testing.T) {
 		time.Sleep(access.DefaultEvery + settleTime) // of virtual time
 		synctest.Wait()
 		if !reads(c, "y") {
-			t.Error("the file has changed and the rules have not")
+			t.Error("the changed file was not reloaded")
 		}
 	})
 }
@@ -218,7 +218,7 @@ func TestRejectionsArePaced(t *testing.T) {
 		for i := range 100 {
 			want := min(time.Duration(i+1)*100*time.Millisecond, time.Second)
 			if pause, err := c.Spend(id, 1); pause != want || err == nil {
-				t.Fatalf("refusal %d: a pause of %v (%v), want %v", i, pause, err, want)
+				t.Fatalf("rejection %d: got a pause of %v (%v), want %v", i, pause, err, want)
 			}
 		}
 		time.Sleep(time.Hour)
@@ -228,7 +228,7 @@ func TestRejectionsArePaced(t *testing.T) {
 			}
 		}
 		if pause, _ := c.Spend(id, 1); pause != 100*time.Millisecond {
-			t.Errorf("the first refusal after long waits for %v", pause)
+			t.Errorf("the first rejection after an idle period waits %v, want 100ms", pause)
 		}
 	})
 }
@@ -245,7 +245,7 @@ func TestDenialLogIsRateLimited(t *testing.T) {
 			c.Denied("a", fmt.Sprintf("10.0.0.1:%d", port), "Get", sema.ErrDenied)
 		}
 		if lines := log.take(); len(lines) != 1 {
-			t.Errorf("%d lines for one who floods: %q", len(lines), lines)
+			t.Errorf("got %d lines for one caller, want 1: %q", len(lines), lines)
 		}
 		time.Sleep(2 * time.Minute)
 		synctest.Wait()
@@ -256,7 +256,7 @@ func TestDenialLogIsRateLimited(t *testing.T) {
 			c.Denied("", fmt.Sprintf("10.0.%d.%d:1", host/250, host%250), "Get", sema.ErrUnauthenticated)
 		}
 		if lines := log.take(); len(lines) < 200 || len(lines) > 257 {
-			t.Errorf("%d lines for 10,000 who flood", len(lines))
+			t.Errorf("got %d lines for 10,000 callers, want 200 to 257", len(lines))
 		}
 	})
 }
@@ -284,19 +284,19 @@ limits: {requests-per-second: 7}
 		defer c.Close()
 		limit := func() uint32 { return c.Policy().ByName("a").Limits().Requests }
 		if limit() != 7 {
-			t.Errorf("at the start half of the file counts: a limit of %d", limit())
+			t.Errorf("Open loaded a partial file: got limit %d, want 7", limit())
 		}
 		write(t, file, half)
 		slowly(access.DefaultEvery, strings.Replace(whole, "7}", "8}", 1))
 		defer c.OnChange(func() {
 			if limit() != 8 {
-				t.Errorf("half of the file came into force: a limit of %d", limit())
+				t.Errorf("a partial file took effect: got limit %d, want 8", limit())
 			}
 		})()
 		time.Sleep(2*access.DefaultEvery + time.Second) // of virtual time
 		synctest.Wait()
 		if limit() != 8 {
-			t.Errorf("the whole file did not come into force: a limit of %d", limit())
+			t.Errorf("the complete file did not take effect: got limit %d, want 8", limit())
 		}
 	})
 }
@@ -319,7 +319,7 @@ rules:
 		}
 		defer c.Close()
 		if !reads(c, "job/nightly") || reads(c, "job/") {
-			t.Fatal("the rules are others")
+			t.Fatal("the last line was not parsed as written")
 		}
 		at := strings.Index(whole, "nightly")
 		write(t, file, whole[:at]) // the part that was written so far
@@ -328,7 +328,7 @@ rules:
 			t.Error(err)
 		}
 		if reads(c, "job/") {
-			t.Error("half of a line gave more than the whole")
+			t.Error("a partial line took effect")
 		}
 	})
 }
@@ -336,7 +336,7 @@ rules:
 // A file is not read while a process has it open for writing, however long that takes.
 func TestReloadWaitsForOpenWriter(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("only Linux tells who has a file open")
+		t.Skip("only Linux can detect an open writer")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "access.yaml")
@@ -365,7 +365,7 @@ func TestReloadWaitsForOpenWriter(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := c.Policy().ByName("a").Limits().Holds; got != 3 {
-				t.Errorf("half of the file counts: a limit of %d", got)
+				t.Errorf("a partial file took effect: got limit %d, want 3", got)
 			}
 		}
 	})
@@ -391,11 +391,11 @@ func TestCharge(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		if _, err := c.Spend(id, 1); !errors.Is(err, sema.ErrLimit) {
-			t.Errorf("before it is paid: %v", err)
+			t.Errorf("before the debt is repaid: got %v, want ErrLimit", err)
 		}
 		time.Sleep(time.Second)
 		if _, err := c.Spend(id, 1); err != nil {
-			t.Errorf("when it is paid: %v", err)
+			t.Errorf("after the debt is repaid: %v", err)
 		}
 	})
 }
@@ -410,7 +410,7 @@ func TestDenialsAreLoggedPerPermission(t *testing.T) {
 		}
 	}
 	if lines := log.take(); len(lines) != 2 {
-		t.Errorf("logged %q, want a line for each right", lines)
+		t.Errorf("logged %q, want one line per permission", lines)
 	}
 }
 
@@ -425,8 +425,8 @@ func TestAuditLogger(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.Audit("hold ended by force", "a", "10.0.0.1:1", nil)
-	if got := own.take(); len(got) != 1 || !strings.Contains(got[0], "hold ended by force") {
+	c.Audit("lock force-released", "a", "10.0.0.1:1", nil)
+	if got := own.take(); len(got) != 1 || !strings.Contains(got[0], "lock force-released") {
 		t.Errorf("logged %q", got)
 	}
 }

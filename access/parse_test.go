@@ -171,7 +171,7 @@ func TestParseErrors(t *testing.T) {
 		"no name":          {"identities: [{tokens: [\"" + hash(1) + "\"]}]\nrules: []\n", []string{"identities[0].name"}},
 		"a bad name":       {"identities: [{name: \"a b\", tokens: [\"" + hash(1) + "\"]}]\nrules: []\n", []string{"1 to 64"}},
 		"a name twice":     {"identities:\n- {name: a, tokens: [\"" + hash(1) + "\"]}\n- {name: a, tokens: [\"" + hash(2) + "\"]}\nrules: []\n", []string{"line 3: identities[1].name"}},
-		"nobody can be it": {"identities: [{name: a}]\nrules: []\n", []string{"no client can authenticate"}},
+		"no credentials":   {"identities: [{name: a}]\nrules: []\n", []string{"no client can authenticate"}},
 		"a hash twice":     {"identities:\n- {name: a, tokens: [\"" + hash(1) + "\"]}\n- {name: b, tokens: [\"" + hash(1) + "\"]}\nrules: []\n", []string{"a unique token"}},
 		"a token itself":   {"identities: [{name: a, tokens: [\"" + string(access.NewToken()) + "\"]}]\nrules: []\n", []string{"(not shown)", "revoke this token"}},
 		"no hash":          {"identities: [{name: a, tokens: [\"sha256:12\"]}]\nrules: []\n", []string{"64 lowercase hexadecimal digits"}},
@@ -202,7 +202,7 @@ func TestParseErrors(t *testing.T) {
 		}
 		for _, want := range tc.want {
 			if !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: %q does not say %q", name, err, want)
+				t.Errorf("%s: %q does not contain %q", name, err, want)
 			}
 		}
 		if strings.Contains(err.Error(), "sema_") && name == "a token itself" && strings.Count(err.Error(), "sema_") > 1 {
@@ -210,7 +210,7 @@ func TestParseErrors(t *testing.T) {
 		}
 	}
 	if _, err := access.Parse(make([]byte, access.MaxFileBytes+1)); err == nil {
-		t.Error("a large file was read")
+		t.Error("an oversized file was accepted")
 	}
 }
 
@@ -225,7 +225,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%v and %v", p, err)
 		}
 		if err != nil && !errors.Is(err, sema.ErrInvalid) {
-			t.Errorf("an error of another kind: %v", err)
+			t.Errorf("got %v, want ErrInvalid", err)
 		}
 	})
 }

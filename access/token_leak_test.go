@@ -33,7 +33,7 @@ var filesWithMisplacedTokens = map[string]string{
 	"no list":                           `{identities: [{name: a, tokens: T}], rules: []}`,
 	"a mapping":                         `{identities: [{name: a, tokens: {T: x}}], rules: []}`,
 	"a list in the list":                `{identities: [{name: a, tokens: [[T]]}], rules: []}`,
-	"under a key that there is not":     `{identities: [{name: a, token: T}], rules: []}`,
+	"under an unknown key":              `{identities: [{name: a, token: T}], rules: []}`,
 	"as a key":                          `{identities: [{name: a, T: x}], rules: []}`,
 	"as a key of the file":              `{T: x, identities: [], rules: []}`,
 	"as the whole file":                 `T`,
@@ -53,7 +53,7 @@ var filesWithMisplacedTokens = map[string]string{
 	"as an anchor":                      `{identities: [{name: a, tokens: [&T x, *T]}], rules: []}`,
 	"as a tag":                          `{identities: [{name: a, tokens: [!T x]}], rules: []}`,
 	"behind a tag handle":               `{identities: [{name: a, tokens: [!T!x x]}], rules: []}`,
-	"in a file that is no YAML":         "identities:\n  - T: : T\n T",
+	"in invalid YAML":                   "identities:\n  - T: : T\n T",
 	"in a file with a quote left open":  "identities:\n  - name: \"T\n",
 	"after a tab":                       "identities:\n\t- T\n",
 	"in double quotes with a backslash": `{identities: ["\T"], rules: []}`,
@@ -69,7 +69,7 @@ func TestMisplacedTokenIsNotShown(t *testing.T) {
 		for where, file := range filesWithMisplacedTokens {
 			_, err := access.Parse([]byte(strings.ReplaceAll(file, "T", text)))
 			if err == nil {
-				t.Errorf("%s, %s: it is taken", where, form)
+				t.Errorf("%s, %s: the file was accepted", where, form)
 			} else if leaks(err.Error(), text) {
 				t.Errorf("%s, %s: %v", where, form, err)
 			}
@@ -110,7 +110,7 @@ func TestRunningNodeHidesToken(t *testing.T) {
 			t.Errorf("the log: %s", log.String())
 		}
 		if id, err := c.Policy().ByToken(string(token)); err != nil || id.Name() != "a" {
-			t.Errorf("the rules before are in force no more: %v", err)
+			t.Errorf("the previous rules no longer apply: %v", err)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestTokens(t *testing.T) {
 	for range 1000 {
 		token := access.NewToken()
 		if seen[token] {
-			t.Fatal("a token twice")
+			t.Fatal("NewToken returned a duplicate")
 		}
 		seen[token] = true
 		parsed, err := access.ParseToken(string(token))

@@ -17,7 +17,7 @@ func byPath(r *http.Request) string { return r.URL.Path }
 func wantCode(t *testing.T, what string, w *httptest.ResponseRecorder, code int) {
 	t.Helper()
 	if w.Code != code {
-		t.Errorf("%s was answered with %d %s, want %d", what, w.Code, strings.TrimSpace(w.Body.String()), code)
+		t.Errorf("%s: got %d %s, want %d", what, w.Code, strings.TrimSpace(w.Body.String()), code)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestGateRejectsOnlyLowerTokens(t *testing.T) {
 		wantCode(t, "token "+step.token+" on "+step.path, send(h, step.path, step.token), step.code)
 	}
 	if n := gate.TrackedResources(); n != 0 {
-		t.Errorf("the gate itself keeps %d resources while nobody is inside", n)
+		t.Errorf("the idle gate tracks %d resources, want 0", n)
 	}
 }
 
@@ -57,9 +57,9 @@ func TestGateRejectsInvalidResource(t *testing.T) {
 	for _, resource := range []string{"", strings.Repeat("x", 513), "a\x00b", "a\nb", "\xff"} {
 		gate := fence.Gate{Resource: func(*http.Request) string { return resource }}
 		w := send(gate.Wrap(echoToken), "/", "5")
-		wantCode(t, "a bad name of a resource", w, 400)
+		wantCode(t, "an invalid resource name", w, 400)
 		if !strings.Contains(w.Body.String(), "invalid resource") {
-			t.Errorf("the answer does not say what is wrong: %s", w.Body)
+			t.Errorf("the response does not name the cause: %s", w.Body)
 		}
 	}
 }
@@ -94,9 +94,9 @@ func TestCanceledRequestClosesConnection(t *testing.T) {
 	fence.SetHeader(r, 5)
 	w := httptest.NewRecorder()
 	new(fence.Gate).Wrap(echoToken).ServeHTTP(w, r)
-	wantCode(t, "a dead request", w, 503)
+	wantCode(t, "a canceled request", w, 503)
 	if got := w.Header().Get("Connection"); got != "close" {
-		t.Errorf("the answer says Connection: %q, want close", got)
+		t.Errorf("got Connection: %q, want close", got)
 	}
 }
 
@@ -151,25 +151,25 @@ func TestNewerTokenWaitsForOlderHandlers(t *testing.T) {
 		old := req.startRequest(t.Context(), "old", "/", "5")
 		newer := req.startRequest(t.Context(), "newer", "/", "7")
 		if !req.entered["old"] || req.entered["newer"] {
-			t.Fatalf("inside are %v, want the old one alone", req.entered)
+			t.Fatalf("admitted %v, want only the old request", req.entered)
 		}
 		if cause := context.Cause(req.ctx["old"]); cause != fence.ErrStale {
-			t.Errorf("the old one was told %v, want ErrStale", cause)
+			t.Errorf("the old request was canceled with %v, want ErrStale", cause)
 		}
 		late := req.startRequest(t.Context(), "late", "/", "5")
 		wantCode(t, "a lower token while a higher one waits", late, 412)
 		req.finish("old")
 		if !req.entered["newer"] {
-			t.Fatal("the newer one is still outside after the old one left")
+			t.Fatal("the newer request is still waiting after the old one finished")
 		}
 		if err := req.ctx["newer"].Err(); err != nil {
-			t.Errorf("the newer one was told %v while it was the newest", err)
+			t.Errorf("the newest request was canceled: %v", err)
 		}
 		req.finish("newer")
 		wantCode(t, "the old one, which was in time", old, 200)
 		wantCode(t, "the newer one", newer, 200)
 		if n := gate.TrackedResources(); n != 0 {
-			t.Errorf("the gate keeps %d resources after all have left", n)
+			t.Errorf("the idle gate tracks %d resources, want 0", n)
 		}
 	})
 }
@@ -180,16 +180,16 @@ func TestEqualTokensRunConcurrently(t *testing.T) {
 		req.startRequest(t.Context(), "one", "/", "5")
 		req.startRequest(t.Context(), "two", "/", "5")
 		if !req.entered["one"] || !req.entered["two"] {
-			t.Fatalf("inside are %v, want both", req.entered)
+			t.Fatalf("admitted %v, want both", req.entered)
 		}
 		req.startRequest(t.Context(), "newer", "/", "6")
 		req.finish("one")
 		if req.entered["newer"] {
-			t.Error("the newer one came in before the last of the older ones had left")
+			t.Error("the newer request was admitted before all older ones finished")
 		}
 		req.finish("two")
 		if !req.entered["newer"] {
-			t.Error("the newer one is still outside")
+			t.Error("the newer request is still waiting")
 		}
 		req.finish("newer")
 	})
@@ -206,21 +206,21 @@ func TestGateAdmitsConcurrentHolders(t *testing.T) {
 		}
 		req.startRequest(t.Context(), "four", "/", "9,7,6")
 		if req.entered["four"] || req.ctx["one"].Err() == nil || req.ctx["two"].Err() != nil || req.ctx["three"].Err() != nil {
-			t.Errorf("inside are %v, and the oldest was told %v, the others %v and %v", req.entered, req.ctx["one"].Err(), req.ctx["two"].Err(), req.ctx["three"].Err())
+			t.Errorf("admitted %v with context errors %v, %v, %v; want only the oldest canceled, and the newest waiting", req.entered, req.ctx["one"].Err(), req.ctx["two"].Err(), req.ctx["three"].Err())
 		}
 		wantCode(t, "the oldest again", req.startRequest(t.Context(), "one again", "/", "5"), 412)
 		if req.startRequest(t.Context(), "two again", "/", "6,5"); !req.entered["two again"] {
-			t.Error("who was beside the oldest waits for it")
+			t.Error("a concurrent holder is waiting for the oldest one")
 		}
 		req.finish("one")
 		if !req.entered["four"] {
-			t.Error("the newest waits for those beside it")
+			t.Error("the newest holder is waiting for concurrent holders")
 		}
 		alone := req.startRequest(t.Context(), "alone", "/", "10")
 		for _, who := range []string{"two", "two again", "three"} {
 			req.finish(who)
 			if req.entered["alone"] {
-				t.Errorf("the exclusive holder came in when %s had left", who)
+				t.Errorf("the exclusive holder was admitted too early, after %s finished", who)
 			}
 		}
 		req.finish("four")
@@ -235,7 +235,7 @@ func TestResourcesDoNotWaitForEachOther(t *testing.T) {
 		req.startRequest(t.Context(), "one", "/a", "5")
 		req.startRequest(t.Context(), "two", "/b", "7")
 		if !req.entered["one"] || !req.entered["two"] || req.ctx["one"].Err() != nil {
-			t.Errorf("inside are %v, the first was told %v; want both, and nothing", req.entered, req.ctx["one"].Err())
+			t.Errorf("admitted %v, first context error %v; want both, and nil", req.entered, req.ctx["one"].Err())
 		}
 		req.finish("one")
 		req.finish("two")
@@ -252,11 +252,11 @@ func TestOnlyTheHighestTokenWaits(t *testing.T) {
 		newest := req.startRequest(t.Context(), "newest", "/", "9")
 		wantCode(t, "the one in the middle", middle, 412)
 		if req.entered["middle"] || req.entered["newest"] {
-			t.Fatalf("inside are %v, want the old one alone", req.entered)
+			t.Fatalf("admitted %v, want only the old request", req.entered)
 		}
 		req.finish("old")
 		if req.entered["middle"] || !req.entered["newest"] {
-			t.Errorf("inside were %v, want the old one and then the newest", req.entered)
+			t.Errorf("admitted %v, want the old one and then the newest", req.entered)
 		}
 		req.finish("newest")
 		wantCode(t, "the newest", newest, 200)
@@ -272,10 +272,10 @@ func TestCanceledWaiterIsRemoved(t *testing.T) {
 		newer := req.startRequest(ctx, "newer", "/", "7")
 		giveUp()
 		synctest.Wait()
-		wantCode(t, "the one that gave up", newer, 503)
+		wantCode(t, "the canceled request", newer, 503)
 		req.finish("old")
 		if req.entered["newer"] || gate.TrackedResources() != 0 {
-			t.Errorf("inside were %v, and the gate keeps %d resources; want the old one, and none", req.entered, gate.TrackedResources())
+			t.Errorf("admitted %v, tracking %d resources; want only the old request, and 0", req.entered, gate.TrackedResources())
 		}
 	})
 }
@@ -289,12 +289,12 @@ func TestStoreFailureSkipsHandler(t *testing.T) {
 	gate := fence.Gate{Store: failingStore{errors.New("dial db-1.internal: connection refused")}}
 	ran := false
 	w := send(gate.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ran = true })), "/", "5")
-	wantCode(t, "a request whose token could not be kept", w, 503)
+	wantCode(t, "a request whose token could not be stored", w, 503)
 	if ran {
 		t.Error("the handler ran")
 	}
 	if strings.Contains(w.Body.String(), "db-1") {
-		t.Errorf("the client was told about the store's inside: %s", w.Body)
+		t.Errorf("the response leaks the store's error: %s", w.Body)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestPlainStoreSupportsOnlyExclusiveLocks(t *testing.T) {
 	w := send(h, "/", "6,5")
 	wantCode(t, "a list", w, 400)
 	if !strings.Contains(w.Body.String(), "FenceStore") {
-		t.Errorf("the answer does not say what is missing: %s", w.Body)
+		t.Errorf("the response does not mention FenceStore: %s", w.Body)
 	}
 	wantCode(t, "a higher token", send(h, "/", "7"), 200)
 	wantCode(t, "a lower token", send(h, "/", "5"), 412)
@@ -331,7 +331,7 @@ func TestRequestSupersededDuringStoreCall(t *testing.T) {
 		req.startRequest(t.Context(), "newer", "/", "7")
 		wantCode(t, "the old one, superseded while the store worked", old, 412)
 		if req.entered["old"] || !req.entered["newer"] {
-			t.Errorf("inside were %v, want the newer one alone", req.entered)
+			t.Errorf("admitted %v, want only the newer request", req.entered)
 		}
 		req.finish("newer")
 	})

@@ -54,10 +54,10 @@ func TestHeaderIsParsedStrictly(t *testing.T) {
 		"space between":              {[]string{"1 2"}, 400},
 		"ascending":                  {[]string{"1,2"}, 400},
 		"equal":                      {[]string{"2,2"}, 400},
-		"beside zero":                {[]string{"2,0"}, 400},
+		"zero in a list":             {[]string{"2,0"}, 400},
 		"space in a list":            {[]string{"2, 1"}, 400},
-		"nothing behind a comma":     {[]string{"2,"}, 400},
-		"nothing before a comma":     {[]string{",1"}, 400},
+		"trailing comma":             {[]string{"2,"}, 400},
+		"leading comma":              {[]string{",1"}, 400},
 		"102 numbers":                {[]string{numbersDown(102)}, 400},
 		"hexadecimal":                {[]string{"0x1"}, 400},
 		"hexadecimal digits":         {[]string{"ff"}, 400},
@@ -80,13 +80,13 @@ func TestHeaderIsParsedStrictly(t *testing.T) {
 			for which, h := range map[string]http.Handler{"Require": fence.Require(echoToken), "Gate": new(fence.Gate).Wrap(echoToken)} {
 				w := send(h, "/", c.headers...)
 				if w.Code != c.code {
-					t.Errorf("%s answered %d %s, want %d", which, w.Code, w.Body, c.code)
+					t.Errorf("%s returned %d %s, want %d", which, w.Code, w.Body, c.code)
 				}
 				if c.code == 200 && w.Body.String() != c.headers[0] {
 					t.Errorf("%s gave the handler token %s, want %s", which, w.Body, c.headers[0])
 				}
 				if w.Body.Len() > 300 {
-					t.Errorf("%s sent %d bytes of what it refused back", which, w.Body.Len())
+					t.Errorf("%s echoed %d bytes of a rejected header", which, w.Body.Len())
 				}
 			}
 		})
@@ -147,7 +147,7 @@ func TestZeroTokenIsRejected(t *testing.T) {
 		w := httptest.NewRecorder()
 		fence.Require(echoToken).ServeHTTP(w, r)
 		if w.Code != http.StatusBadRequest {
-			t.Errorf("the %s of no hold was answered with %d, want 400", what, w.Code)
+			t.Errorf("the %s of a zero Info: got %d, want 400", what, w.Code)
 		}
 	}
 }
@@ -196,10 +196,10 @@ func FuzzHeader(f *testing.F) {
 			before = number
 		}
 		if good != (w.Code == http.StatusOK) || good && w.Body.String() != text {
-			t.Errorf("%q was answered with %d %q", text, w.Code, w.Body)
+			t.Errorf("%q: got %d %q", text, w.Code, w.Body)
 		}
 		if !good && w.Code != http.StatusBadRequest {
-			t.Errorf("%q was answered with %d, want 400", text, w.Code)
+			t.Errorf("%q: got %d, want 400", text, w.Code)
 		}
 	})
 }

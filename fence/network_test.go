@@ -54,7 +54,7 @@ func TestStalledUploadDoesNotBlock(t *testing.T) {
 			defer more.Close()
 			wait.Go(func() {
 				if code, err := putWithToken(t.Context(), server, server.Client(), 5, body); err == nil && code == http.StatusOK {
-					t.Error("half an upload was answered with 200")
+					t.Error("an incomplete upload got 200")
 				}
 			})
 			if _, err := more.Write([]byte("half")); err != nil {
@@ -64,7 +64,7 @@ func TestStalledUploadDoesNotBlock(t *testing.T) {
 
 			code, err := putWithToken(t.Context(), server, server.Client(), 7, strings.NewReader("whole"))
 			if err != nil || code != http.StatusOK {
-				t.Errorf("the next holder was answered with %d, %v", code, err)
+				t.Errorf("the next holder: got %d, %v", code, err)
 			}
 			if err := <-reading; !errors.Is(err, fence.ErrStale) {
 				t.Errorf("the old one's read ended with %v, want ErrStale", err)
@@ -111,7 +111,7 @@ func TestStalledUploadBehindTimeoutMiddleware(t *testing.T) {
 			wait.Go(func() { _, _ = putWithToken(t.Context(), server, server.Client(), 5, body) }) // eventually fails
 			<-reading
 			if code, err := putWithToken(t.Context(), server, server.Client(), 7, strings.NewReader("whole")); err != nil || code != c.code {
-				t.Errorf("the next holder was answered with %d, %v, want %d", code, err, c.code)
+				t.Errorf("the next holder: got %d, %v, want %d", code, err, c.code)
 			}
 		})
 	}
@@ -167,13 +167,13 @@ func TestSupersededRequestStillGetsResponse(t *testing.T) {
 				for _, token := range []uint64{5, 9} { // the second request uses the same connection
 					code, err := putWithToken(t.Context(), server, older, token, strings.NewReader("whole"))
 					if err != nil || code != http.StatusOK {
-						t.Errorf("token %d was answered with %d, %v", token, code, err)
+						t.Errorf("token %d: got %d, %v", token, code, err)
 					}
 				}
 			})
 			<-inside
 			if code, err := putWithToken(t.Context(), server, server.Client(), 7, nil); err != nil || code != 200 && code != 412 {
-				t.Errorf("the next holder was answered with %d, %v", code, err)
+				t.Errorf("the next holder: got %d, %v", code, err)
 			}
 			wait.Wait()
 		})
@@ -222,7 +222,7 @@ func TestHeaderOverTheNetwork(t *testing.T) {
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode != c.code {
-			t.Errorf("%.20q was answered with %d, want %d", c.value, resp.StatusCode, c.code)
+			t.Errorf("%.20q: got %d, want %d", c.value, resp.StatusCode, c.code)
 		}
 	}
 }
@@ -245,10 +245,10 @@ func TestDifferentTokensNeverRunConcurrently(t *testing.T) {
 			}
 			last[r.URL.Path] = token
 		}
-		check("when it came in", func(got uint64) bool { return got <= token })
+		check("on entry", func(got uint64) bool { return got <= token })
 		for range 20 {
 			runtime.Gosched()
-			check("while it was inside", func(got uint64) bool { return got == token })
+			check("while running", func(got uint64) bool { return got == token })
 		}
 	}))
 	var wait sync.WaitGroup
@@ -262,14 +262,14 @@ func TestDifferentTokensNeverRunConcurrently(t *testing.T) {
 				w := httptest.NewRecorder()
 				h.ServeHTTP(w, r)
 				if w.Code != 200 && w.Code != 412 {
-					t.Errorf("token %d was answered with %d %s", token, w.Code, w.Body)
+					t.Errorf("token %d: got %d %s", token, w.Code, w.Body)
 				}
 			}
 		})
 	}
 	wait.Wait()
 	if n := gate.TrackedResources(); n != 0 {
-		t.Errorf("the gate keeps %d resources after all have left", n)
+		t.Errorf("the idle gate tracks %d resources, want 0", n)
 	}
 }
 
@@ -287,7 +287,7 @@ func TestFormerHolderNeverRunsWithLaterOne(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		if w.Code != 200 && w.Code != 412 {
-			t.Errorf("%s was answered with %d %s", text, w.Code, w.Body)
+			t.Errorf("%s: got %d %s", text, w.Code, w.Body)
 		}
 	})
 }

@@ -87,9 +87,9 @@ func TestRandomHistoriesFindViolations(t *testing.T) {
 		tooMany = tooMany || wrong[storetest.LateTooMany] != ""
 	}
 	if !refused {
-		t.Error("nobody in good standing was refused by a resource that knows only tokens")
+		t.Error("no history showed a token-only resource rejecting a valid holder")
 	}
 	if !tooMany {
-		t.Error("where fences do not name all, no late write got in beside too many")
+		t.Error("no history showed truncated fences admitting too many writers")
 	}
 }

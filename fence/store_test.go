@@ -50,13 +50,13 @@ func TestFullMemoryReturns503(t *testing.T) {
 
 // A restarted process has a new Gate.
 func TestOnlyDurableStoreSurvivesRestart(t *testing.T) {
-	t.Run("with a store that lasts, nothing is forgotten", func(t *testing.T) {
+	t.Run("durable store", func(t *testing.T) {
 		disk := new(fence.Memory) // simulates a durable store
 		before, after := fence.Gate{Store: disk}, fence.Gate{Store: disk}
 		wantCode(t, "token 5", send(before.Wrap(echoToken), "/", "5"), 200)
 		wantCode(t, "token 4 after the restart", send(after.Wrap(echoToken), "/", "4"), 412)
 	})
-	t.Run("without one, the highest token is", func(t *testing.T) {
+	t.Run("default store", func(t *testing.T) {
 		var before, after fence.Gate
 		wantCode(t, "token 5", send(before.Wrap(echoToken), "/", "5"), 200)
 		wantCode(t, "token 4 after the restart", send(after.Wrap(echoToken), "/", "4"), 200)

@@ -159,7 +159,7 @@ func TestAdvanceWaitsForOpenTransaction(t *testing.T) {
 				wantErr(t, "old", <-old, fence.ErrStale)
 				db.wantReport("new", 9)
 			})
-			t.Run("old inside, new waits and has the last word", func(t *testing.T) {
+			t.Run("old inside, new waits and writes last", func(t *testing.T) {
 				old := db.begin(nil)
 				wantErr(t, "old", advance(t, old, 11), nil)
 				newer := startHolder(t, db, 13)
@@ -169,7 +169,7 @@ func TestAdvanceWaitsForOpenTransaction(t *testing.T) {
 				wantErr(t, "new", <-newer, nil)
 				db.wantReport("waited", 13)
 			})
-			t.Run("new inside gives up, old goes on", func(t *testing.T) {
+			t.Run("new rolls back, old continues", func(t *testing.T) {
 				newer := db.begin(nil)
 				wantErr(t, "new", advance(t, newer, 21), nil)
 				old := startHolder(t, db, 17)
@@ -216,7 +216,7 @@ func TestSelectForUpdate(t *testing.T) {
 	_, errOld := lockRow(old)
 	_, errNew := lockRow(newer)
 	if errOld != sql.ErrNoRows || errNew != sql.ErrNoRows {
-		t.Errorf("both look at a row that is not there: %v, %v", errOld, errNew)
+		t.Errorf("selecting a missing row: got %v and %v, want ErrNoRows", errOld, errNew)
 	}
 	_, _ = old.Rollback(), newer.Rollback()
 
@@ -231,7 +231,7 @@ func TestSelectForUpdate(t *testing.T) {
 		token, _ := lockRow(old)
 		seen <- token
 	}()
-	db.untilBlocked("the old one's look")
+	db.untilBlocked("the old holder's SELECT")
 	changed(t, newer, "UPDATE sema_fence SET token = 9 WHERE resource = $1", "report")
 	db.commit(newer)
 	if token := <-seen; token != 9 {

@@ -94,7 +94,7 @@ func (db database) untilBlocked(what string) {
 	deadline := time.Now().Add(2 * time.Minute)
 	for waiting := 0; waiting == 0; {
 		if time.Now().After(deadline) {
-			db.t.Fatalf("%s: nobody waits for a lock", what)
+			db.t.Fatalf("%s: no session is waiting for a lock", what)
 		}
 		// pg_sleep limits the polling rate.
 		err := db.QueryRowContext(db.t.Context(), `SELECT count(*) FROM pg_sleep(0.005), pg_stat_activity

@@ -63,7 +63,7 @@ func TestGuardedStatements(t *testing.T) {
 				if step.rows == 1 {
 					db.wantReport(step.body, step.token)
 				} else if after := report(t, db); after != before {
-					t.Errorf("%s: the refused write made %s of %s", step.body, after, before)
+					t.Errorf("%s: the rejected write changed the row to %s from %s", step.body, after, before)
 				}
 			}
 		})
@@ -168,11 +168,11 @@ func TestTokensBeyondBigintAreRejected(t *testing.T) {
 	for _, token := range []uint64{math.MaxInt64 + 1, math.MaxUint64} {
 		for _, statement := range []string{guardedUpdate, guardedUpsert} {
 			if _, err := run(t, db, statement, "huge", token, 7); err == nil {
-				t.Errorf("token %d was taken as it is", token)
+				t.Errorf("token %d was accepted as a uint64", token)
 			}
 		}
 		if _, err := run(t, db, guardedUpsert, "wrapped", int64(token), 8); err == nil {
-			t.Errorf("token %d was taken as %d", token, int64(token))
+			t.Errorf("token %d was accepted as %d", token, int64(token))
 		}
 	}
 	db.wantReport("first", 5)

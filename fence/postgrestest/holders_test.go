@@ -85,7 +85,7 @@ func TestNewHolderWaitsForFormerHolders(t *testing.T) {
 	}()
 	db.untilBlocked("the newer one")
 	_, err := enter(db, "5")
-	wantErr(t, "the past one, again", err, fence.ErrStale)
+	wantErr(t, "the former holder, again", err, fence.ErrStale)
 	wantErr(t, "its write in time", write(t, former, "in time", 5), nil)
 	db.commit(former)
 	wantErr(t, "the newer one", <-done, nil)
@@ -111,7 +111,7 @@ func TestEnterAfterAStaleRead(t *testing.T) {
 			}
 			db.commit(db.enters("7,6"))
 			if err := fence.Enter(context.WithoutCancel(t.Context()), former, "report", "5"); !want(err) {
-				t.Errorf("the past holder enters: %v", err)
+				t.Errorf("the former holder enters: %v", err)
 			}
 		})
 	}
@@ -130,7 +130,7 @@ func TestAdvanceActsAsExclusiveHolder(t *testing.T) {
 	wantErr(t, "the exclusive holder", <-exclusiveDone, nil)
 	db.wantReport("waited", 8)
 	_, err := enter(db, "6,5")
-	wantErr(t, "a past holder", err, fence.ErrStale)
+	wantErr(t, "a former holder", err, fence.ErrStale)
 
 	exclusive := db.begin(nil)
 	wantErr(t, "the next exclusive holder", advance(t, exclusive, 9), nil)
@@ -164,7 +164,7 @@ ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= exc
 	}
 	db.commit(tx)
 	_, err := enter(db, "5")
-	wantErr(t, "a past holder", err, fence.ErrStale)
+	wantErr(t, "a former holder", err, fence.ErrStale)
 }
 
 func TestEnterHistories(t *testing.T) {

@@ -59,7 +59,7 @@ func TestIdleLimit(t *testing.T) {
 		tx := db.begin(nil)
 		wantErr(t, own, advance(t, tx, 5), nil)
 		if got := show(tx); got != want {
-			t.Errorf("with %s before, a transaction may stand still for %v, want %v", own, got, want)
+			t.Errorf("with a session timeout of %s, the transaction's is %v, want %v", own, got, want)
 		}
 		db.commit(tx)
 		if after := show(db); after != before {
@@ -79,7 +79,7 @@ func TestPausedConcurrentHolderDoesNotBlock(t *testing.T) {
 	wantErr(t, "the next holder's write", write(t, next, "new", 7), nil)
 	db.commit(next)
 	if err := paused.Commit(); err == nil {
-		t.Error("the past holder has committed after its pause")
+		t.Error("the former holder has committed after its pause")
 	}
 	db.wantReport("new", 7)
 }

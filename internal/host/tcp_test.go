@@ -34,10 +34,10 @@ func TestDialTriesAllAddressesOfAName(t *testing.T) {
 		{name: "the first answers", lookup: [2]string{"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.2"}, alive: []string{"10.0.0.1", "10.0.0.2"}, want: "10.0.0.1"},
 		{name: "the first refuses", lookup: [2]string{"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.2"}, alive: []string{"10.0.0.2"}, want: "10.0.0.2"},
 		{name: "the first is silent", lookup: [2]string{"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.2"}, hangs: []string{"10.0.0.1"}, alive: []string{"10.0.0.2"}, want: "10.0.0.2", took: dialStagger},
-		{name: "the name is not known any more", lookup: [2]string{"10.0.0.1", ""}, alive: []string{"10.0.0.1"}, want: "10.0.0.1"},
+		{name: "the name no longer resolves", lookup: [2]string{"10.0.0.1", ""}, alive: []string{"10.0.0.1"}, want: "10.0.0.1"},
 		{name: "the name service hangs", lookup: [2]string{"10.0.0.1", "hangs"}, alive: []string{"10.0.0.1"}, want: "10.0.0.1", took: cachedLookupTimeout},
 		{name: "the node has moved", lookup: [2]string{"10.0.0.1", "10.0.0.2"}, alive: []string{"10.0.0.1", "10.0.0.2"}, want: "10.0.0.2"},
-		{name: "nobody answers", lookup: [2]string{"10.0.0.1 10.0.0.2", ""}},
+		{name: "no address responds", lookup: [2]string{"10.0.0.1 10.0.0.2", ""}},
 		{name: "the name was never known"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -29,7 +29,7 @@ func TestAttemptAcquiresOnceThroughAnyNode(t *testing.T) {
 		time.Sleep(50 * time.Second)
 		again := other.want(200, "POST", "/v1/acquire", mine)
 		if again.str("token") != first.str("token") || again.str("expiresAt") <= first.str("expiresAt") {
-			t.Errorf("got %s\nand then %s\nwant the same hold, with a full timeout", first.text, again.text)
+			t.Errorf("got %s\nand then %s\nwant the same lock with a full TTL", first.text, again.text)
 		}
 		refused := h.want(409, "POST", "/v1/acquire", yours)
 		if refused.str("holderToken") != first.str("token") || refused.str("holderCreatedAt") != first.str("createdAt") ||
@@ -148,7 +148,7 @@ func TestDisconnectAfterResponseKeepsLock(t *testing.T) {
 		w := disconnectingWriter{httptest.NewRecorder(), disconnect}
 		h.handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "http://127.0.0.1/v1/acquire", strings.NewReader(`{"name": "a"}`)))
 		if held := h.node.Holder("a"); w.Code != 200 || held.Token == 0 || ctx.Err() == nil {
-			t.Errorf("the caller was told %d %s, and now it is held by %+v", w.Code, w.Body, held)
+			t.Errorf("got %d %s and holder %+v, want 200 and the lock still held", w.Code, w.Body, held)
 		}
 	})
 }
@@ -220,7 +220,7 @@ func TestEachIdentityUsesTwoClientIDs(t *testing.T) {
 			}
 		}
 		if len(clients) != 4 {
-			t.Errorf("two callers were %d clients, want 2 each", len(clients))
+			t.Errorf("two callers used %d client IDs, want 2 each", len(clients))
 		}
 	})
 }
@@ -257,7 +257,7 @@ func TestNumberedAttempts(t *testing.T) {
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1s"}`)
 		time.Sleep(2 * time.Second)
 		if r := h.want(409, "POST", "/v1/acquire", numbered(5, 5, "")); r.str("status") != "FORCED_RELEASED" {
-			t.Errorf("a hold had run out: %s", r.text)
+			t.Errorf("acquire of an expired lock: got %s, want FORCED_RELEASED", r.text)
 		}
 		h.want(200, "POST", "/v1/acquire", numbered(6, 6, ""))
 
@@ -271,7 +271,7 @@ func TestNumberedAttempts(t *testing.T) {
 			}
 		}
 		if len(clients) != 2 {
-			t.Errorf("they came from %d clients, want one besides the node's own", len(clients))
+			t.Errorf("got %d client IDs, want the caller's and the node's own", len(clients))
 		}
 	})
 }

@@ -69,7 +69,7 @@ func (h *harness) send(ctx context.Context, method, path, body string) reply {
 	h.handler.ServeHTTP(w, req)
 	r := reply{status: w.Code, header: w.Header(), text: w.Body.String()}
 	if err := json.Unmarshal(w.Body.Bytes(), &r.body); err != nil {
-		h.t.Errorf("%s %s: %q is no JSON: %v", method, path, r.text, err)
+		h.t.Errorf("%s %s: %q is not JSON: %v", method, path, r.text, err)
 	}
 	checkDocumented(h.t, method, req.URL.Path, r.status, r.body)
 	return r

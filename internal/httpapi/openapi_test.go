@@ -127,10 +127,10 @@ func checkDocumented(t *testing.T, method, path string, status int, body any) {
 		want = d.Components.Schemas["Error"]
 	}
 	if want == nil {
-		t.Errorf("%s %s is answered with %d, which is not in the document", method, path, status)
+		t.Errorf("%s %s returned %d, which is not in the document", method, path, status)
 		return
 	}
-	if differences := d.compare("answer", body, want); len(differences) > 0 {
+	if differences := d.compare("response", body, want); len(differences) > 0 {
 		t.Errorf("%s %s, %d: %s", method, path, status, strings.Join(differences, "\n"))
 	}
 }
@@ -250,7 +250,7 @@ func checkDocumentedErrors(h *harness) {
 		}
 		for status := range readDocument().Paths[tt.path][strings.ToLower(tt.method)].Responses {
 			if !seen[status] {
-				t.Errorf("%s %s is never answered with %s, as the document says", tt.method, tt.path, status)
+				t.Errorf("%s %s never returns the documented status %s", tt.method, tt.path, status)
 			}
 		}
 	}

@@ -139,7 +139,7 @@ func TestInvalidRequestsNameTheField(t *testing.T) {
 		t.Errorf("Allow: %q", allow)
 	}
 	if got := h.node.Requests(); len(got) != 0 {
-		t.Errorf("the node was asked: %+v", got)
+		t.Errorf("invalid requests reached the node: %+v", got)
 	}
 }
 

@@ -18,8 +18,8 @@ func TestValidate(t *testing.T) {
 		change func(*load.Config)
 		want   []string // expected errors; none if the config is valid
 	}{
-		{"least", func(*load.Config) {}, nil},
-		{"most", func(c *load.Config) {
+		{"minimum", func(*load.Config) {}, nil},
+		{"maximum", func(c *load.Config) {
 			*c = load.Config{Mode: load.Mixed, Workers: 100_000, Duration: 24 * time.Hour, Warmup: 24 * time.Hour, Rate: 1e6, Prefix: strings.Repeat("x", 496), Patience: time.Hour}
 		}, nil},
 		{"nothing", func(c *load.Config) { *c = load.Config{} }, []string{`invalid mode "": want cycle or handoff`, `invalid workers "0"`, `invalid duration "0s"`}},
@@ -30,8 +30,8 @@ func TestValidate(t *testing.T) {
 			c.Workers, c.Duration, c.Warmup, c.Rate = 100_001, 25*time.Hour, 25*time.Hour, 1e6+1
 		},
 			[]string{"invalid workers", "invalid duration", "invalid warmup", "invalid rate"}},
-		{"no number", func(c *load.Config) { c.Rate = math.NaN() }, []string{`invalid rate "NaN"`}},
-		{"without end", func(c *load.Config) { c.Rate = math.Inf(1) }, []string{`invalid rate "+Inf"`}},
+		{"NaN rate", func(c *load.Config) { c.Rate = math.NaN() }, []string{`invalid rate "NaN"`}},
+		{"infinite rate", func(c *load.Config) { c.Rate = math.Inf(1) }, []string{`invalid rate "+Inf"`}},
 		{"long prefix", func(c *load.Config) { c.Prefix = strings.Repeat("x", 512) }, []string{"invalid prefix"}},
 		{"control character", func(c *load.Config) { c.Prefix = "a\nb" }, []string{`invalid prefix "a\nb"`}},
 	} {
@@ -46,7 +46,7 @@ func TestValidate(t *testing.T) {
 				return
 			}
 			if !errors.Is(err, sema.ErrInvalid) || strings.Count(err.Error(), "\n")+1 != len(test.want) {
-				t.Fatalf("want %d faults, got %v", len(test.want), err)
+				t.Fatalf("want %d errors, got %v", len(test.want), err)
 			}
 			for _, want := range test.want {
 				if !strings.Contains(err.Error(), want) {

@@ -91,7 +91,7 @@ func TestLastUnitsAreAwaited(t *testing.T) {
 	}{
 		{"in time", load.Cycle, 8 * time.Second, 0, 0, 8001},
 		{"too late", load.Cycle, 12 * time.Second, 2, 0, 2},
-		{"too late in line", load.Handoff, 12 * time.Second, 0, 2, 2},
+		{"too late in a queue", load.Handoff, 12 * time.Second, 0, 2, 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -144,7 +144,7 @@ func TestDialFails(t *testing.T) {
 			return s.dial(worker)
 		})
 		if !errors.Is(err, refused) || !slices.Equal(dialed, []int{0, 1, 2, 3}) {
-			t.Errorf("asked for %v, then %v", dialed, err)
+			t.Errorf("dialed workers %v, got error %v", dialed, err)
 		}
 		s.expectNothingHeld(t)
 	})

@@ -279,7 +279,7 @@ func TestProgress(t *testing.T) {
 		mustRun(t, newService(callsTaking(10*ms)), load.Config{Mode: load.Cycle, Workers: 1, Rate: 100,
 			Warmup: 1500 * ms, Duration: 2 * time.Second, Progress: func(p load.Progress) { reports = append(reports, p) }})
 		if len(reports) != 3 {
-			t.Fatalf("told %d times", len(reports))
+			t.Fatalf("got %d progress reports, want 3", len(reports))
 		}
 		for i, p := range reports {
 			expectNear(t, "elapsed", p.Elapsed.Seconds(), float64(i+1), 0.01)

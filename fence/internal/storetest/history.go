@@ -89,7 +89,7 @@ func History(random *rand.Rand, listed int, write func(Writer) bool) (found map[
 	for range 30 {
 		if random.IntN(5) < 2 {
 			if h := s.acquire(s.terms[random.IntN(len(s.terms))]); h != nil {
-				record(h, fmt.Sprintf("gets in with %+v", h.terms))
+				record(h, fmt.Sprintf("acquires with %+v", h.terms))
 			}
 		}
 		if len(s.all) == 0 {
@@ -106,7 +106,7 @@ func History(random *rand.Rand, listed int, write func(Writer) bool) (found map[
 		}
 		_, permits := h.weightAndPermits()
 		accepted := write(Writer{h.fence(), h.token, permits == 1})
-		record(h, map[bool]string{true: "writes", false: "is refused"}[accepted])
+		record(h, map[bool]string{true: "writes", false: "is rejected"}[accepted])
 		for _, what := range s.violations(h, accepted) {
 			if found[what] == "" {
 				found[what] = strings.Join(trace, "\n")
@@ -269,7 +269,7 @@ func Concurrent(t *testing.T, holds int, do func(fence string, inside func())) {
 		for _, older := range together {
 			for _, newer := range together {
 				if older.token < newer.token && !slices.Contains(newer.numbers, older.token) {
-					t.Errorf("%s is inside concurrently with %s", older.fence(), newer.fence())
+					t.Errorf("%s was admitted concurrently with %s", older.fence(), newer.fence())
 				}
 			}
 		}

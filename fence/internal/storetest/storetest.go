@@ -19,7 +19,7 @@ func Run(t *testing.T, store fence.Store) {
 			t.Errorf("Advance(%q, %d) = %v, want %v", resource, token, err, want)
 		}
 	}
-	t.Run("only rises", func(t *testing.T) {
+	t.Run("tokens only increase", func(t *testing.T) {
 		advance(t, "rising", 5, nil)
 		advance(t, "rising", 5, nil)
 		advance(t, "rising", 4, fence.ErrStale)
@@ -30,14 +30,14 @@ func Run(t *testing.T, store fence.Store) {
 		advance(t, "rising", math.MaxInt64, nil)
 		advance(t, "rising", math.MaxInt64-1, fence.ErrStale)
 	})
-	t.Run("resources are apart", func(t *testing.T) {
+	t.Run("resources are independent", func(t *testing.T) {
 		advance(t, "apart", 5, nil)
 		advance(t, "Apart", 1, nil)
 		advance(t, "apart ", 1, nil)
 		advance(t, "añd 日本 '; DROP TABLE sema_fence; --", 1, nil)
 		advance(t, "apart", 4, fence.ErrStale)
 	})
-	t.Run("one step", func(t *testing.T) { checkAtomic(t, store) })
+	t.Run("atomic", func(t *testing.T) { checkAtomic(t, store) })
 }
 
 // RunFences tests an empty store with concurrent holders. It complements Run.
@@ -52,7 +52,7 @@ func RunFences(t *testing.T, store fence.FenceStore) {
 		{"51", nil}, {"50,42", fence.ErrStale}, {"42", fence.ErrStale}, {"51", nil},
 		{"", sema.ErrInvalid}, {"52,52", sema.ErrInvalid}, {"{52}", sema.ErrInvalid},
 	} {
-		if err := store.AdvanceFence(t.Context(), "side by side", step.fence); !errors.Is(err, step.want) {
+		if err := store.AdvanceFence(t.Context(), "concurrent holders", step.fence); !errors.Is(err, step.want) {
 			t.Errorf("AdvanceFence(%q) = %v, want %v", step.fence, err, step.want)
 		}
 	}
@@ -60,12 +60,12 @@ func RunFences(t *testing.T, store fence.FenceStore) {
 		token uint64
 		want  error
 	}{{50, fence.ErrStale}, {51, nil}, {60, nil}, {51, fence.ErrStale}} {
-		if err := store.Advance(t.Context(), "side by side", step.token); !errors.Is(err, step.want) {
+		if err := store.Advance(t.Context(), "concurrent holders", step.token); !errors.Is(err, step.want) {
 			t.Errorf("Advance(%d) = %v, want %v", step.token, err, step.want)
 		}
 	}
-	if err := store.AdvanceFence(t.Context(), "side by side", "59,51"); !errors.Is(err, fence.ErrStale) {
-		t.Errorf("after a token alone: %v, want ErrStale", err)
+	if err := store.AdvanceFence(t.Context(), "concurrent holders", "59,51"); !errors.Is(err, fence.ErrStale) {
+		t.Errorf("after an exclusive holder: %v, want ErrStale", err)
 	}
 }
 
@@ -92,6 +92,6 @@ func checkAtomic(t *testing.T, store fence.Store) {
 	}
 	wait.Wait()
 	if err := store.Advance(t.Context(), "at once", workers*tokens-1); !errors.Is(err, fence.ErrStale) {
-		t.Errorf("after all, the token before the highest: %v, want ErrStale", err)
+		t.Errorf("the second-highest token at the end: %v, want ErrStale", err)
 	}
 }

@@ -28,13 +28,13 @@ func TestElapsedIncludesSuspension(t *testing.T) {
 	start := Now()
 	start.suspended -= time.Hour // as if the machine had been suspended for an hour since then
 	if d := start.Elapsed(); d < time.Hour-time.Second {
-		t.Fatalf("an hour of sleep counts as %v", d)
+		t.Fatalf("Elapsed = %v after an hour of suspension", d)
 	}
 	if d := Now().SuspendedSince(start); d < time.Hour-time.Second {
-		t.Fatalf("an hour of sleep is %v", d)
+		t.Fatalf("SuspendedSince = %v, want 1h", d)
 	}
 	if now := Now(); now.SuspendedSince(now) != 0 || now.Suspended() != 0 {
-		t.Fatal("it slept just now")
+		t.Fatal("got a suspension where there was none")
 	}
 }
 
@@ -71,7 +71,7 @@ func TestRawClockAdvances(t *testing.T) {
 		last = read()
 		least, most := last.before-first.after, last.after-first.before
 		if elapsed := last.raw - first.raw; elapsed < least-least/9-2*maxReading || elapsed > most+most/9+2*maxReading {
-			t.Fatalf("in %v to %v the raw clock went on by %v", least, most, elapsed)
+			t.Fatalf("in %v to %v the raw clock advanced by %v", least, most, elapsed)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestSlewedClock(t *testing.T) {
 		start, raw := Now(), Raw()
 		time.Sleep(10 * time.Second)
 		if d := start.Elapsed(); d != 11*time.Second || Raw()-raw != d {
-			t.Fatalf("10 s of a clock that is slewed slow by a tenth are %v, and by the raw clock %v", d, Raw()-raw)
+			t.Fatalf("after 10 s slewed by 10%%: Elapsed = %v, Raw advanced by %v, want 11s", d, Raw()-raw)
 		}
 	})
 }

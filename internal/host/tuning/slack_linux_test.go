@@ -67,7 +67,7 @@ func TestTimerSlack(t *testing.T) {
 	output, pid := process(t, "tuned")
 	want := fmt.Sprintf("itself %d %d [a b c] <nil>\n%d\nenv\n0\nstill %d %d [a b c] <nil>\n", pid, timerSlack, defaultSlack, pid, timerSlack)
 	if output != want {
-		t.Errorf("it says\n%s\nwant\n%s", output, want)
+		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestTimerSlack(t *testing.T) {
 func TestTimerSlackRestartsOnlyOnce(t *testing.T) {
 	output, pid := process(t, "tuned", restartedEnv+"=1")
 	if want := fmt.Sprintf("itself %d %d [a b c] <nil>\n", pid, defaultSlack); !strings.HasPrefix(output, want) {
-		t.Errorf("it says\n%s\nwant\n%s", output, want)
+		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestTimerSlackKeepsLargerInheritedSlack(t *testing.T) {
 			t.Fatal(err)
 		}
 		if words := strings.Fields(output); len(words) < 3 || !slices.Contains(words[:3], fmt.Sprint(3*timerSlack)) {
-			t.Errorf("%s: it says\n%s", as, output)
+			t.Errorf("%s: got\n%s", as, output)
 		}
 	}
 }
@@ -113,9 +113,9 @@ func TestTimerSlackWithoutRestart(t *testing.T) {
 	}
 	lines := strings.Split(string(out), "\n")
 	if len(lines) < 3 || lines[0] != lines[1] || strings.HasPrefix(lines[0], "files 100 ") {
-		t.Errorf("before and after it says\n%s", out)
+		t.Errorf("the file limit was not preserved:\n%s", out)
 	}
 	if want := fmt.Sprintf("itself %d %d [] <nil>", cmd.Process.Pid, defaultSlack); len(lines) < 3 || lines[2] != want {
-		t.Errorf("it says\n%s\nwant %s", out, want)
+		t.Errorf("got\n%s\nwant %s", out, want)
 	}
 }

@@ -33,12 +33,12 @@ func TestProcessors(t *testing.T) {
 		t.Setenv("GOMAXPROCS", c.env) // the runtime reads it at the start only
 		runtime.GOMAXPROCS(4)
 		if Processors(c.n); runtime.GOMAXPROCS(0) != c.want {
-			t.Errorf("Processors(%d) with $GOMAXPROCS=%q computes on %d processors, want %d", c.n, c.env, runtime.GOMAXPROCS(0), c.want)
+			t.Errorf("Processors(%d) with $GOMAXPROCS=%q sets GOMAXPROCS to %d, want %d", c.n, c.env, runtime.GOMAXPROCS(0), c.want)
 		}
 	}
 	runtime.GOMAXPROCS(1)
 	if Processors(0); runtime.GOMAXPROCS(0) != 1 {
-		t.Error("half of one processor is not one")
+		t.Error("GOMAXPROCS was not kept at 1")
 	}
 }
 
@@ -55,18 +55,18 @@ func TestProcessorsByHeap(t *testing.T) {
 		}
 	})
 	if runtime.GOMAXPROCS(0) != 2 {
-		t.Errorf("with a small heap it computes on %d processors, want 2", runtime.GOMAXPROCS(0))
+		t.Errorf("with a small heap it sets GOMAXPROCS to %d, want 2", runtime.GOMAXPROCS(0))
 	}
 	large := make([]byte, largeBytes)
 	runtime.GC()
 	if n := <-changed; n != 4 {
-		t.Errorf("with a large heap it computes on %d processors, want 4", n)
+		t.Errorf("with a large heap it sets GOMAXPROCS to %d, want 4", n)
 	}
 	runtime.KeepAlive(large)
 	large = nil
 	runtime.GC()
 	if n := <-changed; n != 2 {
-		t.Errorf("with a small heap again it computes on %d processors, want 2", n)
+		t.Errorf("with a small heap again it sets GOMAXPROCS to %d, want 2", n)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestProcessorsByHeapHasHysteresis(t *testing.T) {
 		changes bool
 	}{{smallBytes, false}, {largeBytes - 1, false}, {largeBytes, true}, {smallBytes, false}, {smallBytes - 1, true}, {largeBytes - 1, false}} {
 		if p.adjust(c.live) != c.changes {
-			t.Errorf("look %d at %d bytes: changed %v, want %v", i, c.live, !c.changes, c.changes)
+			t.Errorf("step %d at %d bytes: changed %v, want %v", i, c.live, !c.changes, c.changes)
 		}
 	}
 }

@@ -116,11 +116,11 @@ func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 		want  error
 		after time.Duration
 	}{
-		{"a stranger's", partial(1, maxAnonymousUnfinished-100), false, errStalled, nextBytesTime},
-		{"a stranger's that are too large", partial(2, maxAnonymousUnfinished-100), false, errUnfinished, 0},
-		{"a client's", partial(7, MaxMessageBytes), true, errStalled, nextBytesTime},
-		{"a client's that are too large", partial(9, MaxMessageBytes), true, errUnfinished, 0},
-		{"a client's that are too many", partial(maxPartial+1, 6), true, errUnfinished, 0},
+		{"unauthenticated, stalled", partial(1, maxAnonymousUnfinished-100), false, errStalled, nextBytesTime},
+		{"unauthenticated, too large", partial(2, maxAnonymousUnfinished-100), false, errUnfinished, 0},
+		{"authenticated, stalled", partial(7, MaxMessageBytes), true, errStalled, nextBytesTime},
+		{"authenticated, too large", partial(9, MaxMessageBytes), true, errUnfinished, 0},
+		{"authenticated, too many", partial(maxPartial+1, 6), true, errUnfinished, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
@@ -219,10 +219,10 @@ func TestResetsAreThrottled(t *testing.T) {
 		reset    int
 		min, max time.Duration
 	}{
-		{"calls that are answered", 20_000, 0, 0, 0},
-		{"every second is given up", 30_000, 2, 0, 0},
-		{"some at first", 100, 1, 0, 0},
-		{"all are given up", 10_000, 1, 4800 * time.Millisecond, 5 * time.Second},
+		{"no resets", 20_000, 0, 0, 0},
+		{"every other call is reset", 30_000, 2, 0, 0},
+		{"a few initial resets", 100, 1, 0, 0},
+		{"all calls are reset", 10_000, 1, 4800 * time.Millisecond, 5 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			conn := newConn(byteSource{r: bytes.NewReader(frames(t, c.calls, c.reset))}, New(Config{}))
@@ -253,7 +253,7 @@ func TestDelayedRejectionsPauseReads(t *testing.T) {
 		synctest.Wait()
 		go try()
 		if at := <-read; at != time.Second {
-			t.Errorf("read after %v, want 1s, when the first was told", at)
+			t.Errorf("read after %v, want 1s, when the first rejection was sent", at)
 		}
 		go conn.Delay(context.Background(), time.Hour)
 		synctest.Wait()
@@ -288,7 +288,7 @@ func TestConnClosesWhenCertificateExpires(t *testing.T) {
 		config.ServerName, config.NextProtos = "127.0.0.1", []string{"h2"}
 		_, _ = io.Copy(io.Discard, tls.Client(near, config))
 		if ends := config.Certificates[0].Leaf.NotAfter; time.Since(ends).Abs() > time.Second {
-			t.Errorf("it ends at %v, and the certificate at %v", time.Now(), ends)
+			t.Errorf("the connection closed at %v, want the certificate's expiry %v", time.Now(), ends)
 		}
 		_ = (<-served).Close()
 	})

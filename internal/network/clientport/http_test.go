@@ -85,12 +85,12 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 	}{
 		{"gRPC", false, nil, http2.ClientPreface, false},
 		{"HTTP", false, nil, request, true},
-		{"TLS where none is spoken", false, nil, "\x16\x03\x01\x06\xb8\x01", false},
+		{"TLS on a plaintext port", false, nil, "\x16\x03\x01\x06\xb8\x01", false},
 		{"gRPC over TLS", true, []string{"h2"}, http2.ClientPreface, false},
 		{"HTTP over TLS", true, []string{"http/1.1"}, request, true},
 		{"a browser", true, []string{"h2", "http/1.1"}, request, true},
-		{"gRPC over a TLS that offers nothing", true, nil, http2.ClientPreface, false},
-		{"HTTP over a TLS that offers nothing", true, nil, request, true},
+		{"gRPC over TLS without ALPN", true, nil, http2.ClientPreface, false},
+		{"HTTP over TLS without ALPN", true, nil, request, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ca := pkitest.New(t)
@@ -116,7 +116,7 @@ func TestBothProtocolsAtOnePort(t *testing.T) {
 				conn, ok = <-http
 			}
 			if !ok {
-				t.Fatalf("%s: it was given to the other server, or to none", tc.about)
+				t.Fatalf("%s: the connection did not reach the expected server", tc.about)
 			}
 			got := make([]byte, len(tc.sends))
 			if _, err := io.ReadFull(conn, got); err != nil || string(got) != tc.sends {
@@ -143,11 +143,11 @@ func TestSilentClientsAreNotDispatched(t *testing.T) {
 			}
 			for _, server := range []<-chan net.Conn{grpc, http} {
 				if conn := <-server; conn != nil {
-					t.Error("a server has it")
+					t.Error("the connection was dispatched to a server")
 				}
 			}
 			if took := time.Since(start); patient != (took == 10*time.Second) {
-				t.Errorf("it ended after %v", took)
+				t.Errorf("the connection closed after %v", took)
 			}
 		})
 	}
@@ -171,12 +171,12 @@ func TestHTTPConnClosesWhenCertificateExpires(t *testing.T) {
 		}
 		conn := <-accepted
 		if of := conn.(*HTTPConn).TLS(); of == nil || len(of.VerifiedChains) == 0 {
-			t.Error("it is not known who it is")
+			t.Error("the connection has no verified client certificate")
 		}
 		start := time.Now()
 		_, _ = io.Copy(io.Discard, conn)
 		if took := time.Since(start); (took - time.Hour).Abs() > time.Second {
-			t.Errorf("it ended after %v", took)
+			t.Errorf("the connection closed after %v", took)
 		}
 		_ = conn.Close()
 	})

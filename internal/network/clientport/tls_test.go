@@ -57,7 +57,7 @@ func connectUntrusted(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-cha
 	other.InsecureSkipVerify, other.NextProtos = true, []string{"h2"}
 	conn = tls.Client(raw, other)
 	if err := errors.Join(raw.SetDeadline(time.Now().Add(patience)), conn.Handshake()); err != nil {
-		t.Fatalf("TLS 1.3: the client should think that it is in: %v", err)
+		t.Fatalf("TLS 1.3: the client's handshake should succeed: %v", err)
 	}
 	<-log
 	return raw, conn, result
@@ -76,15 +76,15 @@ func TestRejectedClientReadsTheReason(t *testing.T) {
 	raw, conn, refused := connectUntrusted(t)
 	for range 50 {
 		if _, err := raw.Write([]byte("what a client says first")); err != nil {
-			t.Fatalf("it is reset before it has read why: %v", err)
+			t.Fatalf("the connection was reset before the client read the alert: %v", err)
 		}
 	}
 	if _, err := conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "unknown certificate authority") {
-		t.Errorf("it reads %v, want why it was refused", err)
+		t.Errorf("got %v, want the reason for the rejection", err)
 	}
 	_ = raw.Close()
 	if err := <-refused; err == nil {
-		t.Error("it was let in")
+		t.Error("the client was accepted")
 	}
 }
 
@@ -94,7 +94,7 @@ func TestRejectedConnectionIsClosed(t *testing.T) {
 		name    string
 		time    time.Duration
 		sending bool
-	}{{"it says nothing", 50 * time.Millisecond, false}, {"it talks on", patience, true}} {
+	}{{"idle client", 50 * time.Millisecond, false}, {"client keeps sending", patience, true}} {
 		t.Run(tc.name, func(t *testing.T) {
 			setHangupTime(t, tc.time)
 			raw, _, refused := connectUntrusted(t)
@@ -107,7 +107,7 @@ func TestRejectedConnectionIsClosed(t *testing.T) {
 				_, err = io.Copy(io.Discard, raw)
 			}
 			if errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Error("nobody has hung up")
+				t.Error("the server did not close the connection")
 			}
 			<-refused
 		})

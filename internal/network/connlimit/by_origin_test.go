@@ -49,22 +49,22 @@ func TestByOrigin(t *testing.T) {
 		conn := &connFrom{from: net.IP{10, 0, 0, from}}
 		fits := len(in) < limit || count(from)+1 < largest
 		if l.Full(conn.RemoteAddr()) == fits {
-			t.Fatalf("there is room: %v; it says otherwise", fits)
+			t.Fatalf("Full = %v, want the opposite", fits)
 		}
 		evicted := l.Add(&conn.entry, conn)
 		if l.Add(&conn.entry, conn) != nil && fits {
-			t.Fatal("it came twice")
+			t.Fatal("adding an entry twice evicted a connection")
 		}
 		switch {
 		case !fits && evicted != conn, fits && (evicted != nil) != (len(in) == limit):
-			t.Fatalf("with %d connections, and room %v, %v has to go", len(in), fits, evicted)
+			t.Fatalf("with %d connections and fits = %v, Add evicted %v", len(in), fits, evicted)
 		case !fits:
 			continue
 		case evicted != nil:
 			i := slices.Index(in, evicted.(*connFrom))
 			of := in[i].from[3]
 			if count(of) != largest || slices.ContainsFunc(in[i+1:], func(newer *connFrom) bool { return newer.from[3] == of }) {
-				t.Fatal("it is not the newest of those with most that has to go")
+				t.Fatal("the evicted connection is not the newest of the largest origin")
 			}
 			in = slices.Delete(in, i, i+1)
 		}
@@ -74,6 +74,6 @@ func TestByOrigin(t *testing.T) {
 		l.Remove(&conn.entry)
 	}
 	if l.size != 0 || len(l.origins) != 0 || len(l.largest) != 0 {
-		t.Errorf("when all have left: %d connections, %d origins, %d in the heap", l.size, len(l.origins), len(l.largest))
+		t.Errorf("after removing all: %d connections, %d origins, %d in the heap", l.size, len(l.origins), len(l.largest))
 	}
 }

@@ -55,10 +55,10 @@ func FuzzHello(f *testing.F) {
 		conn := &helloConn{input: bytes.NewReader(data)}
 		kind, err := raftport.ReadHello(conn)
 		if good := isValidHello(data); (err == nil) != good {
-			t.Fatalf("kind %d, %v, want welcome %v", kind, err, good)
+			t.Fatalf("kind %d, %v, want accepted = %v", kind, err, good)
 		}
 		if response := conn.response.Bytes(); len(response) > 1 || err == nil && !bytes.Equal(response, []byte{1}) || err != nil && bytes.Equal(response, []byte{1}) {
-			t.Fatalf("it is answered %x: %v", response, err)
+			t.Fatalf("got response %x with error %v", response, err)
 		}
 		if read := len(data) - conn.input.Len(); read > len(hello)+128 {
 			t.Fatalf("%d bytes were read", read)

@@ -40,7 +40,7 @@ func TestMuxSeparatesStreamKinds(t *testing.T) {
 
 func TestMuxRejectsInvalidHello(t *testing.T) {
 	m := newMux(t, 1)
-	t.Run("another cluster, who is told", func(t *testing.T) {
+	t.Run("another cluster", func(t *testing.T) {
 		_, err := newMux(t, 2).Dial(context.Background(), raftport.RaftStream, m.Addr().String(), "")
 		if err == nil || !strings.Contains(err.Error(), "belongs to another cluster") {
 			t.Fatal(err)
@@ -70,7 +70,7 @@ func TestMuxRejectsInvalidHello(t *testing.T) {
 			}
 			// A connection that is closed with unread data may also be reset.
 			if n, err := conn.Read(make([]byte, 1)); n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("a stranger was answered: %d bytes, %v", n, err)
+				t.Fatalf("got a response to an invalid hello: %d bytes, %v", n, err)
 			}
 		})
 	}
@@ -126,7 +126,7 @@ func TestMuxCloseEndsDials(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-ended; err == nil {
-		t.Fatal("a connection was made to nobody")
+		t.Fatal("Dial succeeded after Close")
 	}
 }
 
@@ -141,18 +141,18 @@ func TestMuxChecksTheMember(t *testing.T) {
 		member   string
 		want     string // substring of the error; "" for success
 	}{
-		{"a guest, of a node that knows nothing", 0, raftport.GuestStream, "", ""},
-		{"a node, of a node that knows nothing", 0, raftport.GRPCStream, "", "not a member"},
-		{"raft, of a node that knows nothing", 0, raftport.RaftStream, "n1", "not a member"},
-		{"a guest, before it is a member", known, raftport.GuestStream, "", ""},
-		{"a node, before it is a member", known, raftport.GRPCStream, "", ""},
-		{"raft, before it is a member", known, raftport.RaftStream, "n1", "not a member"},
+		{"discovery, cluster unknown", 0, raftport.GuestStream, "", ""},
+		{"gRPC, cluster unknown", 0, raftport.GRPCStream, "", "not a member"},
+		{"raft, cluster unknown", 0, raftport.RaftStream, "n1", "not a member"},
+		{"discovery, not yet a member", known, raftport.GuestStream, "", ""},
+		{"gRPC, not yet a member", known, raftport.GRPCStream, "", ""},
+		{"raft, not yet a member", known, raftport.RaftStream, "n1", "not a member"},
 		{"raft", admitted, raftport.RaftStream, "n1", ""},
-		{"raft, for the member it was with another disk", admitted, raftport.RaftStream, "n1@00", "another node"},
+		{"raft, for the same ID with a previous disk", admitted, raftport.RaftStream, "n1@00", "another node"},
 		{"raft, for another member", admitted, raftport.RaftStream, "n2", "another node"},
-		{"raft, for a name that is no member's", admitted, raftport.RaftStream, strings.Repeat("n", 129), "too long"},
-		{"a node, for whoever it is", admitted, raftport.GRPCStream, "", ""},
-		{"a node, for another member", admitted, raftport.GRPCStream, "n2", "another node"},
+		{"raft, for an overlong name", admitted, raftport.RaftStream, strings.Repeat("n", 129), "too long"},
+		{"gRPC, for any member", admitted, raftport.GRPCStream, "", ""},
+		{"gRPC, for another member", admitted, raftport.GRPCStream, "n2", "another node"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := raftport.NewMux(raftport.MuxConfig{Listener: listen(t)})
@@ -174,7 +174,7 @@ func TestMuxChecksTheMember(t *testing.T) {
 			}
 		})
 	}
-	t.Run("a member that starts again", func(t *testing.T) {
+	t.Run("a restarted member", func(t *testing.T) {
 		m := raftport.NewMux(raftport.MuxConfig{Listener: listen(t), Returning: true})
 		defer m.Close()
 		for _, known := range []bool{false, true} {
@@ -186,7 +186,7 @@ func TestMuxChecksTheMember(t *testing.T) {
 			}
 		}
 	})
-	t.Run("a node that is no member dials no member", func(t *testing.T) {
+	t.Run("a non-member cannot dial raft", func(t *testing.T) {
 		m := raftport.NewMux(raftport.MuxConfig{Listener: listen(t)})
 		defer m.Close()
 		m.Found([16]byte{1})
@@ -212,7 +212,7 @@ func TestUnacceptedStreamIsClosed(t *testing.T) {
 		defer conn.Close()
 		start := time.Now()
 		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) || time.Since(start) != 3*time.Second {
-			t.Errorf("it is not hung up on in time: %v after %v", err, time.Since(start))
+			t.Errorf("got %v after %v, want EOF after 3s", err, time.Since(start))
 		}
 	})
 }

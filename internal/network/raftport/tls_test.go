@@ -33,7 +33,7 @@ func invalidCerts(t *testing.T, ca *pkitest.CA) map[string]struct {
 		"a client's with the name":  {ca.Cert(func(r *pki.Request) { r.Server = false }), "not valid for server authentication"},
 		"a server's with the name":  {ca.Cert(func(r *pki.Request) { r.Client = false }), "incompatible key usage"},
 		"a node's without the name": {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"127.0.0.1"} }), "do not include node.sema"},
-		"of a host that is alike":   {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"node.sema.example.com"} }), "do not include node.sema"},
+		"for a similar host name":   {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"node.sema.example.com"} }), "do not include node.sema"},
 	}
 }
 
@@ -66,14 +66,14 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 		return err
 	}
 	if err := tryHandshake(t, func(*tls.Config) {}); err != nil {
-		t.Fatalf("who does as nodes do is not let in, so what follows shows nothing: %v", err)
+		t.Fatalf("a valid handshake failed, so the cases below would prove nothing: %v", err)
 	}
 	refused := func(name, why string, change func(*tls.Config)) {
 		t.Run(name, func(t *testing.T) {
 			if err := tryHandshake(t, change); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("it was let in, or left waiting: %v", err)
+				t.Fatalf("got %v, want a rejection", err)
 			}
-			waitUntil(t, "the log says "+why, func() bool { return strings.Contains(log.String(), why) })
+			waitUntil(t, "the log contains "+why, func() bool { return strings.Contains(log.String(), why) })
 			log.clear()
 		})
 	}
@@ -81,7 +81,7 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 		refused(name, s.why, func(c *tls.Config) { c.Certificates = []tls.Certificate{s.cert} })
 		t.Run("to a node that is "+name, func(t *testing.T) { expectServerRejected(t, ca, s.cert) })
 	}
-	refused("nothing to show", "didn't provide a certificate", func(c *tls.Config) { c.Certificates = nil })
+	refused("no certificate", "didn't provide a certificate", func(c *tls.Config) { c.Certificates = nil })
 	refused("an older TLS", "unsupported versions", func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 })
 	refused("another protocol", "unsupported application protocols", func(c *tls.Config) { c.NextProtos = []string{"h2"} })
 	refused("no protocol", "did not negotiate Sema's peer protocol", func(c *tls.Config) { c.NextProtos = nil })
@@ -122,7 +122,7 @@ func expectServerRejected(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 	conn, err := m.Dial(context.Background(), raftport.RaftStream, lis.Addr().String(), "")
 	if err == nil {
 		conn.Close()
-		t.Fatal("the node takes it for a node")
+		t.Fatal("the server's certificate was accepted")
 	}
 	t.Log(err)
 }
@@ -144,9 +144,9 @@ func TestTLSMismatchIsReported(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := tc.from.Dial(context.Background(), raftport.RaftStream, tc.to.Addr().String(), "")
 			if err == nil || !strings.Contains(err.Error(), tc.err) && !strings.Contains(err.Error(), "reset") {
-				t.Errorf("who dials learns %v", err)
+				t.Errorf("Dial returned %v", err)
 			}
-			waitUntil(t, "who is asked says it", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes uses TLS") })
+			waitUntil(t, "the accepting node logs the mismatch", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes uses TLS") })
 		})
 	}
 }
@@ -170,7 +170,7 @@ func TestRenewedPeerTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := dialBothWays(m, renewed); err == nil {
-		t.Fatal("another authority is believed")
+		t.Fatal("an unknown CA was trusted")
 	}
 	mu.Lock()
 	current = after.Config(nil)
@@ -179,7 +179,7 @@ func TestRenewedPeerTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := dialBothWays(m, old); err == nil {
-		t.Fatal("the authority from before is believed")
+		t.Fatal("the previous CA is still trusted")
 	}
 }
 
@@ -202,8 +202,8 @@ func TestDisconnectIsNotLogged(t *testing.T) {
 	if _, err := io.WriteString(invalid, strings.Repeat("nonsense", 20)); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the stranger is logged", func() bool { return strings.Contains(log.String(), invalid.LocalAddr().String()) })
+	waitUntil(t, "the invalid connection is logged", func() bool { return strings.Contains(log.String(), invalid.LocalAddr().String()) })
 	if strings.Count(log.String(), "rejected a connection") != 1 {
-		t.Errorf("not only the stranger is logged:\n%s", log)
+		t.Errorf("not only the invalid connection is logged:\n%s", log)
 	}
 }

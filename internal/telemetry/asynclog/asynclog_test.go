@@ -84,7 +84,7 @@ func TestLinesKeepTheirOrder(t *testing.T) {
 			flush()
 			lines := r.lines()
 			if len(lines) != 3000 || asynclog.Lost(log) != 0 {
-				t.Fatalf("%d lines came, %d were lost", len(lines), asynclog.Lost(log))
+				t.Fatalf("got %d lines, and %d were dropped", len(lines), asynclog.Lost(log))
 			}
 			for i, line := range lines {
 				if !strings.HasSuffix(line, fmt.Sprintf("node.part: line: n=%d", i)) {
@@ -119,10 +119,10 @@ func TestBlockedOutputDropsLines(t *testing.T) {
 				flush()
 				lines := r.lines()
 				if len(lines) != all-int(lost)+2 {
-					t.Fatalf("%d lines came of %d, and %d were lost", len(lines), all, lost)
+					t.Fatalf("got %d of %d lines, and %d were dropped", len(lines), all, lost)
 				}
 				if notice := lines[len(lines)-2]; !strings.Contains(notice, fmt.Sprintf("[ERROR] node: dropped log lines: the log output was too slow or blocked: lines=%d", lost)) {
-					t.Errorf("what was lost is told by %q", notice)
+					t.Errorf("got %q, want a report of the dropped lines", notice)
 				}
 				if last := lines[len(lines)-1]; !strings.HasSuffix(last, "node: the next") {
 					t.Errorf("the last line is %q", last)
@@ -166,10 +166,10 @@ func TestFlushTimesOut(t *testing.T) {
 		began := time.Now()
 		w.Flush(time.Second)
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("it waited for %v", took)
+			t.Errorf("Flush waited %v, want 1s", took)
 		}
 		if asynclog.Flush(time.Second, log); time.Since(began) != time.Second {
-			t.Error("a logger waits for what is its writer's")
+			t.Error("Flush waited for a logger whose output is a Writer")
 		}
 		read()
 		w.Flush(time.Second)
@@ -190,7 +190,7 @@ func TestOutputsShareAQueue(t *testing.T) {
 	}
 	errs.Flush(time.Minute)
 	if lines := r.lines(); len(lines) != 3 {
-		t.Errorf("%d lines came", len(lines))
+		t.Errorf("got %d lines, want 3", len(lines))
 	}
 }
 

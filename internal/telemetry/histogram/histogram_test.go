@@ -39,7 +39,7 @@ func TestSumOfLongDurations(t *testing.T) {
 		h.Observe(int64(day))
 	}
 	if got := time.Duration(h.Read().Sum / holds); got != day {
-		t.Errorf("%d days came to %v each", holds, got)
+		t.Errorf("the mean of %d values is %v, want 24h", holds, got)
 	}
 	full := histogram.New(1)
 	for range 2 {
@@ -47,7 +47,7 @@ func TestSumOfLongDurations(t *testing.T) {
 		full.Observe(2)
 	}
 	if got := full.Read().Sum; got != 2 {
-		t.Errorf("a sum that was full goes on at %v", got)
+		t.Errorf("got sum %v after overflow, want 2", got)
 	}
 }
 

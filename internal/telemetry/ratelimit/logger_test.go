@@ -19,14 +19,14 @@ func TestLoggerSuppressesFlood(t *testing.T) {
 		var log bytes.Buffer
 		limited := ratelimit.NewLogger(hclog.New(&hclog.LoggerOptions{Output: &log}))
 		for range 10_000 {
-			limited.Warn("turned away")
+			limited.Warn("rejected")
 		}
 		if lines := strings.Count(log.String(), "\n"); lines != 20 {
 			t.Errorf("%d lines", lines)
 		}
 		log.Reset()
 		time.Sleep(10 * time.Second) // of virtual time
-		limited.Warn("turned away")
+		limited.Warn("rejected")
 		if !strings.Contains(log.String(), "9980") {
 			t.Errorf("want 9980 in %s", log.String())
 		}

@@ -26,11 +26,11 @@ func TestLimiter(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // virtual
 		if n, omitted := passed(3); n != 1 || omitted != 8 {
-			t.Errorf("%d passed after a minute and told of %d others, want 1 and 8", n, omitted)
+			t.Errorf("%d passed after a minute with %d suppressed, want 1 and 8", n, omitted)
 		}
 		time.Sleep(time.Hour)
 		if n, _ := passed(10); n != 2 {
-			t.Errorf("%d of 10 passed after an hour, want 2: time does not add up", n)
+			t.Errorf("%d of 10 passed after an hour, want only the burst of 2", n)
 		}
 	})
 }

@@ -79,7 +79,7 @@ func TestHideKeys(t *testing.T) {
 			}
 		}
 		if got := secret.Hide(fmt.Sprintf("invalid tls-key %q: want a file", text)); got != `invalid tls-key "(not shown)\n": want a file` {
-			t.Errorf("%s: what is around it is lost: %s", name, got)
+			t.Errorf("%s: the surrounding text was lost: %s", name, got)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func TestErrorsNameLineAndCause(t *testing.T) {
 				err = decoder.Decode(new(yaml.Node))
 			}
 			if errors.Is(err, io.EOF) {
-				t.Errorf("%q has no fault", tc.text)
+				t.Errorf("%q parsed without an error", tc.text)
 				continue
 			}
 			err = textfile.Explain([]byte(tc.text), err)

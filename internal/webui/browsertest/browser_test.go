@@ -117,7 +117,7 @@ func (p tab) until(expression string) {
 	defer cancel()
 	if _, err := chromedp.Run(ctx, chromedp.Poll[bool](expression, chromedp.WithPollingInterval(20*time.Millisecond), chromedp.WithPollingTimeout(patience))); err != nil {
 		text, _ := chromedp.Run(p.ctx, chromedp.Evaluate[string](`document.body.innerText`))
-		p.Fatalf("never true: %s (%v). The page says:\n%s", expression, err, text)
+		p.Fatalf("never true: %s (%v). Page text:\n%s", expression, err, text)
 	}
 }
 

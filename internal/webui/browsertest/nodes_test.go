@@ -65,7 +65,7 @@ func (c nodes) leader() int {
 		}
 		select {
 		case <-late:
-			c.Fatal("no node leads")
+			c.Fatal("no leader was elected")
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
