@@ -111,7 +111,7 @@ func TestReload(t *testing.T) {
 	}
 	expect("gone", "z", 1, 2, true)
 	expect("still missing", "z", 0, 2, true)
-	write(t, file, strings.Repeat("#", access.MaxFileBytes+1))
+	write(t, file, strings.Repeat("#", access.MaxFileBytes)+"\n")
 	expect("too large", "z", 1, 2, true)
 	write(t, file, rulesFor("z"))
 	expect("back", "z", 1, 3, false)
@@ -160,7 +160,7 @@ func TestOpenRejectsInvalidFile(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "bad"), "rules: [")
 	for _, file := range []string{filepath.Join(dir, "none"), filepath.Join(dir, "bad"), dir} {
-		if c, err := access.Open(access.Config{File: file}); err == nil {
+		if c, err := access.Open(access.Config{File: file, Settle: settleTime}); err == nil {
 			c.Close()
 			t.Errorf("%s was opened", file)
 		}

@@ -2,6 +2,7 @@ package access_test
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // leaks reports whether text contains a part of the token that is long enough to be useful.
@@ -61,7 +63,8 @@ var filesWithMisplacedTokens = map[string]string{
 
 // Wherever in the file a token is, complete or in part, error messages do not repeat it.
 func TestMisplacedTokenIsNotShown(t *testing.T) {
-	token := string(access.NewToken())
+	// The token is fixed, because fragments are detected heuristically and a random one may look like a word.
+	token := secret.NewToken(sha256.Sum256([]byte("token")))
 	for form, text := range map[string]string{
 		"complete": token, "without its prefix": token[5:], "cut off": token[:len(token)-3], "cut short": token[:30],
 		"too long": token + "x", "in two": token[:30] + " " + token[30:],

@@ -1,7 +1,6 @@
 package fence_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/fence/internal/storetest"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A holder that stalls during its upload does not block the next one. Its handler, which is blocked
@@ -82,7 +82,7 @@ func TestStalledUploadBehindTimeoutMiddleware(t *testing.T) {
 	}{
 		"context": {func(next http.Handler) http.Handler { return within(time.Minute, next) }, http.StatusOK},
 		"http.TimeoutHandler": {func(next http.Handler) http.Handler {
-			long, short := http.TimeoutHandler(next, time.Hour, ""), http.TimeoutHandler(next, time.Second, "")
+			long, short := http.TimeoutHandler(next, time.Hour, ""), http.TimeoutHandler(next, testutil.Scale(50*time.Millisecond, time.Second), "")
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.ContentLength < 0 { // the old request, which only the gate may end
 					long.ServeHTTP(w, r)
@@ -198,7 +198,11 @@ func putWithToken(ctx context.Context, server *httptest.Server, client *http.Cli
 
 // This test covers how net/http alters or rejects the header before the gate sees it.
 func TestHeaderOverTheNetwork(t *testing.T) {
-	server := httptest.NewServer(new(fence.Gate).Wrap(echoToken))
+	testutil.Slow(t) // net/http lingers for 500 ms after a 431
+	t.Parallel()
+	server := httptest.NewUnstartedServer(new(fence.Gate).Wrap(echoToken))
+	server.Config.MaxHeaderBytes = 1 << 10 // small, so that the client can finish writing an oversized header
+	server.Start()
 	defer server.Close()
 	for _, c := range []struct {
 		value []string
@@ -209,7 +213,7 @@ func TestHeaderOverTheNetwork(t *testing.T) {
 		{[]string{"6"}, 412},
 		{[]string{"7", "7"}, 400},
 		{nil, 428},
-		{[]string{string(bytes.Repeat([]byte("7"), 2<<20))}, 431}, // rejected by net/http; see MaxHeaderBytes
+		{[]string{strings.Repeat("7", 16<<10)}, 431}, // rejected by net/http; see MaxHeaderBytes
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, server.URL, nil)
 		if err != nil {
@@ -281,7 +285,7 @@ func TestFormerHolderNeverRunsWithLaterOne(t *testing.T) {
 	h := gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Context().Value(insideKey{}).(func())()
 	}))
-	storetest.Concurrent(t, 1000, func(text string, inside func()) {
+	storetest.Concurrent(t, testutil.Scale(300, 1000), func(text string, inside func()) {
 		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), insideKey{}, inside), http.MethodPut, "/", nil)
 		fence.SetFence(r, text)
 		w := httptest.NewRecorder()

@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/fence/internal/storetest"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestAdmit(t *testing.T) {
@@ -43,6 +44,8 @@ func TestAdmit(t *testing.T) {
 // No current holder is rejected, and no late write is accepted after a write by a later holder. Late
 // writes therefore never exceed the permit limit or follow an exclusive holder.
 func TestRandomHistoriesAreSafe(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
 	for name, newResource := range map[string]func() func(storetest.Writer) bool{
 		"Admit": func() func(storetest.Writer) bool {
 			kept := ""
@@ -59,7 +62,7 @@ func TestRandomHistoriesAreSafe(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			storetest.Histories(t, 1000, newResource)
+			storetest.Histories(t, testutil.Scale(100, 1000), newResource)
 			storetest.LargePool(t, newResource())
 		})
 	}
@@ -74,6 +77,9 @@ func inMemory(t *testing.T) func(storetest.Writer) bool {
 // and those that docs/fencing.md describes for more than a hundred holders. If they no longer occur,
 // that section can be removed.
 func TestRandomHistoriesFindViolations(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	var refused, tooMany bool
 	for i := 0; i < 50_000 && !(refused && tooMany); i++ {

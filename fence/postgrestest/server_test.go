@@ -17,11 +17,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-)
 
-// require is a variable that makes the tests fail without PostgreSQL, instead of skipping them. CI
-// sets it.
-const require = "SEMA_REQUIRE_POSTGRES"
+	"github.com/semanode/sema/internal/testutil"
+)
 
 // server is a PostgreSQL server that listens on a socket in its own directory. Both are removed even if
 // the tests are killed, because the shell that starts the server cleans up when its standard input
@@ -149,11 +147,7 @@ func unprivileged(dir string) (*syscall.SysProcAttr, error) {
 // skipWithoutServer skips the test if there is no server, or fails it if one is required.
 func skipWithoutServer(t *testing.T) {
 	t.Helper()
-	switch {
-	case noServer == nil:
-	case os.Getenv(require) == "1":
-		t.Fatalf("%v, and %s=1", noServer, require)
-	default:
-		t.Skip(noServer)
+	if noServer != nil {
+		testutil.Missing(t, "POSTGRES", "%v", noServer)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // bodyHandlerFunc adapts a function to [bodyHandler].
@@ -131,6 +133,7 @@ func TestGuardRejectsForeignSites(t *testing.T) {
 
 // An oversized body is rejected, even if its length is not known in advance.
 func TestGuardLimitsBodySize(t *testing.T) {
+	testutil.Slow(t) // net/http lingers for 500 ms after an oversized body
 	t.Parallel()
 	server := httptest.NewServer(newGuard(nil, nil, echo))
 	defer server.Close()

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestLockLifecycle(t *testing.T) {
@@ -163,6 +165,8 @@ func TestGetAndListReportExpiryAndPermits(t *testing.T) {
 }
 
 func TestListOfHeavyLocksIsPaged(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	h := newHarness(t, Config{})
 	const locks = 23

@@ -7,15 +7,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestInterruptReturnsPartialResult(t *testing.T) {
 	for _, rate := range []float64{0, 1000} {
 		t.Run(fmt.Sprint("rate ", rate), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newService(callsTaking(ms))
 				ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 				defer cancel()
@@ -37,7 +39,7 @@ func TestInterruptReturnsPartialResult(t *testing.T) {
 // The run is interrupted while calls hang, before anything was measured. It must end soon, with a
 // result and no errors.
 func TestInterruptWhileCallsHang(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newService(func(op string, at time.Duration) (time.Duration, error) {
 			if op == "acquire" {
 				return time.Hour, nil
@@ -59,7 +61,7 @@ func TestInterruptWhileCallsHang(t *testing.T) {
 }
 
 func TestInterruptDuringSetup(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newService(callsTaking(5 * time.Second))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -74,6 +76,7 @@ func TestInterruptDuringSetup(t *testing.T) {
 // Run waits for units that are still running at the end. Those that exceed Config.Patience fail, unless
 // they are waiting in a queue.
 func TestLastUnitsAreAwaited(t *testing.T) {
+	testutil.Slow(t)
 	hang := func(d time.Duration) func(string, time.Duration) (time.Duration, error) {
 		return func(op string, at time.Duration) (time.Duration, error) {
 			if (op == "acquire" || op == "lock") && at >= 9*time.Second && at < 10*time.Second {
@@ -94,7 +97,7 @@ func TestLastUnitsAreAwaited(t *testing.T) {
 		{"too late in a queue", load.Handoff, 12 * time.Second, 0, 2, 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := mustRun(t, newService(hang(test.hang)), load.Config{Mode: test.mode, Workers: 2, Duration: 10 * time.Second})
 				if r.Errors != test.errors || r.Unfinished != test.unfinished {
 					t.Errorf("%+v", r)
@@ -114,7 +117,7 @@ func TestLastUnitsAreAwaited(t *testing.T) {
 // The clean-up has a time limit of its own. If it fails, Run returns the result together with an
 // error.
 func TestCleanUpIsBounded(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newService(func(op string, at time.Duration) (time.Duration, error) {
 			if op == "release" {
 				return time.Hour, nil
@@ -133,7 +136,7 @@ func TestCleanUpIsBounded(t *testing.T) {
 }
 
 func TestDialFails(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newService(callsTaking(ms))
 		refused := errors.New("refused")
 		var dialed []int

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema/internal/load"
@@ -175,12 +174,6 @@ func (l *locker) Close() error {
 	defer l.mu.Unlock()
 	l.closed++
 	return nil
-}
-
-// inVirtualTime runs a test in virtual time. It fails if a goroutine is left at the end.
-func inVirtualTime(t *testing.T, test func(t *testing.T)) {
-	t.Helper()
-	synctest.Test(t, test)
 }
 
 // mustRun runs a load, and fails the test if it returns an error or leaves a lock behind.

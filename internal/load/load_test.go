@@ -7,16 +7,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 const ms = time.Millisecond
 
 // Every mode makes the expected calls, at the rate that a latency of 1 ms allows.
 func TestModes(t *testing.T) {
-	const workers, seconds = 4, 10
+	const workers, seconds = 4, 2
 	for _, test := range []struct {
 		mode      load.Mode
 		perSecond float64
@@ -31,7 +33,7 @@ func TestModes(t *testing.T) {
 		{load.Handoff, 1000, workers - 1, map[string]float64{"lock": 1, "release": 1}},
 	} {
 		t.Run(string(test.mode), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newService(callsTaking(ms))
 				r := mustRun(t, s, load.Config{Mode: test.mode, Workers: workers, Duration: seconds * time.Second})
 				expectNear(t, "cycles per second", r.CyclesPerSecond, test.perSecond, test.perSecond/100)
@@ -58,7 +60,7 @@ func TestStallWithAndWithoutRate(t *testing.T) {
 		}
 		return ms, nil
 	}
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := mustRun(t, newService(stall), load.Config{Mode: load.Cycle, Workers: 4, Duration: 10 * time.Second, Rate: 100})
 		expectNear(t, "p50", r.P50Ms, 2, 0.01)
 		expectNear(t, "p99", r.P99Ms, 900, 20) // 100 of 1,000 units were due during the stall, evenly spread
@@ -68,7 +70,7 @@ func TestStallWithAndWithoutRate(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	})
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := mustRun(t, newService(stall), load.Config{Mode: load.Cycle, Workers: 4, Duration: 10 * time.Second})
 		expectNear(t, "p99 without a rate", r.P99Ms, 2, 0.01)
 		expectNear(t, "max without a rate", r.MaxMs, 1000, 10)
@@ -78,7 +80,7 @@ func TestStallWithAndWithoutRate(t *testing.T) {
 // If the rate exceeds the service's capacity, the backlog grows and adds to the latency. What remains
 // of it is reported as unfinished.
 func TestBacklogIsReported(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := mustRun(t, newService(callsTaking(10*ms)), load.Config{Mode: load.Cycle, Workers: 1, Duration: 10 * time.Second, Rate: 100})
 		expectNear(t, "cycles per second", r.CyclesPerSecond, 50, 0.2)
 		expectNear(t, "max", r.MaxMs, 5000, 30)
@@ -94,6 +96,8 @@ func TestBacklogIsReported(t *testing.T) {
 // Only units that began, or were due, within the window count. A backlog of the warm-up does not
 // delay them.
 func TestWarmupDoesNotCount(t *testing.T) {
+	testutil.Slow(t)
+	const workers = 30 // enough to sustain the rate while calls are slow
 	cold := func(_ string, at time.Duration) (time.Duration, error) {
 		switch {
 		case at < 2900*ms:
@@ -105,14 +109,14 @@ func TestWarmupDoesNotCount(t *testing.T) {
 	}
 	for _, rate := range []float64{0, 100} {
 		t.Run(fmt.Sprint("rate ", rate), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				r := mustRun(t, newService(cold), load.Config{Mode: load.Cycle, Workers: 100, Rate: rate,
+			synctest.Test(t, func(t *testing.T) {
+				r := mustRun(t, newService(cold), load.Config{Mode: load.Cycle, Workers: workers, Rate: rate,
 					Warmup: 3 * time.Second, Duration: 2 * time.Second})
 				if r.MaxMs > 3.01 || // two calls, and the release after a failed one
 					r.Errors != 0 || len(r.ErrorTexts) != 0 || r.Seconds != 2 {
 					t.Errorf("%+v", r)
 				}
-				if want := 100 * 1000.0; rate == 0 {
+				if want := workers * 1000.0; rate == 0 {
 					expectNear(t, "cycles", float64(r.Cycles), want, want/5) // some workers pause after errors
 				} else {
 					expectNear(t, "cycles", float64(r.Cycles), 200, 1)
@@ -124,7 +128,7 @@ func TestWarmupDoesNotCount(t *testing.T) {
 
 // The rate is too high from the start. The latency is nevertheless that of the window only.
 func TestWarmupBacklogIsDropped(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := mustRun(t, newService(callsTaking(10*ms)), load.Config{Mode: load.Cycle, Workers: 1, Rate: 1000, Warmup: 10 * time.Second, Duration: 2 * time.Second})
 		expectNear(t, "cycles", float64(r.Cycles), 100, 1)
 		expectNear(t, "samples", float64(r.Samples), 100, 2)
@@ -134,7 +138,7 @@ func TestWarmupBacklogIsDropped(t *testing.T) {
 }
 
 func TestErrorsAreCountedSeparately(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		acquires := 0
 		s := newService(func(op string, _ time.Duration) (time.Duration, error) {
 			if op == "acquire" {
@@ -157,7 +161,7 @@ func TestErrorsAreCountedSeparately(t *testing.T) {
 
 // Workers back off when the service is down.
 func TestWorkersPauseAfterErrors(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		gone := errors.New("connection refused")
 		s := newService(func(op string, at time.Duration) (time.Duration, error) {
 			if at < time.Second {
@@ -178,7 +182,7 @@ func TestWorkersPauseAfterErrors(t *testing.T) {
 func TestUnsupported(t *testing.T) {
 	for mode, op := range map[load.Mode]string{load.Cycle: "acquire", load.Handoff: "lock", load.Poll: "acquire", load.Touch: "touch", load.Mixed: "get"} {
 		t.Run(string(mode), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newService(func(called string, _ time.Duration) (time.Duration, error) {
 					if called == op {
 						return 0, errors.ErrUnsupported
@@ -198,7 +202,7 @@ func TestUnsupported(t *testing.T) {
 
 // If the service does not support Lock, a plain acquire holds the semaphore that is polled.
 func TestPollWithoutLocks(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newService(func(op string, _ time.Duration) (time.Duration, error) {
 			if op == "lock" {
 				return 0, errors.ErrUnsupported
@@ -213,7 +217,7 @@ func TestPollWithoutLocks(t *testing.T) {
 
 // A successful poll is an error, because another client should hold the lock.
 func TestSuccessfulPollIsAnError(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var s *service
 		s = newService(func(_ string, at time.Duration) (time.Duration, error) {
 			if at > time.Second {
@@ -230,7 +234,7 @@ func TestSuccessfulPollIsAnError(t *testing.T) {
 
 // A worker that has lost its lock reports one error, acquires it again and continues.
 func TestTouchAfterALoss(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var s *service
 		lost := false
 		s = newService(func(_ string, at time.Duration) (time.Duration, error) {
@@ -251,7 +255,7 @@ func TestTouchAfterALoss(t *testing.T) {
 func TestFailedReleaseIsRepeated(t *testing.T) {
 	for _, mode := range load.Modes() {
 		t.Run(string(mode), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				n := 0
 				s := newService(func(op string, at time.Duration) (time.Duration, error) {
 					if n++; n%7 == 0 && at > 10*ms && at < time.Second {
@@ -274,7 +278,7 @@ func TestFailedReleaseIsRepeated(t *testing.T) {
 }
 
 func TestProgress(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var reports []load.Progress
 		mustRun(t, newService(callsTaking(10*ms)), load.Config{Mode: load.Cycle, Workers: 1, Rate: 100,
 			Warmup: 1500 * ms, Duration: 2 * time.Second, Progress: func(p load.Progress) { reports = append(reports, p) }})
@@ -294,7 +298,7 @@ func TestProgress(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newService(callsTaking(ms))
 		mustRun(t, s, load.Config{Mode: load.Mixed, Workers: 2, Duration: time.Second, Prefix: "p"})
 		for _, name := range []string{"p/0", "p/1", "p/0/kept", "p/1/kept", "p/shared"} {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestElapsedRunsWithTheClock(t *testing.T) {
@@ -45,7 +47,7 @@ func TestSuspendedIsStable(t *testing.T) {
 	var busy sync.WaitGroup
 	for range 4 * runtime.GOMAXPROCS(0) {
 		busy.Go(func() {
-			for range 20_000 {
+			for range testutil.Scale(2000, 20_000) {
 				if now := suspended(); now != first {
 					t.Errorf("suspended for %v, then for %v", first, now)
 					return
@@ -58,6 +60,7 @@ func TestSuspendedIsStable(t *testing.T) {
 
 // The raw clock and Go's clock advance together, apart from a slew of up to 10%.
 func TestRawClockAdvances(t *testing.T) {
+	testutil.Slow(t)
 	type reading struct{ before, raw, after time.Duration }
 	read := func() (r reading) {
 		r.before = time.Since(processStart)

@@ -3,6 +3,9 @@ package tuning
 import (
 	"runtime"
 	"testing"
+	"testing/synctest"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Without the floor, a process with a small heap collects at 4 MB.
@@ -43,7 +46,9 @@ func TestProcessors(t *testing.T) {
 }
 
 // A node with a large heap uses all processors, until the heap is small again.
-func TestProcessorsByHeap(t *testing.T) {
+func TestProcessorsByHeap(t *testing.T) { synctest.Test(t, testProcessorsByHeap) }
+
+func testProcessorsByHeap(t *testing.T) {
 	before := runtime.GOMAXPROCS(4)
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
 	t.Setenv("GOMAXPROCS", "")
@@ -59,13 +64,13 @@ func TestProcessorsByHeap(t *testing.T) {
 	}
 	large := make([]byte, largeBytes)
 	runtime.GC()
-	if n := <-changed; n != 4 {
+	if n := testutil.Receive(t, "a change of GOMAXPROCS", changed); n != 4 {
 		t.Errorf("with a large heap it sets GOMAXPROCS to %d, want 4", n)
 	}
 	runtime.KeepAlive(large)
 	large = nil
 	runtime.GC()
-	if n := <-changed; n != 2 {
+	if n := testutil.Receive(t, "a change of GOMAXPROCS", changed); n != 2 {
 		t.Errorf("with a small heap again it sets GOMAXPROCS to %d, want 2", n)
 	}
 }

@@ -12,12 +12,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
-
-// patience is how long to wait before a test fails: far longer than anything takes, even with the
-// race detector on a busy machine.
-const patience = 2 * time.Minute
 
 // logged is closed when something is logged.
 type logged chan struct{}
@@ -56,7 +53,7 @@ func connectUntrusted(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-cha
 	other := pkitest.New(t).Config(pkitest.AsClient)
 	other.InsecureSkipVerify, other.NextProtos = true, []string{"h2"}
 	conn = tls.Client(raw, other)
-	if err := errors.Join(raw.SetDeadline(time.Now().Add(patience)), conn.Handshake()); err != nil {
+	if err := errors.Join(raw.SetDeadline(time.Now().Add(testutil.Timeout)), conn.Handshake()); err != nil {
 		t.Fatalf("TLS 1.3: the client's handshake should succeed: %v", err)
 	}
 	<-log
@@ -72,7 +69,7 @@ func setHangupTime(t *testing.T, d time.Duration) {
 // The connection stays open until a rejected client has read the reason. With TLS 1.3 the client may
 // already be sending by then.
 func TestRejectedClientReadsTheReason(t *testing.T) {
-	setHangupTime(t, patience)
+	setHangupTime(t, testutil.Timeout)
 	raw, conn, refused := connectUntrusted(t)
 	for range 50 {
 		if _, err := raw.Write([]byte("what a client says first")); err != nil {
@@ -94,7 +91,7 @@ func TestRejectedConnectionIsClosed(t *testing.T) {
 		name    string
 		time    time.Duration
 		sending bool
-	}{{"idle client", 50 * time.Millisecond, false}, {"client keeps sending", patience, true}} {
+	}{{"idle client", 50 * time.Millisecond, false}, {"client keeps sending", testutil.Timeout, true}} {
 		t.Run(tc.name, func(t *testing.T) {
 			setHangupTime(t, tc.time)
 			raw, _, refused := connectUntrusted(t)

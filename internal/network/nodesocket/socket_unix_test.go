@@ -18,7 +18,7 @@ import (
 func TestOneProcessHasTheSocket(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 30))
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o750), os.Chmod(dir, 0o750)); err != nil { // whatever the umask
 		t.Fatal(err)
 	}
 	dial := func() error {

@@ -1,24 +1,18 @@
 package raftport_test
 
 import (
-	"bytes"
 	"crypto/tls"
 	"net"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 
 	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// patience is how long to wait before a test fails: far longer than anything takes, even with the
-// race detector on a busy machine.
-const patience = 2 * time.Minute
 
 // hello is the hello of a node of cluster 1.
 var hello = append([]byte("SEMA\x02\x01\x01"), make([]byte, 16)...)
@@ -43,9 +37,9 @@ func newMux(t *testing.T, cluster byte) *raftport.Mux {
 }
 
 // newTLSMux returns a mux with TLS, and its log.
-func newTLSMux(t *testing.T, config *tls.Config) (*raftport.Mux, *logBuffer) {
+func newTLSMux(t *testing.T, config *tls.Config) (*raftport.Mux, *testutil.Buffer) {
 	t.Helper()
-	log := &logBuffer{}
+	log := &testutil.Buffer{}
 	cfg := raftport.MuxConfig{Listener: listen(t), Logger: hclog.New(&hclog.LoggerOptions{Output: log})}
 	if config != nil {
 		cfg.TLS = func() *tls.Config { return config }
@@ -55,44 +49,4 @@ func newTLSMux(t *testing.T, config *tls.Config) (*raftport.Mux, *logBuffer) {
 	m.Admit("n1")
 	t.Cleanup(func() { m.Close() })
 	return m, log
-}
-
-// waitUntil waits until a condition holds, and fails the test with its name if it does not.
-func waitUntil(t testing.TB, condition string, holds func() bool) {
-	t.Helper()
-	late := time.NewTimer(patience)
-	defer late.Stop()
-	again := time.NewTicker(5 * time.Millisecond)
-	defer again.Stop()
-	for !holds() {
-		select {
-		case <-late.C:
-			t.Fatalf("not within %v: %s", patience, condition)
-		case <-again.C:
-		}
-	}
-}
-
-// logBuffer is a log that tests can read.
-type logBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
-}
-
-func (l *logBuffer) clear() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.buf.Reset()
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestMuxSeparatesStreamKinds(t *testing.T) {
@@ -65,7 +66,7 @@ func TestMuxRejectsInvalidHello(t *testing.T) {
 			if _, err := conn.Write([]byte(hello)); err != nil {
 				t.Fatal(err)
 			}
-			if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+			if err := conn.SetReadDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 				t.Fatal(err)
 			}
 			// A connection that is closed with unread data may also be reset.
@@ -93,7 +94,7 @@ func TestMuxCloseBreaksConnections(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
@@ -56,7 +57,7 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 			return err
 		}
 		defer conn.Close()
-		if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := conn.Write(hello); err != nil {
@@ -70,11 +71,11 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 	}
 	refused := func(name, why string, change func(*tls.Config)) {
 		t.Run(name, func(t *testing.T) {
+			start := len(log.String())
 			if err := tryHandshake(t, change); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Fatalf("got %v, want a rejection", err)
 			}
-			waitUntil(t, "the log contains "+why, func() bool { return strings.Contains(log.String(), why) })
-			log.clear()
+			testutil.Until(t, "the log contains "+why, func() bool { return strings.Contains(log.String()[start:], why) })
 		})
 	}
 	for name, s := range invalidCerts(t, ca) {
@@ -110,7 +111,7 @@ func expectServerRejected(t *testing.T, ca *pkitest.CA, cert tls.Certificate) {
 			if err != nil {
 				return
 			}
-			_ = conn.SetDeadline(time.Now().Add(patience))
+			_ = conn.SetDeadline(time.Now().Add(testutil.Timeout))
 			if _, err := io.ReadFull(conn, make([]byte, len(hello))); err == nil {
 				_, _ = conn.Write([]byte{1}) // codeOK
 			}
@@ -136,7 +137,7 @@ func TestTLSMismatchIsReported(t *testing.T) {
 		name     string
 		from, to *raftport.Mux
 		err      string
-		log      *logBuffer // of the node that is dialled
+		log      *testutil.Buffer // of the node that is dialled
 	}{
 		{"plain text to TLS", plain, secure, "one of the two nodes uses TLS", secureLog},
 		{"TLS to plain text", secure, plain, "check that it uses TLS", plainLog},
@@ -146,7 +147,7 @@ func TestTLSMismatchIsReported(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), tc.err) && !strings.Contains(err.Error(), "reset") {
 				t.Errorf("Dial returned %v", err)
 			}
-			waitUntil(t, "the accepting node logs the mismatch", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes uses TLS") })
+			testutil.Until(t, "the accepting node logs the mismatch", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes uses TLS") })
 		})
 	}
 }
@@ -202,8 +203,8 @@ func TestDisconnectIsNotLogged(t *testing.T) {
 	if _, err := io.WriteString(invalid, strings.Repeat("nonsense", 20)); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the invalid connection is logged", func() bool { return strings.Contains(log.String(), invalid.LocalAddr().String()) })
+	testutil.Until(t, "the invalid connection is logged", func() bool { return strings.Contains(log.String(), invalid.LocalAddr().String()) })
 	if strings.Count(log.String(), "rejected a connection") != 1 {
-		t.Errorf("not only the invalid connection is logged:\n%s", log)
+		t.Errorf("want only the invalid connection to be logged:\n%s", log)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/text/secret"
 )
 
@@ -34,7 +35,7 @@ func leaks(text, hidden string) bool {
 
 // A token is hidden, whatever is around it.
 func TestHideTokens(t *testing.T) {
-	for n := range 200 {
+	for n := range testutil.Scale(50, 200) {
 		token := newToken(n)
 		digits := strings.TrimPrefix(token, secret.TokenPrefix)
 		for _, text := range []string{
@@ -63,6 +64,7 @@ func TestHideTokens(t *testing.T) {
 // Private keys of every kind are hidden: complete, truncated and without their first line, also
 // when they are quoted or on a single line.
 func TestHideKeys(t *testing.T) {
+	testutil.Slow(t) // generates an RSA key
 	for name, block := range keys(t) {
 		text := string(pem.EncodeToMemory(block))
 		body := strings.SplitN(text, "\n", 2)[1]

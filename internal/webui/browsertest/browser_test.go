@@ -13,10 +13,9 @@ import (
 
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
-)
 
-// require is a variable that makes the tests fail without a browser, instead of skipping them. CI sets it.
-const require = "SEMA_REQUIRE_CHROMIUM"
+	"github.com/semanode/sema/internal/testutil"
+)
 
 var (
 	browser   context.Context // parent context of all tabs
@@ -80,12 +79,8 @@ type tab struct {
 // open opens url in a new tab. An uncaught exception in the page fails the test.
 func open(t *testing.T, url string, before ...action) tab {
 	t.Helper()
-	switch {
-	case noBrowser == nil:
-	case os.Getenv(require) == "1":
-		t.Fatalf("%v, and %s=1", noBrowser, require)
-	default:
-		t.Skip(noBrowser)
+	if noBrowser != nil {
+		testutil.Missing(t, "CHROMIUM", "%v", noBrowser)
 	}
 	ctx, cancel := chromedp.NewContext(browser)
 	t.Cleanup(cancel)
