@@ -84,5 +84,6 @@ func (set *clientSet) limitError(id *Identity, now time.Time) error {
 	if len(set.previous) == 0 {
 		wait += ClientRetention
 	}
-	return &sema.LimitError{Of: "clients for identity " + id.name, Most: uint64(id.limits.Clients), RetryAfter: (wait + time.Second - 1).Truncate(time.Second)}
+	return &sema.LimitError{Of: "clients for identity " + id.name, Most: uint64(id.limits.Clients),
+		RetryAfter: (wait + time.Second - 1).Truncate(time.Second)}
 }

@@ -41,7 +41,8 @@ func Parse(data []byte) (*Policy, error) {
 		return nil, err
 	}
 	p := &parser{groups: map[string]group{}, names: map[string]string{}, certNames: map[certName]string{}, hashes: map[Hash]string{},
-		policy: &Policy{identities: map[string]*Identity{}, byToken: map[uint64][]credential{}, byName: map[certName]*Identity{}, sum: sha256.Sum256(data)}}
+		policy: &Policy{identities: map[string]*Identity{}, byToken: map[uint64][]credential{},
+			byName: map[certName]*Identity{}, sum: sha256.Sum256(data)}}
 	p.file(root)
 	if p.errs != nil {
 		return nil, errors.Join(p.errs...)
@@ -116,7 +117,8 @@ func (p *parser) reject(line int, path, value, limit string) {
 	if value = secret.Suspect(value); len(value) > 128 {
 		value = value[:128] + "..."
 	}
-	p.errs = append(p.errs, &sema.InvalidError{Field: fmt.Sprintf("line %d: %s", line, secret.Suspect(path)), Value: value, Limit: secret.Suspect(limit)})
+	p.errs = append(p.errs, &sema.InvalidError{Field: fmt.Sprintf("line %d: %s", line, secret.Suspect(path)),
+		Value: value, Limit: secret.Suspect(limit)})
 }
 
 // section pairs a key of a mapping with the function that reads its value.
@@ -183,7 +185,8 @@ func (p *parser) text(n *yaml.Node, path string) (string, bool) {
 		return "", false
 	}
 	if secret.IsToken(n.Value) || secret.IsToken(secret.TokenPrefix+n.Value) {
-		p.reject(n.Line, path, secret.Hidden, "a value that is not an access token: revoke this token, because anyone who can read the file can use it")
+		p.reject(n.Line, path, secret.Hidden,
+			"a value that is not an access token: revoke this token, because anyone who can read the file can use it")
 		return "", false
 	}
 	return n.Value, true

@@ -126,7 +126,8 @@ func (p *parser) token(n *yaml.Node, path string, id *Identity) {
 	case n.Kind != yaml.ScalarNode || n.ShortTag() == "!!null":
 		p.reject(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
 	case !ok && hashOrHidden(n.Value) == secret.Hidden:
-		p.reject(n.Line, path, secret.Hidden, `the hash that "semanode token new" prints, not the token itself: revoke this token, because it is no longer secret`)
+		p.reject(n.Line, path, secret.Hidden,
+			`the hash that "semanode token new" prints, not the token itself: revoke this token, because it is no longer secret`)
 	case !ok:
 		p.reject(n.Line, path, n.Value, "sha256: followed by 64 lowercase hexadecimal digits")
 	case p.hashes[hash] != "":
@@ -248,7 +249,8 @@ func (p *parser) build() {
 		for right := range Admin {
 			id.names[right] = newPrefixes(granted[id][right])
 			if n := len(id.names[right]); n > MaxPrefixes {
-				p.reject(1, "rules", fmt.Sprintf("%d name prefixes with the permission %v for %s", n, right, id.name), fmt.Sprintf("at most %d", MaxPrefixes))
+				p.reject(1, "rules", fmt.Sprintf("%d name prefixes with the permission %v for %s", n, right, id.name),
+					fmt.Sprintf("at most %d", MaxPrefixes))
 			}
 		}
 	}

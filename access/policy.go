@@ -198,5 +198,6 @@ func unauthenticated(why string) error { return fmt.Errorf("%w: %s", sema.ErrUna
 
 // tooManyRequests returns the error for a request that exceeds the rate limit.
 func tooManyRequests(id *Identity, wait time.Duration) error {
-	return &sema.LimitError{Of: "requests per second for identity " + id.name, Most: uint64(id.limits.Requests), RetryAfter: wait.Round(time.Millisecond)}
+	return &sema.LimitError{Of: "requests per second for identity " + id.name, Most: uint64(id.limits.Requests),
+		RetryAfter: wait.Round(time.Millisecond)}
 }

@@ -28,7 +28,8 @@ func ParseToken(text string) (Token, error) {
 	if secret.IsToken(text) {
 		return Token(text), nil
 	}
-	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden, Limit: `a complete token from "semanode token new": sema_ followed by 48 characters`}
+	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden,
+		Limit: `a complete token from "semanode token new": sema_ followed by 48 characters`}
 }
 
 // Hash returns the token's hash, which the access file stores instead of the token.

@@ -112,7 +112,8 @@ func (g *Gate) advance(ctx context.Context, resource string, fence list) error {
 	} else if ok {
 		err = fences.AdvanceFence(ctx, resource, fence.String())
 	} else {
-		err = &sema.InvalidError{Field: Header, Value: fence.String(), Limit: "a single token: the gate's Store does not implement fence.FenceStore"}
+		err = &sema.InvalidError{Field: Header, Value: fence.String(),
+			Limit: "a single token: the gate's Store does not implement fence.FenceStore"}
 	}
 	if cause := context.Cause(ctx); cause != nil {
 		return cause

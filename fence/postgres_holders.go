@@ -102,7 +102,8 @@ func parseRow(resource, fence string) (list, error) {
 // one, the error matches ErrStale.
 func (p Postgres) isCurrent(ctx context.Context, resource string, number uint64) (bool, error) {
 	var beside int64
-	err := p.DB.QueryRowContext(ctx, "SELECT beside FROM sema_fence_holder WHERE resource = $1 AND number = $2", resource, int64(number)).Scan(&beside)
+	err := p.DB.QueryRowContext(ctx, "SELECT beside FROM sema_fence_holder WHERE resource = $1 AND number = $2",
+		resource, int64(number)).Scan(&beside)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return false, nil
@@ -141,11 +142,13 @@ func Enter(ctx context.Context, tx *sql.Tx, resource, fence string) error {
 		return nil
 	}
 	var advanced bool
-	if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM sema_fence WHERE resource = $1 AND token >= $2)", resource, int64(incoming[0])).Scan(&advanced); err != nil {
+	if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM sema_fence WHERE resource = $1 AND token >= $2)",
+		resource, int64(incoming[0])).Scan(&advanced); err != nil {
 		return fmt.Errorf("fence: look up the newest holder of %q: %w", resource, err)
 	}
 	if !advanced {
-		return fmt.Errorf("fence: holder %d is not registered for %q: call Postgres.AdvanceFence before the transaction", incoming[0], resource)
+		return fmt.Errorf("fence: holder %d is not registered for %q: call Postgres.AdvanceFence before the transaction",
+			incoming[0], resource)
 	}
 	return formerHolderError(resource, incoming[0])
 }

@@ -64,7 +64,8 @@ func malformed(field, value string) error {
 		value = fmt.Sprintf("%s... (%d bytes)", value[:maxShown], len(value))
 	}
 	return &sema.InvalidError{Field: field, Value: value,
-		Limit: "one decimal number from 1 to 18446744073709551615 without leading zeros, or up to 101 such numbers, comma-separated and descending"}
+		Limit: "one decimal number from 1 to 18446744073709551615 without leading zeros, " +
+			"or up to 101 such numbers, comma-separated and descending"}
 }
 
 // Admit implements the fencing rule for resources that store the fence themselves. kept is the

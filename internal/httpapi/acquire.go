@@ -43,8 +43,11 @@ type refusalJSON struct {
 }
 
 func refused(info sema.Info) response {
-	return response{status: http.StatusConflict, body: refusalJSON{Status: info.Status, Name: info.Name, Holder: info.Owner, HolderToken: token(info.Token),
-		HolderTimeout: duration(info.Timeout), HolderExpiresAt: info.ExpiresAt.UTC(), HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
+	return response{status: http.StatusConflict, body: refusalJSON{
+		Status: info.Status, Name: info.Name,
+		Holder: info.Owner, HolderToken: token(info.Token),
+		HolderTimeout: duration(info.Timeout), HolderExpiresAt: info.ExpiresAt.UTC(),
+		HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
 		Waiting: info.Waiting}}
 }
 

@@ -86,7 +86,8 @@ func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req tra
 }
 
 // waitAndRenew is [operation.wait], but renews a grant if the wait took more than a third of the TTL.
-func (op *operation) waitAndRenew(ctx context.Context, req transport.AcquireRequest, until time.Time) (info sema.Info, over bool, err error) {
+func (op *operation) waitAndRenew(ctx context.Context, req transport.AcquireRequest,
+	until time.Time) (info sema.Info, over bool, err error) {
 	sent := boottime.Now()
 	info, over, err = op.wait(ctx, req, until, nil)
 	if err == nil && info.Status == sema.Acquired && sent.Elapsed() >= req.Timeout/3 {

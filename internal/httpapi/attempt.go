@@ -66,7 +66,8 @@ func (c clientAttempt) toTransport() (a sema.Attempt, err error) {
 		return a, &sema.InvalidError{Field: "attempt", Value: text, Limit: `a quoted number starting at "1" when "client" is set`}
 	case c.lowestOpen == 0 || c.lowestOpen > number || number-c.lowestOpen >= sema.MaxOpenAttempts:
 		return a, &sema.InvalidError{Field: "lowestOpen", Value: strconv.FormatUint(c.lowestOpen, 10),
-			Limit: fmt.Sprintf("the lowest attempt that still awaits a response: this one or one of the previous %d", sema.MaxOpenAttempts-1)}
+			Limit: fmt.Sprintf("the lowest attempt that still awaits a response: this one or one of the previous %d",
+				sema.MaxOpenAttempts-1)}
 	}
 	return sema.Attempt{Client: clientOf("sema client", c.caller, c.client), Seq: number, LowestOpen: c.lowestOpen}, nil
 }

@@ -113,7 +113,8 @@ func (g *guard) check(r *http.Request) *requestError {
 // another origin only after a CORS preflight that the node never approves. And its Origin must be an allowed host,
 // because the proxy has hidden the Host that would reveal DNS rebinding.
 func (g *guard) checkOrigin(r *http.Request) *requestError {
-	if r.Method == http.MethodGet && r.URL.Path == "/" && header(r, "Sec-Fetch-Mode") == "navigate" && header(r, "Sec-Fetch-Dest") == "document" {
+	if r.Method == http.MethodGet && r.URL.Path == "/" &&
+		header(r, "Sec-Fetch-Mode") == "navigate" && header(r, "Sec-Fetch-Dest") == "document" {
 		return nil
 	}
 	switch header(r, "Sec-Fetch-Site") {
@@ -175,7 +176,8 @@ func bodyError(err error) *requestError {
 	var network net.Error
 	switch {
 	case errors.As(err, &large):
-		return &requestError{http.StatusRequestEntityTooLarge, "INVALID", fmt.Sprintf("the request body is larger than %d bytes", maxRequestBytes)}
+		return &requestError{http.StatusRequestEntityTooLarge, "INVALID",
+			fmt.Sprintf("the request body is larger than %d bytes", maxRequestBytes)}
 	case errors.As(err, &network) && network.Timeout():
 		return &requestError{http.StatusRequestTimeout, "INVALID", "the request body was not received within " + bodyTime.String()}
 	}

@@ -138,6 +138,8 @@ func (a *api) forceRelease(r *http.Request, req *holdRequest) (response, error) 
 		info, err = op.backend.ForceRelease(ctx, in)
 		return err
 	})
-	return response{status: http.StatusOK, body: endedJSON{Status: sema.ForcedReleased, Name: info.Name, Owner: info.Owner, HolderToken: token(info.Token),
-		Timeout: duration(info.Timeout), ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC()}}, err
+	return response{status: http.StatusOK, body: endedJSON{
+		Status: sema.ForcedReleased, Name: info.Name, Owner: info.Owner, HolderToken: token(info.Token),
+		Timeout: duration(info.Timeout), ExpiresAt: info.ExpiresAt.UTC(),
+		CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC()}}, err
 }

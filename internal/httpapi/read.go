@@ -34,7 +34,8 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	got, err := op.get(r.Context(), in)
 	if errors.Is(err, sema.ErrNotFound) {
 		free := true
-		return response{status: http.StatusOK, body: getJSON{semaphoreJSON: semaphoreToJSON(sema.Semaphore{Name: req.Name}), Free: &free}}, nil
+		return response{status: http.StatusOK,
+			body: getJSON{semaphoreJSON: semaphoreToJSON(sema.Semaphore{Name: req.Name}), Free: &free}}, nil
 	}
 	if err != nil {
 		return response{}, err

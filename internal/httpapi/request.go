@@ -48,7 +48,8 @@ func (f fields) read(r *http.Request, body []byte, request any) error {
 		return f.readQuery(query, request)
 	}
 	for name := range query {
-		return &sema.InvalidError{Field: name, Value: query.Get(name), Limit: "no query parameters: send the fields as JSON in the request body"}
+		return &sema.InvalidError{Field: name, Value: query.Get(name),
+			Limit: "no query parameters: send the fields as JSON in the request body"}
 	}
 	// Windows tools start UTF-8 files with a byte order mark, which RFC 8259 lets parsers ignore.
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))

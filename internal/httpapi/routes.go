@@ -78,7 +78,8 @@ func (route *route) rejectMethod(w http.ResponseWriter, r *http.Request) {
 		allow = "GET, HEAD"
 	}
 	w.Header().Set("Allow", allow)
-	errorResponse(&requestError{http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED", "use " + route.method + " for " + route.path}).write(w, r)
+	errorResponse(&requestError{http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED",
+		"use " + route.method + " for " + route.path}).write(w, r)
 }
 
 // unknownPath returns the error for a path without a route. It suggests the closest match.

@@ -62,7 +62,8 @@ func statusToJSON(st transport.ClusterStatus) statusJSON {
 		if n.Leader && n.Term >= out.Term { // a deposed node may still believe that it leads, in an earlier term
 			out.Term, out.CommitIndex = n.Term, n.CommitIndex
 		}
-		out.Nodes = append(out.Nodes, nodeJSON{ID: n.ID, RaftAddr: n.RaftAddr, GRPCAddr: n.GRPCAddr, Leader: n.Leader, State: n.State, Term: n.Term,
+		out.Nodes = append(out.Nodes, nodeJSON{
+			ID: n.ID, RaftAddr: n.RaftAddr, GRPCAddr: n.GRPCAddr, Leader: n.Leader, State: n.State, Term: n.Term,
 			CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err, Room: roomToJSON(n.Room), Access: n.Access})
 	}
 	return out

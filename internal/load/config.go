@@ -71,9 +71,11 @@ func (c Config) Validate() error {
 	check(c.Warmup >= 0 && c.Warmup <= MaxDuration, "warmup", c.Warmup.String(), fmt.Sprintf("0 to %v", MaxDuration))
 	check(!math.IsNaN(c.Rate) && c.Rate >= 0 && c.Rate <= MaxRate, "rate", strconv.FormatFloat(c.Rate, 'g', -1, 64),
 		fmt.Sprintf("0 (unlimited) to %d units per second", MaxRate))
-	check(c.Patience >= 0 && c.Patience <= MaxDuration, "patience", c.Patience.String(), fmt.Sprintf("0 (%v) to %v", DefaultPatience, MaxDuration))
+	check(c.Patience >= 0 && c.Patience <= MaxDuration, "patience", c.Patience.String(),
+		fmt.Sprintf("0 (%v) to %v", DefaultPatience, MaxDuration))
 	if c.Prefix != "" {
-		check(sema.ValidateName(keptName(c.Prefix, MaxWorkers)) == nil, "prefix", c.Prefix, "a valid name prefix that leaves 16 bytes for a suffix")
+		check(sema.ValidateName(keptName(c.Prefix, MaxWorkers)) == nil, "prefix", c.Prefix,
+			"a valid name prefix that leaves 16 bytes for a suffix")
 	}
 	return errors.Join(errs...)
 }

@@ -110,7 +110,9 @@ func (r *run) open(ctx context.Context, dial func(worker int) (Locker, error)) e
 		}
 		w := &worker{
 			run: r, locker: locker, units: units[r.cfg.Mode], nextUnit: i % len(units[r.cfg.Mode]), rec: r.recorders[i%len(r.recorders)],
-			own: hold{name: ownName(r.cfg.Prefix, i)}, kept: hold{name: keptName(r.cfg.Prefix, i)}, shared: hold{name: sharedName(r.cfg.Prefix)},
+			own:    hold{name: ownName(r.cfg.Prefix, i)},
+			kept:   hold{name: keptName(r.cfg.Prefix, i)},
+			shared: hold{name: sharedName(r.cfg.Prefix)},
 		}
 		if i == r.cfg.Workers {
 			r.holder = w

@@ -33,7 +33,8 @@ func Handler() http.Handler {
 			panic(err)
 		}
 		sum := sha256.Sum256(content)
-		served["/page/"+e.Name()] = file{content, contentTypes[path.Ext(e.Name())], `"` + base64.RawURLEncoding.EncodeToString(sum[:12]) + `"`}
+		served["/page/"+e.Name()] = file{content, contentTypes[path.Ext(e.Name())],
+			`"` + base64.RawURLEncoding.EncodeToString(sum[:12]) + `"`}
 	}
 	served["/"] = served["/page/index.html"]
 	delete(served, "/page/index.html") // its links are relative to /

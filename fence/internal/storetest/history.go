@@ -17,7 +17,7 @@ const (
 	ValidRejected      = "it rejected a valid holder"
 	LateAfterLater     = "it accepted a late write after a write by a holder that acquired the lock after that grant ended"
 	LateAfterExclusive = "it accepted a late write after a write by a later exclusive holder"
-	LateAfterID        = "it accepted a late write after a write by a holder that acquired the lock after all grants with that fence ID ended"
+	LateAfterID        = "it accepted a late write after a write by a holder that acquired the lock after that fence ID was retired"
 	LateTooMany        = "it accepted a late write that took the number of writers above the permit limit"
 )
 
@@ -62,7 +62,8 @@ func LargePool(t *testing.T, write func(Writer) bool) {
 	check := func(i int, want bool) {
 		t.Helper()
 		if h := s.all[max(0, i)]; write(Writer{Fence: h.fence(), Token: h.token}) != want {
-			t.Fatalf("after grant %d, the write of holder %d with fence %s: accepted is %v, want %v", s.last, h.token, h.fence(), !want, want)
+			t.Fatalf("after grant %d, the write of holder %d with fence %s: accepted is %v, want %v",
+				s.last, h.token, h.fence(), !want, want)
 		}
 	}
 	for i := range 3 * size {

@@ -80,7 +80,8 @@ type Conn struct {
 }
 
 func newConn(conn net.Conn, p *Port) *Conn {
-	return &Conn{Conn: conn, port: p, closed: make(chan struct{}), largeAnswers: make(chan struct{}, MaxLargeAnswers), credit: initialCredit, paidAt: time.Now()}
+	return &Conn{Conn: conn, port: p, closed: make(chan struct{}), largeAnswers: make(chan struct{}, MaxLargeAnswers),
+		credit: initialCredit, paidAt: time.Now()}
 }
 
 // Read implements [net.Conn].

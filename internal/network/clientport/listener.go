@@ -86,7 +86,8 @@ func (l *listener) add(conn *listenedConn) (evicted net.Conn, ok bool) {
 func (l *listener) drop(conn net.Conn) {
 	_ = conn.Close() // its reader gets an error
 	l.port.log.Warn("dropped client connection: connection limit reached, and this address has the most",
-		"from", conn.RemoteAddr(), "limit", fmt.Sprintf("%d connections; find out what opens them, or spread clients across the nodes", l.port.maxConns))
+		"from", conn.RemoteAddr(),
+		"limit", fmt.Sprintf("%d connections; find out what opens them, or spread clients across the nodes", l.port.maxConns))
 }
 
 // listenedConn is a connection below TLS.

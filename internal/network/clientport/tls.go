@@ -86,7 +86,8 @@ func awaitHangup(raw net.Conn, handshakeErr error) {
 // httpsRequiredResponse is sent to clients that use plain HTTP on a TLS port.
 var httpsRequiredResponse = func() string {
 	const why = `{"error":{"code":"INVALID","message":"this port requires TLS: use https"}}`
-	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(why), why)
+	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
+		len(why), why)
 }()
 
 // isPlainHTTP reports whether a handshake has failed because the client speaks HTTP/1.1 without TLS.
@@ -152,7 +153,8 @@ func withHTTP(config *tls.Config) *tls.Config {
 // appendix A).
 var http2Suites = func() (ids []uint16) {
 	for _, suite := range tls.CipherSuites() {
-		if slices.Contains(suite.SupportedVersions, tls.VersionTLS13) || strings.HasPrefix(suite.Name, "TLS_ECDHE_") && !strings.Contains(suite.Name, "_CBC_") {
+		if slices.Contains(suite.SupportedVersions, tls.VersionTLS13) ||
+			strings.HasPrefix(suite.Name, "TLS_ECDHE_") && !strings.Contains(suite.Name, "_CBC_") {
 			ids = append(ids, suite.ID)
 		}
 	}
@@ -167,7 +169,8 @@ func (c tlsWithHTTP) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 		_ = conn.Close() // err is more informative
 		return nil, nil, err
 	}
-	return conn, credentials.TLSInfo{State: conn.ConnectionState(), CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}, nil
+	return conn, credentials.TLSInfo{State: conn.ConnectionState(),
+		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}, nil
 }
 
 // Clone implements [credentials.TransportCredentials].

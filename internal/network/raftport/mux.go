@@ -87,8 +87,10 @@ func NewMux(cfg MuxConfig) *Mux {
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) }
 	}
 	m := &Mux{
-		cfg:        cfg,
-		streams:    map[StreamKind]chan net.Conn{RaftStream: make(chan net.Conn), GRPCStream: make(chan net.Conn), GuestStream: make(chan net.Conn)},
+		cfg: cfg,
+		streams: map[StreamKind]chan net.Conn{
+			RaftStream: make(chan net.Conn), GRPCStream: make(chan net.Conn), GuestStream: make(chan net.Conn),
+		},
 		closing:    make(chan struct{}),
 		pending:    connlimit.NewFIFO(connlimit.MaxPending),
 		guests:     connlimit.NewFIFO(maxGuests),

@@ -33,7 +33,8 @@ func (q *queue) add(size int, write func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	full := q.size > 0 && q.size+size > capacity
-	if full || q.unreported > 0 && q.size > capacity/2 { // after a drop, wait until the queue is half empty, so that one report covers many lines
+	// After a drop, wait until the queue is half empty, so that one report covers many lines.
+	if full || q.unreported > 0 && q.size > capacity/2 {
 		q.unreported++
 		q.lost++
 		return

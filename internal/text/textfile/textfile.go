@@ -58,7 +58,8 @@ func Check(text []byte) error {
 		r, size := utf8.DecodeRune(rest)
 		if r == utf8.RuneError && size == 1 {
 			line := 1 + bytes.Count(text[:len(text)-len(rest)], []byte("\n"))
-			return &Fault{line, fmt.Sprintf("byte 0x%02X is not valid UTF-8: save the file as UTF-8 (accented characters may be in another encoding)", rest[0])}
+			return &Fault{line, fmt.Sprintf(
+				"byte 0x%02X is not valid UTF-8: save the file as UTF-8 (accented characters may be in another encoding)", rest[0])}
 		}
 		rest = rest[size:]
 	}
@@ -69,7 +70,8 @@ func Check(text []byte) error {
 var reasons = []struct{ message, explanation string }{
 	{"cannot start any token", "a value that begins with @, ` or % must be quoted"},
 	{"unknown anchor", "a value that begins with * must be quoted"},
-	{"mapping values are not allowed", "unexpected colon: check the indentation, and quote any value that contains a colon followed by a space"},
+	{"mapping values are not allowed",
+		"unexpected colon: check the indentation, and quote any value that contains a colon followed by a space"},
 	{"could not find expected ':'", "missing colon and space after the key"},
 	{"unexpected end of stream", "a quote before this line is not closed"},
 	{"expected ',' or ']'", "a [ is not closed, or a comma is missing"},
