@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // clientsFor returns an access file in which identity a has the given limits and b may use two clients.
@@ -191,6 +192,7 @@ func TestClientsOfRemovedIdentitiesAreForgotten(t *testing.T) {
 }
 
 func TestClientLimitHoldsUnderConcurrency(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	c := newClientTest(t, "clients: 100")
 	var accepted atomic.Int64

@@ -280,6 +280,7 @@ func TestDifferentTokensNeverRunConcurrently(t *testing.T) {
 // A former holder must never be admitted together with a later one, even if the lock has concurrent
 // holders.
 func TestFormerHolderNeverRunsWithLaterOne(t *testing.T) {
+	testutil.Slow(t)
 	type insideKey struct{}
 	var gate fence.Gate
 	h := gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

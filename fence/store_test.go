@@ -7,6 +7,7 @@ import (
 
 	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/fence/internal/storetest"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestMemory(t *testing.T) {
@@ -15,6 +16,7 @@ func TestMemory(t *testing.T) {
 }
 
 func TestMemoryIsBounded(t *testing.T) {
+	testutil.Slow(t)
 	for _, c := range []struct {
 		max  int
 		want int

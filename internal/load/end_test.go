@@ -15,6 +15,7 @@ import (
 )
 
 func TestInterruptReturnsPartialResult(t *testing.T) {
+	testutil.Slow(t)
 	for _, rate := range []float64{0, 1000} {
 		t.Run(fmt.Sprint("rate ", rate), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

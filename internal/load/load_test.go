@@ -18,6 +18,7 @@ const ms = time.Millisecond
 
 // Every mode makes the expected calls, at the rate that a latency of 1 ms allows.
 func TestModes(t *testing.T) {
+	testutil.Slow(t)
 	const workers, seconds = 4, 2
 	for _, test := range []struct {
 		mode      load.Mode
@@ -54,6 +55,7 @@ func TestModes(t *testing.T) {
 // when they were due. Without one, there is a single slow unit per worker, and the 99th percentile
 // shows nothing.
 func TestStallWithAndWithoutRate(t *testing.T) {
+	testutil.Slow(t)
 	stall := func(_ string, at time.Duration) (time.Duration, error) {
 		if second := 5 * time.Second; at >= second && at < second+time.Second {
 			return second + time.Second - at, nil
@@ -253,6 +255,7 @@ func TestTouchAfterALoss(t *testing.T) {
 
 // If a release fails, the next unit or the cleanup retries it.
 func TestFailedReleaseIsRepeated(t *testing.T) {
+	testutil.Slow(t)
 	for _, mode := range load.Modes() {
 		t.Run(string(mode), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // role is the environment variable that turns the test binary into a helper process.
@@ -97,6 +99,7 @@ func TestTimerSlackKeepsLargerInheritedSlack(t *testing.T) {
 // A process that cannot restart continues unchanged. That includes its limit on open files, which Go
 // raised at startup and Exec resets.
 func TestTimerSlackWithoutRestart(t *testing.T) {
+	testutil.Slow(t)
 	program := filepath.Join(t.TempDir(), "removed")
 	data, err := os.ReadFile(os.Args[0])
 	if err != nil {

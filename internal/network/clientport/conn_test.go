@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/net/http2"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
@@ -92,6 +93,7 @@ func TestUnfinishedMessages(t *testing.T) {
 
 // A connection is closed if it has too many incomplete messages, or stalls in one.
 func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	partial := func(streams, bytesOfEach int) []byte {
 		var b bytes.Buffer
@@ -212,6 +214,7 @@ func (s byteSource) Close() error               { return nil }
 func (s byteSource) SetReadDeadline(time.Time) error { return nil }
 
 func TestResetsAreThrottled(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name     string

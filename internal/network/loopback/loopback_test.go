@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 const helperEnv = "SEMA_TEST_LOOPBACK"
@@ -29,6 +31,7 @@ func drawAddrs() (addrs []string) {
 }
 
 func TestProcessesGetDifferentPorts(t *testing.T) {
+	testutil.Slow(t)
 	drawn := map[string]bool{}
 	note := func(addrs []string) {
 		for _, addr := range addrs {

@@ -40,6 +40,7 @@ func invalidCerts(t *testing.T, ca *pkitest.CA) map[string]struct {
 
 // This test tries every kind of invalid certificate, as a client and as a server.
 func TestMuxRequiresNodeCertificates(t *testing.T) {
+	testutil.Slow(t)
 	ca := pkitest.New(t)
 	m, log := newTLSMux(t, ca.Config(nil))
 	t.Run("a node", func(t *testing.T) {

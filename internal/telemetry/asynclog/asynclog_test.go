@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // reader records lines. While it is stopped, its Write blocks.
@@ -97,6 +98,7 @@ func TestLinesKeepTheirOrder(t *testing.T) {
 
 // Logging does not block if the output does. A later line reports how many lines were dropped.
 func TestBlockedOutputDropsLines(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for name := range loggers(nil) {
 		t.Run(name, func(t *testing.T) {
