@@ -30,7 +30,6 @@ func TestMain(m *testing.M) {
 	if what := os.Getenv(convertEnv); what != "" {
 		runConvert(what)
 	}
-	debug.SetGCPercent(400) // The tests start hundreds of nodes, each with large buffers.
 	// Tests that use real files or sockets mostly wait, so run more of them at once. The -parallel flag
 	// is parsed later and overrides this.
 	testsPerCPU := 4
@@ -39,6 +38,10 @@ func TestMain(m *testing.M) {
 	}
 	if err := flag.Set("test.parallel", strconv.Itoa(testsPerCPU*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
+	}
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
+		debug.SetGCPercent(400) // The tests start hundreds of nodes, each with large buffers.
 	}
 	os.Exit(m.Run())
 }
