@@ -36,10 +36,7 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 			return err
 		}
 	}
-	header, err := b.backupHeader(source)
-	if err != nil {
-		return err
-	}
+	header := b.backupHeader(source)
 	state, err := b.machine.Backup()
 	if err != nil {
 		return err
@@ -63,15 +60,11 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 
 // backupHeader describes this node and its cluster. The index and term are those of the last entry that
 // Raft applied.
-func (n *Node) backupHeader(source backup.Source) (backup.Header, error) {
+func (n *Node) backupHeader(source backup.Source) backup.Header {
 	record := n.record.get()
 	h := backup.Header{ClusterName: record.ClusterName, NodeID: n.cfg.ID, Source: source, Taken: n.cfg.Host.Clock.Wall()}
 	h.ClusterID, _ = record.Cluster()
-	future := n.raft.GetConfiguration()
-	if err := future.Error(); err != nil {
-		return h, fmt.Errorf("membership: %w", err)
-	}
-	h.Members = datadir.BackupMembers(future.Configuration())
+	h.Members = datadir.BackupMembers(n.latestMembership())
 	h.Facts.Index, h.Facts.Term = n.raft.AppliedIndex(), n.raft.CurrentTerm()
-	return h, nil
+	return h
 }

@@ -30,7 +30,7 @@ func (n *Node) ownCapacity() transport.Room {
 // a leader.
 func (n *Node) updateCapacity() {
 	n.limitWaits()
-	n.capacity.Update(n.cfg.ID, n.ownCapacity(), n.raft.GetConfiguration().Configuration().Servers)
+	n.capacity.Update(n.cfg.ID, n.ownCapacity(), n.latestMembership().Servers)
 }
 
 // pollMembers fetches the capacity and access mode of all other members concurrently. It waits for at
@@ -39,10 +39,7 @@ func (n *Node) pollMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
-		if s.ID == n.serverID() {
-			continue
-		}
+	for _, s := range n.otherMembers() {
 		wg.Go(func() {
 			st := n.peerStatus(ctx, s)
 			if errors.Is(ctx.Err(), context.Canceled) {
@@ -90,10 +87,8 @@ const catchUpPollPeriod = 200 * time.Millisecond
 // has applied everything that was committed when it started.
 func (n *Node) liftStartLimit(ctx context.Context) {
 	for n.checkBehind().problem != "" {
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, catchUpPollPeriod) {
 			return
-		case <-time.After(catchUpPollPeriod):
 		}
 	}
 	n.machine.SetMemoryLimit(0)

@@ -116,12 +116,10 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 			}
 			n.log.Log(level, "waiting to join the cluster", "because", logged)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, period) {
 			return false
-		case <-time.After(period):
-			period = min(2*period, maxRetryDelay)
 		}
+		period = min(2*period, maxRetryDelay)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -45,11 +46,7 @@ func (b backend) withMembership(ctx context.Context, do func(m raft.Configuratio
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	m := b.raft.GetConfiguration()
-	if err := m.Error(); err != nil {
-		return err
-	}
-	err := do(m.Configuration())
+	err := do(b.latestMembership())
 	if errors.Is(err, sema.ErrNotFound) { // the member may be missing only because of an uncommitted removal
 		if uncommitted := b.awaitCommittedMembership(ctx); uncommitted != nil {
 			return uncommitted
@@ -135,7 +132,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 		if known {
 			event = "member moved"
 			// A wrong address would make the member unreachable, and the cluster would lose its vote.
-			if i, err := b.fetchIdentity(ctx, req.RaftAddr); err != nil || i.Member != string(name) {
+			if !b.isReachable(ctx, raft.Server{ID: name, Address: raft.ServerAddress(req.RaftAddr)}) {
 				return membershipError("node %s is not reachable at its advertised address %s: "+
 					"start it with the correct --raft-advertise", req.ID, req.RaftAddr)
 			}
@@ -259,27 +256,27 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 	return target, nil
 }
 
+// isReachable reports whether a member responds at its address, with the disk that its name refers to.
+func (b backend) isReachable(ctx context.Context, s raft.Server) bool {
+	i, err := b.fetchIdentity(ctx, string(s.Address))
+	return err == nil && i.Member == string(s.ID)
+}
+
 // countReachable returns how many of the members respond, including this node. It opens a new
 // connection to each, because the pooled connection to a member that was just down may back off for a
 // second.
 func (b backend) countReachable(ctx context.Context, members []raft.Server) int {
-	var mu sync.Mutex
+	var count atomic.Int32
 	var wg sync.WaitGroup
-	n := 0
 	for _, s := range members {
 		wg.Go(func() {
-			if s.ID != b.serverID() {
-				if i, err := b.fetchIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
-					return
-				}
+			if s.ID == b.serverID() || b.isReachable(ctx, s) {
+				count.Add(1)
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			n++
 		})
 	}
 	wg.Wait()
-	return n
+	return int(count.Load())
 }
 
 // TransferLeadership implements [transport.Membership].
@@ -315,18 +312,9 @@ func (b backend) TransferLeadership(ctx context.Context, id string) (leader stri
 func (n *Node) promoteMembers(ctx context.Context) {
 	b := backend{n}
 	caughtUpBefore := map[raft.ServerID]bool{} // at the previous check
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(promotePeriod):
-		}
+	for sleep(ctx, promotePeriod) {
 		caughtUpNow := map[raft.ServerID]bool{}
-		m := b.raft.GetConfiguration()
-		if m.Error() != nil {
-			continue
-		}
-		for _, s := range m.Configuration().Servers {
+		for _, s := range b.latestMembership().Servers {
 			if s.Suffrage == raft.Nonvoter && b.hasCaughtUp(ctx, s) {
 				caughtUpNow[s.ID] = true
 				if caughtUpBefore[s.ID] {
@@ -341,7 +329,7 @@ func (n *Node) promoteMembers(ctx context.Context) {
 // hasCaughtUp reports whether a member can be promoted. It must still have the disk with which it
 // joined, must have applied the current membership, and may lag by at most maxVoterLag entries.
 func (b backend) hasCaughtUp(ctx context.Context, s raft.Server) bool {
-	if i, err := b.fetchIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
+	if !b.isReachable(ctx, s) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
@@ -369,6 +357,17 @@ func (b backend) promote(ctx context.Context, id raft.ServerID) {
 	if err != nil && ctx.Err() == nil {
 		b.log.Warn("failed to promote a node to voter", "id", member.NodeID(id), "error", err)
 	}
+}
+
+// latestMembership returns the membership that Raft uses, which may be uncommitted. The future is always
+// complete and never has an error. The caller must not modify the result.
+func (n *Node) latestMembership() raft.Configuration {
+	return n.raft.GetConfiguration().Configuration()
+}
+
+// otherMembers returns the latest membership without this node.
+func (n *Node) otherMembers() []raft.Server {
+	return slices.DeleteFunc(slices.Clone(n.latestMembership().Servers), func(s raft.Server) bool { return s.ID == n.serverID() })
 }
 
 // committedMembership holds the newest membership that this node knows to be committed.

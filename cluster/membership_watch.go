@@ -36,25 +36,15 @@ func (n *Node) watchMembership(ctx context.Context) {
 
 // otherAddrs returns the Raft addresses of the other members, followed by joinAddrs.
 func (n *Node) otherAddrs() (addrs []string) {
-	membership := n.raft.GetConfiguration()
-	if membership.Error() != nil {
-		return nil
-	}
-	for _, s := range membership.Configuration().Servers {
-		if s.ID != n.serverID() {
-			addrs = append(addrs, string(s.Address))
-		}
+	for _, s := range n.otherMembers() {
+		addrs = append(addrs, string(s.Address))
 	}
 	return append(addrs, n.joinAddrs()...)
 }
 
 // hasMoved reports whether this node's address differs from the one in the membership.
 func (n *Node) hasMoved() bool {
-	membership := n.raft.GetConfiguration()
-	if membership.Error() != nil {
-		return false
-	}
-	for _, s := range membership.Configuration().Servers {
+	for _, s := range n.latestMembership().Servers {
 		if s.ID == n.serverID() {
 			return s.Address != n.trans.LocalAddr()
 		}

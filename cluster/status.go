@@ -46,15 +46,11 @@ func (b backend) Status(ctx context.Context, req transport.StatusRequest) (trans
 		st.Access = b.memberAccess()
 		return st, nil
 	}
-	future := b.raft.GetConfiguration()
-	if err := future.Error(); err != nil {
-		return st, fmt.Errorf("membership: %w", err)
-	}
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	servers := future.Configuration().Servers
+	servers := b.latestMembership().Servers
 	for _, server := range servers {
 		if server.ID == b.serverID() {
 			st.Nodes[0].Voter = server.Suffrage == raft.Voter

@@ -51,7 +51,7 @@ func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, err
 // to is "".
 func (n *Node) successors(to raft.ServerID) (servers []raft.Server, err error) {
 	known := to == ""
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+	for _, s := range n.latestMembership().Servers {
 		known = known || s.ID == to
 		if s.Suffrage == raft.Voter && s.ID != n.serverID() && (to == "" || s.ID == to) {
 			servers = append(servers, s)
@@ -70,7 +70,7 @@ func (n *Node) successors(to raft.ServerID) (servers []raft.Server, err error) {
 
 // resign transfers leadership, if this node is the leader and has peers.
 func (n *Node) resign() {
-	if n.raft.State() != raft.Leader || len(n.raft.GetConfiguration().Configuration().Servers) < 2 {
+	if n.raft.State() != raft.Leader || len(n.latestMembership().Servers) < 2 {
 		return
 	}
 	next, err := n.handOver(context.Background(), "")
@@ -125,10 +125,8 @@ func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
 			return
 		}
 		n.log.Warn("leadership transfer failed", "triedAgainAfter", retry.String(), "error", err)
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, retry) {
 			return
-		case <-time.After(retry):
 		}
 		behind = 0
 		retry = min(2*retry, longestRetry*n.cfg.ElectionTimeout)
@@ -186,8 +184,8 @@ func (n *Node) canReachVoters(ctx context.Context) bool {
 	defer cancel()
 	var responded atomic.Bool
 	var wg sync.WaitGroup
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
-		if s.ID == n.serverID() || s.Suffrage != raft.Voter {
+	for _, s := range n.otherMembers() {
+		if s.Suffrage != raft.Voter {
 			continue
 		}
 		wg.Go(func() {

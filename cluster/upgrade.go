@@ -51,12 +51,10 @@ func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
 		if silent == 0 && lowest <= l.Level() || time.Now().After(responseDeadline) {
 			l.SetOutdated(outdated)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, period) {
 			return
-		case <-time.After(period):
-			period = min(2*period, levelPeriod)
 		}
+		period = min(2*period, levelPeriod)
 	}
 	l.SetOutdated(nil)
 }
@@ -94,15 +92,8 @@ func (n *Node) raiseLevel(ctx context.Context, l *leader.Leader) error {
 // as supporting only the base level. outdated lists the members that are unreachable or support less
 // than this node, and silent is the number of unreachable ones.
 func (n *Node) lowestLevel(ctx context.Context) (lowest int, outdated []string, silent int) {
-	membership := n.raft.GetConfiguration()
-	if membership.Error() != nil {
-		return fsm.LevelBase, nil, 1
-	}
 	lowest = n.ownLevel()
-	for _, s := range membership.Configuration().Servers {
-		if s.ID == n.serverID() {
-			continue
-		}
+	for _, s := range n.otherMembers() {
 		id, level := member.NodeID(s.ID), fsm.LevelBase
 		i, err := n.fetchIdentity(ctx, string(s.Address))
 		if err == nil && i.ID == id {

@@ -31,20 +31,20 @@ const maxSkip = 1024
 // expect schedules a wait before the next entry. took is the latency of the entry that just completed.
 // n is the number of commands expected if its callers send new requests at once, including those
 // already queued.
-func (r *batchWait) expect(n int, took time.Duration) {
-	if r.skipNext > 0 {
-		r.skipNext--
+func (w *batchWait) expect(n int, took time.Duration) {
+	if w.skipNext > 0 {
+		w.skipNext--
 		return
 	}
-	r.want, r.until = min(n*batchShare/100, maxEntryCommands), time.Now().Add(min(took, maxBatchWait))
+	w.want, w.until = min(n*batchShare/100, maxEntryCommands), time.Now().Add(min(took, maxBatchWait))
 }
 
 // awaitBatch performs the wait that expect scheduled. taken is the number of commands that the proposer
 // has already removed from the queue.
-func (l *Leader) awaitBatch(r *batchWait, taken int) {
-	want := int64(r.want - taken)
-	r.want = 0
-	left := time.Until(r.until)
+func (l *Leader) awaitBatch(w *batchWait, taken int) {
+	want := int64(w.want - taken)
+	w.want = 0
+	left := time.Until(w.until)
 	if want <= 0 || left <= 0 {
 		return
 	}
@@ -56,14 +56,14 @@ func (l *Leader) awaitBatch(r *batchWait, taken int) {
 		select {
 		case <-l.queueFilled: // possibly a stale signal from an earlier wait, so the loop checks again
 		case <-timeout.C:
-			r.penalty = min(max(1, 2*r.penalty), maxSkip)
-			r.skipNext = r.penalty
+			w.penalty = min(max(1, 2*w.penalty), maxSkip)
+			w.skipNext = w.penalty
 			return
 		case <-l.ctx.Done():
 			return
 		}
 	}
-	r.penalty = 0
+	w.penalty = 0
 }
 
 // neverWake exceeds the queue's capacity, so enqueue never signals the proposer.

@@ -33,10 +33,7 @@ func (l *Leader) requestClockEntry() time.Duration {
 	if wait := time.Duration(due - l.clock.now()); wait > 0 {
 		return min(ClockTick, max(time.Millisecond, wait))
 	}
-	select {
-	case l.clockEntryDue <- struct{}{}:
-	default:
-	}
+	signal(l.clockEntryDue)
 	return ClockTick
 }
 

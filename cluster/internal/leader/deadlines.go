@@ -25,75 +25,70 @@ func newDeadlines() *deadlines {
 }
 
 // add inserts a lock, or updates its deadline.
-func (e *deadlines) add(d fsm.Deadline) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	slot, known := e.byToken[d.Token]
+func (ds *deadlines) add(d fsm.Deadline) {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	slot, known := ds.byToken[d.Token]
 	if known {
-		index := int(e.heap.slots.at(slot).index)
-		e.heap.settle(index, heapItem{d.At, slot})
+		index := int(ds.heap.slots.at(slot).index)
+		ds.heap.settle(index, heapItem{d.At, slot})
 	} else {
-		slot = e.heap.slots.add(heapLock{name: d.Name, token: d.Token})
-		e.byToken[d.Token] = slot
-		e.heap.push(heapItem{d.At, slot})
+		slot = ds.heap.slots.add(heapLock{name: d.Name, token: d.Token})
+		ds.byToken[d.Token] = slot
+		ds.heap.push(heapItem{d.At, slot})
 	}
-	if e.heap.order[0].slot == slot {
-		e.wake()
+	if ds.heap.order[0].slot == slot {
+		ds.wake()
 	}
 }
 
 // wake makes watchDeadlines check the deadlines immediately.
-func (e *deadlines) wake() {
-	select {
-	case e.changed <- struct{}{}:
-	default:
-	}
-}
+func (ds *deadlines) wake() { signal(ds.changed) }
 
 // next returns the earliest deadline, or false if the heap is empty.
-func (e *deadlines) next() (at fsm.Time, ok bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if len(e.heap.order) == 0 {
+func (ds *deadlines) next() (at fsm.Time, ok bool) {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	if len(ds.heap.order) == 0 {
 		return 0, false
 	}
-	return e.heap.order[0].at, true
+	return ds.heap.order[0].at, true
 }
 
-func (e *deadlines) remove(token uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if slot, known := e.byToken[token]; known {
-		e.heap.remove(int(e.heap.slots.at(slot).index))
-		e.drop(slot)
+func (ds *deadlines) remove(token uint64) {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	if slot, known := ds.byToken[token]; known {
+		ds.heap.remove(int(ds.heap.slots.at(slot).index))
+		ds.drop(slot)
 	}
 }
 
 // takeDue removes and returns up to limit locks whose deadline has passed.
-func (e *deadlines) takeDue(now fsm.Time, limit int) []fsm.Deadline {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (ds *deadlines) takeDue(now fsm.Time, limit int) []fsm.Deadline {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
 	var due []fsm.Deadline
-	for len(e.heap.order) > 0 && len(due) < limit && e.heap.order[0].at <= now {
-		first := e.heap.order[0]
-		e.heap.remove(0)
-		lock := e.heap.slots.at(first.slot)
+	for len(ds.heap.order) > 0 && len(due) < limit && ds.heap.order[0].at <= now {
+		first := ds.heap.order[0]
+		ds.heap.remove(0)
+		lock := ds.heap.slots.at(first.slot)
 		due = append(due, fsm.Deadline{Name: lock.name, Token: lock.token, At: first.at})
-		e.drop(first.slot)
+		ds.drop(first.slot)
 	}
 	return due
 }
 
 // drop frees the slot of a lock that was removed from the heap.
-func (e *deadlines) drop(slot uint32) {
-	delete(e.byToken, e.heap.slots.at(slot).token)
-	e.heap.slots.free(slot)
+func (ds *deadlines) drop(slot uint32) {
+	delete(ds.byToken, ds.heap.slots.at(slot).token)
+	ds.heap.slots.free(slot)
 }
 
-func (e *deadlines) len() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return len(e.heap.order)
+func (ds *deadlines) len() int {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	return len(ds.heap.order)
 }
 
 // deadlineHeap is a binary heap (Williams, 1964). It avoids a pointer per lock, which the garbage

@@ -63,25 +63,25 @@ type ownEntries struct {
 	entries []*entry // only a few
 }
 
-func (ps *ownEntries) add(e *entry) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	ps.entries = append(ps.entries, e)
+func (o *ownEntries) add(e *entry) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.entries = append(o.entries, e)
 }
 
-func (ps *ownEntries) remove(e *entry) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	i := slices.Index(ps.entries, e)
-	ps.entries = slices.Delete(ps.entries, i, i+1)
+func (o *ownEntries) remove(e *entry) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	i := slices.Index(o.entries, e)
+	o.entries = slices.Delete(o.entries, i, i+1)
 }
 
 // find returns the entry with this data. It returns nil if another node proposed it, or if its result
 // is no longer awaited.
-func (ps *ownEntries) find(data []byte) *entry {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	for _, e := range ps.entries {
+func (o *ownEntries) find(data []byte) *entry {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, e := range o.entries {
 		if len(data) > 0 && len(e.data) == len(data) && &e.data[0] == &data[0] {
 			return e
 		}

@@ -141,3 +141,11 @@ func (l *Leader) StartTime() fsm.Time { return l.clock.base }
 
 // Waiters returns the term's registry of waiters.
 func (l *Leader) Waiters() *waiters.Registry { return l.waiters }
+
+// signal notifies the receiver of a channel with capacity 1, unless a signal is already pending.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

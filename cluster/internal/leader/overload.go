@@ -30,8 +30,8 @@ func (l *Leader) countOverload(n int64) {
 }
 
 // endIfOver ends the overload if nothing was rejected recently. It is called periodically.
-func (v *overload) endIfOver(log hclog.Logger) {
-	if v.active.Load() && time.Now().UnixNano()-v.last.Load() > int64(overloadEndsAfter) && v.active.CompareAndSwap(true, false) {
-		log.Info("no longer overloaded", "refused", v.rejected.Swap(0))
+func (o *overload) endIfOver(log hclog.Logger) {
+	if o.active.Load() && time.Now().UnixNano()-o.last.Load() > int64(overloadEndsAfter) && o.active.CompareAndSwap(true, false) {
+		log.Info("no longer overloaded", "refused", o.rejected.Swap(0))
 	}
 }

@@ -49,10 +49,7 @@ func (l *Leader) enqueue(p *proposal) error {
 	l.countPending(p, +1)
 	l.queue <- p // cannot block, because queued is within the capacity
 	if queued >= l.wakeProposerAt.Load() {
-		select {
-		case l.queueFilled <- struct{}{}:
-		default:
-		}
+		signal(l.queueFilled)
 	}
 	select {
 	case <-l.ended: // the proposer may have drained the queue before this proposal arrived

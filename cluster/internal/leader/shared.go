@@ -17,22 +17,22 @@ type sharedQueues struct {
 	names map[string]struct{}
 }
 
-func (b *sharedQueues) add(name string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.names == nil {
-		b.names = map[string]struct{}{}
+func (s *sharedQueues) add(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.names == nil {
+		s.names = map[string]struct{}{}
 	}
-	b.names[name] = struct{}{}
+	s.names[name] = struct{}{}
 }
 
 // take empties the set and returns its contents. The caller adds back the names that still have
 // waiters, so a name that gains a waiter during the scan is not lost.
-func (b *sharedQueues) take() map[string]struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	names := b.names
-	b.names = nil
+func (s *sharedQueues) take() map[string]struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := s.names
+	s.names = nil
 	return names
 }
 

@@ -54,7 +54,7 @@ func TestEndCauseClassifiesCommands(t *testing.T) {
 	}
 }
 
-func BenchmarkCounters(b *testing.B) {
+func BenchmarkStats(b *testing.B) {
 	m := NewStats()
 	e, results := countedEntry(100)
 	b.ReportAllocs()

@@ -164,11 +164,11 @@ func (c *Collector) leader(out writer, g leader.Gauges) {
 	out.gauge(descFinished, float64(counts.Finished))
 	out.gauge(descTickets, float64(counts.Tickets))
 	if g.Expired >= 0 {
-		out.gauge(descOverdue, float64(g.Expired))
+		out.gauge(descExpired, float64(g.Expired))
 	}
 	out.gauge(descQueue, float64(g.Queued))
 	out.gauge(descQueueMax, leader.MaxQueued)
-	out.gauge(descBiggest, float64(c.Capacity.LargestShare())/100)
+	out.gauge(descLargestShare, float64(c.Capacity.LargestShare())/100)
 	out.gauge(descClusterTime, time.Duration(g.ClusterTime).Seconds())
 	out.gauge(descClockLag, g.ClockLag.Seconds())
 	out.gauge(descLease, g.LeaseAge.Seconds())

@@ -65,7 +65,7 @@ var (
 	descNames    = describe("held_names", "Names with at least one holder.")
 	descFinished = describe("finished_holds", "Released locks that are kept until their minimum hold time ends.")
 	descTickets  = describe("tickets", "Waiters in all queues.")
-	descOverdue  = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
+	descExpired  = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
 		"or less often if counting would take more than 1% of the time.")
 	descQueue      = describe("queue_commands", "Commands in the proposal queue.")
 	descQueueMax   = describe("queue_limit_commands", "Capacity of the proposal queue. Further commands are rejected.")
@@ -78,9 +78,9 @@ var (
 	descDiskNeeded = describe("disk_needed_bytes", "Free space below which the disk is considered full.")
 	descFull       = describe("full_total", "Acquires that this node rejected as leader for lack of capacity: "+
 		"state memory, one client's half of it, or disk space on a majority of the nodes.", "what")
-	descBiggest     = describe("state_biggest_share", "Share of state memory used by the largest client. 0 while the state is small.")
-	descClusterTime = describe("cluster_time_seconds", "Cluster time, which advances only while there is a leader.")
-	descClockLag    = describe("cluster_time_lag_seconds", "How far the wall clock has advanced beyond the monotonic "+
+	descLargestShare = describe("state_biggest_share", "Share of state memory used by the largest client. 0 while the state is small.")
+	descClusterTime  = describe("cluster_time_seconds", "Cluster time, which advances only while there is a leader.")
+	descClockLag     = describe("cluster_time_lag_seconds", "How far the wall clock has advanced beyond the monotonic "+
 		"clock in this leader's term. It grows if the machine is suspended or the wall clock is set.")
 	descLease = describe("lease_age_seconds", "Time since a quorum last confirmed this leader. "+
 		"Once it exceeds the lease, the leader contacts a quorum before it reports a lock as busy. "+
