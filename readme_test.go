@@ -13,8 +13,8 @@ func TestReadmePrograms(t *testing.T) {
 	for _, p := range []struct{ page, path, begin string }{
 		{"docs/getting-started.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
-		{"README.md", "examples/faults/faults_test.go", "func TestFencedWrite("},
-		{"docs/recipes.md", "examples/switchover/switchover_test.go", "func withBothLocks("},
+		{"README.md", "examples/faults_test.go", "func TestFencedWrite("},
+		{"docs/recipes.md", "examples/switchover_test.go", "func withBothLocks("},
 		{"docs/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/testing.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
 		{"docs/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},

@@ -1,5 +1,4 @@
-// Package faults shows a minimal fault-injection test. See docs/testing.md for more.
-package faults
+package examples_test
 
 import (
 	"context"
@@ -10,6 +9,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
+// This is a minimal fault-injection test. See docs/testing.md for more.
 func TestFencedWrite(t *testing.T) {
 	var db fence.Memory // a store that rejects stale tokens
 	opts := testcluster.ExerciseOptions{Duration: 5 * time.Minute}

@@ -1,5 +1,4 @@
-// Package switchover shows how to move from another lock service to Sema without downtime.
-package switchover
+package examples_test
 
 import (
 	"context"
@@ -12,7 +11,8 @@ import (
 	"github.com/semanode/sema/sematest"
 )
 
-// withBothLocks runs work while it holds both the old lock and the Sema lock.
+// withBothLocks runs work while it holds both the old lock and the Sema lock. It lets a deployment move
+// from another lock service to Sema without downtime.
 func withBothLocks(ctx context.Context, old sync.Locker, c *client.Client, work func(*client.Lock) error) error {
 	old.Lock() // the Redis or etcd lock
 	defer old.Unlock()

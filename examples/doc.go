@@ -1,0 +1,6 @@
+// Package examples holds the code that the README and the docs show. Each subdirectory is a complete
+// program. The examples that are tests or single functions are in this directory's test files.
+//
+// The tests here also build and run the programs, but only with SEMA_LONG=1: a test binary for each
+// program would add its link time to every test run. "go vet" checks that they compile.
+package examples

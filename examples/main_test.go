@@ -1,0 +1,19 @@
+package examples_test
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
+)
+
+// TestMain does for TestFencedWrite what testutil.Slow and testutil.SkipRace do. That test cannot call
+// them, because the README shows it verbatim.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	skip := flag.Lookup("test.skip").Value
+	if skip.String() == "" && (testing.Short() || testutil.RaceEnabled && !testutil.LongEnabled()) {
+		_ = skip.Set("^TestFencedWrite$") // a string flag accepts any value
+	}
+	m.Run()
+}
