@@ -12,15 +12,15 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// handoffs counts how often a lock went to another worker than the one that had released it. Peers without a
-// queue often grant it to the same one again, as that is the first to ask.
+// handoffs counts how often a lock was granted to a worker other than its previous holder. Systems
+// without a queue often grant it to the same worker again, because that worker's request arrives first.
 type handoffs struct {
-	// Guarded by the lock that is measured: only its holder uses them.
+	// Guarded by the lock under test: only its holder accesses them.
 	last            int
 	grants, changes int64
 }
 
-// count wraps dial, so that its workers count.
+// count wraps dial so that the Lockers update h.
 func (h *handoffs) count(dial func(int) (load.Locker, error)) func(int) (load.Locker, error) {
 	h.last = -1
 	return func(worker int) (load.Locker, error) {
@@ -32,7 +32,7 @@ func (h *handoffs) count(dial func(int) (load.Locker, error)) func(int) (load.Lo
 	}
 }
 
-// changedShare returns the share of the grants that went to another worker than the one before.
+// changedShare returns the fraction of grants that went to a worker other than the previous holder.
 func (h *handoffs) changedShare() float64 { return float64(h.changes) / float64(max(1, h.grants)) }
 
 type countingLocker struct {
@@ -56,7 +56,7 @@ func (w *countingLocker) Lock(ctx context.Context, name string) error {
 // writerGrants counts how many grants of a lock go to the writer.
 type writerGrants struct{ all, writer atomic.Int64 }
 
-// count wraps dial, so that its workers count.
+// count wraps dial so that the Lockers update g.
 func (g *writerGrants) count(dial func(int) (load.Locker, error)) func(int) (load.Locker, error) {
 	return func(worker int) (load.Locker, error) {
 		l, err := dial(worker)
@@ -84,8 +84,8 @@ func (c *writerCounter) Lock(ctx context.Context, name string) error {
 	return nil
 }
 
-// logCounter compares the number of cycles with the number of log entries that they took. It reads both once a
-// second, so it has no figures for a very short run.
+// logCounter compares the number of cycles with the number of log entries that they wrote. It samples
+// both once per second, so a very short run has no result.
 type logCounter struct {
 	ctx         context.Context
 	indexer     peer.Indexer
@@ -97,7 +97,7 @@ type logCounter struct {
 	err  error
 }
 
-// observe takes a reading. The load calls it with its progress.
+// observe takes a sample. It is the load generator's progress callback.
 func (c *logCounter) observe(p load.Progress) {
 	if p.Warmup || c.err != nil {
 		return

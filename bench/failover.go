@@ -12,10 +12,10 @@ import (
 	"github.com/semanode/sema/bench/internal/report"
 )
 
-// recoverTimeout is how long a cluster may take to recover before that counts as a failure.
+// recoverTimeout is how long a cluster may take to recover before the measurement fails.
 const recoverTimeout = time.Minute
 
-// failovers measures, for every peer with a leader, how long the loss of the leader stops the service.
+// failovers measures the outage after the loss of the leader, for each replicated system.
 func (b *bench) failovers(ctx context.Context) error {
 	if !slices.Contains(b.sections, report.Failover) {
 		return nil
@@ -52,7 +52,7 @@ func (b *bench) failovers(ctx context.Context) error {
 	return nil
 }
 
-// takeLeaders kills leaders and tells leaders to stop.
+// measureOutages repeatedly ends the leader, first with SIGKILL and then with SIGTERM.
 func (b *bench) takeLeaders(ctx context.Context, column string, cluster peer.Cluster) (err error) {
 	probe, err := cluster.Probe(ctx)
 	if err != nil {
@@ -75,18 +75,18 @@ func (b *bench) takeLeaders(ctx context.Context, column string, cluster peer.Clu
 	return nil
 }
 
-// leaderLoss is one measurement: of a leader that is killed or told to stop.
+// leaderLoss measures the outage after one leader is killed or stopped.
 type leaderLoss struct {
 	cluster peer.Cluster
 	probe   peer.Probe
-	name    string // for semaphores
+	name    string // prefix of the lock names
 }
 
-// run ends the leader, measures, and starts the node again.
+// run ends the leader, measures the outage and restarts the node.
 func (f leaderLoss) run(ctx context.Context, kind string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	if err := f.probe.Acquire(ctx, f.name+"/before"); err != nil { // opens the connections, which are not to be measured
+	if err := f.probe.Acquire(ctx, f.name+"/before"); err != nil { // connect before the measurement starts
 		return 0, err
 	}
 	leader, err := f.cluster.Leader(ctx)
@@ -111,8 +111,8 @@ func (f leaderLoss) run(ctx context.Context, kind string) (time.Duration, error)
 	return took, f.cluster.Whole(ctx)
 }
 
-// kill kills the leader and returns the time until an acquire succeeds that began right after the
-// process was gone.
+// kill kills the leader and returns the time until an acquire succeeds. The acquire starts as soon as
+// the process has exited.
 func (f leaderLoss) kill(ctx context.Context, node *peer.Node) (time.Duration, error) {
 	began := time.Now()
 	if err := node.Kill(); err != nil {
@@ -122,8 +122,8 @@ func (f leaderLoss) kill(ctx context.Context, node *peer.Node) (time.Duration, e
 	return time.Since(began), err
 }
 
-// stop tells the leader to stop and returns the longest time between two answers meanwhile. It
-// acquires again and again, until an acquire succeeds that began after the process had ended.
+// stop sends SIGTERM to the leader and returns the longest gap between two responses. It keeps
+// acquiring locks until an acquire succeeds that started after the process exited.
 func (f leaderLoss) stop(ctx context.Context, node *peer.Node) (longest time.Duration, err error) {
 	last := time.Now()
 	if err := node.Terminate(); err != nil {

@@ -1,20 +1,20 @@
-// Sema and its peers side by side, in a module of their own so that those who embed
-// Sema do not inherit the peers.
+// The benchmarks that compare Sema with other systems. They are a separate module so that programs
+// that embed Sema do not inherit their dependencies.
 module github.com/semanode/sema/bench
 
-// What etcd v3.7 asks for. Sema itself works with an older one.
+// The version that etcd v3.7 requires. Sema itself works with an older one.
 go 1.26.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0 // PostgreSQL
 	github.com/redis/go-redis/v9 v9.24.1 // Redis
 	github.com/semanode/sema v0.0.0
-	go.etcd.io/etcd/api/v3 v3.7.4 // etcd: its version
+	go.etcd.io/etcd/api/v3 v3.7.4 // etcd's version number
 	go.etcd.io/etcd/client/v3 v3.7.4 // etcd, newest stable
 	go.etcd.io/etcd/server/v3 v3.7.4
-	go.uber.org/zap v1.28.0 // to keep etcd's client quiet
+	go.uber.org/zap v1.28.0 // silences etcd's client
 	golang.org/x/sync v0.24.0 // errgroup
-	golang.org/x/sys v0.51.0 // fdatasync, and what the machine is
+	golang.org/x/sys v0.51.0 // fdatasync, uname and CPU affinity
 )
 
 require (

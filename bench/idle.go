@@ -14,7 +14,8 @@ import (
 	"github.com/semanode/sema/bench/internal/report"
 )
 
-// idleClients measures what connected clients that only renew one lock each cost Sema and etcd.
+// idleClients measures the resource usage of Sema and etcd with many clients that each only renew one
+// lock.
 func (b *bench) idleClients(ctx context.Context) error {
 	if !slices.Contains(b.sections, report.Idle) {
 		return nil

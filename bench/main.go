@@ -93,7 +93,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// withSuffix returns the path of a file that belongs to the document: out with another ending.
+// withSuffix returns the document's path with its extension replaced by suffix.
 func withSuffix(out, suffix string) string {
 	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
 }
@@ -106,7 +106,7 @@ func read(out string) (report.Page, error) {
 	return report.Decode(text)
 }
 
-// write writes the document and what goes with it, or prints it.
+// write writes the document, its JSON and its charts. If out is empty, it prints the document instead.
 func write(pg report.Page, out string, stdout io.Writer) error {
 	base := "benchmarks"
 	if out != "" {

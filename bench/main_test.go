@@ -122,7 +122,7 @@ func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := t.TempDir()
 	progress := writerFunc(func(text []byte) {
-		if bytes.Contains(text, []byte("cycle/")) { // one measurement is done, and another one begins
+		if bytes.Contains(text, []byte("cycle/")) { // the first measurement has finished
 			cancel()
 		}
 	})

@@ -29,7 +29,7 @@ type measurement struct {
 	round int // from 1
 }
 
-// run starts the peer, measures each way that is needed, and stops the peer.
+// run starts the peer, measures each variant that is needed, and stops the peer.
 func (t measurement) run(ctx context.Context) error {
 	if !slices.ContainsFunc(t.peer.Columns(t.Case), func(column string) bool { return t.needs(t.Case, column) }) {
 		return nil
@@ -39,7 +39,7 @@ func (t measurement) run(ctx context.Context) error {
 		ways := slices.DeleteFunc(running.Ways(t.Case), func(w peer.Way) bool { return !t.needs(t.Case, w.Column) })
 		var errs []error
 		for i := range ways {
-			way := ways[(i+t.round-1)%len(ways)] // each round begins with another one, so that none is always measured first
+			way := ways[(i+t.round-1)%len(ways)] // rotate the order, so that no variant is always measured first
 			if err := t.measure(ctx, running, way); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", t.describe(way), err))
 			}
@@ -55,7 +55,8 @@ func (t measurement) describe(way peer.Way) string {
 	return fmt.Sprintf("%v, round %d: %s", t.Case, t.round, strings.TrimSpace(way.Column+" "+way.Note))
 }
 
-// with starts a peer in an empty directory, calls do, and removes both.
+// withPeer starts a peer in an empty directory and calls do. It then stops the peer and removes the
+// directory.
 func (b *bench) with(ctx context.Context, p peer.Peer, opts peer.Options, do func(peer.Running) error) (err error) {
 	dir, err := os.MkdirTemp(b.dir, p.Name())
 	if err != nil {
@@ -73,7 +74,7 @@ func (b *bench) with(ctx context.Context, p peer.Peer, opts peer.Options, do fun
 	return errors.Join(do(running), running.Stop())
 }
 
-// measure runs the load with one way to set up the client.
+// measure runs the load with one variant.
 func (t measurement) measure(ctx context.Context, running peer.Running, way peer.Way) (err error) {
 	servers, err := running.Pids(ctx)
 	if err != nil {

@@ -144,7 +144,7 @@ func (o options) validate() error {
 	check(len(o.cases) > 0 || o.profile == "" && !o.single && !o.pin, "-profile, -single and -pin need -cases")
 	check(o.baseline != "" || len(o.baselineFlags) == 0, "-baseline-flags needs -baseline")
 	check(!o.render || o.out != "", "-render needs -out")
-	if o.out != "" { // fail now, and not after half an hour
+	if o.out != "" { // fail now instead of after half an hour of measurements
 		_, err := os.Stat(filepath.Dir(o.out))
 		check(err == nil, "-out: %w", err)
 	}

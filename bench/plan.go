@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/internal/host/tuning"
 )
 
-// bench is one run of the program, with all measurements that were asked for.
+// bench is one run of the program, with all requested measurements.
 type bench struct {
 	options
 	dir   string // temporary; removed at the end
@@ -33,10 +33,10 @@ type availablePeer struct {
 	about report.About
 }
 
-// measure takes all measurements. One that fails is recorded in the data, and the others go on. An error ends
-// them all.
+// measure takes all measurements. It records a failed measurement in the data and continues with the
+// others. It returns an error if the setup fails or ctx ends.
 func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err error) {
-	tuning.Processors(0) // as semanode bench does; the load has one process, for all peers
+	tuning.Processors(0) // as semanode bench does; one process generates the load for all peers
 	tuning.HeapFloor()
 	dir, err := os.MkdirTemp(o.dir, "sema-bench")
 	if err != nil {
@@ -110,7 +110,7 @@ func (b *bench) find(ctx context.Context) error {
 	return nil
 }
 
-// introduce describes a peer in the document.
+// addPeer adds the description of a peer to the report.
 func (b *bench) introduce(p peer.Peer, about peer.About) availablePeer {
 	f := availablePeer{p, report.About(about)}
 	b.say("%s %s: %s", about.Name, about.Version, about.Settings)
@@ -149,12 +149,12 @@ func (b *bench) needs(c workload.Case, column string) bool {
 	return len(b.cases) > 0 || slices.ContainsFunc(b.sections, func(s string) bool { return b.data.Settings.Shows(s, c, column) })
 }
 
-// say reports progress.
+// logf reports progress.
 func (b *bench) say(format string, args ...any) {
 	fmt.Fprintf(b.log, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }
 
-// fail records a measurement that failed. The others go on.
+// fail records a failed measurement. The others continue.
 func (b *bench) fail(err error) {
 	b.say("failed: %v", err)
 	b.data.Failures = append(b.data.Failures, err.Error())

@@ -12,9 +12,8 @@ import (
 // trailingLogs is how many log entries a node keeps after a snapshot, by default.
 const trailingLogs = 10240
 
-// away measures how long a follower takes to catch up after it was killed: once if it is started at
-// once, and once if the other nodes no longer have the entries that it missed, so that it needs a
-// snapshot.
+// catchUp measures how long a killed follower takes to catch up: first after an immediate restart, and
+// then after the other nodes have discarded the entries that it missed, so that it needs a snapshot.
 func (b *bench) away(ctx context.Context, f *fleet) error {
 	t := b.table("Node restart", "", "time to serve", "time to catch up")
 	follower, err := f.follower(ctx)
@@ -60,7 +59,7 @@ func (b *bench) away(ctx context.Context, f *fleet) error {
 	return nil
 }
 
-// leaveBehind writes entries until a node that has only the present ones would need a snapshot.
+// leaveBehind writes entries until a node whose log ends at the current index would need a snapshot.
 func (b *bench) leaveBehind(ctx context.Context, f *fleet) (missed uint64, err error) {
 	leader, err := f.Leader(ctx)
 	if err != nil {

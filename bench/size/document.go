@@ -18,7 +18,7 @@ import (
 //go:embed size.md.tmpl
 var sizeTemplate string
 
-// document has the results, for the template of the page.
+// document holds the results for the page's template.
 type document struct {
 	Day, Version  string
 	Machine       host.Facts
@@ -28,7 +28,7 @@ type document struct {
 	Failures      []string
 }
 
-// table has the results of one measurement.
+// table holds the results of one measurement.
 type table struct {
 	Title  string
 	header []string
@@ -74,7 +74,7 @@ func (d document) Where() string {
 	return t.String()
 }
 
-// Many returns the number of holds in the largest cluster.
+// Many returns the number of locks in the largest cluster.
 func (d document) Many() string { return count(d.Holds) }
 
 func (d document) markdown() ([]byte, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/bench/internal/stat"
 )
 
-// leadersKilled kills leaders of both clusters in turn.
+// measureFailover measures the outage after killing the leader, alternating between the two clusters.
 func (b *bench) leadersKilled(ctx context.Context, few, many *fleet) error {
 	fleets := []*fleet{few, many}
 	took := make([][]float64, len(fleets))
@@ -30,15 +30,15 @@ func (b *bench) leadersKilled(ctx context.Context, few, many *fleet) error {
 	return nil
 }
 
-// killLeader kills the leader and measures the time until an acquire succeeds that began right
-// after the process was gone. Then it starts the node again.
+// killLeader kills the leader, measures the time until an acquire succeeds, and restarts the node. The
+// acquire starts as soon as the process has exited.
 func (f *fleet) killLeader(ctx context.Context, name string) (_ time.Duration, err error) {
 	probe, err := f.Probe(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, probe.Close()) }()
-	if err := probe.Acquire(ctx, name+"/before"); err != nil { // opens the connections, which are not to be measured
+	if err := probe.Acquire(ctx, name+"/before"); err != nil { // connect before the measurement starts
 		return 0, err
 	}
 	leader, err := f.Leader(ctx)

@@ -20,12 +20,12 @@ import (
 
 const (
 	nodes = 3
-	// fillers is how many goroutines acquire at once.
+	// fillers is the number of goroutines that acquire locks concurrently.
 	fillers     = 256
 	holdTimeout = 24 * time.Hour
 )
 
-// fleet is a running cluster, and how many holds it is meant for.
+// fleet is a running cluster, with the number of locks that it will hold.
 type fleet struct {
 	running
 	dir    string
@@ -39,7 +39,7 @@ type running interface {
 	Endpoints() []string
 }
 
-// start starts a cluster. The holds are acquired later.
+// start starts an empty cluster. The caller acquires the locks.
 func (b *bench) start(ctx context.Context, holds int) (*fleet, error) {
 	dir, err := os.MkdirTemp(b.dir, "cluster")
 	if err != nil {
@@ -58,8 +58,8 @@ func (b *bench) start(ctx context.Context, holds int) (*fleet, error) {
 
 func (f *fleet) stop() error { return errors.Join(f.client.Close(), f.Stop(), os.RemoveAll(f.dir)) }
 
-// fill acquires the holds of a cluster, which nobody will touch, and reports the time and the
-// memory that it took.
+// fill acquires the cluster's locks, which are never renewed. For the largest cluster, it reports the
+// time and memory that they took.
 func (b *bench) fill(ctx context.Context, f *fleet) error {
 	before, err := f.memory(ctx)
 	if err != nil {
@@ -117,13 +117,12 @@ func each(ctx context.Context, n int, do func(i int) error) error {
 // byRole has one figure for the leader and one for both followers.
 type byRole[T any] struct{ leader, follower T }
 
-// memory returns the resident memory of the leader, and that of the follower with more of it.
+// memory returns the resident memory of the leader and of the larger follower.
 func (f *fleet) memory(ctx context.Context) (byRole[int64], error) {
 	return ofNodes(ctx, f, proc.Resident, func(a, b int64) int64 { return max(a, b) })
 }
 
-// processors returns the processor time that the leader has used, and that of both followers
-// together.
+// cpuTime returns the CPU time used by the leader, and by both followers together.
 func (f *fleet) processors(ctx context.Context) (byRole[time.Duration], error) {
 	return ofNodes(ctx, f, proc.CPUTime, func(a, b time.Duration) time.Duration { return a + b })
 }
@@ -150,7 +149,7 @@ func ofNodes[T any](ctx context.Context, f *fleet, ask func(pid int) (T, error),
 // data returns the data directory of a node.
 func (f *fleet) data(node int) string { return filepath.Join(f.dir, fmt.Sprintf("n%d", node+1)) }
 
-// follower returns a node that does not lead.
+// follower returns the index of a follower.
 func (f *fleet) follower(ctx context.Context) (int, error) {
 	leader, err := f.Leader(ctx)
 	return (leader + 1) % nodes, err

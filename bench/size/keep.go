@@ -25,10 +25,10 @@ import (
 )
 
 const (
-	// touchEvery is how often each hold is touched, at least: a third of its timeout.
+	// renewInterval is the longest time between two renewals of a lock: a third of its TTL.
 	touchEvery = 30 * time.Second
-	// touchers is how many clients share the holds. Each touches all of its holds together, so with
-	// many clients the touches are spread over time.
+	// renewingClients is the number of clients that share the locks. A client renews all of its locks
+	// together, so more clients spread the renewals over time.
 	touchers = 30
 	// probeRate is the number of cycles per second that measure the latency of other clients.
 	probeRate = 100
@@ -39,21 +39,21 @@ const (
 	leaseSamples = 200
 )
 
-// handlesKept measures one client that keeps many locks alive.
+// renewFromOneClient measures one client that renews many locks.
 func (b *bench) handlesKept(ctx context.Context) error {
 	return b.keep(ctx, keeping{
 		title: fmt.Sprintf("Renewing %s locks from one client", count(b.handles)), locks: b.handles, clients: 1, timeout: sema.DefaultTimeout,
 	})
 }
 
-// touched measures many holds that are each touched every 30 s.
+// renewAll measures renewing every lock of the largest cluster every 30 s.
 func (b *bench) touched(ctx context.Context) error {
 	return b.keep(ctx, keeping{
 		title: fmt.Sprintf("Renewing %s locks every %v", count(b.holds), touchEvery), locks: b.holds, clients: touchers, timeout: 3 * touchEvery,
 	})
 }
 
-// keeping describes locks that clients keep alive.
+// renewalLoad describes a set of locks and the clients that renew them.
 type keeping struct {
 	title          string
 	locks, clients int
@@ -87,7 +87,7 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 	}
 	began := time.Now()
 	held := make([]*client.Lock, k.locks)
-	err = each(ctx, k.locks, func(i int) (err error) { // one client after the other
+	err = each(ctx, k.locks, func(i int) (err error) { // each client gets a consecutive range of locks
 		c := clients[i*k.clients/k.locks]
 		held[i], err = c.TryLock(context.WithoutCancel(ctx), holdName(i), client.LockOptions{Owner: "size", Timeout: k.timeout})
 		return err

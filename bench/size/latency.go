@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// latency measures cycles in clusters with few and with many holds, in turn.
+// latency measures cycles in clusters with few and with many locks, alternating between them.
 func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 	header := []string{"cycles"}
 	for _, f := range fleets {
@@ -24,7 +24,7 @@ func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 		p50, p99, rate := make([][]float64, len(fleets)), make([][]float64, len(fleets)), make([][]float64, len(fleets))
 		for round := range b.rounds {
 			for i := range fleets {
-				i = (i + round) % len(fleets) // each round begins with another cluster
+				i = (i + round) % len(fleets) // rotate the order in each round
 				r, err := cycles(ctx, fleets[i], workers)
 				if err != nil {
 					return err

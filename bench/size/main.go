@@ -19,9 +19,9 @@ import (
 	"github.com/semanode/sema/bench/internal/page"
 )
 
-// options are those of the command line.
+// options holds the command-line flags.
 type options struct {
-	only     []string // parts; empty: all
+	only     []string // parts to measure; empty means all
 	holds    int
 	handles  int
 	window   time.Duration
@@ -99,7 +99,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	return o, o.validate(flags.Args())
 }
 
-// validate reports every fault.
+// validate reports all errors at once.
 func (o options) validate(rest []string) error {
 	var faults []error
 	check := func(ok bool, format string, args ...any) {
@@ -116,7 +116,7 @@ func (o options) validate(rest []string) error {
 	check(o.window >= time.Second, "-window %v: want 1s or more", o.window)
 	check(o.rounds >= 1, "-rounds %d: want 1 or more", o.rounds)
 	check(o.failover >= 1, "-failover %d: want 1 or more", o.failover)
-	if o.out != "" { // fail now, and not after a quarter of an hour
+	if o.out != "" { // fail now instead of after 20 minutes of measurements
 		_, err := os.Stat(filepath.Dir(o.out))
 		check(err == nil, "-out: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/bench/internal/stat"
 )
 
-// bench is one run of the program, with all measurements that were asked for.
+// bench is one run of the program, with all requested measurements.
 type bench struct {
 	options
 	dir  string // temporary; removed at the end
@@ -25,8 +25,8 @@ type bench struct {
 	document
 }
 
-// measure takes all measurements. One that fails is recorded in the document, and the others go on.
-// An error ends them all.
+// measure takes all measurements. It records a failed measurement in the document and continues with
+// the others. It returns an error if the setup fails or ctx ends.
 func measure(ctx context.Context, o options, log io.Writer) (_ document, err error) {
 	dir, err := os.MkdirTemp(o.dir, "sema-size")
 	if err != nil {
@@ -73,9 +73,8 @@ func measure(ctx context.Context, o options, log io.Writer) (_ document, err err
 	return b.document, err
 }
 
-// standing measures what holds cost that nobody touches. It runs three clusters at the same time,
-// with one hold, a thousand and many, so that whatever else the machine does affects all of them
-// alike.
+// idleLocks measures the cost of locks that are never renewed. It runs three clusters, with 1, 1,000
+// and b.holds locks, at the same time, so that background load affects them equally.
 func (b *bench) standing(ctx context.Context) (err error) {
 	var fleets []*fleet
 	defer func() {
@@ -117,12 +116,12 @@ func (b *bench) standing(ctx context.Context) (err error) {
 	return nil
 }
 
-// say reports progress.
+// logf reports progress.
 func (b *bench) say(format string, args ...any) {
 	fmt.Fprintf(b.log, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }
 
-// fail records a measurement that failed. The others go on.
+// fail records a failed measurement. The others continue.
 func (b *bench) fail(err error) {
 	b.say("failed: %v", err)
 	b.Failures = append(b.Failures, err.Error())

@@ -14,8 +14,8 @@ import (
 	"github.com/semanode/sema/bench/internal/proc"
 )
 
-// The program measures and writes its page, here with few holds and for a short time. Parts that
-// need tens of thousands of log entries, or a million holds, are left out.
+// The program writes its page after a short run with few locks. The test omits the parts that need tens
+// of thousands of log entries or a million locks.
 func TestSize(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts clusters of three nodes")

@@ -18,13 +18,12 @@ import (
 )
 
 const (
-	// writers is how many goroutines write log entries, as a node takes a snapshot after a number
-	// of them.
+	// writers is the number of goroutines that write log entries to trigger a snapshot.
 	writers = 8
-	// snapshotWithin is how long all nodes may take to begin and finish a snapshot.
+	// snapshotTimeout limits how long all nodes may take to start and finish a snapshot.
 	snapshotWithin = 3 * time.Minute
-	// lookEvery is the interval at which the snapshot directories are read, and so the precision of
-	// the times.
+	// pollInterval is how often the snapshot directories are read. It limits the precision of the
+	// times.
 	lookEvery = 5 * time.Millisecond
 )
 
@@ -34,7 +33,8 @@ func (s span) took() time.Duration { return s.to.Sub(s.from) }
 
 func (s span) overlaps(o span) bool { return s.from.Before(o.to) && o.from.Before(s.to) }
 
-// snapshot measures how long each node takes to write a snapshot, and cycles meanwhile.
+// snapshot measures how long each node takes to write a snapshot, and the latency of cycles during that
+// time.
 func (b *bench) snapshot(ctx context.Context, f *fleet) error {
 	leader, err := f.Leader(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func quantiles(all []time.Duration) string {
 	return ms(all[n/2]) + ", " + ms(all[n*99/100]) + ", " + ms(all[n-1])
 }
 
-// taking is a snapshot that a node took, and when.
+// takenSnapshot describes a snapshot and when it was written.
 type taking struct {
 	span
 	size  int64
@@ -129,7 +129,7 @@ func watchSnapshots(ctx context.Context, f *fleet) ([]taking, error) {
 	return taken, nil
 }
 
-// unfinished is the suffix of the name of a snapshot while it is written.
+// unfinished is the suffix of a snapshot's name while it is being written.
 const unfinished = ".tmp"
 
 // snapshots returns the names of a node's snapshots: TERM-INDEX-MILLISECONDS.
@@ -156,7 +156,7 @@ func indexOf(name string) uint64 {
 	if len(parts) != 3 {
 		return 0
 	}
-	index, _ := strconv.ParseUint(parts[1], 10, 64) // raft wrote it
+	index, _ := strconv.ParseUint(parts[1], 10, 64) // the name comes from raft, so it is valid
 	return index
 }
 

@@ -16,7 +16,7 @@ import (
 // process.
 var stateCommand = []string{"test", "-run", "xxx", "-bench", "Stall|Restore", "-benchtime", "3x", "./fsm"}
 
-// state measures the state machine alone, with a million holds.
+// state measures the state machine alone, with a million locks.
 func (b *bench) state(ctx context.Context) error {
 	root, err := proc.Run(ctx, proc.Spec{Path: "go", Args: []string{"list", "-m", "-f", "{{.Dir}}", "github.com/semanode/sema"}})
 	if err != nil {
@@ -50,7 +50,7 @@ func (b *bench) state(ctx context.Context) error {
 	return nil
 }
 
-// parseBenchmarks returns the metrics of each benchmark in what go test prints, by unit.
+// parseBenchmarks parses the output of go test, and returns each benchmark's metrics by unit.
 func parseBenchmarks(text string) map[string]map[string]float64 {
 	all := map[string]map[string]float64{}
 	for line := range strings.Lines(text) {
@@ -59,7 +59,7 @@ func parseBenchmarks(text string) map[string]map[string]float64 {
 			continue
 		}
 		name := fields[0]
-		if i := strings.LastIndexByte(name, '-'); i > 0 { // the number of processors
+		if i := strings.LastIndexByte(name, '-'); i > 0 { // strip the GOMAXPROCS suffix
 			name = name[:i]
 		}
 		metrics := map[string]float64{}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ownProcessorTime returns the processor time that this process has used so far.
+// ownCPUTime returns the CPU time that this process has used so far.
 func ownProcessorTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail

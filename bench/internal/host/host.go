@@ -11,42 +11,42 @@ import (
 	"time"
 )
 
-// Facts describe a machine, for people to read.
+// Facts describes a machine for the report.
 type Facts struct {
 	CPU        string `json:"cpu"`
 	Cores      int    `json:"cores"`
-	MemoryGB   int    `json:"memoryGB"` // 0 if not known
+	MemoryGB   int    `json:"memoryGB"` // 0 if unknown
 	Kernel     string `json:"kernel"`
-	FileSystem string `json:"fileSystem"` // where the data was
+	FileSystem string `json:"fileSystem"` // of the data directory
 	Go         string `json:"go"`
 }
 
-// Volatile reports whether the data was in memory, so that a sync costs nothing.
+// Volatile reports whether the data was on an in-memory file system, where a sync is free.
 func (f Facts) Volatile() bool { return f.FileSystem == "tmpfs" || f.FileSystem == "ramfs" }
 
 const unknown = "unknown"
 
-// Look describes this machine, and the file system of dir. What it cannot find out is "unknown".
+// Describe returns the facts about this machine and the file system of dir. Values that it cannot
+// determine are "unknown".
 func Look(dir string) Facts {
 	f := Facts{CPU: unknown, Cores: runtime.NumCPU(), Kernel: runtime.GOOS, FileSystem: unknown, Go: runtime.Version() + " " + runtime.GOARCH}
 	look(&f, dir)
 	return f
 }
 
-// Sync is how long the disk takes to write and sync 4 kB.
+// Sync is the latency of writing and syncing 4 kB.
 type Sync struct {
 	P50, P99 time.Duration
 }
 
-// MeasureSync overwrites the same blocks again and again, as a log does that is allocated in
-// advance.
+// MeasureSync repeatedly overwrites the same blocks, like a preallocated log.
 const (
 	syncs     = 500
 	syncBytes = 4096
-	syncFile  = 64 // of syncBytes
+	syncFile  = 64 // file size, in units of syncBytes
 )
 
-// MeasureSync measures [Sync] in a file below dir.
+// MeasureSync measures [Sync] with a temporary file in dir.
 func MeasureSync(dir string) (_ Sync, err error) {
 	f, err := os.Create(filepath.Join(dir, "sync"))
 	if err != nil {

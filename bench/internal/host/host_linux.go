@@ -67,9 +67,8 @@ func fileSystem(mounts, dir string) (kind string) {
 	return kind
 }
 
-// syncData syncs the data, and of the file's attributes only those that are needed to read it.
+// syncData syncs the file's data, and only the metadata that is needed to read it.
 func syncData(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 
-// Settle writes all cached data to the disks, so that the next measurement does not wait for what
-// earlier ones have written.
+// Settle flushes all cached writes to disk, so that they do not delay the next measurement.
 func Settle() { unix.Sync() }

@@ -1,4 +1,4 @@
-// Package page replaces the measured part of a documentation page and leaves the rest as it is.
+// Package page replaces the generated part of a documentation page and leaves the rest unchanged.
 package page
 
 import (

@@ -20,14 +20,14 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// etcd is three etcd servers.
+// etcd is a cluster of three etcd servers.
 type etcd struct {
 	// tuned sets an election timeout of 400 ms and a heartbeat of 40 ms, less than half of the
 	// defaults.
 	tuned bool
 }
 
-// TunedEtcd is etcd with a short election timeout, for failovers.
+// TunedEtcd returns etcd with a short election timeout, for the failover measurements.
 func TunedEtcd() Peer { return &etcd{tuned: true} }
 
 func (*etcd) Name() string { return "etcd" }
@@ -143,7 +143,7 @@ func (r *etcdRunning) Endpoints() []string { return r.endpoints }
 // Pids implements [Running].
 func (r *etcdRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
 
-// status asks every node for its status, and returns the index of the leader.
+// status returns the status of every node and the index of the leader.
 func (r *etcdRunning) status(ctx context.Context) (all []*clientv3.StatusResponse, leader int, err error) {
 	leader = -1
 	for i, endpoint := range r.endpoints {

@@ -14,11 +14,11 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// tryWithin is the time limit for one try of an etcdProbe.
+// tryTimeout limits each try of an etcdProbe.
 const tryWithin = 100 * time.Millisecond
 
-// etcdLockerFunc makes a worker's Locker. The session, an etcd lease that is kept alive for the
-// whole run, may be shared with other workers.
+// etcdLockerFunc returns a worker's Locker. The session, an etcd lease that is renewed for the whole
+// run, may be shared with other workers.
 type etcdLockerFunc func(s *concurrency.Session, worker int) (load.Locker, error)
 
 // open connects clients, each with a session, and spreads the workers over them.
@@ -60,8 +60,8 @@ func newEtcdSession(ctx context.Context, c *clientv3.Client, ttl time.Duration) 
 	return concurrency.NewSession(c, concurrency.WithLease(lease.ID))
 }
 
-// etcdTxn is the simplest lock: a key with a lease, created if it is absent, and deleted. Release
-// does not check who holds it.
+// etcdTxn is the simplest lock: acquire creates a key with a lease if it is absent, and release deletes
+// it without checking the holder.
 type etcdTxn struct {
 	bare
 	client *clientv3.Client
@@ -89,8 +89,8 @@ func (l *etcdTxn) Release(ctx context.Context, name string) error {
 	return err
 }
 
-// etcdReader is an etcdTxn that reads the key first. etcd writes every transaction to its log,
-// whatever it decides, but no linearizable read.
+// etcdReader is an etcdTxn that reads the key first. etcd logs every transaction, even one whose
+// comparison fails, but does not log linearizable reads.
 type etcdReader struct{ etcdTxn }
 
 func newEtcdReader(s *concurrency.Session, worker int) (load.Locker, error) {
@@ -111,15 +111,15 @@ type etcdMutex struct {
 	session *concurrency.Session
 	own     bool // whether the session belongs to this worker alone
 	name    string
-	mutex   *concurrency.Mutex // the last one that was used, for name
+	mutex   *concurrency.Mutex // the most recently used one, which is for name
 }
 
 func newEtcdMutex(s *concurrency.Session, _ int) (load.Locker, error) {
 	return &etcdMutex{session: s}, nil
 }
 
-// newEtcdWaiter gives the worker a session of its own, because a Mutex excludes other sessions
-// only, not other users of the same session.
+// newEtcdWaiter gives the worker its own session, because a Mutex does not exclude other users of the
+// same session.
 func newEtcdWaiter(s *concurrency.Session, _ int) (load.Locker, error) {
 	own, err := concurrency.NewSession(s.Client())
 	return &etcdMutex{session: own, own: true}, err
@@ -156,8 +156,9 @@ func (l *etcdMutex) Close() error {
 	return nil
 }
 
-// etcdProbe is a client of all nodes that tries until it gets an answer. Each try has a time limit.
-// Otherwise a try would wait for seconds if its node has not noticed yet that the leader is gone.
+// etcdProbe is a client of all nodes that retries until it gets a response. Each try has a timeout,
+// because it would otherwise block for seconds at a node that has not yet noticed the loss of the
+// leader.
 type etcdProbe struct {
 	client *clientv3.Client
 }
@@ -168,8 +169,7 @@ func (r *etcdRunning) Probe(context.Context) (Probe, error) {
 	return etcdProbe{c}, err
 }
 
-// Acquire uses a new name for every try, because a try without an answer may still have taken
-// effect.
+// Acquire uses a new name for every try, because a try that timed out may still have taken effect.
 func (p etcdProbe) Acquire(ctx context.Context, name string) error {
 	tries := 0
 	return until(ctx, "acquire", func() error {

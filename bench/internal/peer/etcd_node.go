@@ -13,11 +13,11 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// etcdReady is the line that a node prints when it serves.
+// etcdReady is the line that a node prints when it is ready for requests.
 const etcdReady = "etcd is ready"
 
-// serveEtcd runs one etcd server until ctx ends, with the code and the defaults of the program
-// etcd. The benchmark starts itself again to run it in a process of its own.
+// serveEtcd runs one etcd server until ctx ends, with the same code and defaults as the etcd binary.
+// The benchmark re-executes itself to run each server in its own process.
 func serveEtcd(ctx context.Context, args []string, out io.Writer) error {
 	cfg, err := etcdConfig(args)
 	if err != nil {
@@ -27,7 +27,7 @@ func serveEtcd(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("start etcd: %w", err)
 	}
-	defer server.Close() // transfers leadership, as the program does at SIGTERM
+	defer server.Close() // transfers leadership, as the etcd binary does on SIGTERM
 	select {
 	case <-server.Server.ReadyNotify():
 		fmt.Fprintln(out, etcdReady)

@@ -48,12 +48,12 @@ func httpWay(column string, clients workload.Clients, cluster Cluster, endpoints
 	}}
 }
 
-// semaOverHTTP uses the routes of a node.
+// semaOverHTTP uses Sema's HTTP API.
 type semaOverHTTP struct {
 	bare
 	*httpConn
 	owner string
-	token string // of the last hold
+	token string // of the last grant
 }
 
 func newSemaOverHTTP(_ context.Context, c *httpConn, worker int) (load.Locker, error) {
@@ -79,7 +79,8 @@ func (l *semaOverHTTP) Release(ctx context.Context, name string) error {
 	return err
 }
 
-// etcdTxnOverHTTP is an [etcdTxn] through etcd's gateway for JSON. Bytes are base64 there, as Go encodes them.
+// etcdTxnOverHTTP is an [etcdTxn] that uses etcd's JSON gateway. The gateway expects bytes in base64,
+// which is how encoding/json writes them.
 type etcdTxnOverHTTP struct {
 	bare
 	*httpConn
@@ -109,16 +110,17 @@ func (l *etcdTxnOverHTTP) Release(ctx context.Context, name string) error {
 	return l.post(ctx, "/v3/kv/deleterange", map[string][]byte{"key": []byte(name)}, nil)
 }
 
-// etcdLockOverHTTP uses the lock service of etcd, which is its Mutex on the server. It has no call that does not wait.
+// etcdLockOverHTTP uses etcd's lock service, which runs its Mutex on the server. The service has no
+// non-blocking acquire.
 type etcdLockOverHTTP struct {
 	bare
 	*httpConn
 	lease int64
-	key   []byte // of the last hold
+	key   []byte // of the last grant
 }
 
 func (r *etcdRunning) newLockOverHTTP(ctx context.Context, c *httpConn, _ int) (load.Locker, error) {
-	lease, err := r.admin.Grant(ctx, int64(holdFor.Seconds())) // each worker needs its own: a lease has a lock once
+	lease, err := r.admin.Grant(ctx, int64(holdFor.Seconds())) // one per worker: users of the same lease do not exclude each other
 	if err != nil {
 		return nil, err
 	}

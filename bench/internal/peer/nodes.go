@@ -43,32 +43,32 @@ func leaderFirst[T any](ctx context.Context, c Cluster, items []T) ([]T, error) 
 // Cluster is a replicated peer whose leader can be stopped.
 type Cluster interface {
 	Running
-	// Leader returns the index of the node that leads.
+	// Leader returns the index of the leader.
 	Leader(ctx context.Context) (int, error)
-	// Whole waits until all nodes know the leader and have its whole log.
+	// WaitCaughtUp waits until all nodes follow the leader and have its whole log.
 	Whole(ctx context.Context) error
 	// Endpoints returns the addresses at which the nodes serve clients.
 	Endpoints() []string
 	// Node returns one of the nodes.
 	Node(i int) *Node
-	// Probe returns a client.
+	// Probe returns a new client for measuring outages.
 	Probe(ctx context.Context) (Probe, error)
 }
 
-// Probe is a client that measures when a cluster works again.
+// Probe is a client that detects when a cluster is available again.
 type Probe interface {
-	// Acquire acquires a free semaphore, and retries until it succeeds.
+	// Acquire acquires a free lock, and retries until it succeeds.
 	Acquire(ctx context.Context, name string) error
 	Close() error
 }
 
-// Node is one process of a cluster. It can be started again with the data that it had.
+// Node is one process of a cluster. It can be restarted with its existing data.
 type Node struct {
 	spec proc.Spec
 	*proc.Process
 }
 
-// Start starts the node, for the first time or again.
+// Start starts or restarts the node.
 func (n *Node) Start() (err error) {
 	n.Process, err = proc.Start(n.spec)
 	return err
@@ -102,7 +102,7 @@ func startNodes(ctx context.Context, specs []proc.Spec) (_ nodes, err error) {
 	return all, nil
 }
 
-// stop kills all nodes. Their data is not needed any more.
+// stop kills all nodes. They need no clean shutdown, because their data is discarded.
 func (all nodes) stop() error {
 	var errs []error
 	for _, n := range all {
@@ -121,7 +121,7 @@ func (all nodes) pids() (pids []int) {
 	return pids
 }
 
-// crashed returns an error if a node has ended by itself, which makes a measurement invalid.
+// crashed returns an error if a node has exited unexpectedly, which invalidates a measurement.
 func (all nodes) crashed() error {
 	for _, n := range all {
 		if err := n.Err(); err != nil {
@@ -137,7 +137,7 @@ func (n *Node) Kill() error { return n.Process.Kill() }
 // Terminate sends SIGTERM to a node.
 func (n *Node) Terminate() error { return n.Signal(syscall.SIGTERM) }
 
-// pairs returns the "id=address,…" of a cluster's flags, with before in front of each address.
+// pairs returns a member list in the form "id=address,…", with prefix before each address.
 func pairs(ids, addrs []string, before string) string {
 	all := make([]string, len(ids))
 	for i, id := range ids {

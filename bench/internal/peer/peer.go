@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// ErrAbsent means that the peer is not installed. The benchmark leaves it out.
+// ErrAbsent means that the peer is not installed. The benchmark skips it.
 var ErrAbsent = errors.New("not installed")
 
 // Time limits for starting and stopping a peer.
@@ -27,20 +27,20 @@ const (
 	stopWithin  = 15 * time.Second
 )
 
-// holdFor is the timeout of holds in peers whose client does not renew them: longer than any run.
+// lockTTL is the TTL of locks whose client does not renew them. It is longer than any run.
 const holdFor = time.Hour
 
 // Peer is a system that can be measured.
 type Peer interface {
-	// Name is its name in flags.
+	// Name returns the peer's name in command-line flags.
 	Name() string
-	// Find prepares the start and describes the peer. The error matches [ErrAbsent] if it is not
-	// installed.
+	// Find locates or builds the peer's binary and describes the peer. The error matches [ErrAbsent] if
+	// it is not installed.
 	Find(ctx context.Context) (About, error)
-	// Columns returns the columns of the ways that the peer offers for c, without starting it.
+	// Columns returns the columns of the peer's variants for c, without starting it.
 	Columns(c workload.Case) []string
-	// Start starts the peer without data and waits until it serves. If it fails, no process is left
-	// running. dir must be empty.
+	// Start starts the peer and waits until it is ready. dir must be empty. If Start fails, no process
+	// is left running.
 	Start(ctx context.Context, dir string, opts Options) (Running, error)
 }
 
@@ -51,7 +51,7 @@ type Options struct {
 	Single  bool // run one node instead of three
 }
 
-// About says what was measured, for people to read.
+// About describes a peer for the report.
 type About struct {
 	Name     string `json:"name"`
 	Version  string `json:"version"`
@@ -60,20 +60,20 @@ type About struct {
 
 // Running is a peer that has been started.
 type Running interface {
-	// Ways returns the ways to run c. There may be none.
+	// Variants returns the client setups that can run c. There may be none.
 	Ways(c workload.Case) []Way
 	// Pids returns the IDs of the server processes, the leader's first. It returns none if the server
 	// starts a process for each connection.
 	Pids(ctx context.Context) ([]int, error)
-	// Stop ends its processes.
+	// Stop stops the peer's processes.
 	Stop() error
 }
 
-// Way is one way to put load on a peer. Ways with the same column do the same work, with
-// differently set up clients. Only the best of them counts.
+// Variant is one client setup for a peer. Variants with the same column do the same work with
+// differently configured clients, and the report shows only the fastest.
 type Way struct {
-	Column string // of a table
-	Note   string // distinguishes ways with the same column
+	Column string // name in the report's tables
+	Note   string // distinguishes variants with the same column
 	Open   func(ctx context.Context, workers int) (*Access, error)
 }
 
@@ -84,7 +84,7 @@ func columns(ways []Way) (names []string) {
 	return names
 }
 
-// Access is how workers reach a peer.
+// Access connects workers to a peer.
 type Access struct {
 	Dial  func(worker int) (load.Locker, error) // for [load.Run]
 	Close func() error
@@ -102,11 +102,11 @@ type Profiler interface {
 	ProfileAddrs(ctx context.Context) ([]string, error)
 }
 
-// Config says how to run the peers.
+// Config configures the peers.
 type Config struct {
-	Scratch   string   // directory for what is built
+	Scratch   string   // directory for built binaries
 	Semanode  string   // binary to measure; built from the repository if empty
-	SemaFlags []string // added to those of semanode serve
+	SemaFlags []string // additional flags for semanode serve
 	Waiters   int      // largest number of workers that wait at the same time
 }
 
@@ -128,7 +128,8 @@ func Serve(ctx context.Context, args []string, out io.Writer) error {
 	return fmt.Errorf("unknown child process %q", args)
 }
 
-// bare is a Locker that supports nothing. Others embed it and add what they support.
+// unsupportedLocker is a Locker that supports no operation. Other Lockers embed it and override what
+// they support.
 type bare struct{}
 
 var _ load.Locker = bare{}
@@ -156,7 +157,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// until repeats ask until it succeeds or ctx ends.
+// until calls try until it succeeds or ctx ends.
 func until(ctx context.Context, what string, ask func() error) error {
 	for {
 		err := ask()

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// The test binary serves as an etcd node if it is started with these arguments.
+// TestMain lets the test binary act as the package's child processes.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "peer" {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A comparison is only fair if the other systems really lock. So this checks that every way of
-// every installed peer excludes others, and hands the lock on.
+// The comparison is fair only if the other systems provide mutual exclusion. Every variant of every
+// installed peer must exclude a second client, and grant it the lock after a release.
 func TestEveryWayExcludes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts every peer that is installed")
@@ -104,7 +104,7 @@ func TestHoldersHoldTheirLocks(t *testing.T) {
 	}
 }
 
-// In the workloads in which several hold, they really do, and no more than may.
+// Semaphores and read locks admit concurrent holders, up to their limit.
 func TestSeveralHold(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the peers that are installed")
@@ -132,8 +132,8 @@ func TestSeveralHold(t *testing.T) {
 	}
 }
 
-// holdTogether fails the test unless these workers can hold at once, and the last one only after one
-// of them, or all, have released.
+// holdTogether checks that the workers in together can hold the lock concurrently, and that worker
+// alone is rejected until they release it.
 func holdTogether(t *testing.T, way peer.Way, together []int, alone int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -196,7 +196,7 @@ func excludes(t *testing.T, mode load.Mode, way peer.Way) {
 		t.Fatal(err)
 	}
 	one, two := dial(t, access, 0), dial(t, access, 1)
-	if name := load.NewPrefix() + "/lock"; mode == load.Handoff || way.Column == "etcd, lock" { // those wait
+	if name := load.NewPrefix() + "/lock"; mode == load.Handoff || way.Column == "etcd, lock" { // these block instead of rejecting
 		passesOn(t, ctx, one, two, name)
 	} else {
 		refuses(t, ctx, one, two, name)

@@ -25,13 +25,13 @@ import (
 
 // postgres is one PostgreSQL server.
 type postgres struct {
-	bin     string // directory of its programs
+	bin     string // directory of its binaries
 	waiters int
 	as      *syscall.Credential // user to run the server as; nil for the current one
 }
 
-// poolConnections is how many connections the server allows for pools, beside those of waiting
-// workers.
+// poolConnections is the number of connections that the server allows for pools, in addition to one per
+// waiter.
 const poolConnections = 100
 
 func (*postgres) Name() string { return "postgres" }
@@ -58,8 +58,8 @@ func (p *postgres) Find(ctx context.Context) (About, error) {
 	return About{Name: "PostgreSQL", Version: strings.TrimPrefix(text, "postgres (PostgreSQL) "), Settings: "one server, no replica; fsync and synchronous_commit on; otherwise default, except for the connection limit"}, nil
 }
 
-// unprivileged returns a user for the server if this process runs as root, which PostgreSQL refuses
-// to do.
+// unprivileged returns a user for the server if this process runs as root, because PostgreSQL does not
+// run as root.
 func unprivileged() (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
 		return nil, nil
@@ -120,11 +120,11 @@ type postgresRunning struct {
 	dsn    string
 }
 
-// Stop asks for an immediate shutdown, since the data is not needed any more.
+// Stop requests an immediate shutdown, because the data is discarded.
 func (r *postgresRunning) Stop() error { return r.server.Stop(syscall.SIGQUIT, stopWithin) }
 
-// prepare creates the table. Its pages are filled by half only: an update that finds room in the
-// row's page need not change the index.
+// prepare creates the table. The fill factor of 50 leaves free space in each page, so that an update
+// stays in the row's page and need not change the index.
 func (r *postgresRunning) prepare(ctx context.Context) (err error) {
 	conn, err := pgx.Connect(ctx, r.dsn)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// pooled makes workers share up to most connections.
+// pooled makes the workers share a pool of at most maxConns connections.
 func (r *postgresRunning) pooled(most int32) func(context.Context, int) (*Access, error) {
 	return func(ctx context.Context, workers int) (*Access, error) {
 		cfg, err := pgxpool.ParseConfig(r.dsn)
@@ -34,16 +34,16 @@ func (r *postgresRunning) pooled(most int32) func(context.Context, int) (*Access
 	}
 }
 
-// postgresRow stores a semaphore as a row with its owner and its deadline.
+// postgresRow stores a lock as a row with its owner and expiry time.
 type postgresRow struct {
 	bare
 	pool  *pgxpool.Pool
 	owner string
-	name  string // whose row exists for certain
-	token int64  // of the last hold
+	name  string // a lock whose row is known to exist
+	token int64  // of the last grant
 }
 
-// TryAcquire is one UPDATE. It writes nothing if somebody else holds the semaphore.
+// TryAcquire is a single UPDATE. It writes nothing if another worker holds the lock.
 func (l *postgresRow) TryAcquire(ctx context.Context, name string) (bool, error) {
 	if l.name != name {
 		if _, err := l.pool.Exec(ctx, `INSERT INTO semaphore (name) VALUES ($1) ON CONFLICT DO NOTHING`, name); err != nil {
@@ -64,8 +64,8 @@ func (l *postgresRow) Release(ctx context.Context, name string) error {
 	return err
 }
 
-// dedicated gives every worker a connection of its own, to which its lock belongs. The lock has no
-// timeout: it ends with the connection.
+// dedicated gives each worker its own connection. The worker's lock has no TTL: it is released when the
+// connection closes.
 func (r *postgresRunning) dedicated(locker func(*pgx.Conn) load.Locker) func(context.Context, int) (*Access, error) {
 	return func(ctx context.Context, _ int) (*Access, error) {
 		return &Access{
@@ -85,8 +85,8 @@ func (r *postgresRunning) dedicated(locker func(*pgx.Conn) load.Locker) func(con
 type postgresTx struct {
 	bare
 	conn *pgx.Conn
-	name string // whose row exists for certain
-	tx   pgx.Tx // nil if there is none
+	name string // a lock whose row is known to exist
+	tx   pgx.Tx // nil unless the lock is held
 }
 
 func newPostgresTx(conn *pgx.Conn) load.Locker { return &postgresTx{conn: conn} }
@@ -137,7 +137,7 @@ func (l *postgresAdvisory) Lock(ctx context.Context, name string) error {
 }
 
 func (l *postgresAdvisory) Release(ctx context.Context, name string) error {
-	if !l.held { // pgx closes the connection when a wait is cancelled, which ends the lock
+	if !l.held { // canceling a wait makes pgx close the connection, which releases the lock
 		return nil
 	}
 	_, err := l.conn.Exec(ctx, `SELECT pg_advisory_unlock(hashtextextended($1, 0))`, name)

@@ -108,7 +108,7 @@ func (r *redisRunning) Ways(c workload.Case) []Way {
 	return []Way{{Column: column, Open: r.pooled(plain)}}
 }
 
-// redisLockerFunc makes a Locker that is based on a redisTry.
+// redisLockerFunc returns a Locker that is based on a redisTry.
 type redisLockerFunc func(redisTry) load.Locker
 
 // pooled gives every worker a connection.
@@ -131,8 +131,8 @@ func fillPool(ctx context.Context, c *redis.Client, n int) error {
 	return errors.Join(errs...)
 }
 
-// pipelined shares few connections among all workers, and sends their waiting commands together, as
-// the client's autopipelining does by default.
+// pipelined shares a few connections among all workers and batches their pending commands, using the
+// default settings of the client's autopipelining.
 func (r *redisRunning) pipelined(locker redisLockerFunc) func(context.Context, int) (*Access, error) {
 	return func(ctx context.Context, _ int) (*Access, error) {
 		return r.open(ctx, 16, func(c *redis.Client) (redis.Cmdable, error) { return c.AutoPipeline() }, locker)

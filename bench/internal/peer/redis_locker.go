@@ -17,7 +17,7 @@ import (
 // redisScripts are the hashes of the scripts that the server has loaded.
 type redisScripts struct {
 	release string // deletes a key if it has the given value
-	wake    string // the same, and wakes one waiter by an item in a list
+	wake    string // like release, but also pushes an item to a list to wake one waiter
 }
 
 func loadScripts(ctx context.Context, c *redis.Client) (s redisScripts, err error) {
@@ -78,8 +78,8 @@ func (l *redisPolling) Lock(ctx context.Context, name string) error {
 	}
 }
 
-// redisWoken waits for an item in a list, which a release puts there, and then tries again. The try
-// may fail, as somebody else may have been faster.
+// redisWoken blocks until a release pushes an item to a list, and then retries. The retry fails if
+// another worker was faster.
 type redisWoken struct{ redisTry }
 
 func (l *redisWoken) Lock(ctx context.Context, name string) error {
@@ -88,7 +88,7 @@ func (l *redisWoken) Lock(ctx context.Context, name string) error {
 			return err
 		}
 		err := l.cmds.BLPop(ctx, time.Second, wakeList(name)).Err()
-		if err != nil && !errors.Is(err, redis.Nil) { // Nil: no item came in time
+		if err != nil && !errors.Is(err, redis.Nil) { // redis.Nil means that BLPOP timed out
 			return err
 		}
 		if ctx.Err() != nil {

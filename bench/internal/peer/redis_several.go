@@ -16,17 +16,17 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// Semaphores with several permits and read-write locks work as those of Redisson 3, the usual library
-// for that: see RedissonPermitExpirableSemaphore, RedissonReadLock and RedissonWriteLock in
-// https://github.com/redisson/redisson. The scripts do the same with fewer commands. They leave out
-// that a lock may be taken twice, and that of several readers each has a timeout of its own.
+// The counting semaphore and the read-write lock follow Redisson 3, the usual library for them: see
+// RedissonPermitExpirableSemaphore, RedissonReadLock and RedissonWriteLock in
+// https://github.com/redisson/redisson. The scripts here do the same with fewer commands. They omit
+// reentrancy and a separate TTL for each reader.
 
-// redisKind is a way to hold beside others, as two scripts. take has the arguments owner, now and
-// deadline in ms, and returns 1 if it was granted. free has the owner and the channel on which it
-// says how many waiters may try again.
+// redisKind is a kind of shared lock, implemented by two scripts. The arguments of take are the owner,
+// the current time and the expiry time in ms, and it returns 1 if the lock was granted. The arguments
+// of free are the owner and a channel, on which it publishes how many waiters may retry.
 type redisKind struct{ take, free string }
 
-// permits are a counter of free permits, and a sorted set of those that are taken, by deadline.
+// permits keeps a counter of free permits, and a set of the taken ones sorted by expiry time.
 var permits = redisKind{
 	take: fmt.Sprintf(`local taken = KEYS[1] .. "/taken"
 local free = tonumber(redis.call("get", KEYS[1]) or %d)
@@ -79,7 +79,7 @@ func kindOf(w load.Mode, worker int) redisKind {
 	return readLock
 }
 
-// several returns the ways to run a workload in which several hold.
+// sharedVariants returns the variants for a workload with concurrent holders.
 func (r *redisRunning) several(w load.Mode) []Way {
 	const column = "Redis, Redisson-style"
 	open := func(every time.Duration) func(context.Context, int) (*Access, error) {
@@ -106,14 +106,14 @@ func (r *redisRunning) several(w load.Mode) []Way {
 	}
 }
 
-// redisBeside holds beside others.
+// redisShared is a Locker for a redisKind.
 type redisBeside struct {
 	bare
 	client     *redis.Client
 	take, free *redis.Script
 	owner      string
 	news       *redisNews
-	every      time.Duration // pause between two tries; 0: until there are news
+	every      time.Duration // pause between two tries; 0 waits for a wakeup instead
 }
 
 func (l *redisBeside) TryAcquire(ctx context.Context, name string) (bool, error) {
@@ -146,10 +146,11 @@ func (l *redisBeside) Lock(ctx context.Context, name string) error {
 
 func newsOf(name string) string { return name + "/news" }
 
-// redisNews are the messages about one name. All waiters of a client share a subscription.
+// redisWakeups receives the messages that releases of one lock publish. All waiters of a client share
+// one subscription.
 type redisNews struct {
 	client *redis.Client
-	again  chan struct{} // one for each waiter that may try again
+	again  chan struct{} // one element for each waiter that may retry
 
 	mu     sync.Mutex
 	sub    *redis.PubSub
@@ -172,7 +173,7 @@ func (n *redisNews) subscribe(ctx context.Context, name string) error {
 	return nil
 }
 
-// listen ends with the subscription.
+// listen turns messages into wakeups until the subscription is closed.
 func (n *redisNews) listen(messages <-chan *redis.Message) {
 	defer close(n.closed)
 	for m := range messages {
@@ -180,13 +181,13 @@ func (n *redisNews) listen(messages <-chan *redis.Message) {
 		for range min(waiters, cap(n.again)) {
 			select {
 			case n.again <- struct{}{}:
-			default: // all may try already
+			default: // all waiters already have a wakeup
 			}
 		}
 	}
 }
 
-// await waits until this waiter may try again. A message that was lost delays it by a second.
+// await blocks until this waiter may retry. A lost message delays it by one second.
 func (n *redisNews) await(ctx context.Context) error {
 	late := time.NewTimer(time.Second)
 	defer late.Stop()

@@ -20,11 +20,11 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// semaPeer is three semanode processes.
+// semaPeer is a cluster of three semanode processes.
 type semaPeer struct {
 	column  string
 	scratch string
-	binary  string // empty until it was built
+	binary  string // empty until it is built
 	flags   []string
 }
 
@@ -218,7 +218,7 @@ func (r *semaRunning) status(ctx context.Context) (transport.ClusterStatus, int,
 	if err != nil {
 		return status, 0, err
 	}
-	for i, n := range status.Nodes { // sorted by id, as our own nodes are
+	for i, n := range status.Nodes { // sorted by ID, like r.nodes
 		if n.Leader {
 			return status, i, nil
 		}

@@ -21,8 +21,8 @@ type semaLocker struct {
 	service sema.Service
 	terms   sema.Terms
 	owner   string
-	held    string       // name of what the service has acquired, or empty
-	lock    *client.Lock // nil if there is none
+	held    string       // name of the lock acquired through service, or empty
+	lock    *client.Lock // nil unless a lock from Lock is held
 	end     context.CancelFunc
 }
 
@@ -30,7 +30,7 @@ func newSemaLocker(c *client.Client, worker int, terms sema.Terms) load.Locker {
 	return &semaLocker{client: c, service: c.WithTerms(terms), terms: terms, owner: fmt.Sprintf("worker-%d", worker)}
 }
 
-// termsOf returns what a worker asks for. Without terms it is an exclusive lock.
+// termsOf returns a worker's lock options. The zero value is an exclusive lock.
 func termsOf(w load.Mode, worker int) (t sema.Terms) {
 	switch w {
 	case workload.Permits:
@@ -50,7 +50,7 @@ func (l *semaLocker) TryAcquire(ctx context.Context, name string) (bool, error) 
 	return true, err
 }
 
-// Lock gives up when ctx ends. Once granted, the lock does not depend on ctx any more.
+// Lock stops waiting when ctx ends. A granted lock outlives ctx.
 func (l *semaLocker) Lock(ctx context.Context, name string) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	waiting := context.AfterFunc(ctx, end)
@@ -67,7 +67,7 @@ func (l *semaLocker) Lock(ctx context.Context, name string) error {
 func (l *semaLocker) Release(ctx context.Context, name string) error {
 	if l.lock == nil || l.lock.Name() != name {
 		err := l.service.Release(ctx, name)
-		if errors.Is(err, sema.ErrNotHeld) && l.held != name { // the acquire had failed, and somebody else holds it
+		if errors.Is(err, sema.ErrNotHeld) && l.held != name { // the acquire failed and another worker holds the lock
 			err = nil
 		}
 		l.held = ""

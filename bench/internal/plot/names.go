@@ -52,7 +52,7 @@ func placeNames(d *drawing, all []Series) []name {
 	return names
 }
 
-// mark draws a symbol for a series, so that readers need not tell colours apart.
+// mark draws the symbol of a series, so that readers need not distinguish colours.
 func (d *drawing) mark(x, y float64, series int) {
 	colour := palette[series%len(palette)]
 	switch series % 5 {
@@ -71,6 +71,6 @@ func (d *drawing) mark(x, y float64, series int) {
 
 func escape(text string) string {
 	var b bytes.Buffer
-	_ = xml.EscapeText(&b, []byte(text)) // a Buffer takes everything
+	_ = xml.EscapeText(&b, []byte(text)) // writing to a Buffer cannot fail
 	return b.String()
 }

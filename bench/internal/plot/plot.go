@@ -1,5 +1,5 @@
-// Package plot draws lines over two logarithmic axes, as SVG that can be read on light and dark
-// backgrounds: the background is transparent, and all colours differ from both white and black.
+// Package plot draws line charts with two logarithmic axes as SVG. The charts are legible on light and
+// dark pages: the background is transparent, and all colours contrast with both white and black.
 package plot
 
 import (
@@ -9,9 +9,9 @@ import (
 	"slices"
 )
 
-// Chart is a diagram. Values of zero or less are left out, since the axes are logarithmic.
+// Chart is a line chart. Values of zero or less are omitted, because the axes are logarithmic.
 type Chart struct {
-	Title, X, Y string // of the diagram and of its axes
+	Title, X, Y string // labels of the chart and its axes
 	Series      []Series
 }
 
@@ -26,14 +26,14 @@ type Point struct {
 	X, Y, Low, High float64
 }
 
-// The measures of a drawing, in its own units.
+// The dimensions of a drawing, in SVG units.
 const (
 	width, height            = 860, 470
 	left, right, top, bottom = 84, 180, 56, 58 // margins; the labels are in the right one
-	nameHeight               = 20              // least distance between two labels
+	nameHeight               = 20              // minimum distance between two labels
 )
 
-// The colours of axes and text, and those of the series in turn.
+// paperGrey is the colour of the axes and text. The series cycle through palette.
 const paperGrey = "#7d8590"
 
 var palette = []string{"#2f81f7", "#db6d28", "#2da44e", "#a371f7", "#e5534b", "#1b9aaa", "#b08800", "#c2539a"}
@@ -80,7 +80,7 @@ func (c Chart) all(of func(Point) []float64) (values []float64) {
 	return values
 }
 
-// drawing is an unfinished SVG.
+// drawing is an SVG under construction.
 type drawing struct {
 	bytes.Buffer
 	xs, ys scale

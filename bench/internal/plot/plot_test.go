@@ -67,7 +67,7 @@ func TestChartSaysWhatItShows(t *testing.T) {
 	}
 }
 
-// Labels neither overlap nor leave the drawing, however close the lines end.
+// Labels do not overlap or leave the drawing, even if the lines end at the same point.
 func TestNamesDoNotOverlap(t *testing.T) {
 	c := plot.Chart{}
 	for _, name := range []string{"name a", "name b", "name c", "name d", "name e", "name f"} {

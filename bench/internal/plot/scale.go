@@ -11,11 +11,10 @@ import (
 // scale maps values to positions in the drawing, logarithmically.
 type scale struct {
 	low, high float64 // logarithms of the lowest and highest value
-	from, to  float64 // positions of these two
+	from, to  float64 // positions of the lowest and highest value
 }
 
-// newScale returns a scale for the values. If round, it extends a little beyond them, to round
-// numbers.
+// newScale returns a scale for the values. If pad is set, the scale has a small margin at both ends.
 func newScale(values []float64, from, to float64, round bool) scale {
 	if len(values) == 0 {
 		values = []float64{1, 10}
@@ -25,7 +24,7 @@ func newScale(values []float64, from, to float64, round bool) scale {
 		room := max(0.06*(s.high-s.low), 0.04)
 		s.low, s.high = s.low-room, s.high+room
 	}
-	if s.high-s.low < 1e-9 { // a single value goes into the middle
+	if s.high-s.low < 1e-9 { // center a single value
 		s.low, s.high = s.low-0.5, s.high+0.5
 	}
 	return s
@@ -35,7 +34,7 @@ func (s scale) at(value float64) float64 {
 	return s.from + (math.Log10(value)-s.low)/(s.high-s.low)*(s.to-s.from)
 }
 
-// tick is a line across the drawing.
+// tick is a grid line.
 type tick struct {
 	value float64
 	major bool

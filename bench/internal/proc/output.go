@@ -8,12 +8,12 @@ import (
 	"sync"
 )
 
-// tailLines is how much of a process's output is kept: enough to see why it ended.
+// tailLines is the number of output lines that are kept to explain why a process exited.
 const tailLines = 30
 
 // output collects what a process prints. It watches for the ready line, and keeps the last lines.
 type output struct {
-	ready chan struct{} // closed at the ready line
+	ready chan struct{} // closed when the ready line appears
 
 	mu      sync.Mutex
 	want    string // text of the ready line; empty after it was found

@@ -20,18 +20,18 @@ import (
 	"github.com/semanode/sema/internal/host/tuning"
 )
 
-// outputDelay is how long to wait for output after the process has ended: children that it left may
-// keep its pipes open.
+// outputDelay is how long to wait for output after the process has exited. Its surviving children may
+// keep the pipes open.
 const outputDelay = 5 * time.Second
 
-// Spec says what to run.
+// Spec describes a process to run.
 type Spec struct {
 	Path string
 	Args []string
 	Dir  string
 	// Env is added to the environment.
 	Env []string
-	// Ready is part of the line that the process prints once it serves.
+	// Ready is a substring of the line that the process prints when it is ready.
 	Ready string
 	// As is the user to run it as; nil for the current one.
 	As *syscall.Credential
@@ -40,7 +40,7 @@ type Spec struct {
 	OnOrphan syscall.Signal
 }
 
-// Process is a running process. Its methods may be called from many goroutines.
+// Process is a running process. Its methods are safe for concurrent use.
 type Process struct {
 	spec  Spec
 	cmd   *exec.Cmd
@@ -49,7 +49,7 @@ type Process struct {
 	kill  func() error // runs once, since the process id may be reused later
 }
 
-// Start starts a process. The caller has to call Kill or Stop in the end.
+// Start starts a process. The caller must call Kill or Stop.
 func Start(spec Spec) (*Process, error) {
 	cmd := exec.Command(spec.Path, spec.Args...)
 	cmd.Dir = spec.Dir
@@ -62,14 +62,14 @@ func Start(spec Spec) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", filepath.Base(spec.Path), err)
 	}
 	p.kill = sync.OnceValue(func() error { return killGroup(cmd.Process.Pid) })
-	go func() { // ends with the process
+	go func() {
 		defer close(p.ended)
-		_ = cmd.Wait() // its error is in cmd.ProcessState, too
+		_ = cmd.Wait() // the exit status is in cmd.ProcessState
 	}()
 	return p, nil
 }
 
-// Run runs a program to its end and returns what it printed.
+// Run runs a program to completion and returns its combined output.
 func Run(ctx context.Context, spec Spec) (string, error) {
 	cmd := exec.CommandContext(ctx, spec.Path, spec.Args...)
 	cmd.Dir, cmd.Env = spec.Dir, append(os.Environ(), spec.Env...)
@@ -103,10 +103,10 @@ func (p *Process) WaitReady(ctx context.Context) error {
 	}
 }
 
-// Pid returns the process id, which may be reused once the process has ended.
+// Pid returns the process ID, which may be reused after the process exits.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Ended returns a channel that is closed when the process has ended.
+// Ended returns a channel that is closed when the process exits.
 func (p *Process) Ended() <-chan struct{} { return p.ended }
 
 // Err returns nil while the process runs. Afterwards it returns an error with the last lines of its
@@ -120,8 +120,8 @@ func (p *Process) Err() error {
 	}
 }
 
-// Signal sends a signal to the process, but not to its group. It is no error if the process has
-// ended.
+// Signal sends a signal to the process, but not to its group. It returns nil if the process has already
+// exited.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -129,15 +129,14 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	return nil
 }
 
-// Kill kills the process and its group, and waits for its end. It may be called more than once.
+// Kill kills the process and its group, and waits for the process to exit. It is idempotent.
 func (p *Process) Kill() error {
 	err := p.kill()
 	<-p.ended
 	return err
 }
 
-// Stop sends sig to the process, and kills it if it has not ended in time. When Stop returns, it
-// has ended.
+// Stop sends sig and waits for the process to exit. If that takes longer than within, Stop kills it.
 func (p *Process) Stop(sig syscall.Signal, within time.Duration) error {
 	err := p.Signal(sig)
 	late := time.NewTimer(within)

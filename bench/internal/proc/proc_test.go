@@ -80,7 +80,7 @@ func TestKillTakesTheWholeGroup(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("process %d outlived its group", child)
 		}
-		time.Sleep(time.Millisecond) // there is no signal for the end of a process that is not our child
+		time.Sleep(time.Millisecond) // only the parent is notified when a process exits
 	}
 	if err := p.Kill(); err != nil {
 		t.Errorf("again: %v", err)

@@ -1,4 +1,4 @@
-// Package report makes a Markdown document of measurements.
+// Package report renders measurements as a Markdown document.
 package report
 
 import (
@@ -30,9 +30,9 @@ type Data struct {
 	After    host.Sync  `json:"syncAfter"`
 	Settings Settings   `json:"settings"`
 	Peers    []About    `json:"peers"`
-	Absent   []string   `json:"absent,omitempty"` // one line each
+	Absent   []string   `json:"absent,omitempty"` // one line for each system that is not installed
 	Runs     []Run      `json:"runs,omitempty"`
-	Failures []string   `json:"failures,omitempty"` // of measurements; one line each
+	Failures []string   `json:"failures,omitempty"` // one line for each failed measurement
 	Outages  []Outage   `json:"outages,omitempty"`
 
 	Idle    []IdleUsage   `json:"idle,omitempty"`
@@ -60,17 +60,16 @@ type About struct {
 // Run is one measurement.
 type Run struct {
 	Column  string           `json:"column"`          // the system, and the kind of lock
-	Setup   string           `json:"setup,omitempty"` // of the client
+	Setup   string           `json:"setup,omitempty"` // the client configuration
 	Clients workload.Clients `json:"clients"`
 	Round   int              `json:"round"`
-	// Entries is how many log entries were written during EntriesUnits units. Both are 0 if they
-	// were not counted.
+	// Entries is the number of log entries written during EntriesUnits cycles. Both are 0 if they were
+	// not counted.
 	Entries      uint64 `json:"entries,omitempty"`
 	EntriesUnits int64  `json:"entriesUnits,omitempty"`
-	// Passed is the share, 0 to 1, of the grants of one lock that went to another worker than the
-	// grant before.
+	// Passed is the fraction of a lock's grants that went to a worker other than the previous holder.
 	Passed float64 `json:"passed,omitempty"`
-	// Writer is the share of the grants that went to the writer among readers.
+	// Writer is the fraction of a read-write lock's grants that went to the writer.
 	Writer float64 `json:"writer,omitempty"`
 	// Cores is the CPU usage during the run. It is zero if it was not measured.
 	Cores Cores `json:"cores,omitzero"`
@@ -89,7 +88,7 @@ type Cores struct {
 	Followers float64 `json:"followers"` // in total
 }
 
-// Outage is how long a cluster did not work, for each time that its leader was stopped.
+// Outage holds the duration of the outage after each loss of a cluster's leader.
 type Outage struct {
 	Column  string    `json:"column"`
 	Kind    string    `json:"kind"`
@@ -180,7 +179,7 @@ func (d Data) best(of workload.Case, column string) (best cell) {
 // ratio returns the rate of a divided by that of b, round by round.
 func ratio(a, b cell) string { return stat.Of(stat.Ratios(byRound(a, b))).Text("×") }
 
-// oursOver returns Sema's rate divided by that of a column in the same case.
+// oursOver returns Sema's rate divided by the rate of a column in the same case.
 func (d Data) oursOver(of workload.Case, column string) string {
 	if column == Ours {
 		return none

@@ -74,7 +74,7 @@ func (d Data) Source() string {
 	return text
 }
 
-// Warnings returns a list of what makes the figures doubtful. It is empty if there is nothing.
+// Warnings returns a Markdown list of the problems that affect the figures, or "" if there are none.
 func (d Data) Warnings() string {
 	var lines []string
 	if d.Machine.Volatile() {

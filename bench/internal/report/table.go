@@ -14,7 +14,7 @@ import (
 // none is shown where nothing was measured.
 const none = "–"
 
-// table is a Markdown table. Its first row is the head.
+// table is a Markdown table. Its first row is the header.
 type table [][]string
 
 func (t table) String() string {
@@ -193,7 +193,7 @@ func (d Data) Poll() string {
 	})
 }
 
-// entries returns the number of log entries per thousand units.
+// entries returns the number of log entries per thousand cycles.
 func entries(c cell) string {
 	var written uint64
 	var units int64
@@ -206,7 +206,7 @@ func entries(c cell) string {
 	return stat.Figure(1000 * float64(written) / float64(units))
 }
 
-// Failover returns how long nobody could acquire anything after the leader was stopped.
+// Failover returns how long each cluster granted no locks after it lost its leader.
 func (d Data) Failover() string {
 	t := table{{"", "SIGKILL, s", "Sema's ratio", "SIGTERM, s", "Sema's ratio"}}
 	var columns []string

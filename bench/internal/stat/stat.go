@@ -44,8 +44,8 @@ func Percentile(numbers []float64, p int) float64 {
 	return slices.Sorted(slices.Values(numbers))[rank-1]
 }
 
-// Ratios divides numbers pair by pair. A pair is measured in the same round, so that other work of
-// the machine affects both. Pairs with a zero below are left out.
+// Ratios divides numbers pairwise. Both numbers of a pair come from the same round, so background load
+// affects them equally. Pairs with a zero denominator are omitted.
 func Ratios(above, below []float64) []float64 {
 	var ratios []float64
 	for i := range min(len(above), len(below)) {
@@ -56,7 +56,7 @@ func Ratios(above, below []float64) []float64 {
 	return ratios
 }
 
-// Figure formats a number with three digits, from a thousand on as a whole number with commas:
+// Figure formats a number with three significant digits, or from 1,000 up as an integer with commas:
 // 0.123, 1.23, 12.3, 123, 1,234.
 func Figure(f float64) string {
 	if math.Abs(f) >= 999.5 {
