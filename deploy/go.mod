@@ -1,12 +1,12 @@
-// What images, packages and manifests are made and tested with: a module of its own, so that
-// programs that embed Sema do not depend on it.
+// The tools and tests for images, packages and manifests. They are a separate module so that programs
+// that embed Sema do not inherit their dependencies.
 module github.com/semanode/sema/deploy
 
 go 1.26.0
 
 require (
-	github.com/cert-manager/cert-manager v1.21.3 // types by which manifests are decoded strictly, as with those of Prometheus and k8s.io
-	github.com/google/go-containerregistry v0.22.1 // makes images without Docker
+	github.com/cert-manager/cert-manager v1.21.3 // types for decoding the manifests strictly, like the Prometheus and k8s.io modules
+	github.com/google/go-containerregistry v0.22.1 // builds images without Docker
 	github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring v0.95.2
 	github.com/semanode/sema v0.0.0
 	golang.org/x/crypto/x509roots/fallback v0.0.0-20261202032733-168022f7de66 // the certificates in the image

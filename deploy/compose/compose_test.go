@@ -9,10 +9,10 @@ import (
 	"github.com/semanode/sema/deploy/internal/dockertest"
 )
 
-// TestHolds upgrades a cluster, and then does to its containers what happens to containers. A job
-// keeps its lock all the while, and clients outside take another one in turns.
+// TestLocksSurviveUpgradeAndFailures upgrades a cluster and then kills, pauses and disconnects its
+// containers. Meanwhile, a job holds one lock throughout, and clients on the host compete for another.
 func TestHolds(t *testing.T) {
-	command := []string{"docker-compose"} // Debian's is the oldest that has to work
+	command := []string{"docker-compose"} // Debian's version is the oldest that must work
 	if _, err := exec.LookPath(command[0]); err != nil {
 		command = []string{"docker", "compose"}
 	}
@@ -27,7 +27,7 @@ func TestHolds(t *testing.T) {
 	leader := "n1"
 	for _, event := range []struct {
 		name  string
-		limit time.Duration // for the time without a grant, on a machine that is busy with other tests
+		limit time.Duration // longest allowed time without a grant; generous for a busy machine
 		cause func()
 		end   func()
 	}{

@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema/deploy/internal/dockertest"
 )
 
-// run runs a script with arguments.
+// run runs a Bash script with the given arguments.
 func run(t *testing.T, script string, args ...string) {
 	t.Helper()
 	cmd := exec.Command("bash", append([]string{"-euo", "pipefail", "-c", script, "bash"}, args...)...)
@@ -16,10 +16,10 @@ func run(t *testing.T, script string, args ...string) {
 	}
 }
 
-// oldImage is of the oldest supported version.
+// oldImage is the image of the oldest supported version.
 const oldImage = "semanode:787eaa9"
 
-// makeOldImage makes [oldImage].
+// makeOldImage builds [oldImage].
 func makeOldImage(t *testing.T) {
 	t.Helper()
 	run(t, `
@@ -29,8 +29,8 @@ func makeOldImage(t *testing.T) {
 		docker load -q -i "$2/image.tar"`, oldImage, t.TempDir())
 }
 
-// makeImages makes the images of compose.yaml, and returns the one of this checkout. For those that
-// would have to be pulled, it packs programs of this machine.
+// makeImages builds the images for compose.yaml and returns the name of this checkout's image. Instead
+// of pulling third-party images, it packs the programs that are installed on this machine.
 func makeImages(t *testing.T) (current string) {
 	t.Helper()
 	dockertest.Need(t, "busybox", "prometheus")
@@ -39,8 +39,8 @@ func makeImages(t *testing.T) (current string) {
 	return dockertest.Image(t)
 }
 
-// programImage makes the image sema-test/NAME, unless it is there. It has a program of this machine
-// as /bin/COMMAND, and the libraries that it needs.
+// programImage builds the image sema-test/NAME unless it exists. The image contains the installed
+// program NAME as /bin/COMMAND, and its shared libraries.
 func programImage(t *testing.T, name, command string) {
 	t.Helper()
 	run(t, `

@@ -9,7 +9,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// What Grafana is told of Prometheus and of the dashboard is there: Grafana itself is not in this test.
+// Grafana's provisioning files point to the Prometheus service and the mounted dashboard. The test does
+// not run Grafana.
 func TestGrafana(t *testing.T) {
 	var compose struct {
 		Services map[string]struct {
@@ -23,9 +24,9 @@ func TestGrafana(t *testing.T) {
 			Options struct{ Path string }
 		}
 	}
-	mounted := map[string]any{"datasources": &sources, "dashboards": &dashboards} // by the directory in which Grafana looks
+	mounted := map[string]any{"datasources": &sources, "dashboards": &dashboards} // by provisioning directory
 	read(t, "compose.yaml", &compose)
-	var files []string // other files in the container
+	var files []string // the other files mounted in the container
 	for _, volume := range compose.Services["grafana"].Volumes {
 		parts := strings.Split(volume, ":")
 		if kind, found := strings.CutPrefix(filepath.Dir(parts[1]), "/etc/grafana/provisioning/"); found {

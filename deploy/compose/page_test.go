@@ -27,7 +27,7 @@ func TestPage(t *testing.T) {
 	sh.prints("holding the lock", onHost)
 	sh.prints("backing up under token 2\nunder token 3\n", sh.page("Run a job in a container"))
 
-	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/cli.md", "Common commands")[0], "\n\n") // without its addresses
+	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
 	sh.prints("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", "--token 7", 1))
 
@@ -61,7 +61,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// shell is where somebody types the commands of the page: a copy of deploy/compose.
+// shell runs the documented commands in a copy of deploy/compose.
 type shell struct {
 	*project
 	dir string
@@ -78,13 +78,14 @@ func newShell(p *project) shell {
 	return shell{p, filepath.Join(deploy, "compose")}
 }
 
-// page returns the commands of a section, for the volumes of the test and not of a cluster that somebody uses.
+// docCommands returns the commands in a section of docs/install.md. It renames the volumes, so that the
+// test cannot touch those of a real cluster.
 func (sh shell) page(section string) string {
 	sh.Helper()
 	return strings.ReplaceAll(strings.Join(docpage.Commands(sh, "../../docs/install.md", section), ""), "sema_", name+"_")
 }
 
-// run types commands, and returns their standard output. The test fails if one does.
+// run runs commands and returns their standard output. It fails the test if a command fails.
 func (sh shell) run(commands string) string {
 	sh.Helper()
 	ctx, cancel := context.WithTimeout(sh.Context(), 2*time.Minute)
@@ -100,7 +101,7 @@ func (sh shell) run(commands string) string {
 	return string(out)
 }
 
-// prints types commands whose output has to contain a text.
+// wantOutput runs commands and checks that their output contains want.
 func (sh shell) prints(want, commands string) {
 	sh.Helper()
 	if out := sh.run(commands); !strings.Contains(out, want) {

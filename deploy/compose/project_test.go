@@ -21,14 +21,14 @@ import (
 	"github.com/semanode/sema/deploy/internal/dockertest"
 )
 
-const name = "sema-test" // of the project, beside one that somebody uses
+const name = "sema-test" // the Compose project; differs from that of a real cluster on this machine
 
-// project is the cluster of compose.yaml.
+// project is the cluster that compose.yaml defines.
 type project struct {
 	*testing.T
 	command []string // docker compose, or docker-compose
 	image   string
-	files   string // compose.yaml, and what changes it
+	files   string // compose.yaml and its override files
 	certs   string // directory with the client's certificate
 }
 
@@ -69,7 +69,8 @@ func (p *project) compose(args ...string) string {
 	return string(out)
 }
 
-// container returns the id of a node's container. "docker compose" and docker-compose name them differently.
+// container returns the ID of a service's container. Its name differs between "docker compose" and
+// docker-compose.
 func (p *project) container(service string) string {
 	p.Helper()
 	return dockertest.Docker(p, "ps", "-aq", "--filter", "label=com.docker.compose.project="+name, "--filter", "label=com.docker.compose.service="+service)
@@ -82,8 +83,8 @@ func (p *project) docker(command, service string) {
 
 func (p *project) network() string { return name + "_default" }
 
-// killAndMove kills all nodes at once, and starts each at another address. Docker gives them the lowest
-// that is free, so their order counts.
+// killAndMove kills all nodes at once and restarts each with a different IP address. Docker assigns the
+// lowest free address, so the start order determines the addresses.
 func (p *project) killAndMove() {
 	p.Helper()
 	address := func(node string) netip.Addr {
@@ -108,7 +109,7 @@ func (p *project) killAndMove() {
 	}
 }
 
-// client returns a client on the host, as the page says to make one.
+// client returns a client on the host, configured as docs/install.md describes.
 func (p *project) client() *client.Client {
 	p.Helper()
 	for _, file := range []string{"ca.pem", "jobs.pem", "jobs-key.pem"} {
@@ -135,7 +136,7 @@ func (p *project) client() *client.Client {
 	return c
 }
 
-// ready waits until nodes are ready, as their health check says.
+// ready waits until the nodes pass their health check.
 func (p *project) ready(nodes ...string) {
 	p.Helper()
 	for _, node := range nodes {
@@ -146,7 +147,7 @@ func (p *project) ready(nodes ...string) {
 	}
 }
 
-// leader waits until all nodes follow one of them, and returns that.
+// leader waits until the cluster has a leader and two followers, and returns the leader's ID.
 func (p *project) leader(c *client.Client) (leader string) {
 	p.Helper()
 	dockertest.Until(p, func() error {
@@ -172,7 +173,7 @@ func (p *project) leader(c *client.Client) (leader string) {
 	return leader
 }
 
-// job is a container with a command under a lock.
+// job is a container that runs a command under a lock.
 type job struct {
 	*project
 	token uint64
@@ -193,7 +194,7 @@ func (p *project) startJob(c *client.Client) *job {
 	return j
 }
 
-// stillHolds fails the test if the job is over, or somebody could have had its lock meanwhile.
+// checkHeld fails the test if the job has exited or no longer holds the lock with its original token.
 func (j *job) stillHolds(c *client.Client) {
 	j.Helper()
 	info, err := c.Get(j.Context(), "nightly-backup")
@@ -203,7 +204,7 @@ func (j *job) stillHolds(c *client.Client) {
 	}
 }
 
-// isMonitored waits until Prometheus has seen all nodes, and knows the alerts.
+// awaitMonitoring waits until Prometheus has scraped all nodes and loaded the alerts.
 func (p *project) isMonitored() {
 	p.Helper()
 	ask := func(path, want string) {
@@ -220,6 +221,6 @@ func (p *project) isMonitored() {
 			return err
 		})
 	}
-	ask(`query?query=count(max(max_over_time(sema_build_info{job="sema"}[5m]))by(instance))`, `"3"`) // an upgraded node has had two versions
+	ask(`query?query=count(max(max_over_time(sema_build_info{job="sema"}[5m]))by(instance))`, `"3"`) // an upgraded node has a series for each version
 	ask("rules", "SemaNoLeader")
 }

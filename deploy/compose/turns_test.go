@@ -11,16 +11,16 @@ import (
 	"github.com/semanode/sema/deploy/internal/dockertest"
 )
 
-// turns are clients that take the same lock one after the other, each with connections of its own.
+// contenders are clients that compete for one lock, each over its own connections.
 type turns struct {
 	t testing.TB
 
 	mu     sync.Mutex
 	inside int
-	token  uint64 // the last one
-	grants int    // since begin
+	token  uint64 // of the latest grant
+	grants int    // since reset
 	last   time.Time
-	gap    time.Duration // the longest between two grants since begin
+	gap    time.Duration // longest time between two grants since reset
 }
 
 func (p *project) takeTurns() *turns {
@@ -42,7 +42,7 @@ func (p *project) takeTurns() *turns {
 	return ts
 }
 
-// take takes the lock for a moment.
+// take acquires the lock and holds it briefly.
 func (ts *turns) take(ctx context.Context, c *client.Client) {
 	lock, err := c.Lock(ctx, "turns", client.LockOptions{})
 	if err != nil {
@@ -83,14 +83,14 @@ func (ts *turns) leave() {
 	ts.inside--
 }
 
-// begin counts grants and time anew.
+// reset restarts the count of grants and the measurement of gaps.
 func (ts *turns) begin() {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.grants, ts.gap, ts.last = 0, 0, time.Now()
 }
 
-// goOn waits until both clients have had some more turns.
+// awaitProgress waits for ten more grants.
 func (ts *turns) goOn() {
 	ts.t.Helper()
 	ts.mu.Lock()

@@ -13,10 +13,10 @@ import (
 	"github.com/semanode/sema/deploy/internal/dockertest"
 )
 
-// hardened is how careful people run containers.
+// hardened holds the "docker run" flags for a container with minimal privileges.
 var hardened = []string{"--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges"}
 
-// run starts a container of the image, which is removed with its volumes at the end of the test.
+// run starts a container from the image. The container and its volumes are removed when the test ends.
 func run(t *testing.T, options []string, command ...string) (name string) {
 	t.Helper()
 	image := dockertest.Image(t)
@@ -36,7 +36,7 @@ func logs(t *testing.T, container string) string {
 	return string(out)
 }
 
-// says waits until a container has written a text.
+// awaitLog waits until a container's output contains text, and returns the output.
 func says(t *testing.T, container, text string) string {
 	t.Helper()
 	dockertest.Until(t, func() error {
@@ -48,7 +48,7 @@ func says(t *testing.T, container, text string) string {
 	return logs(t, container)
 }
 
-// shell runs a command line, and returns what it prints and its exit code.
+// shell runs a command line and returns its output and exit code.
 func shell(t *testing.T, line string) (string, int) {
 	t.Helper()
 	out, err := exec.Command("bash", "-euc", line).CombinedOutput()
@@ -60,8 +60,8 @@ func shell(t *testing.T, line string) (string, int) {
 	return string(out), 0
 }
 
-// What "semanode dev" prints in a container works as it is printed, through the one port that is
-// published, whoever leads. It ends with code 0 when Docker stops it.
+// The commands that "semanode dev" prints in a container work verbatim through the single published
+// port, whichever node is the leader. The container exits with code 0 when Docker stops it.
 func TestDev(t *testing.T) {
 	t.Parallel()
 	dev := run(t, append(hardened[:len(hardened):len(hardened)], "-p", "127.0.0.1::7362"), "dev")
@@ -91,7 +91,7 @@ func TestDev(t *testing.T) {
 	stopped(t, dev)
 }
 
-// The image has the program, the certificates of public authorities and an empty directory for data.
+// The image contains only the binary, the public CA certificates and an empty data directory.
 func TestFiles(t *testing.T) {
 	t.Parallel()
 	node := dockertest.Docker(t, "create", dockertest.Image(t))
@@ -102,17 +102,17 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// stopped stops a container, and checks that it ends by itself with code 0.
+// stopCleanly stops a container and checks that it exits with code 0.
 func stopped(t *testing.T, container string) {
 	t.Helper()
-	dockertest.Docker(t, "stop", container) // after 10 s it is killed, and the code is 137
+	dockertest.Docker(t, "stop", container) // after 10 s Docker kills it, which gives code 137
 	if code := dockertest.Docker(t, "inspect", "-f", "{{.State.ExitCode}}", container); code != "0" {
 		t.Errorf("exit code %s\n%s", code, logs(t, container))
 	}
 }
 
-// A node runs as whoever has its directory, with as few rights as a container can have. Somebody
-// else is told whose the directory is.
+// A node with minimal privileges runs as any user who owns its data directory. For any other user, the
+// error names the owner.
 func TestUsers(t *testing.T) {
 	t.Parallel()
 	serve := []string{"serve", "--id", "n1", "--raft-addr", "127.0.0.1:7373", "--grpc-addr", "127.0.0.1:7362", "--peers", "n1=127.0.0.1:7373"}
@@ -125,7 +125,7 @@ func TestUsers(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name    string
-		owner   int // of a directory of the host; -1: a new volume
+		owner   int // owner of the mounted host directory, or -1 for a new volume
 		user    string
 		refused string
 	}{
@@ -157,7 +157,7 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// The same binary makes the same image, in a layout with one entry, which replaces the last one.
+// The same binary produces the same OCI layout, and writing a layout replaces the previous one.
 func TestLayout(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -190,9 +190,8 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-// A cluster that is started as the image says goes on when each of its containers has another address
-// than before. Its nodes are called by the names that they were given, and log no warning that nobody
-// has to act on.
+// A cluster that was started as the image's help describes keeps working after its containers get new
+// IP addresses. The nodes advertise their container names and log no warnings that require no action.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	image := dockertest.Image(t)
@@ -248,7 +247,7 @@ func TestCluster(t *testing.T) {
 		return nil
 	})
 
-	// The leader is stopped while somebody waits in line.
+	// Stop the leader while a client is waiting for a lock.
 	dockertest.Docker(t, "exec", nodes[0], "semanode", "acquire", "held", "--timeout", "1h")
 	dockertest.Docker(t, "exec", "-d", nodes[0], "semanode", "acquire", "held", "--wait", "10m")
 	leader := status(nodes[0])
@@ -259,7 +258,7 @@ func TestCluster(t *testing.T) {
 	dockertest.Docker(t, "start", leader)
 	ready(leader)
 
-	// All are stopped, and start in another order, in which Docker gives them addresses.
+	// Stop all nodes and start them in reverse order, so that Docker assigns different addresses.
 	address := func(node string) string {
 		return dockertest.Docker(t, "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", node)
 	}
@@ -288,7 +287,7 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// A node that does not answer any more becomes unhealthy.
+// The health check fails while the node is unresponsive.
 func TestHealthOfAStuckNode(t *testing.T) {
 	t.Parallel()
 	node := run(t, []string{"--health-interval", "1s", "--health-timeout", "1s", "--health-retries", "2"}, "serve",
@@ -303,7 +302,7 @@ func TestHealthOfAStuckNode(t *testing.T) {
 		})
 	}
 	health("healthy")
-	dockertest.Docker(t, "kill", "-s", "STOP", node) // the process 1 of a container cannot be stopped from within
+	dockertest.Docker(t, "kill", "-s", "STOP", node) // PID 1 of a container cannot be stopped from inside it
 	health("unhealthy")
 	dockertest.Docker(t, "kill", "-s", "CONT", node)
 	health("healthy")

@@ -27,7 +27,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// user is who the node runs as: a number, by which Kubernetes sees that it is not root.
+// user is the user ID of the node. It is numeric so that Kubernetes can verify that it is not root.
 const user = 65532
 
 func main() {
@@ -53,11 +53,12 @@ func main() {
 	}
 }
 
-// build is what binaries were told about themselves by the linker, which nobody can read from them.
-// What is empty, Go has written into them.
+// build holds the values that were set in the binaries with linker flags, which their build information
+// does not reveal. An empty field defaults to the value that Go recorded.
 type build struct{ version, commit, date string }
 
-// write packs binaries, and writes the images to a file and a layout, if those are named.
+// write packs the binaries into images. It writes the first image to the file load, and all of them to
+// the OCI layout dir. Either path may be empty.
 func write(tag, load, dir string, b build, binaries []string) error {
 	ref, err := name.NewTag(tag)
 	if err != nil {
@@ -82,8 +83,9 @@ func write(tag, load, dir string, b build, binaries []string) error {
 	return writeLayout(dir, ref, index)
 }
 
-// writeLayout writes a layout with one entry, the index of all platforms, so that tools need not be
-// told which to push. It replaces a layout, and nothing else.
+// writeLayout writes an OCI layout whose only entry is the index of all platforms, so that tools can
+// push it without selecting an entry. It replaces an existing layout, but rejects any other non-empty
+// directory.
 func writeLayout(dir string, ref name.Tag, index v1.ImageIndex) error {
 	if _, err := os.Stat(filepath.Join(dir, "oci-layout")); err == nil {
 		if err := os.RemoveAll(dir); err != nil {
@@ -102,7 +104,7 @@ func writeLayout(dir string, ref name.Tag, index v1.ImageIndex) error {
 	return path.AppendIndex(index, layout.WithAnnotations(map[string]string{"org.opencontainers.image.ref.name": ref.TagStr()}))
 }
 
-// pack returns the image of one binary, which tells for what it was built.
+// pack returns the image for one binary. The platform comes from the binary's build information.
 func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
@@ -116,7 +118,7 @@ func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 		return nil, nil, errors.New("not a static Linux binary: build it with \"make build\"")
 	}
 	b = build{cmp.Or(b.version, info.Main.Version), cmp.Or(b.commit, settings["vcs.revision"]), cmp.Or(b.date, settings["vcs.time"])}
-	built, err := time.Parse(time.RFC3339, cmp.Or(b.date, "1970-01-01T00:00:00Z")) // never now: the same binary makes the same image
+	built, err := time.Parse(time.RFC3339, cmp.Or(b.date, "1970-01-01T00:00:00Z")) // not the current time: the image must be reproducible
 	if err != nil {
 		return nil, nil, err
 	}
@@ -143,8 +145,8 @@ func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 		Cmd:          []string{"help", "container"},
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"7362/tcp": {}, "7373/tcp": {}},
-		// A node that does not answer is unhealthy after half a minute at most: three checks, each with
-		// its pause.
+		// An unresponsive node is reported as unhealthy within 30 s: three intervals and three
+		// timeouts.
 		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/semanode", "status", "--ready"},
 			Interval: 5 * time.Second, Timeout: 4 * time.Second, Retries: 3},
 		Labels: map[string]string{
@@ -160,9 +162,9 @@ func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 	return img, &v1.Platform{OS: "linux", Architecture: settings["GOARCH"]}, err
 }
 
-// layer returns all files of the image: the binary, the certificates of public authorities, and an
-// empty directory for data that belongs to the user, as does a new volume there. Its group may write,
-// too: a container with any other user, such as OpenShift's, has the group 0.
+// layer returns the files of the image: the binary, the public CA certificates and an empty data
+// directory. The directory belongs to the image's user, so a new volume mounted there does too. It is
+// group-writable, because a container with an arbitrary user, as on OpenShift, runs in group 0.
 func layer(binary string, built time.Time) (v1.Layer, error) {
 	program, err := os.ReadFile(binary)
 	if err != nil {

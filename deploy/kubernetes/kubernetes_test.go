@@ -39,7 +39,7 @@ var kinds = map[string]func() metav1.Object{
 	"v1 Service":                              func() metav1.Object { return new(corev1.Service) },
 }
 
-// decode decodes one object, and refuses fields that its kind does not have.
+// decode decodes one object and rejects unknown fields.
 func decode(t *testing.T, text []byte) metav1.Object {
 	t.Helper()
 	var meta metav1.TypeMeta
@@ -74,7 +74,7 @@ func build(t *testing.T, dir string) (objects []metav1.Object) {
 	return objects
 }
 
-// only returns the object of a type that has this name.
+// only returns the object with the given type and name.
 func only[T metav1.Object](t *testing.T, objects []metav1.Object, name string) T {
 	t.Helper()
 	for _, o := range objects {
@@ -86,7 +86,7 @@ func only[T metav1.Object](t *testing.T, objects []metav1.Object, name string) T
 	panic("unreachable")
 }
 
-// settings returns the flags of the node in one pod of the set.
+// settings returns the flags of the node in one pod of the StatefulSet.
 func settings(set *appsv1.StatefulSet, pod string) map[string]string {
 	variables := strings.NewReplacer("$(POD_NAME)", pod, "$(POD_NAMESPACE)", set.Namespace)
 	flags := map[string]string{}
@@ -150,7 +150,7 @@ func TestObjectsFitTogether(t *testing.T) {
 			for what, probe := range map[string]*corev1.Probe{"the liveness probe": container.LivenessProbe, "the readiness probe": container.ReadinessProbe} {
 				hasPort(what, probe.HTTPGet.Port.StrVal)
 			}
-			if path := container.LivenessProbe.HTTPGet.Path; path != "/livez" { // another would restart nodes that wait for a leader
+			if path := container.LivenessProbe.HTTPGet.Path; path != "/livez" { // any other probe would restart nodes that are waiting for a leader
 				t.Errorf("nodes are restarted on %s", path)
 			}
 			for _, m := range container.VolumeMounts {
@@ -164,7 +164,7 @@ func TestObjectsFitTogether(t *testing.T) {
 	}
 }
 
-// TestAddresses compares what nodes are told about each other with the names that Kubernetes gives to pods.
+// The addresses in the nodes' flags and certificate match the DNS names that Kubernetes gives the pods.
 func TestAddresses(t *testing.T) {
 	objects := build(t, "example")
 	set := only[*appsv1.StatefulSet](t, objects, "semanode")
@@ -220,7 +220,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// TestAlertsAreThoseOfPrometheus: the operator's rules are a copy.
+// The rules for the Prometheus operator are a copy of ../prometheus/alerts.yaml.
 func TestAlertsAreThoseOfPrometheus(t *testing.T) {
 	const file = "components/monitoring/alerts.yaml"
 	alerts, err := os.ReadFile("../prometheus/alerts.yaml")

@@ -90,7 +90,8 @@ func TestLife(t *testing.T) {
 	step("restored")
 }
 
-// host is where somebody types the commands of the page: a directory with the manifests, and a registry.
+// host runs the documented commands. It has a directory with a copy of the manifests, and an image
+// registry.
 type host struct {
 	t        *testing.T
 	dir      string
@@ -123,13 +124,13 @@ func newHost(t *testing.T) *host {
 
 func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 
-// page returns the commands of a section, a text for each block.
+// docCommands returns the commands in a section of docs/install.md, as one string per code block.
 func (h *host) page(section string) []string {
 	h.t.Helper()
 	return docpage.Commands(h.t, "../../docs/install.md", section)
 }
 
-// run types commands. The test fails if one does.
+// run runs commands and returns their output. It fails the test if a command fails.
 func (h *host) run(commands string) string {
 	h.t.Helper()
 	out, err := h.try(commands)
@@ -149,7 +150,7 @@ func (h *host) try(commands string) (string, error) {
 	return string(out), err
 }
 
-// publish makes an image of this checkout and pushes it under these tags.
+// publish builds an image of this checkout and pushes it with the given tags.
 func (h *host) publish(tags ...string) {
 	h.t.Helper()
 	root, err := filepath.Abs("../..")
@@ -162,7 +163,7 @@ func (h *host) publish(tags ...string) {
 	}
 }
 
-// edit replaces texts in a kustomization.
+// edit applies pairs of old and new text to a kustomization file.
 func (h *host) edit(kustomization string, replace ...string) {
 	h.t.Helper()
 	file := h.path("deploy/kubernetes/" + kustomization + "/kustomization.yaml")
@@ -179,7 +180,7 @@ func (h *host) edit(kustomization string, replace ...string) {
 	}
 }
 
-// ready waits until all pods are.
+// ready waits until all pods are ready.
 func (h *host) ready() {
 	h.t.Helper()
 	h.run("kubectl -n sema rollout status statefulset/semanode")
@@ -191,13 +192,14 @@ func (h *host) await(command string) {
 	h.run("until " + command + "; do sleep 0.5; done")
 }
 
-// awaitVoters waits until so many members have a vote, and there are no others.
+// awaitVoters waits until the cluster has exactly n members, all of them voters.
 func (h *host) awaitVoters(n int) {
 	h.t.Helper()
 	h.await(fmt.Sprintf(`kubectl -n sema exec semanode-0 -- semanode members | awk 'NR > 1 && $4 == "yes" { n++ } END { exit n != %d || NR != n + 1 }'`, n))
 }
 
-// job runs the example of a job, in another namespace. Its command also asks the address for a node that is ready.
+// job runs the example CronJob in another namespace. The job's command also sends a request to the
+// service semanode-ready.
 func (h *host) job() {
 	h.t.Helper()
 	script := "#!/busybox sh\necho \"token $SEMA_TOKEN\"\nSEMANODE_ENDPOINTS=semanode-ready.sema.svc:7362 semanode get nightly-backup\n"

@@ -20,8 +20,9 @@ const (
 	lockExpiry = 10 * time.Second
 )
 
-// load uses a cluster while its nodes come and go: it keeps one lock from beginning to end, and takes
-// others again and again. It is an error if a lock is lost, two have it at once, or a token does not rise.
+// load uses a cluster while its nodes are replaced. It holds one lock throughout, and repeatedly
+// acquires and releases others. It fails if a lock is lost, two clients hold one at once, or a token
+// does not increase.
 type load struct {
 	t               *testing.T
 	ctx             context.Context
@@ -38,7 +39,7 @@ func startLoad(t *testing.T, endpoint string, certificates tlsfiles.Config) *loa
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { files.Close() })
-	connect := func() *client.Client { // as a process of its own does it
+	connect := func() *client.Client { // each client has its own connections, like a separate process
 		c, err := client.New(client.Config{Endpoints: []string{endpoint}, Credentials: files.Credentials("")})
 		if err != nil {
 			t.Fatal(err)
@@ -81,7 +82,8 @@ func startLoad(t *testing.T, endpoint string, certificates tlsfiles.Config) *loa
 	return l
 }
 
-// cycle takes a lock, and makes sure that nobody else has it and that its token is the highest so far.
+// cycle acquires and releases a lock. It checks that the lock has no other holder and that its token is
+// the highest so far.
 func cycle(ctx context.Context, c *client.Client, name string, holders *atomic.Int32, last *atomic.Uint64) error {
 	lock, err := c.Lock(ctx, name, client.LockOptions{Timeout: lockExpiry})
 	if err != nil {
@@ -102,7 +104,7 @@ func cycle(ctx context.Context, c *client.Client, name string, holders *atomic.I
 	return errors.Join(err, lock.Unlock(context.Background()))
 }
 
-// awaitProgress waits until the clients have taken more locks.
+// awaitProgress waits until the clients have completed 100 more cycles.
 func (l *load) awaitProgress() {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeoutCause(l.ctx, time.Minute, errors.New("no progress for a minute"))
@@ -118,7 +120,7 @@ func (l *load) awaitProgress() {
 	}
 }
 
-// stop ends the clients. The test fails if anything went wrong for them.
+// stop stops the clients and fails the test if any of them had an error.
 func (l *load) stop() {
 	l.t.Helper()
 	stopped := errors.New("stopped")

@@ -1,4 +1,4 @@
-// Package packages_test installs the packages on clean machines: containers of Debian with systemd.
+// Package packages_test installs the Linux packages in clean Debian containers that run systemd.
 package packages_test
 
 import (
@@ -16,14 +16,15 @@ import (
 
 const root, machineImage = "../..", "semanode-machine:test"
 
-// built is what a release has for this machine.
+// built holds the paths of the release artifacts for linux/amd64.
 type built struct {
 	dir           string
 	deb, old, rpm string // old is the deb with a lower version
 	binary        string
 }
 
-// packages builds them. It skips the test where something is missing, or fails with $SEMA_REQUIRE_DOCKER.
+// packages builds the release artifacts. If a tool is missing, it skips the test, or fails it if
+// $SEMA_REQUIRE_DOCKER is set.
 func packages(t *testing.T) built {
 	t.Helper()
 	dockertest.Need(t, "goreleaser", "syft", "dpkg-deb", "lintian")
@@ -93,13 +94,13 @@ type machine struct {
 	id string
 }
 
-// boot starts a machine with files in /root. systemd gets its own control group to write to, and
-// nothing else of the host's.
+// boot starts a machine and copies the files to its /root. systemd can write to its own control group,
+// but to nothing else on the host.
 func boot(t *testing.T, files ...string) machine {
 	t.Helper()
 	m := machine{t, dockertest.Docker(t, "run", "-d", "--cgroupns=private", "--cap-add=SYS_ADMIN", "--cap-add=SYS_PTRACE",
 		"--security-opt=seccomp=unconfined", "--security-opt=apparmor=unconfined", "--tmpfs=/run", "--tmpfs=/tmp", "--env=container=docker", machineImage,
-		"sh", "-c", "cd /sys/fs/cgroup && mount -o remount,bind,rw $([ -d systemd ] && echo systemd || echo .) && exec /sbin/init")} // version 1 or 2
+		"sh", "-c", "cd /sys/fs/cgroup && mount -o remount,bind,rw $([ -d systemd ] && echo systemd || echo .) && exec /sbin/init")} // cgroup v1 or v2
 	t.Cleanup(func() {
 		if t.Failed() {
 			log, _ := dockertest.Try(t, "exec", m.id, "journalctl", "--no-pager", "-n", "50")
@@ -114,7 +115,8 @@ func boot(t *testing.T, files ...string) machine {
 	return m
 }
 
-// run types a command as root, and returns what it prints. Nobody answers questions.
+// run runs a command as root and returns its output. Standard input is empty, so a prompt gets no
+// reply.
 func (m machine) run(line string) string {
 	m.t.Helper()
 	out, err := dockertest.Try(m.t, "exec", m.id, "sh", "-ec", "exec 2>&1 </dev/null\n"+line)
@@ -132,7 +134,7 @@ func (m machine) until(line string) {
 	})
 }
 
-// prints runs a command whose output has to contain a text.
+// wantOutput runs a command and checks that its output contains want.
 func (m machine) prints(want, line string) {
 	m.t.Helper()
 	if out := m.run(line); !strings.Contains(out, want) {
@@ -140,7 +142,7 @@ func (m machine) prints(want, line string) {
 	}
 }
 
-// configure writes the settings of a cluster of one.
+// configure is a command that writes the settings of a single-node cluster.
 const configure = `printf 'id: n1\nraft-addr: 127.0.0.1:7373\ngrpc-addr: 127.0.0.1:7362\npeers: n1=127.0.0.1:7373\n' >>/etc/semanode/semanode.yaml`
 
 func TestPackages(t *testing.T) {
@@ -153,7 +155,7 @@ func TestPackages(t *testing.T) {
 	t.Run("rpm", func(t *testing.T) { t.Parallel(); rpmLife(t, b) })
 }
 
-// The binary in the packages is the one that "make build" makes.
+// The packaged binary is identical to that from "make build".
 func sameBinary(t *testing.T, b built) {
 	if err := command("make", "-C", root, "build", "OUT="+b.dir+"/semanode"); err != nil {
 		t.Fatal(err)
@@ -163,7 +165,8 @@ func sameBinary(t *testing.T, b built) {
 	}
 }
 
-// The archive has the program and what belongs to it, the SBOM its modules, and each file has a checksum.
+// The archive contains the binary and its supporting files, the SBOM lists the modules, and every
+// artifact has a checksum.
 func archive(t *testing.T, b built) {
 	err := command("sh", "-exc", `cd "$1/dist"
 		sha256sum *.deb *.rpm *.tar.gz *.sbom.json | sort >"$2/sums"
@@ -195,11 +198,11 @@ func lintDeb(t *testing.T, b built) {
 	}
 }
 
-// A Debian package from its first installation until it is purged.
+// debLifecycle tests the Debian package from the first installation to the purge.
 func debLife(t *testing.T, b built) {
 	m := boot(t, b.old, b.deb)
 
-	// A node without settings is not started, and the administrator is told what to do.
+	// The installation does not start an unconfigured node, and prints the next steps.
 	m.prints("systemctl enable --now semanode", "dpkg -i /root/old.deb")
 	m.prints("disabled", "systemctl is-enabled semanode || true")
 	m.prints("0 loaded units", "systemctl --failed")
@@ -211,7 +214,7 @@ func debLife(t *testing.T, b built) {
 	m.prints("leader", "semanode status")
 	m.prints("token 1", "semanode lock job -- sh -c 'echo token $SEMA_TOKEN'")
 
-	// An upgrade restarts it, keeps the settings without a question, and loses no hold.
+	// An upgrade restarts the node, keeps the settings without prompting, and loses no lock.
 	dockertest.Docker(t, "exec", "-d", m.id, "sh", "-c", "semanode lock work -- sh -c 'until [ -e /root/enough ]; do sleep 0.1; done'; echo $? >/root/code")
 	m.until("semanode get work")
 	before := m.run("systemctl show -P MainPID semanode")
@@ -225,7 +228,7 @@ func debLife(t *testing.T, b built) {
 	m.until("grep -x 0 /root/code")
 	m.run("systemctl restart semanode && semanode status")
 
-	// Removed and installed again, it has its settings and data.
+	// The settings and the data survive removal and reinstallation.
 	m.run("semanode acquire kept --timeout 1h")
 	m.run("dpkg -r semanode")
 	m.run("grep 'id: n1' /etc/semanode/semanode.yaml")
@@ -233,14 +236,14 @@ func debLife(t *testing.T, b built) {
 	m.run("dpkg -i /root/semanode_*.deb && systemctl enable --now semanode")
 	m.run("semanode get kept")
 
-	// Purged, it leaves only what nobody could make again, and says so.
+	// A purge keeps only the data, which cannot be recreated, and reports that.
 	m.prints("/var/lib/semanode was kept", "dpkg -P semanode")
 	m.run("[ ! -e /etc/semanode ] && [ -e /var/lib/semanode/node.json ]")
 	m.run("[ -z \"$(find /etc/systemd /usr -name '*semanode*')\" ]")
 	m.prints("0 loaded units", "systemctl --failed")
 }
 
-// Whoever has installed a node by hand, as docs/install.md says, can install the package over it.
+// The package can be installed over a manual installation that followed docs/install.md.
 func overHandmade(t *testing.T, b built) {
 	m := boot(t, b.binary, b.deb, root+"/deploy/semanode.service", root+"/deploy/semanode.sysusers")
 	m.run(`cd /root && install -m 755 semanode /usr/bin/
@@ -258,7 +261,8 @@ func overHandmade(t *testing.T, b built) {
 	m.run("systemctl restart semanode && semanode get kept")
 }
 
-// A package for Fedora and its like, by Debian's rpm: its scripts and files, not its dependencies.
+// rpmLifecycle tests the scripts and files of the RPM package. It uses Debian's rpm, so it cannot check
+// the dependencies.
 func rpmLife(t *testing.T, b built) {
 	m := boot(t, b.rpm)
 	rpm := func(args string) string { return m.run("rpm --force-debian --nodeps " + args) }

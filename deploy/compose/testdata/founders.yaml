@@ -1,4 +1,4 @@
-# Version 787eaa9 takes either peers or join.
+# Version 787eaa9 accepts either --peers or --join, but not both.
 services:
   n1: {environment: {SEMANODE_JOIN: ""}}
   n2: {environment: {SEMANODE_JOIN: ""}}

@@ -1,5 +1,5 @@
-// Package dockertest runs the container image in tests, with the docker command and whatever
-// engine it reaches: "deploy/with-docker go test ./..." gives it one.
+// Package dockertest runs the container image in tests. It uses the docker command and the engine that
+// it is configured for. "deploy/with-docker go test ./..." provides a temporary engine.
 package dockertest
 
 import (
@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// Need calls [Missing] unless a Docker engine answers and these programs are installed.
+// Need calls [testutil.Missing] unless a Docker engine is reachable and the given programs are
+// installed.
 func Need(t testing.TB, programs ...string) {
 	t.Helper()
 	if out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput(); err != nil {
@@ -45,8 +46,8 @@ var image = sync.OnceValue(func() error {
 	return nil
 })
 
-// Image returns the name of an image of this checkout, which it makes on the first call. Packages
-// that call it are two directories below the root.
+// Image returns the name of an image of this checkout, and builds it on the first call. The calling
+// package must be two directories below the repository root.
 func Image(t testing.TB) string {
 	t.Helper()
 	Need(t)
@@ -56,7 +57,8 @@ func Image(t testing.TB) string {
 	return tag
 }
 
-// Docker runs the docker command and returns what it prints. The test fails if the command does.
+// Docker runs the docker command and returns its standard output. It fails the test if the command
+// fails.
 func Docker(t testing.TB, args ...string) string {
 	t.Helper()
 	out, err := Try(t, args...)
@@ -66,11 +68,11 @@ func Docker(t testing.TB, args ...string) string {
 	return out
 }
 
-// Try is [Docker] for commands that may fail: the error has what they wrote to stderr.
+// Try is like [Docker] but returns an error, which includes the command's standard error.
 func Try(t testing.TB, args ...string) (string, error) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	cmd := exec.Command("docker", args...) // not with the test's context, which has ended when cleanups run
+	cmd := exec.Command("docker", args...) // the test's context is already canceled when cleanup functions run
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
 		return strings.TrimSpace(stdout.String()), fmt.Errorf("docker %s: %w\n%s", strings.Join(args, " "), err, stderr.Bytes())
@@ -78,8 +80,8 @@ func Try(t testing.TB, args ...string) (string, error) {
 	return strings.TrimSpace(stdout.String()), nil
 }
 
-// Until calls a function until it returns nil. The test fails with its last error if that takes
-// longer than a minute.
+// Until polls f until it returns nil. After a minute, it fails the test with the last error. It polls
+// less often than [testutil.Eventually], because most checks start a process.
 func Until(t testing.TB, f func() error) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -91,6 +93,6 @@ func Until(t testing.TB, f func() error) {
 		if time.Now().After(deadline) {
 			t.Fatal(err)
 		}
-		time.Sleep(100 * time.Millisecond) // Docker has no event for what programs in it know
+		time.Sleep(100 * time.Millisecond)
 	}
 }

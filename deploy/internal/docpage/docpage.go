@@ -1,4 +1,5 @@
-// Package docpage reads commands from the documentation, so that tests type what people are told to.
+// Package docpage extracts commands from the documentation, so that tests run exactly what users are
+// shown.
 package docpage
 
 import (
@@ -9,10 +10,10 @@ import (
 )
 
 var block = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```\n")
-var output = regexp.MustCompile(`(?m)^(?:\$ |.*\n)`) // of a console: prompts, and lines without one
+var output = regexp.MustCompile(`(?m)^(?:\$ |.*\n)`) // in a console block: the prompts, and the lines without a prompt
 
-// Commands returns the commands under a heading of a Markdown file, a text for each block. The test
-// fails if there are none.
+// Commands returns the commands under a heading of a Markdown file, as one string per code block. It
+// fails the test if there are none.
 func Commands(t testing.TB, file, heading string) (blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
