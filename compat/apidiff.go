@@ -41,7 +41,8 @@ func main() {
 	}
 }
 
-// rising is a constant that tells what a build knows. It rises with each version, and its name stays.
+// rising is the prefix of the one change that is allowed: the constant fsm.Level increases with new
+// versions.
 const rising = "github.com/semanode/sema/fsm: Level: value changed"
 
 // compare returns the incompatible changes, each prefixed with the name of the old version's directory.
@@ -83,7 +84,8 @@ func incompatible(before, after map[string]*types.Package) (changes []string) {
 func importable(dir string) (map[string]*types.Package, error) {
 	loaded, err := packages.Load(&packages.Config{
 		Dir: dir,
-		// With the dependencies' sources: what the compiler exports can be read by a few versions of Go only.
+		// Load the dependencies from source, because only a few Go versions can read a compiler's
+		// export data.
 		Mode: packages.LoadTypes | packages.NeedDeps,
 	}, "./...")
 	if err != nil {

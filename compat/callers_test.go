@@ -9,9 +9,9 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// callers are the clients of a recorded cluster. Alice, bob and ci have holds, and carol and dave
-// wait in line for one of bob's. By the access file in testdata, the operator may do everything,
-// and ci may have two holds.
+// callers are the clients of a recorded cluster. Alice, bob and ci hold locks, and carol and dave wait
+// for one of bob's. The access file in testdata gives the operator all permissions and limits ci to two
+// locks.
 type callers struct {
 	t                           *testing.T
 	alice, bob, carol, dave, ci caller
@@ -29,7 +29,7 @@ func newCallers(t *testing.T, sema semav1.SemaClient) callers {
 	return callers{t, as("alice", "operator"), as("bob", "operator"), as("carol", "operator"), as("dave", "operator"), as("ci", "ci")}
 }
 
-// fill makes the calls whose results are recorded.
+// fill makes the calls that create the recorded state.
 func (c callers) fill() {
 	c.t.Helper()
 	c.alice.has("early", 1, false)
@@ -40,8 +40,7 @@ func (c callers) fill() {
 	c.line(false)
 }
 
-// line makes carol and dave wait in line. With retry, they ask again for the places that they
-// already have.
+// queue adds carol and dave to the queue. With retry, they resume their existing queue positions.
 func (c callers) line(retry bool) (carol, dave <-chan uint64) {
 	c.t.Helper()
 	first, carol := c.carol.waits("late", retry)
@@ -83,8 +82,8 @@ func clearDerivedFields(info *semav1.Info) {
 	}
 }
 
-// check makes the calls that follow those of fill, to a node that another program has taken over.
-// Was is the list of holds from before.
+// check verifies that a node still enforces the state that fill created with another version. was lists
+// the locks that the other version reported.
 func (c callers) check(was *semav1.ListResponse, identities bool) {
 	c.t.Helper()
 	tokens, last := map[string]uint64{}, uint64(0)
@@ -93,8 +92,7 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 		last = max(last, info.GetToken())
 	}
 
-	// The answers to earlier calls are still known: a client that repeats a call gets the same
-	// hold, and not a second one.
+	// Earlier responses are remembered: a retried acquire returns the same lock instead of a new one.
 	if got := c.alice.has("early", 1, true); got != tokens["early"] {
 		c.t.Errorf("alice asks again and has token %d, want %d", got, tokens["early"])
 	}
@@ -102,7 +100,7 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 		c.t.Errorf("alice asks again for what she has released: %v", err)
 	}
 
-	// It is still known to whom a hold belongs, and how many holds each identity has.
+	// The owner of each lock and the lock count of each identity are preserved.
 	if identities {
 		if _, err := c.ci.acquire("ci/3", 3, false); code(c.t, err) != semav1.ErrorCode_LIMIT {
 			c.t.Errorf("a third hold of ci: %v", err)
@@ -118,7 +116,7 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 		c.t.Errorf("ci touches its hold: %v", err)
 	}
 
-	// Clients in line get the hold in their order, and tokens rise.
+	// The waiters get the lock in FIFO order, with increasing tokens.
 	carol, dave := c.line(true)
 	c.bob.release("late", tokens["late"])
 	first := c.granted(carol)

@@ -14,8 +14,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// week is the longest timeout. Recorded holds have it, so that they do not expire during a test.
-// They do not expire before it either, as their time stands still while no node runs.
+// week is the maximum TTL. Recorded locks use it so that they do not expire during a test. They do not
+// expire before the test either, because cluster time stops while no node runs.
 const week = 7 * 24 * time.Hour
 
 // caller makes calls with a fixed client ID, so that another process can repeat them years later.
@@ -23,7 +23,7 @@ type caller struct {
 	t     *testing.T
 	sema  semav1.SemaClient
 	name  string // 16 bytes or fewer
-	token string // one that the access file lists
+	token string // an access token from the access file
 
 	options *semav1.Terms // nil for an exclusive lock
 }
@@ -60,14 +60,14 @@ func (c caller) timeout() *durationpb.Duration {
 	return durationpb.New(week)
 }
 
-// acquire sends the client's acquire with the number seq. With retry, it repeats an earlier one.
+// acquire sends the client's acquire with sequence number seq. With retry, it repeats an earlier one.
 func (c caller) acquire(name string, seq uint64, retry bool) (*semav1.Info, error) {
 	r, err := c.sema.Acquire(c.context(), &semav1.AcquireRequest{Name: name, Owner: c.name, Timeout: c.timeout(),
 		Terms: c.options, Attempt: c.attempt(seq, retry)})
 	return r.GetInfo(), err
 }
 
-// has acquires a hold, which must succeed, and returns its token.
+// mustAcquire acquires a lock and returns its token.
 func (c caller) has(name string, seq uint64, retry bool) uint64 {
 	c.t.Helper()
 	info, err := c.acquire(name, seq, retry)
@@ -85,8 +85,8 @@ func (c caller) release(name string, token uint64) {
 	}
 }
 
-// waits sends the client's acquire number 1, which has to wait in line, and returns its first place
-// there. The channel gets the token once the hold is granted.
+// enqueue sends a blocking acquire with sequence number 1, which must be queued, and returns its
+// initial queue position. The channel receives the token when the lock is granted.
 func (c caller) waits(name string, retry bool) (place uint32, granted <-chan uint64) {
 	c.t.Helper()
 	stream, err := c.sema.Wait(c.context(), &semav1.WaitRequest{Name: name, Owner: c.name, Timeout: c.timeout(),
@@ -114,7 +114,7 @@ func (c caller) waits(name string, retry bool) (place uint32, granted <-chan uin
 	return first.GetPosition(), tokens
 }
 
-// code returns the error code of a refused call.
+// code returns the error code of a rejected call.
 func code(t *testing.T, err error) semav1.ErrorCode {
 	t.Helper()
 	for _, d := range status.Convert(err).Details() {

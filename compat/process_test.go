@@ -17,7 +17,7 @@ type process struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	stderr output
-	said   chan struct{} // closed when it has written to stdout, or ended
+	said   chan struct{} // closed when it has written to stdout or exited
 	ended  chan struct{}
 }
 
@@ -33,7 +33,7 @@ func start(t *testing.T, program string, args ...string) *process {
 func launch(t *testing.T, program string, args ...string) *process {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	if end, ok := t.Deadline(); ok { // the deadline of all tests; no process may outlive them
+	if end, ok := t.Deadline(); ok { // no process may outlive the test binary's deadline
 		ctx, cancel = context.WithDeadline(context.Background(), end.Add(-5*time.Second))
 	}
 	p := &process{t: t, cmd: exec.CommandContext(ctx, program, args...), said: make(chan struct{}), ended: make(chan struct{})}
@@ -80,13 +80,13 @@ func (p *process) running() bool {
 	}
 }
 
-// stop sends a signal and waits until the process has ended.
+// stop sends a signal and waits for the process to exit.
 func (p *process) stop(signal os.Signal) {
-	_ = p.cmd.Process.Signal(signal) // fails if it has ended
+	_ = p.cmd.Process.Signal(signal) // fails if it has already exited
 	<-p.ended
 }
 
-// command runs a program to its end and returns what it wrote to stdout.
+// command runs a program to completion and returns its standard output.
 func command(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(program, args...)

@@ -70,7 +70,7 @@ func TestRecord(t *testing.T) {
 	restored.pack("restored-wal")
 }
 
-// recordFiles writes the files that users create with commands of the program.
+// recordFiles writes the files that users create with semanode commands.
 func recordFiles(t *testing.T, oldProgram string) {
 	t.Helper()
 	text := "identities:\n"
@@ -147,7 +147,7 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-// oldNode is a node of the old program whose data directory is recorded.
+// oldNode is a node of a release whose data directory is being recorded.
 type oldNode struct {
 	t                   *testing.T
 	release             release
@@ -164,7 +164,7 @@ func (n *oldNode) serve(more ...string) {
 	n.process = start(n.t, n.release.program(n.t), append([]string{"serve", "--id", n.id, "--data-dir", n.dir, "--raft-addr", n.raft, "--grpc-addr", n.grpc}, more...)...)
 }
 
-// fill makes the calls of [callers.fill] and records the list of holds afterwards.
+// fill makes the calls of [callers.fill] and records the resulting list of locks.
 func (n *oldNode) fill(name string) {
 	n.t.Helper()
 	c := newCallers(n.t, dial(n.t, n.grpc))
@@ -175,8 +175,8 @@ func (n *oldNode) fill(name string) {
 	n.list(name, c)
 }
 
-// awaitLimits waits until the node enforces limits on the number of holds. It does once it has
-// learned that all members support them, and from then on its log has entries of level 2.
+// awaitLimits waits until the node enforces limits on the number of locks. That begins when the leader
+// finds that all members support them. From then on, the log has entries of feature level 2.
 func (n *oldNode) awaitLimits() {
 	n.t.Helper()
 	ci := newCallers(n.t, dial(n.t, n.grpc)).ci

@@ -20,12 +20,12 @@ import (
 // the old node reported.
 var recorded = []struct {
 	name, node string
-	identities bool // an access file was in force, so the log has entries of level 2
+	identities bool // an access file was in use, so the log has entries of feature level 2
 }{
 	{"founded-boltdb", "n1", false}, // node.json has format 1
-	{"founded-wal", "n1", false},    // 2
-	{"joined-boltdb", "n2", true},   // 3
-	{"restored-wal", "n1", true},    // 2, and there is a snapshot
+	{"founded-wal", "n1", false},    // format 2
+	{"joined-boltdb", "n2", true},   // format 3
+	{"restored-wal", "n1", true},    // format 2, with a snapshot
 }
 
 // TestRecordedDirectories starts nodes on the data directories of each release.
@@ -68,12 +68,12 @@ func checkBackup(t *testing.T, from release) {
 	checkDirectory(t, from, dir, "n1", "joined-boltdb", true)
 }
 
-// checkDirectory starts a node with a data directory and checks that nothing is missing: holds,
-// lines, tokens, answers that clients may ask for again, and the owner of each hold.
+// checkDirectory starts a node on a data directory and checks that nothing was lost: locks, queues,
+// tokens, the responses to requests that may be retried, and the owner of each lock.
 func checkDirectory(t *testing.T, from release, dir, node, list string, identities bool) {
 	t.Helper()
 	cfg := cluster.Config{ID: node, DataDir: dir, RaftAddr: "127.0.0.1:0", GRPCAddr: "127.0.0.1:0", ElectionTimeout: 50 * time.Millisecond,
-		WaiterGrace: time.Hour} // the waiting clients may be slow to return
+		WaiterGrace: time.Hour} // the waiters may be slow to reconnect
 	if identities {
 		cfg.AccessFile = "testdata/access.yaml"
 	}

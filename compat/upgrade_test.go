@@ -36,7 +36,7 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	oldProgram, program := from.program(t), currentProgram(t)
 	c := startMixed(t, from, node, client)
 
-	// The lock commands keep their locks alive, and end if they lose them.
+	// The lock commands renew their locks, and exit if they lose them.
 	locks := []*process{c.lock(oldProgram, "old"), c.lock(program, "new")}
 	turns := []*process{c.lock(oldProgram, "turn")}
 	for i, by := range []string{program, oldProgram, program} {
@@ -105,7 +105,7 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 		t.Errorf("an old program has an exclusive lock beside a reader: %s", out)
 	}
 	reader.stop(syscall.SIGTERM)
-	for i, p := range turns { // each gets the lock, in the order of the line
+	for i, p := range turns { // each waiter gets the lock, in FIFO order
 		p.ready()
 		if i+1 < len(turns) && c.get("turn").Waiting != len(turns)-i-1 {
 			t.Errorf("%d wait behind number %d", c.get("turn").Waiting, i)
@@ -140,13 +140,13 @@ func startMixed(t *testing.T, from release, node, client []string) *mixed {
 	return c
 }
 
-// upgradeStep names a node that must run this version, and the node that must lead afterwards.
+// upgradeStep names a node to upgrade, and the node that must be the leader afterwards.
 type upgradeStep struct{ upgraded, leader int }
 
 var upgradeSteps = []upgradeStep{
-	{0, 1}, // an old node leads a new one,
-	{1, 0}, // a new one leads an old one,
-	{1, 2}, // an old one leads new ones,
+	{0, 1}, // an old leader with one new follower
+	{1, 0}, // a new leader with one old follower
+	{1, 2}, // an old leader with two new followers
 	{2, 0},
 }
 
@@ -182,8 +182,8 @@ func (c *mixed) run(program string, args ...string) string {
 	return command(c.t, program, c.args(args...)...)
 }
 
-// queue starts a lock command, which waits in line and then keeps the lock. It writes a line when
-// it has it.
+// queue starts a lock command that waits for the lock, prints a line when it is granted, and then keeps
+// it.
 func (c *mixed) queue(program, name string, flags ...string) *process {
 	c.t.Helper()
 	args := slices.Concat([]string{"lock", name, "--timeout", "20s"}, flags, []string{"--", "sh", "-c", "echo mine; exec sleep 600"})
@@ -230,7 +230,7 @@ func (c *mixed) share(program string) {
 		args[2] = addr
 		args = append(args, c.args("lock", "doc", "--shared", "--wait", "0", "--", "echo", "both hold")...)
 		if len(old) == 0 {
-			// The leader learns within a second that the last old node has become a new one.
+			// The leader notices within a second that the last old node was upgraded.
 			eventually(c.t, fmt.Sprintf("two hold, through n%d", i+1), func() bool {
 				out, err := exec.Command(program, args...).CombinedOutput()
 				return err == nil && strings.TrimSpace(string(out)) == "both hold"
@@ -238,7 +238,7 @@ func (c *mixed) share(program string) {
 			continue
 		}
 		out, err := exec.Command(program, args...).CombinedOutput()
-		// The answer names an old node, or else the one that was asked.
+		// The error names an old node, or the node that received the request.
 		told := strings.Contains(string(out), addr) || slices.ContainsFunc(old, func(id string) bool { return strings.Contains(string(out), id) })
 		if err == nil || !advisesUpgrade(out) || !told {
 			c.t.Errorf("through n%d, with %v old: %v\n%s", i+1, old, err, out)
@@ -259,7 +259,7 @@ func (c *mixed) makeLeader(i int) {
 	})
 }
 
-// hold has those fields of a hold that do not change while the same client has it.
+// hold has the fields of a lock that stay constant while the same client holds it.
 type hold struct {
 	Owner       string
 	HolderToken string
