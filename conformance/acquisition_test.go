@@ -25,7 +25,8 @@ type acquisition struct {
 	observed observations
 }
 
-// observations are what the suite knows about an acquisition. Zero values mean that it has not happened.
+// observations records what happened to an acquisition. A zero value means that the event has not
+// happened.
 type observations struct {
 	started         protocol.Micros // before the command was sent
 	queued          protocol.Micros // after the suite saw it in the queue
@@ -50,7 +51,7 @@ func (s *scene) newAcquisition(cmd protocol.Command) *acquisition {
 	return a
 }
 
-// record takes in an event.
+// record adds an event from the driver to the observations.
 func (a *acquisition) record(event protocol.Event) {
 	a.update(func(o *observations) {
 		switch {

@@ -81,8 +81,8 @@ func (n *Node) end(ctx context.Context, path, name string, token uint64) error {
 // Status is one node's view of the cluster.
 type Status struct {
 	Leader       string // the ID of the leader, or "" if the node can reach none
-	Waiting      int    // calls that wait at this node
-	WaitingLimit int    // how many of them fit into its memory
+	Waiting      int    // number of calls that are waiting at this node
+	WaitingLimit int    // maximum number of waiting calls that fit in its memory
 }
 
 // Status returns the node's view of the cluster.
