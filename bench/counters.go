@@ -37,18 +37,18 @@ func (h *handoffs) changedShare() float64 { return float64(h.changes) / float64(
 
 type countingLocker struct {
 	load.Locker
-	hands  *handoffs
-	worker int
+	counter *handoffs
+	worker  int
 }
 
 func (w *countingLocker) Lock(ctx context.Context, name string) error {
 	if err := w.Locker.Lock(ctx, name); err != nil {
 		return err
 	}
-	w.hands.grants++
-	if w.hands.last != w.worker {
-		w.hands.last = w.worker
-		w.hands.changes++
+	w.counter.grants++
+	if w.counter.last != w.worker {
+		w.counter.last = w.worker
+		w.counter.changes++
 	}
 	return nil
 }

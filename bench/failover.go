@@ -28,19 +28,19 @@ func (b *bench) failovers(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			peers = append(peers[:len(peers):len(peers)], b.introduce(tuned, about))
+			peers = append(peers[:len(peers):len(peers)], b.addPeer(tuned, about))
 		}
 	}
 	for _, p := range peers {
 		if p.about.Name == report.Baseline {
 			continue
 		}
-		err := b.with(ctx, p, peer.Options{}, func(running peer.Running) error {
+		err := b.withPeer(ctx, p, peer.Options{}, func(running peer.Running) error {
 			cluster, ok := running.(peer.Cluster)
 			if !ok {
 				return nil
 			}
-			return b.takeLeaders(ctx, p.about.Name, cluster)
+			return b.measureOutages(ctx, p.about.Name, cluster)
 		})
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -53,7 +53,7 @@ func (b *bench) failovers(ctx context.Context) error {
 }
 
 // measureOutages repeatedly ends the leader, first with SIGKILL and then with SIGTERM.
-func (b *bench) takeLeaders(ctx context.Context, column string, cluster peer.Cluster) (err error) {
+func (b *bench) measureOutages(ctx context.Context, column string, cluster peer.Cluster) (err error) {
 	probe, err := cluster.Probe(ctx)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (b *bench) takeLeaders(ctx context.Context, column string, cluster peer.Clu
 				return fmt.Errorf("%s of the leader, run %d: %w", kind, i+1, err)
 			}
 			outage.Seconds = append(outage.Seconds, took.Seconds())
-			b.say("%s: %s of the leader, %d of %d: %v", column, kind, i+1, b.failover, took.Round(time.Millisecond))
+			b.logf("%s: %s of the leader, %d of %d: %v", column, kind, i+1, b.failover, took.Round(time.Millisecond))
 		}
 		b.data.Outages = append(b.data.Outages, outage)
 	}
@@ -108,7 +108,7 @@ func (f leaderLoss) run(ctx context.Context, kind string) (time.Duration, error)
 	if err := node.WaitReady(ctx); err != nil {
 		return 0, err
 	}
-	return took, f.cluster.Whole(ctx)
+	return took, f.cluster.WaitCaughtUp(ctx)
 }
 
 // kill kills the leader and returns the time until an acquire succeeds. The acquire starts as soon as

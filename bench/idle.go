@@ -28,7 +28,7 @@ func (b *bench) idleClients(ctx context.Context) error {
 		if p.about.Name != report.Ours && p.Name() != "etcd" {
 			continue
 		}
-		err := b.with(ctx, p, peer.Options{}, func(running peer.Running) error {
+		err := b.withPeer(ctx, p, peer.Options{}, func(running peer.Running) error {
 			cluster, ok := running.(peer.Cluster)
 			if !ok {
 				return errors.New("the peer is not a cluster")
@@ -61,7 +61,7 @@ func (b *bench) measureIdle(ctx context.Context, p availablePeer, cluster peer.C
 		return err
 	}
 	defer func() { err = errors.Join(err, holders.Err(), holders.Stop()) }()
-	b.say("%s: %d clients hold their locks", p.about.Name, b.idle)
+	b.logf("%s: %d clients hold their locks", p.about.Name, b.idle)
 	if err := sleep(ctx, b.idleFor/3); err != nil {
 		return err
 	}

@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestSema runs the whole benchmark briefly for one peer, from starting processes to writing the document.
-func TestSema(t *testing.T) {
+// TestRunWritesDocument runs the whole benchmark briefly for one peer, from starting processes to writing the document.
+func TestRunWritesDocument(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts three nodes")
 	}
@@ -115,7 +115,7 @@ func TestCasesWriteProfiles(t *testing.T) {
 	}
 }
 
-func TestInterrupted(t *testing.T) {
+func TestInterruptRemovesData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts three nodes")
 	}
@@ -139,7 +139,7 @@ type writerFunc func([]byte)
 
 func (f writerFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
 
-func TestOptions(t *testing.T) {
+func TestParseOptions(t *testing.T) {
 	o, err := parse([]string{"-only", "sema,etcd", "-workers", "1, 8", "-sema-flags", "--log-store wal", "-out", ""}, io.Discard)
 	if err != nil || !o.wants("etcd") || o.wants("redis") || !slices.Equal(o.workers, []int{1, 8}) || !slices.Equal(o.semaFlags, []string{"--log-store", "wal"}) {
 		t.Errorf("%+v, %v", o, err)
@@ -148,9 +148,9 @@ func TestOptions(t *testing.T) {
 		t.Errorf("%+v, %v", o, err)
 	}
 	_, err = parse([]string{"-only", "zookeeper", "-workloads", "sleep", "-workers", "0", "-rounds", "0", "-duration", "-1s", "-pin", "-out", "nowhere/x.md"}, io.Discard)
-	for _, fault := range []string{"zookeeper", "sleep", "0 workers", "-rounds", "-duration", "-pin", "nowhere"} {
-		if err == nil || !strings.Contains(err.Error(), fault) {
-			t.Errorf("%q is not in %v", fault, err)
+	for _, want := range []string{"zookeeper", "sleep", "0 workers", "-rounds", "-duration", "-pin", "nowhere"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q is not in %v", want, err)
 		}
 	}
 	if _, err := parse([]string{"-h"}, io.Discard); err != flag.ErrHelp {
@@ -158,7 +158,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-func TestHandsCountsChanges(t *testing.T) {
+func TestHandoffsCountChangesOfHolder(t *testing.T) {
 	var h handoffs
 	dial := h.count(func(int) (load.Locker, error) { return granted{}, nil })
 	a, _ := dial(0)

@@ -35,13 +35,13 @@ func (t measurement) run(ctx context.Context) error {
 		return nil
 	}
 	opts := peer.Options{TLS: t.Clients == workload.TLS, Profile: t.profile != "", Single: t.single}
-	return t.with(ctx, t.peer, opts, func(running peer.Running) error {
-		ways := slices.DeleteFunc(running.Ways(t.Case), func(w peer.Way) bool { return !t.needs(t.Case, w.Column) })
+	return t.withPeer(ctx, t.peer, opts, func(running peer.Running) error {
+		variants := slices.DeleteFunc(running.Variants(t.Case), func(w peer.Variant) bool { return !t.needs(t.Case, w.Column) })
 		var errs []error
-		for i := range ways {
-			way := ways[(i+t.round-1)%len(ways)] // rotate the order, so that no variant is always measured first
-			if err := t.measure(ctx, running, way); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", t.describe(way), err))
+		for i := range variants {
+			variant := variants[(i+t.round-1)%len(variants)] // rotate the order, so that no variant is always measured first
+			if err := t.measure(ctx, running, variant); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", t.describe(variant), err))
 			}
 			if ctx.Err() != nil {
 				break
@@ -51,13 +51,13 @@ func (t measurement) run(ctx context.Context) error {
 	})
 }
 
-func (t measurement) describe(way peer.Way) string {
-	return fmt.Sprintf("%v, round %d: %s", t.Case, t.round, strings.TrimSpace(way.Column+" "+way.Note))
+func (t measurement) describe(variant peer.Variant) string {
+	return fmt.Sprintf("%v, round %d: %s", t.Case, t.round, strings.TrimSpace(variant.Column+" "+variant.Note))
 }
 
 // withPeer starts a peer in an empty directory and calls do. It then stops the peer and removes the
 // directory.
-func (b *bench) with(ctx context.Context, p peer.Peer, opts peer.Options, do func(peer.Running) error) (err error) {
+func (b *bench) withPeer(ctx context.Context, p peer.Peer, opts peer.Options, do func(peer.Running) error) (err error) {
 	dir, err := os.MkdirTemp(b.dir, p.Name())
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (b *bench) with(ctx context.Context, p peer.Peer, opts peer.Options, do fun
 }
 
 // measure runs the load with one variant.
-func (t measurement) measure(ctx context.Context, running peer.Running, way peer.Way) (err error) {
+func (t measurement) measure(ctx context.Context, running peer.Running, variant peer.Variant) (err error) {
 	servers, err := running.Pids(ctx)
 	if err != nil {
 		return err
@@ -88,18 +88,18 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 		defer func() { err = errors.Join(err, unpin()) }()
 	}
 	mode, workers := t.Load()
-	access, err := way.Open(ctx, workers)
+	access, err := variant.Open(ctx, workers)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, access.Close()) }()
 	cfg := load.Config{Mode: mode, Workers: workers, Duration: t.duration, Warmup: t.warmup}
 	dial := access.Dial
-	var hands handoffs
+	var counter handoffs
 	var writes writerGrants
 	switch t.Mode {
 	case load.Handoff:
-		dial = hands.count(dial)
+		dial = counter.count(dial)
 	case workload.Readers:
 		dial = writes.count(dial)
 	}
@@ -114,7 +114,7 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 		l, err := dial(worker)
 		if err == nil && worker == workers-1 { // the warm-up starts after the last dial
 			observer.Go(func() (err error) {
-				cores, err = t.observe(ctx, running, servers, way)
+				cores, err = t.observe(ctx, running, servers, variant)
 				return err
 			})
 		}
@@ -130,9 +130,9 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 		return fmt.Errorf("no cycle completed in %v: %v", t.duration, result.ErrorTexts)
 	}
 	result.Mode, result.Workers = t.Mode, t.Workers
-	run := report.Run{Column: way.Column, Setup: way.Note, Clients: t.Clients, Round: t.round, Cores: cores, Result: result}
+	run := report.Run{Column: variant.Column, Setup: variant.Note, Clients: t.Clients, Round: t.round, Cores: cores, Result: result}
 	if t.Mode == load.Handoff {
-		run.Passed = hands.changedShare()
+		run.Passed = counter.changedShare()
 	}
 	run.Writer = writes.share()
 	if log != nil {
@@ -142,12 +142,12 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 		run.Entries, run.EntriesUnits = log.entries(), log.cyclesDone()
 	}
 	t.data.Runs = append(t.data.Runs, run)
-	t.say("%s: %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors", t.describe(way), result.CyclesPerSecond, result.P50Ms, result.P99Ms, result.Errors)
+	t.logf("%s: %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors", t.describe(variant), result.CyclesPerSecond, result.P50Ms, result.P99Ms, result.Errors)
 	return nil
 }
 
 // observe waits for the warm-up, and then measures the CPU usage and takes the requested profiles.
-func (t measurement) observe(ctx context.Context, running peer.Running, servers []int, way peer.Way) (cores report.Cores, err error) {
+func (t measurement) observe(ctx context.Context, running peer.Running, servers []int, variant peer.Variant) (cores report.Cores, err error) {
 	var nodes []string
 	if p, ok := running.(peer.Profiler); ok && t.profile != "" {
 		if nodes, err = p.ProfileAddrs(ctx); err != nil {
@@ -159,7 +159,7 @@ func (t measurement) observe(ctx context.Context, running peer.Running, servers 
 	}
 	var profiles errgroup.Group
 	if t.profile != "" {
-		name := strings.NewReplacer("/", "-", ", ", "-").Replace(fmt.Sprintf("%s/%v", way.Column, t.Case))
+		name := strings.NewReplacer("/", "-", ", ", "-").Replace(fmt.Sprintf("%s/%v", variant.Column, t.Case))
 		profiles.Go(func() error {
 			return writeProfiles(ctx, t.duration, filepath.Join(t.profile, strings.ToLower(name)), nodes)
 		})

@@ -54,7 +54,7 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	b := &bench{options: o, dir: dir, log: log}
 	b.data = report.Data{
 		Day:     time.Now().UTC().Format(time.DateOnly),
-		Machine: host.Look(dir),
+		Machine: host.Describe(dir),
 		Settings: report.Settings{
 			Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds,
 			Workers: o.workers, Clients: o.clients, Waiters: o.waiters, Baseline: o.baseline != "",
@@ -98,22 +98,22 @@ func (b *bench) find(ctx context.Context) error {
 		}
 		about, err := p.Find(ctx)
 		if errors.Is(err, peer.ErrAbsent) {
-			b.say("skipped: %v", err)
+			b.logf("skipped: %v", err)
 			b.data.Absent = append(b.data.Absent, err.Error())
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		b.peers = append(b.peers, b.introduce(p, about))
+		b.peers = append(b.peers, b.addPeer(p, about))
 	}
 	return nil
 }
 
 // addPeer adds the description of a peer to the report.
-func (b *bench) introduce(p peer.Peer, about peer.About) availablePeer {
+func (b *bench) addPeer(p peer.Peer, about peer.About) availablePeer {
 	f := availablePeer{p, report.About(about)}
-	b.say("%s %s: %s", about.Name, about.Version, about.Settings)
+	b.logf("%s %s: %s", about.Name, about.Version, about.Settings)
 	b.data.Peers = append(b.data.Peers, f.about)
 	return f
 }
@@ -150,12 +150,12 @@ func (b *bench) needs(c workload.Case, column string) bool {
 }
 
 // logf reports progress.
-func (b *bench) say(format string, args ...any) {
+func (b *bench) logf(format string, args ...any) {
 	fmt.Fprintf(b.log, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }
 
 // fail records a failed measurement. The others continue.
 func (b *bench) fail(err error) {
-	b.say("failed: %v", err)
+	b.logf("failed: %v", err)
 	b.data.Failures = append(b.data.Failures, err.Error())
 }

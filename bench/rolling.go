@@ -31,7 +31,7 @@ func (b *bench) rollingKills(ctx context.Context) error {
 		return nil
 	}
 	var result report.RollingKills
-	err := b.with(ctx, b.peers[i], peer.Options{}, func(running peer.Running) error {
+	err := b.withPeer(ctx, b.peers[i], peer.Options{}, func(running peer.Running) error {
 		cluster, ok := running.(peer.Cluster)
 		if !ok {
 			return errors.New("the peer is not a cluster")
@@ -46,7 +46,7 @@ func (b *bench) rollingKills(ctx context.Context) error {
 				return fmt.Errorf("kill %d: %w", kill, err)
 			}
 			result.Seconds = append(result.Seconds, took.Seconds())
-			b.say("rolling kill %d of %d: %v", kill, b.rolling, took.Round(time.Millisecond))
+			b.logf("rolling kill %d of %d: %v", kill, b.rolling, took.Round(time.Millisecond))
 		}
 		return nil
 	})

@@ -32,19 +32,19 @@ func newCallers(t *testing.T, sema semav1.SemaClient) callers {
 // fill makes the calls that create the recorded state.
 func (c callers) fill() {
 	c.t.Helper()
-	c.alice.has("early", 1, false)
-	c.alice.release("freed", c.alice.has("freed", 2, false))
-	c.bob.has("late", 1, false)
-	c.ci.has("ci/1", 1, false)
-	c.ci.has("ci/2", 2, false)
-	c.line(false)
+	c.alice.mustAcquire("early", 1, false)
+	c.alice.release("freed", c.alice.mustAcquire("freed", 2, false))
+	c.bob.mustAcquire("late", 1, false)
+	c.ci.mustAcquire("ci/1", 1, false)
+	c.ci.mustAcquire("ci/2", 2, false)
+	c.queue(false)
 }
 
 // queue adds carol and dave to the queue. With retry, they resume their existing queue positions.
-func (c callers) line(retry bool) (carol, dave <-chan uint64) {
+func (c callers) queue(retry bool) (carol, dave <-chan uint64) {
 	c.t.Helper()
-	first, carol := c.carol.waits("late", retry)
-	second, dave := c.dave.waits("late", retry)
+	first, carol := c.carol.enqueue("late", retry)
+	second, dave := c.dave.enqueue("late", retry)
 	if first != 1 || second != 2 {
 		c.t.Fatalf("carol and dave have the places %d and %d in line, want 1 and 2", first, second)
 	}
@@ -93,7 +93,7 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 	}
 
 	// Earlier responses are remembered: a retried acquire returns the same lock instead of a new one.
-	if got := c.alice.has("early", 1, true); got != tokens["early"] {
+	if got := c.alice.mustAcquire("early", 1, true); got != tokens["early"] {
 		c.t.Errorf("alice asks again and has token %d, want %d", got, tokens["early"])
 	}
 	if _, err := c.alice.acquire("freed", 2, true); code(c.t, err) != semav1.ErrorCode_ATTEMPT_FINISHED {
@@ -117,7 +117,7 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 	}
 
 	// The waiters get the lock in FIFO order, with increasing tokens.
-	carol, dave := c.line(true)
+	carol, dave := c.queue(true)
 	c.bob.release("late", tokens["late"])
 	first := c.granted(carol)
 	c.carol.release("late", first)

@@ -41,7 +41,7 @@ func dial(t *testing.T, addr string) semav1.SemaClient {
 }
 
 func (c caller) context() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	c.t.Cleanup(cancel)
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.token)
 }
@@ -68,7 +68,7 @@ func (c caller) acquire(name string, seq uint64, retry bool) (*semav1.Info, erro
 }
 
 // mustAcquire acquires a lock and returns its token.
-func (c caller) has(name string, seq uint64, retry bool) uint64 {
+func (c caller) mustAcquire(name string, seq uint64, retry bool) uint64 {
 	c.t.Helper()
 	info, err := c.acquire(name, seq, retry)
 	if err != nil || info.GetStatus() != semav1.Status_ACQUIRED {
@@ -87,7 +87,7 @@ func (c caller) release(name string, token uint64) {
 
 // enqueue sends a blocking acquire with sequence number 1, which must be queued, and returns its
 // initial queue position. The channel receives the token when the lock is granted.
-func (c caller) waits(name string, retry bool) (place uint32, granted <-chan uint64) {
+func (c caller) enqueue(name string, retry bool) (position uint32, granted <-chan uint64) {
 	c.t.Helper()
 	stream, err := c.sema.Wait(c.context(), &semav1.WaitRequest{Name: name, Owner: c.name, Timeout: c.timeout(),
 		Terms: c.options, Attempt: c.attempt(1, retry), Positions: true})

@@ -96,7 +96,7 @@ func TestForwardingGoClient(t *testing.T) {
 
 func runGoClient(t *testing.T, r release, args ...string) {
 	t.Helper()
-	args = append(args, "-test.parallel", "16", "-test.timeout", patience.String()) // the checks mostly wait
+	args = append(args, "-test.parallel", "16", "-test.timeout", waitTimeout.String()) // the checks mostly wait
 	if out, err := exec.Command(prepared(t, r.commit, "goclient.test"), args...).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -137,7 +137,7 @@ func TestForwardingHTTP(t *testing.T) {
 			}
 			// These requests read the follower's own state, which may be behind, so they are repeated.
 			local := strings.HasPrefix(call.request, "GET /v1/watch") || strings.HasPrefix(call.request, "GET /v1/status")
-			for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+			for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 				differences := compareResponses(send(t, oldNode, call), send(t, newNode, call))
 				if len(differences) == 0 {
 					break
@@ -188,7 +188,7 @@ func send(t *testing.T, baseURL string, call httpCall) httpResponse {
 	}
 	trust := &tls.Config{RootCAs: x509.NewCertPool()}
 	trust.RootCAs.AppendCertsFromPEM(ca)
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: trust}}
+	client := http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: trust}}
 	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ type process struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	stderr output
-	said   chan struct{} // closed when it has written to stdout or exited
+	wrote  chan struct{} // closed when it has written to stdout or exited
 	ended  chan struct{}
 }
 
@@ -36,7 +36,7 @@ func launch(t *testing.T, program string, args ...string) *process {
 	if end, ok := t.Deadline(); ok { // no process may outlive the test binary's deadline
 		ctx, cancel = context.WithDeadline(context.Background(), end.Add(-5*time.Second))
 	}
-	p := &process{t: t, cmd: exec.CommandContext(ctx, program, args...), said: make(chan struct{}), ended: make(chan struct{})}
+	p := &process{t: t, cmd: exec.CommandContext(ctx, program, args...), wrote: make(chan struct{}), ended: make(chan struct{})}
 	stdout, err := p.cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func launch(t *testing.T, program string, args ...string) *process {
 	}
 	go func() {
 		_, _ = stdout.Read(make([]byte, 4096))
-		close(p.said)
+		close(p.wrote)
 		_, _ = io.Copy(io.Discard, stdout)
 		_ = p.cmd.Wait() // callers check the output instead
 		close(p.ended)
@@ -65,7 +65,7 @@ func launch(t *testing.T, program string, args ...string) *process {
 // ready waits until the process has written to stdout.
 func (p *process) ready() {
 	p.t.Helper()
-	<-p.said
+	<-p.wrote
 	if !p.running() {
 		p.t.Fatalf("%s ended before it was ready", p.cmd)
 	}
@@ -117,6 +117,6 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// patience is how long a test waits for anything before it fails. It is far longer than needed, as
+// waitTimeout is how long a test waits for anything before it fails. It is far longer than needed, as
 // the machine may be busy.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute

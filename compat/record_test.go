@@ -61,11 +61,11 @@ func TestRecord(t *testing.T) {
 	command(t, oldProgram, "snapshot", "restore", backup, "--id", "n1", "--data-dir", restored.dir, "--peers", "n1="+restored.raft)
 	restored.serve("--access-file", "testdata/access.yaml")
 	c := newCallers(t, dial(t, restored.grpc))
-	c.line(true)
+	c.queue(true)
 	if r.sharing {
 		c.queueForPool(true)
 	}
-	c.bob.has("behind the snapshot", 2, false)
+	c.bob.mustAcquire("behind the snapshot", 2, false)
 	restored.list("restored-wal", c)
 	restored.pack("restored-wal")
 }
@@ -264,9 +264,9 @@ func unpack(t *testing.T, file, dir string) {
 
 func eventually(t *testing.T, condition string, holds func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !holds(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !holds(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, condition)
+			t.Fatalf("not within %v: %s", waitTimeout, condition)
 		}
 	}
 }

@@ -32,20 +32,20 @@ func (c callers) fillSharing() {
 		_, err := c.as("reader-1", shared()).acquire("doc", 1, false)
 		return err == nil
 	})
-	c.as("reader-2", shared()).has("doc", 1, false)
+	c.as("reader-2", shared()).mustAcquire("doc", 1, false)
 
-	c.as("light", weighted(1)).has("pool", 1, false)
-	c.as("heavy", weighted(2)).has("pool", 1, false)
+	c.as("light", weighted(1)).mustAcquire("pool", 1, false)
+	c.as("heavy", weighted(2)).mustAcquire("pool", 1, false)
 	c.queueForPool(false)
 
 	cron := c.as("cron", &semav1.Terms{Timeout: durationpb.New(week), AtLeast: durationpb.New(week)})
-	cron.release("daily", cron.has("daily", 1, false))
+	cron.release("daily", cron.mustAcquire("daily", 1, false))
 }
 
 // queueForPool queues the waiter for two permits. With retry, it resumes the existing queue position.
 func (c callers) queueForPool(retry bool) <-chan uint64 {
 	c.t.Helper()
-	position, granted := c.as("queued", weighted(2)).waits("pool", retry)
+	position, granted := c.as("queued", weighted(2)).enqueue("pool", retry)
 	if position != 1 {
 		c.t.Fatalf("the waiter for pool has queue position %d, want 1", position)
 	}
@@ -61,11 +61,11 @@ func (c callers) checkSharing() {
 			c.t.Errorf("exclusive acquire of %s = %v, %v; want OWNED_BY_SOMEONE_ELSE", name, info, err)
 		}
 	}
-	c.as("reader-3", shared()).has("doc", 1, false)
+	c.as("reader-3", shared()).mustAcquire("doc", 1, false)
 
 	granted := c.queueForPool(true)
 	light := c.as("light", weighted(1))
-	token := light.has("pool", 1, true)
+	token := light.mustAcquire("pool", 1, true)
 	light.release("pool", token)
 	if next := c.granted(granted); next <= token {
 		c.t.Errorf("the waiter for pool got token %d after %d", next, token)

@@ -16,7 +16,7 @@ import (
 )
 
 func main() {
-	faults := 0
+	errorCount := 0
 	for _, system := range os.Args[1:] {
 		loaded, err := packages.Load(&packages.Config{
 			Mode:  packages.LoadTypes | packages.NeedDeps,
@@ -28,9 +28,9 @@ func main() {
 			os.Exit(2)
 		}
 		fmt.Printf("%s: %d packages\n", system, len(loaded))
-		faults += packages.PrintErrors(loaded)
+		errorCount += packages.PrintErrors(loaded)
 	}
-	if faults > 0 {
+	if errorCount > 0 {
 		os.Exit(1)
 	}
 }

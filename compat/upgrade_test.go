@@ -38,9 +38,9 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 
 	// The lock commands renew their locks, and exit if they lose them.
 	locks := []*process{c.lock(oldProgram, "old"), c.lock(program, "new")}
-	turns := []*process{c.lock(oldProgram, "turn")}
+	waiters := []*process{c.lock(oldProgram, "turn")}
 	for i, by := range []string{program, oldProgram, program} {
-		turns = append(turns, c.queue(by, "turn"))
+		waiters = append(waiters, c.queue(by, "turn"))
 		eventually(t, "one more waits in line", func() bool { return c.get("turn").Waiting == i+1 })
 	}
 	held := []string{"old", "new", "turn"}
@@ -55,8 +55,8 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 		holder := c.queuePython("python")
 		holder.ready()
 		locks, held = append(locks, holder), append(held, "python")
-		turns = append(turns, c.queuePython("turn"))
-		eventually(t, "the Python client is queued", func() bool { return c.get("turn").Waiting == len(turns)-1 })
+		waiters = append(waiters, c.queuePython("turn"))
+		eventually(t, "the Python client is queued", func() bool { return c.get("turn").Waiting == len(waiters)-1 })
 	}
 	before := map[string]hold{}
 	for _, name := range held {
@@ -105,9 +105,9 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 		t.Errorf("an old program has an exclusive lock beside a reader: %s", out)
 	}
 	reader.stop(syscall.SIGTERM)
-	for i, p := range turns { // each waiter gets the lock, in FIFO order
+	for i, p := range waiters { // each waiter gets the lock, in FIFO order
 		p.ready()
-		if i+1 < len(turns) && c.get("turn").Waiting != len(turns)-i-1 {
+		if i+1 < len(waiters) && c.get("turn").Waiting != len(waiters)-i-1 {
 			t.Errorf("%d wait behind number %d", c.get("turn").Waiting, i)
 		}
 		p.stop(syscall.SIGTERM)
@@ -239,8 +239,8 @@ func (c *mixed) share(program string) {
 		}
 		out, err := exec.Command(program, args...).CombinedOutput()
 		// The error names an old node, or the node that received the request.
-		told := strings.Contains(string(out), addr) || slices.ContainsFunc(old, func(id string) bool { return strings.Contains(string(out), id) })
-		if err == nil || !advisesUpgrade(out) || !told {
+		namesNode := strings.Contains(string(out), addr) || slices.ContainsFunc(old, func(id string) bool { return strings.Contains(string(out), id) })
+		if err == nil || !advisesUpgrade(out) || !namesNode {
 			c.t.Errorf("through n%d, with %v old: %v\n%s", i+1, old, err, out)
 		}
 	}

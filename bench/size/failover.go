@@ -12,7 +12,7 @@ import (
 )
 
 // measureFailover measures the outage after killing the leader, alternating between the two clusters.
-func (b *bench) leadersKilled(ctx context.Context, few, many *fleet) error {
+func (b *bench) measureFailover(ctx context.Context, few, many *fleet) error {
 	fleets := []*fleet{few, many}
 	took := make([][]float64, len(fleets))
 	for i := range b.failover {
@@ -21,7 +21,7 @@ func (b *bench) leadersKilled(ctx context.Context, few, many *fleet) error {
 			if err != nil {
 				return err
 			}
-			b.say("leader with %s locks killed, %d of %d: next grant after %s", count(f.holds), i+1, b.failover, seconds(d))
+			b.logf("leader with %s locks killed, %d of %d: next grant after %s", count(f.holds), i+1, b.failover, seconds(d))
 			took[j] = append(took[j], d.Seconds())
 		}
 	}
@@ -60,5 +60,5 @@ func (f *fleet) killLeader(ctx context.Context, name string) (_ time.Duration, e
 	if err := node.WaitReady(ctx); err != nil {
 		return 0, err
 	}
-	return took, f.Whole(ctx)
+	return took, f.WaitCaughtUp(ctx)
 }

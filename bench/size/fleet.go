@@ -21,8 +21,8 @@ import (
 const (
 	nodes = 3
 	// fillers is the number of goroutines that acquire locks concurrently.
-	fillers     = 256
-	holdTimeout = 24 * time.Hour
+	fillers = 256
+	idleTTL = 24 * time.Hour
 )
 
 // fleet is a running cluster, with the number of locks that it will hold.
@@ -68,7 +68,7 @@ func (b *bench) fill(ctx context.Context, f *fleet) error {
 	began := time.Now()
 	err = each(ctx, f.holds, func(i int) error {
 		service := f.client.Fork()
-		info, err := service.Acquire(ctx, holdName(i), "size", holdTimeout)
+		info, err := service.Acquire(ctx, lockName(i), "size", idleTTL)
 		if err == nil && info.Status != sema.Acquired {
 			err = fmt.Errorf("%q: %v", info.Name, info.Status)
 		}
@@ -78,7 +78,7 @@ func (b *bench) fill(ctx context.Context, f *fleet) error {
 		return fmt.Errorf("acquire %d locks: %w", f.holds, err)
 	}
 	took := time.Since(began)
-	b.say("%s locks in %s", count(f.holds), seconds(took))
+	b.logf("%s locks in %s", count(f.holds), seconds(took))
 	if f.holds < b.holds {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (b *bench) fill(ctx context.Context, f *fleet) error {
 	return nil
 }
 
-func holdName(i int) string { return fmt.Sprintf("size/%07d", i) }
+func lockName(i int) string { return fmt.Sprintf("size/%07d", i) }
 
 // each calls do for every number below n, in up to fillers goroutines. It stops at the first error.
 func each(ctx context.Context, n int, do func(i int) error) error {
@@ -123,17 +123,17 @@ func (f *fleet) memory(ctx context.Context) (byRole[int64], error) {
 }
 
 // cpuTime returns the CPU time used by the leader, and by both followers together.
-func (f *fleet) processors(ctx context.Context) (byRole[time.Duration], error) {
+func (f *fleet) cpuTime(ctx context.Context) (byRole[time.Duration], error) {
 	return ofNodes(ctx, f, proc.CPUTime, func(a, b time.Duration) time.Duration { return a + b })
 }
 
-func ofNodes[T any](ctx context.Context, f *fleet, ask func(pid int) (T, error), join func(a, b T) T) (r byRole[T], err error) {
+func ofNodes[T any](ctx context.Context, f *fleet, get func(pid int) (T, error), join func(a, b T) T) (r byRole[T], err error) {
 	leader, err := f.Leader(ctx)
 	if err != nil {
 		return r, err
 	}
 	for i := range nodes {
-		n, err := ask(f.Node(i).Pid())
+		n, err := get(f.Node(i).Pid())
 		if err != nil {
 			return r, err
 		}

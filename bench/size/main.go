@@ -101,10 +101,10 @@ func parse(args []string, usage io.Writer) (options, error) {
 
 // validate reports all errors at once.
 func (o options) validate(rest []string) error {
-	var faults []error
+	var errs []error
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
-			faults = append(faults, fmt.Errorf(format, args...))
+			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
 	check(len(rest) == 0, "unexpected arguments %q", rest)
@@ -120,7 +120,7 @@ func (o options) validate(rest []string) error {
 		_, err := os.Stat(filepath.Dir(o.out))
 		check(err == nil, "-out: %w", err)
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (o options) wants(part string) bool { return len(o.only) == 0 || slices.Contains(o.only, part) }

@@ -43,16 +43,16 @@ func measure(ctx context.Context, o options, log io.Writer) (_ document, err err
 	if err != nil {
 		return document{}, err
 	}
-	b.document = document{Day: time.Now().UTC().Format(time.DateOnly), Version: about.Version, Machine: host.Look(dir), Before: before, Holds: o.holds}
-	b.say("Sema %s", about.Version)
+	b.document = document{Day: time.Now().UTC().Format(time.DateOnly), Version: about.Version, Machine: host.Describe(dir), Before: before, Holds: o.holds}
+	b.logf("Sema %s", about.Version)
 	for _, step := range []struct {
 		parts []string // measured by this step
 		take  func(context.Context) error
 	}{
 		{[]string{"state"}, b.state},
-		{[]string{"latency", "snapshot", "away", "failover"}, b.standing},
-		{[]string{"handles"}, b.handlesKept},
-		{[]string{"touch"}, b.touched},
+		{[]string{"latency", "snapshot", "away", "failover"}, b.idleLocks},
+		{[]string{"handles"}, b.renewFromOneClient},
+		{[]string{"touch"}, b.renewAll},
 	} {
 		wanted := false
 		for _, part := range step.parts {
@@ -75,7 +75,7 @@ func measure(ctx context.Context, o options, log io.Writer) (_ document, err err
 
 // idleLocks measures the cost of locks that are never renewed. It runs three clusters, with 1, 1,000
 // and b.holds locks, at the same time, so that background load affects them equally.
-func (b *bench) standing(ctx context.Context) (err error) {
+func (b *bench) idleLocks(ctx context.Context) (err error) {
 	var fleets []*fleet
 	defer func() {
 		for _, f := range fleets {
@@ -100,8 +100,8 @@ func (b *bench) standing(ctx context.Context) (err error) {
 	}{
 		{"latency", func() error { return b.latency(ctx, fleets) }},
 		{"snapshot", func() error { return b.snapshot(ctx, many) }},
-		{"away", func() error { return b.away(ctx, many) }},
-		{"failover", func() error { return b.leadersKilled(ctx, few, many) }},
+		{"away", func() error { return b.catchUp(ctx, many) }},
+		{"failover", func() error { return b.measureFailover(ctx, few, many) }},
 	} {
 		if !b.wants(part.name) {
 			continue
@@ -117,13 +117,13 @@ func (b *bench) standing(ctx context.Context) (err error) {
 }
 
 // logf reports progress.
-func (b *bench) say(format string, args ...any) {
+func (b *bench) logf(format string, args ...any) {
 	fmt.Fprintf(b.log, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }
 
 // fail records a failed measurement. The others continue.
 func (b *bench) fail(err error) {
-	b.say("failed: %v", err)
+	b.logf("failed: %v", err)
 	b.Failures = append(b.Failures, err.Error())
 }
 

@@ -16,7 +16,7 @@ import (
 
 // The program writes its page after a short run with few locks. The test omits the parts that need tens
 // of thousands of log entries or a million locks.
-func TestSize(t *testing.T) {
+func TestRunWritesPage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts clusters of three nodes")
 	}
@@ -61,7 +61,7 @@ func TestUpdateTablesKeepsTheRestOfThePage(t *testing.T) {
 	}
 }
 
-func TestFaultsOfTheCommandLine(t *testing.T) {
+func TestParseRejectsInvalidFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"-only away,size":       `no part "size"`,
 		"-holds 10 -handles 0":  "-handles 0",
@@ -95,7 +95,7 @@ func TestUsage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for began := ownProcessorTime(); ownProcessorTime()-began < 50*time.Millisecond; {
+	for began := ownCPUTime(); ownCPUTime()-began < 50*time.Millisecond; {
 	}
 	if after, err := proc.CPUTime(pid); err != nil || after-before < 20*time.Millisecond {
 		t.Errorf("%v of 50 ms, %v", after-before, err)

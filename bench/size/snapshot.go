@@ -21,10 +21,10 @@ const (
 	// writers is the number of goroutines that write log entries to trigger a snapshot.
 	writers = 8
 	// snapshotTimeout limits how long all nodes may take to start and finish a snapshot.
-	snapshotWithin = 3 * time.Minute
+	snapshotTimeout = 3 * time.Minute
 	// pollInterval is how often the snapshot directories are read. It limits the precision of the
 	// times.
-	lookEvery = 5 * time.Millisecond
+	pollInterval = 5 * time.Millisecond
 )
 
 type span struct{ from, to time.Time }
@@ -50,16 +50,16 @@ func (b *bench) snapshot(ctx context.Context, f *fleet) error {
 	if err != nil {
 		return err
 	}
-	var beside, apart []time.Duration
+	var during, outside []time.Duration
 	for _, s := range all {
 		if s.overlaps(taken[leader].span) {
-			beside = append(beside, s.took())
-		} else if !slices.ContainsFunc(taken, func(t taking) bool { return s.overlaps(t.span) }) {
-			apart = append(apart, s.took())
+			during = append(during, s.took())
+		} else if !slices.ContainsFunc(taken, func(t takenSnapshot) bool { return s.overlaps(t.span) }) {
+			outside = append(outside, s.took())
 		}
 	}
-	if len(beside) == 0 || len(apart) == 0 {
-		return fmt.Errorf("%d cycles during the leader's snapshot, %d outside snapshots", len(beside), len(apart))
+	if len(during) == 0 || len(outside) == 0 {
+		return fmt.Errorf("%d cycles during the leader's snapshot, %d outside snapshots", len(during), len(outside))
 	}
 	t := b.table("Snapshots under load", "", "")
 	var times []string
@@ -68,9 +68,9 @@ func (b *bench) snapshot(ctx context.Context, f *fleet) error {
 	}
 	t.add("write time", strings.Join(times, ", "))
 	t.add("snapshot size", megabytes(taken[leader].size))
-	t.add("cycles during the leader's snapshot: p50, p99, max of "+count(len(beside)), quantiles(beside))
-	t.add("cycles outside snapshots: p50, p99, max of "+count(len(apart)), quantiles(apart))
-	b.say("snapshots written in %v; cycles during snapshots: %s; outside: %s", times, quantiles(beside), quantiles(apart))
+	t.add("cycles during the leader's snapshot: p50, p99, max of "+count(len(during)), quantiles(during))
+	t.add("cycles outside snapshots: p50, p99, max of "+count(len(outside)), quantiles(outside))
+	b.logf("snapshots written in %v; cycles during snapshots: %s; outside: %s", times, quantiles(during), quantiles(outside))
 	return nil
 }
 
@@ -81,17 +81,17 @@ func quantiles(all []time.Duration) string {
 }
 
 // takenSnapshot describes a snapshot and when it was written.
-type taking struct {
+type takenSnapshot struct {
 	span
 	size  int64
 	index uint64
 }
 
 // watchSnapshots waits until every node has begun and finished a new snapshot, and returns those.
-func watchSnapshots(ctx context.Context, f *fleet) ([]taking, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errors.New("timed out waiting for every node to take a snapshot"))
+func watchSnapshots(ctx context.Context, f *fleet) ([]takenSnapshot, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, snapshotTimeout, errors.New("timed out waiting for every node to take a snapshot"))
 	defer cancel()
-	taken := make([]taking, nodes)
+	taken := make([]takenSnapshot, nodes)
 	known := make([]map[string]time.Time, nodes) // when each was first seen; zero if before the start
 	for i := range known {
 		known[i] = map[string]time.Time{}
@@ -99,13 +99,13 @@ func watchSnapshots(ctx context.Context, f *fleet) ([]taking, error) {
 			known[i][strings.TrimSuffix(name, unfinished)] = time.Time{}
 		}
 	}
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
 	for left := nodes; left > 0; {
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
-		case now := <-look.C:
+		case now := <-poll.C:
 			for i := range nodes {
 				for _, name := range f.snapshots(i) {
 					name, writing := strings.CutSuffix(name, unfinished)
@@ -120,7 +120,7 @@ func watchSnapshots(ctx context.Context, f *fleet) ([]taking, error) {
 					if err != nil {
 						return nil, err
 					}
-					taken[i] = taking{span: span{began, now}, size: info.Size(), index: indexOf(name)}
+					taken[i] = takenSnapshot{span: span{began, now}, size: info.Size(), index: indexOf(name)}
 					left--
 				}
 			}

@@ -22,7 +22,7 @@ func (b *bench) state(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.say("go %s", strings.Join(stateCommand, " "))
+	b.logf("go %s", strings.Join(stateCommand, " "))
 	text, err := proc.Run(ctx, proc.Spec{Path: "go", Args: stateCommand, Dir: root})
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 )
 
 // ownCPUTime returns the CPU time that this process has used so far.
-func ownProcessorTime() time.Duration {
+func ownCPUTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())

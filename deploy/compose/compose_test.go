@@ -11,7 +11,7 @@ import (
 
 // TestLocksSurviveUpgradeAndFailures upgrades a cluster and then kills, pauses and disconnects its
 // containers. Meanwhile, a job holds one lock throughout, and clients on the host compete for another.
-func TestHolds(t *testing.T) {
+func TestLocksSurviveUpgradeAndFailures(t *testing.T) {
 	command := []string{"docker-compose"} // Debian's version is the oldest that must work
 	if _, err := exec.LookPath(command[0]); err != nil {
 		command = []string{"docker", "compose"}
@@ -22,7 +22,7 @@ func TestHolds(t *testing.T) {
 	c := p.client()
 	p.leader(c)
 	job := p.startJob(c)
-	turns := p.takeTurns()
+	contenders := p.startContenders()
 
 	leader := "n1"
 	for _, event := range []struct {
@@ -52,22 +52,22 @@ func TestHolds(t *testing.T) {
 	} {
 		began := time.Now()
 		leader = p.leader(c)
-		turns.begin()
+		contenders.reset()
 		event.cause()
-		turns.goOn()
+		contenders.awaitProgress()
 		if event.end != nil {
 			event.end()
 			p.ready(leader)
-			turns.goOn()
+			contenders.awaitProgress()
 		}
-		longest := turns.longest()
+		longest := contenders.longest()
 		t.Logf("%s: %.2f s without a grant; %.1f s in all", event.name, longest.Seconds(), time.Since(began).Seconds())
 		if longest > event.limit {
 			t.Errorf("%s: nothing was granted for %v", event.name, longest)
 		}
-		job.stillHolds(c)
+		job.checkHeld(c)
 	}
-	p.isMonitored()
+	p.awaitMonitoring()
 	for line := range strings.Lines(p.compose("logs", "n1", "n2", "n3")) {
 		if strings.Contains(line, "[ERROR]") {
 			t.Errorf("nobody has to act, and a node logs %s", line)

@@ -11,7 +11,7 @@ import (
 
 // Grafana's provisioning files point to the Prometheus service and the mounted dashboard. The test does
 // not run Grafana.
-func TestGrafana(t *testing.T) {
+func TestGrafanaProvisioning(t *testing.T) {
 	var compose struct {
 		Services map[string]struct {
 			Ports, Volumes []string

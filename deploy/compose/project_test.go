@@ -50,7 +50,7 @@ func newProject(t *testing.T, command ...string) *project {
 func (p project) withOldNodes() *project {
 	makeOldImage(p.T)
 	p.image = oldImage
-	p.files += ":testdata/founders.yaml"
+	p.files += ":testdata/initial-members.yaml"
 	return &p
 }
 
@@ -195,7 +195,7 @@ func (p *project) startJob(c *client.Client) *job {
 }
 
 // checkHeld fails the test if the job has exited or no longer holds the lock with its original token.
-func (j *job) stillHolds(c *client.Client) {
+func (j *job) checkHeld(c *client.Client) {
 	j.Helper()
 	info, err := c.Get(j.Context(), "nightly-backup")
 	state := dockertest.Docker(j, "inspect", "-f", "{{.State.Status}}", j.container("job"))
@@ -205,22 +205,22 @@ func (j *job) stillHolds(c *client.Client) {
 }
 
 // awaitMonitoring waits until Prometheus has scraped all nodes and loaded the alerts.
-func (p *project) isMonitored() {
+func (p *project) awaitMonitoring() {
 	p.Helper()
-	ask := func(path, want string) {
+	await := func(path, want string) {
 		dockertest.Until(p, func() error {
 			resp, err := http.Get("http://127.0.0.1:9090/api/v1/" + path)
 			if err != nil {
 				return err
 			}
 			defer resp.Body.Close()
-			answer, err := io.ReadAll(resp.Body)
-			if err == nil && !strings.Contains(string(answer), want) {
-				err = fmt.Errorf("Prometheus answers to %s without %s: %s", path, want, answer)
+			body, err := io.ReadAll(resp.Body)
+			if err == nil && !strings.Contains(string(body), want) {
+				err = fmt.Errorf("Prometheus answers to %s without %s: %s", path, want, body)
 			}
 			return err
 		})
 	}
-	ask(`query?query=count(max(max_over_time(sema_build_info{job="sema"}[5m]))by(instance))`, `"3"`) // an upgraded node has a series for each version
-	ask("rules", "SemaNoLeader")
+	await(`query?query=count(max(max_over_time(sema_build_info{job="sema"}[5m]))by(instance))`, `"3"`) // an upgraded node has a series for each version
+	await("rules", "SemaNoLeader")
 }

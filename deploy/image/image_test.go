@@ -37,7 +37,7 @@ func logs(t *testing.T, container string) string {
 }
 
 // awaitLog waits until a container's output contains text, and returns the output.
-func says(t *testing.T, container, text string) string {
+func awaitLog(t *testing.T, container, text string) string {
 	t.Helper()
 	dockertest.Until(t, func() error {
 		if all := logs(t, container); !strings.Contains(all, text) {
@@ -62,17 +62,17 @@ func shell(t *testing.T, line string) (string, int) {
 
 // The commands that "semanode dev" prints in a container work verbatim through the single published
 // port, whichever node is the leader. The container exits with code 0 when Docker stops it.
-func TestDev(t *testing.T) {
+func TestDevCommandsWorkInContainer(t *testing.T) {
 	t.Parallel()
 	dev := run(t, append(hardened[:len(hardened):len(hardened)], "-p", "127.0.0.1::7362"), "dev")
-	text := says(t, dev, "semanode list")
+	text := awaitLog(t, dev, "semanode list")
 	at := dockertest.Docker(t, "port", dev, "7362")
-	tries := regexp.MustCompile(`(?m)^  ((?:curl|docker exec) .+)$`).FindAllStringSubmatch(text, -1)
-	if len(tries) < 6 {
+	commands := regexp.MustCompile(`(?m)^  ((?:curl|docker exec) .+)$`).FindAllStringSubmatch(text, -1)
+	if len(commands) < 6 {
 		t.Fatalf("too little to try in\n%s", text)
 	}
-	for _, try := range tries {
-		line := strings.ReplaceAll(try[1], "127.0.0.1:7362", at)
+	for _, command := range commands {
+		line := strings.ReplaceAll(command[1], "127.0.0.1:7362", at)
 		out, code := shell(t, line)
 		if want := map[bool]int{true: 3}[strings.Contains(line, "bob")]; code != want || out == "" {
 			t.Errorf("%s: exit code %d\n%s", line, code, out)
@@ -88,11 +88,11 @@ func TestDev(t *testing.T) {
 		t.Errorf("no page: %s", out)
 	}
 	dockertest.Docker(t, "exec", dev, "semanode", "status", "--ready") // the health check
-	stopped(t, dev)
+	stopCleanly(t, dev)
 }
 
 // The image contains only the binary, the public CA certificates and an empty data directory.
-func TestFiles(t *testing.T) {
+func TestImageContents(t *testing.T) {
 	t.Parallel()
 	node := dockertest.Docker(t, "create", dockertest.Image(t))
 	t.Cleanup(func() { dockertest.Docker(t, "rm", "-v", node) })
@@ -103,7 +103,7 @@ func TestFiles(t *testing.T) {
 }
 
 // stopCleanly stops a container and checks that it exits with code 0.
-func stopped(t *testing.T, container string) {
+func stopCleanly(t *testing.T, container string) {
 	t.Helper()
 	dockertest.Docker(t, "stop", container) // after 10 s Docker kills it, which gives code 137
 	if code := dockertest.Docker(t, "inspect", "-f", "{{.State.ExitCode}}", container); code != "0" {
@@ -113,7 +113,7 @@ func stopped(t *testing.T, container string) {
 
 // A node with minimal privileges runs as any user who owns its data directory. For any other user, the
 // error names the owner.
-func TestUsers(t *testing.T) {
+func TestDataDirectoryOwnership(t *testing.T) {
 	t.Parallel()
 	serve := []string{"serve", "--id", "n1", "--raft-addr", "127.0.0.1:7373", "--grpc-addr", "127.0.0.1:7362", "--peers", "n1=127.0.0.1:7373"}
 	mount := func(t *testing.T, owner int) string {
@@ -124,10 +124,10 @@ func TestUsers(t *testing.T) {
 		return dir + ":/data"
 	}
 	for _, tc := range []struct {
-		name    string
-		owner   int // owner of the mounted host directory, or -1 for a new volume
-		user    string
-		refused string
+		name      string
+		owner     int // owner of the mounted host directory, or -1 for a new volume
+		user      string
+		wantError string
 	}{
 		{"the image's", -1, "", ""},
 		{"any, in the group 0", -1, "1000", ""},
@@ -146,19 +146,19 @@ func TestUsers(t *testing.T) {
 				options = append(options[:len(options):len(options)], "--user", tc.user)
 			}
 			node := run(t, options, serve...)
-			if tc.refused != "" {
-				says(t, node, tc.refused)
+			if tc.wantError != "" {
+				awaitLog(t, node, tc.wantError)
 				return
 			}
-			says(t, node, "node n1 is ready")
+			awaitLog(t, node, "node n1 is ready")
 			dockertest.Docker(t, "exec", node, "semanode", "status", "--ready")
-			stopped(t, node)
+			stopCleanly(t, node)
 		})
 	}
 }
 
 // The same binary produces the same OCI layout, and writing a layout replaces the previous one.
-func TestLayout(t *testing.T) {
+func TestLayoutIsReproducible(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "semanode")
@@ -181,18 +181,18 @@ func TestLayout(t *testing.T) {
 	if out, err := exec.Command("diff", "-r", one, another).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	mine := filepath.Join(dir, "mine")
-	if err := os.MkdirAll(filepath.Join(mine, "photos"), 0o700); err != nil {
+	foreign := filepath.Join(dir, "mine")
+	if err := os.MkdirAll(filepath.Join(foreign, "photos"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := write("semanode:latest", "", mine, build{}, []string{binary}); err == nil || !strings.Contains(err.Error(), "not empty") {
+	if err := write("semanode:latest", "", foreign, build{}, []string{binary}); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("it writes into a directory that is none: %v", err)
 	}
 }
 
 // A cluster that was started as the image's help describes keeps working after its containers get new
 // IP addresses. The nodes advertise their container names and log no warnings that require no action.
-func TestCluster(t *testing.T) {
+func TestClusterSurvivesAddressChanges(t *testing.T) {
 	t.Parallel()
 	image := dockertest.Image(t)
 	help := dockertest.Docker(t, "run", "--rm", image)
@@ -251,7 +251,7 @@ func TestCluster(t *testing.T) {
 	dockertest.Docker(t, "exec", nodes[0], "semanode", "acquire", "held", "--timeout", "1h")
 	dockertest.Docker(t, "exec", "-d", nodes[0], "semanode", "acquire", "held", "--wait", "10m")
 	leader := status(nodes[0])
-	stopped(t, leader)
+	stopCleanly(t, leader)
 	if out := logs(t, leader); !strings.Contains(out, "transferred leadership before shutdown") {
 		t.Errorf("the others were left to miss their leader:\n%s", out)
 	}
@@ -288,7 +288,7 @@ func TestCluster(t *testing.T) {
 }
 
 // The health check fails while the node is unresponsive.
-func TestHealthOfAStuckNode(t *testing.T) {
+func TestStuckNodeBecomesUnhealthy(t *testing.T) {
 	t.Parallel()
 	node := run(t, []string{"--health-interval", "1s", "--health-timeout", "1s", "--health-retries", "2"}, "serve",
 		"--id", "n1", "--raft-addr", "127.0.0.1:7373", "--grpc-addr", "127.0.0.1:7362", "--peers", "n1=127.0.0.1:7373")

@@ -97,7 +97,7 @@ func settings(set *appsv1.StatefulSet, pod string) map[string]string {
 	return flags
 }
 
-func TestObjectsFitTogether(t *testing.T) {
+func TestObjectReferencesResolve(t *testing.T) {
 	for _, dir := range []string{"base", "example"} {
 		t.Run(dir, func(t *testing.T) {
 			objects := build(t, dir)
@@ -165,7 +165,7 @@ func TestObjectsFitTogether(t *testing.T) {
 }
 
 // The addresses in the nodes' flags and certificate match the DNS names that Kubernetes gives the pods.
-func TestAddresses(t *testing.T) {
+func TestAddressesMatchPodNames(t *testing.T) {
 	objects := build(t, "example")
 	set := only[*appsv1.StatefulSet](t, objects, "semanode")
 	service := only[*corev1.Service](t, objects, set.Spec.ServiceName)
@@ -221,7 +221,7 @@ func TestAddresses(t *testing.T) {
 }
 
 // The rules for the Prometheus operator are a copy of ../prometheus/alerts.yaml.
-func TestAlertsAreThoseOfPrometheus(t *testing.T) {
+func TestAlertsMatchPrometheusRules(t *testing.T) {
 	const file = "components/monitoring/alerts.yaml"
 	alerts, err := os.ReadFile("../prometheus/alerts.yaml")
 	if err != nil {
@@ -246,7 +246,7 @@ spec:
 	}
 }
 
-func TestCronJob(t *testing.T) {
+func TestCronJobRunsUnderLock(t *testing.T) {
 	text, err := os.ReadFile("example/cronjob.yaml")
 	if err != nil {
 		t.Fatal(err)

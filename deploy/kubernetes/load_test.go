@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	names      = 3
-	perName    = 3
-	holdFor    = 5 * time.Millisecond
-	lockExpiry = 10 * time.Second
+	names   = 3
+	perName = 3
+	holdFor = 5 * time.Millisecond
+	lockTTL = 10 * time.Second
 )
 
 // load uses a cluster while its nodes are replaced. It holds one lock throughout, and repeatedly
@@ -53,7 +53,7 @@ func startLoad(t *testing.T, endpoint string, certificates tlsfiles.Config) *loa
 		l.cancel(nil)
 		l.clients.Wait()
 	})
-	if l.kept, err = connect().Lock(l.ctx, "kept", client.LockOptions{Timeout: lockExpiry}); err != nil {
+	if l.kept, err = connect().Lock(l.ctx, "kept", client.LockOptions{Timeout: lockTTL}); err != nil {
 		t.Fatal(err)
 	}
 	context.AfterFunc(l.kept.Context(), func() {
@@ -85,7 +85,7 @@ func startLoad(t *testing.T, endpoint string, certificates tlsfiles.Config) *loa
 // cycle acquires and releases a lock. It checks that the lock has no other holder and that its token is
 // the highest so far.
 func cycle(ctx context.Context, c *client.Client, name string, holders *atomic.Int32, last *atomic.Uint64) error {
-	lock, err := c.Lock(ctx, name, client.LockOptions{Timeout: lockExpiry})
+	lock, err := c.Lock(ctx, name, client.LockOptions{Timeout: lockTTL})
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

@@ -80,9 +80,9 @@ func topologies() []topology {
 	}
 }
 
-// TestSpread checks where the real scheduler places the pods in each topology. All objects exist before the
+// TestSpreadAcrossTopologies checks where the real scheduler places the pods in each topology. All objects exist before the
 // scheduler starts, so the result does not depend on the order in which it receives them.
-func TestSpread(t *testing.T) {
+func TestSpreadAcrossTopologies(t *testing.T) {
 	cluster := startControlPlane(t)
 	cases := topologies()
 	namespace := func(i int) string { return fmt.Sprintf("topology-%d", i) }

@@ -135,7 +135,7 @@ func (m machine) until(line string) {
 }
 
 // wantOutput runs a command and checks that its output contains want.
-func (m machine) prints(want, line string) {
+func (m machine) wantOutput(want, line string) {
 	m.t.Helper()
 	if out := m.run(line); !strings.Contains(out, want) {
 		m.t.Errorf("%s\nprints\n%s\nand not %q", line, out, want)
@@ -150,9 +150,9 @@ func TestPackages(t *testing.T) {
 	t.Run("binary", func(t *testing.T) { t.Parallel(); sameBinary(t, b) })
 	t.Run("archive", func(t *testing.T) { t.Parallel(); archive(t, b) })
 	t.Run("lintian", func(t *testing.T) { t.Parallel(); lintDeb(t, b) })
-	t.Run("deb", func(t *testing.T) { t.Parallel(); debLife(t, b) })
-	t.Run("by hand", func(t *testing.T) { t.Parallel(); overHandmade(t, b) })
-	t.Run("rpm", func(t *testing.T) { t.Parallel(); rpmLife(t, b) })
+	t.Run("deb", func(t *testing.T) { t.Parallel(); debLifecycle(t, b) })
+	t.Run("by hand", func(t *testing.T) { t.Parallel(); overManualInstall(t, b) })
+	t.Run("rpm", func(t *testing.T) { t.Parallel(); rpmLifecycle(t, b) })
 }
 
 // The packaged binary is identical to that from "make build".
@@ -199,20 +199,20 @@ func lintDeb(t *testing.T, b built) {
 }
 
 // debLifecycle tests the Debian package from the first installation to the purge.
-func debLife(t *testing.T, b built) {
+func debLifecycle(t *testing.T, b built) {
 	m := boot(t, b.old, b.deb)
 
 	// The installation does not start an unconfigured node, and prints the next steps.
-	m.prints("systemctl enable --now semanode", "dpkg -i /root/old.deb")
-	m.prints("disabled", "systemctl is-enabled semanode || true")
-	m.prints("0 loaded units", "systemctl --failed")
+	m.wantOutput("systemctl enable --now semanode", "dpkg -i /root/old.deb")
+	m.wantOutput("disabled", "systemctl is-enabled semanode || true")
+	m.wantOutput("0 loaded units", "systemctl --failed")
 	m.run("cp /usr/share/man/man1/semanode* /tmp && gunzip /tmp/*.gz && mandoc -T lint -W warning /tmp/*.1")
-	m.prints("Run a command while holding a lock", "mandoc -T ascii /tmp/semanode.1")
+	m.wantOutput("Run a command while holding a lock", "mandoc -T ascii /tmp/semanode.1")
 	m.run(configure)
-	m.prints("ok", "runuser -u semanode -- semanode config check /etc/semanode/semanode.yaml")
+	m.wantOutput("ok", "runuser -u semanode -- semanode config check /etc/semanode/semanode.yaml")
 	m.run("systemctl enable --now semanode")
-	m.prints("leader", "semanode status")
-	m.prints("token 1", "semanode lock job -- sh -c 'echo token $SEMA_TOKEN'")
+	m.wantOutput("leader", "semanode status")
+	m.wantOutput("token 1", "semanode lock job -- sh -c 'echo token $SEMA_TOKEN'")
 
 	// An upgrade restarts the node, keeps the settings without prompting, and loses no lock.
 	dockertest.Docker(t, "exec", "-d", m.id, "sh", "-c", "semanode lock work -- sh -c 'until [ -e /root/enough ]; do sleep 0.1; done'; echo $? >/root/code")
@@ -232,19 +232,19 @@ func debLife(t *testing.T, b built) {
 	m.run("semanode acquire kept --timeout 1h")
 	m.run("dpkg -r semanode")
 	m.run("grep 'id: n1' /etc/semanode/semanode.yaml")
-	m.prints("0 loaded units", "systemctl --failed")
+	m.wantOutput("0 loaded units", "systemctl --failed")
 	m.run("dpkg -i /root/semanode_*.deb && systemctl enable --now semanode")
 	m.run("semanode get kept")
 
 	// A purge keeps only the data, which cannot be recreated, and reports that.
-	m.prints("/var/lib/semanode was kept", "dpkg -P semanode")
+	m.wantOutput("/var/lib/semanode was kept", "dpkg -P semanode")
 	m.run("[ ! -e /etc/semanode ] && [ -e /var/lib/semanode/node.json ]")
 	m.run("[ -z \"$(find /etc/systemd /usr -name '*semanode*')\" ]")
-	m.prints("0 loaded units", "systemctl --failed")
+	m.wantOutput("0 loaded units", "systemctl --failed")
 }
 
 // The package can be installed over a manual installation that followed docs/install.md.
-func overHandmade(t *testing.T, b built) {
+func overManualInstall(t *testing.T, b built) {
 	m := boot(t, b.binary, b.deb, root+"/deploy/semanode.service", root+"/deploy/semanode.sysusers")
 	m.run(`cd /root && install -m 755 semanode /usr/bin/
 		install -m 644 semanode.sysusers /usr/lib/sysusers.d/semanode.conf && systemd-sysusers
@@ -256,24 +256,24 @@ func overHandmade(t *testing.T, b built) {
 	m.run("dpkg -i /root/semanode_*.deb")
 	m.run("semanode get kept")
 	m.run("rm /etc/systemd/system/semanode.service && systemctl reenable semanode")
-	m.prints("enabled", "systemctl is-enabled semanode")
-	m.prints("/lib/systemd/system/semanode.service", "systemctl show -P FragmentPath semanode")
+	m.wantOutput("enabled", "systemctl is-enabled semanode")
+	m.wantOutput("/lib/systemd/system/semanode.service", "systemctl show -P FragmentPath semanode")
 	m.run("systemctl restart semanode && semanode get kept")
 }
 
 // rpmLifecycle tests the scripts and files of the RPM package. It uses Debian's rpm, so it cannot check
 // the dependencies.
-func rpmLife(t *testing.T, b built) {
+func rpmLifecycle(t *testing.T, b built) {
 	m := boot(t, b.rpm)
 	rpm := func(args string) string { return m.run("rpm --force-debian --nodeps " + args) }
 	if out := rpm("-i /root/*.rpm"); !strings.Contains(out, "systemctl enable --now semanode") {
 		t.Errorf("it does not say what to do: %s", out)
 	}
-	m.prints("disabled", "systemctl is-enabled semanode || true")
-	m.prints("semanode.yaml cn", "rpm -q --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\\n]' semanode") // config, noreplace
-	m.prints("LICENCES", "rpm -q --licensefiles semanode")
-	m.prints("Package the upstream release", "rpm -q --changelog semanode")
-	m.prints("640 root semanode", "stat -c '%a %U %G' /etc/semanode/semanode.yaml")
+	m.wantOutput("disabled", "systemctl is-enabled semanode || true")
+	m.wantOutput("semanode.yaml cn", "rpm -q --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\\n]' semanode") // config, noreplace
+	m.wantOutput("LICENCES", "rpm -q --licensefiles semanode")
+	m.wantOutput("Package the upstream release", "rpm -q --changelog semanode")
+	m.wantOutput("640 root semanode", "stat -c '%a %U %G' /etc/semanode/semanode.yaml")
 	m.run(configure)
 	m.run("systemctl enable --now semanode && semanode acquire kept --timeout 1h")
 
@@ -286,5 +286,5 @@ func rpmLife(t *testing.T, b built) {
 
 	m.run("rpm -e --nodeps semanode")
 	m.run("grep 'id: n1' /etc/semanode/semanode.yaml.rpmsave && [ -e /var/lib/semanode/node.json ]")
-	m.prints("0 loaded units", "systemctl --failed")
+	m.wantOutput("0 loaded units", "systemctl --failed")
 }

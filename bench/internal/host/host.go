@@ -28,9 +28,9 @@ const unknown = "unknown"
 
 // Describe returns the facts about this machine and the file system of dir. Values that it cannot
 // determine are "unknown".
-func Look(dir string) Facts {
+func Describe(dir string) Facts {
 	f := Facts{CPU: unknown, Cores: runtime.NumCPU(), Kernel: runtime.GOOS, FileSystem: unknown, Go: runtime.Version() + " " + runtime.GOARCH}
-	look(&f, dir)
+	describe(&f, dir)
 	return f
 }
 

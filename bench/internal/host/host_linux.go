@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func look(f *Facts, dir string) {
+func describe(f *Facts, dir string) {
 	if model := field("/proc/cpuinfo", "model name"); model != "" {
 		f.CPU = model
 	}

@@ -4,7 +4,7 @@ package host
 
 import "os"
 
-func look(*Facts, string) {}
+func describe(*Facts, string) {}
 
 func syncData(f *os.File) error { return f.Sync() }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema/bench/internal/host"
 )
 
-func TestLook(t *testing.T) {
-	f := host.Look(t.TempDir())
+func TestDescribe(t *testing.T) {
+	f := host.Describe(t.TempDir())
 	if f.Cores < 1 || f.Go == "" {
 		t.Errorf("%+v", f)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestFileSystemIsThatOfTheDeepestMount(t *testing.T) {
+func TestFileSystemUsesDeepestMount(t *testing.T) {
 	mounts := filepath.Join(t.TempDir(), "mounts")
 	text := `/dev/sda1 / ext4 rw 0 0
 tmpfs /srv tmpfs rw 0 0

@@ -32,7 +32,7 @@ func TunedEtcd() Peer { return &etcd{tuned: true} }
 
 func (*etcd) Name() string { return "etcd" }
 
-func (*etcd) Columns(c workload.Case) []string { return columns(new(etcdRunning).Ways(c)) }
+func (*etcd) Columns(c workload.Case) []string { return columns(new(etcdRunning).Variants(c)) }
 
 func (e *etcd) Find(context.Context) (About, error) {
 	about := About{Name: "etcd", Version: version.Version, Settings: "three processes running the embedded server; default settings"}
@@ -72,7 +72,7 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 		return nil, err
 	}
 	if r.admin, err = r.client(r.endpoints...); err == nil {
-		err = r.Whole(ctx)
+		err = r.WaitCaughtUp(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.Stop())
@@ -109,16 +109,16 @@ func (r *etcdRunning) Stop() error {
 	return errors.Join(err, r.stop())
 }
 
-// Ways implements [Running]. Native clients connect to the leader, as Sema's do.
-func (r *etcdRunning) Ways(c workload.Case) []Way {
+// Variants implements [Running]. Native clients connect to the leader, as Sema's do.
+func (r *etcdRunning) Variants(c workload.Case) []Variant {
 	if c.Clients.OverHTTP() {
-		return []Way{
-			httpWay("etcd, txn", c.Clients, r, r.endpoints, r.crashed, r.newTxnOverHTTP),
-			httpWay("etcd, lock", c.Clients, r, r.endpoints, r.crashed, r.newLockOverHTTP),
+		return []Variant{
+			httpVariant("etcd, txn", c.Clients, r, r.endpoints, r.crashed, r.newTxnOverHTTP),
+			httpVariant("etcd, lock", c.Clients, r, r.endpoints, r.crashed, r.newLockOverHTTP),
 		}
 	}
-	way := func(column string, locker etcdLockerFunc) Way {
-		return Way{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {
+	variant := func(column string, locker etcdLockerFunc) Variant {
+		return Variant{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {
 			endpoints, err := leaderFirst(ctx, r, r.endpoints)
 			if err != nil {
 				return nil, err
@@ -128,11 +128,11 @@ func (r *etcdRunning) Ways(c workload.Case) []Way {
 	}
 	switch c.Mode {
 	case load.Cycle:
-		return []Way{way("etcd, txn", newEtcdTxn), way("etcd, Mutex", newEtcdMutex)}
+		return []Variant{variant("etcd, txn", newEtcdTxn), variant("etcd, Mutex", newEtcdMutex)}
 	case load.Handoff:
-		return []Way{way("etcd, Mutex", newEtcdWaiter)}
+		return []Variant{variant("etcd, Mutex", newEtcdWaiter)}
 	case load.Poll:
-		return []Way{way("etcd, txn", newEtcdTxn), way("etcd, read first", newEtcdReader)}
+		return []Variant{variant("etcd, txn", newEtcdTxn), variant("etcd, read first", newEtcdReader)}
 	}
 	return nil
 }
@@ -177,14 +177,14 @@ func (r *etcdRunning) LogIndex(ctx context.Context) (uint64, error) {
 	return all[leader].RaftIndex, nil
 }
 
-// Whole implements [Cluster].
-func (r *etcdRunning) Whole(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+// WaitCaughtUp implements [Cluster].
+func (r *etcdRunning) WaitCaughtUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return until(ctx, "wait for all etcd nodes to catch up", func() error {
-		asking, cancel := context.WithTimeout(ctx, time.Second)
+		statusCtx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		all, leader, err := r.status(asking)
+		all, leader, err := r.status(statusCtx)
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // tryTimeout limits each try of an etcdProbe.
-const tryWithin = 100 * time.Millisecond
+const tryTimeout = 100 * time.Millisecond
 
 // etcdLockerFunc returns a worker's Locker. The session, an etcd lease that is renewed for the whole
 // run, may be shared with other workers.
@@ -63,7 +63,7 @@ func newEtcdSession(ctx context.Context, c *clientv3.Client, ttl time.Duration) 
 // etcdTxn is the simplest lock: acquire creates a key with a lease if it is absent, and release deletes
 // it without checking the holder.
 type etcdTxn struct {
-	bare
+	unsupportedLocker
 	client *clientv3.Client
 	lease  clientv3.LeaseID
 	owner  string
@@ -107,7 +107,7 @@ func (l *etcdReader) TryAcquire(ctx context.Context, name string) (bool, error) 
 
 // etcdMutex uses the Mutex of etcd's client library.
 type etcdMutex struct {
-	bare
+	unsupportedLocker
 	session *concurrency.Session
 	own     bool // whether the session belongs to this worker alone
 	name    string
@@ -174,10 +174,10 @@ func (p etcdProbe) Acquire(ctx context.Context, name string) error {
 	tries := 0
 	return until(ctx, "acquire", func() error {
 		tries++
-		trying, cancel := context.WithTimeout(ctx, tryWithin)
+		tryCtx, cancel := context.WithTimeout(ctx, tryTimeout)
 		defer cancel()
 		l := etcdTxn{client: p.client}
-		ok, err := l.TryAcquire(trying, fmt.Sprintf("%s/%d", name, tries))
+		ok, err := l.TryAcquire(tryCtx, fmt.Sprintf("%s/%d", name, tries))
 		if err == nil && !ok {
 			err = errors.New("an uncontended lock is already held")
 		}

@@ -104,7 +104,7 @@ func holdSema(ctx context.Context, endpoints []string, name string) (context.Con
 	if err != nil {
 		return nil, err
 	}
-	lock, err := c.Lock(context.WithoutCancel(ctx), name, client.LockOptions{Timeout: HolderTTL, Wait: startWithin})
+	lock, err := c.Lock(context.WithoutCancel(ctx), name, client.LockOptions{Timeout: HolderTTL, Wait: startTimeout})
 	if err != nil {
 		return nil, err
 	}

@@ -15,9 +15,9 @@ import (
 // httpLockerFunc returns a worker's Locker, which uses c.
 type httpLockerFunc func(ctx context.Context, c *httpConn, worker int) (load.Locker, error)
 
-// httpWay gives each worker its own connection to the leader, or to the same follower.
-func httpWay(column string, clients workload.Clients, cluster Cluster, endpoints []string, crashed func() error, locker httpLockerFunc) Way {
-	return Way{Column: column, Open: func(ctx context.Context, _ int) (*Access, error) {
+// httpVariant gives each worker its own connection to the leader, or to the same follower.
+func httpVariant(column string, clients workload.Clients, cluster Cluster, endpoints []string, crashed func() error, locker httpLockerFunc) Variant {
+	return Variant{Column: column, Open: func(ctx context.Context, _ int) (*Access, error) {
 		nodes, err := leaderFirst(ctx, cluster, endpoints)
 		if err != nil {
 			return nil, err
@@ -50,7 +50,7 @@ func httpWay(column string, clients workload.Clients, cluster Cluster, endpoints
 
 // semaOverHTTP uses Sema's HTTP API.
 type semaOverHTTP struct {
-	bare
+	unsupportedLocker
 	*httpConn
 	owner string
 	token string // of the last grant
@@ -63,7 +63,7 @@ func newSemaOverHTTP(_ context.Context, c *httpConn, worker int) (load.Locker, e
 func (l *semaOverHTTP) TryAcquire(ctx context.Context, name string) (bool, error) {
 	var got struct{ Token string }
 	err := l.post(ctx, "/v1/acquire", map[string]string{"name": name, "owner": l.owner}, &got)
-	if refused := (*statusError)(nil); errors.As(err, &refused) && refused.status == http.StatusConflict {
+	if rejected := (*statusError)(nil); errors.As(err, &rejected) && rejected.status == http.StatusConflict {
 		return false, nil
 	}
 	l.token = got.Token
@@ -82,14 +82,14 @@ func (l *semaOverHTTP) Release(ctx context.Context, name string) error {
 // etcdTxnOverHTTP is an [etcdTxn] that uses etcd's JSON gateway. The gateway expects bytes in base64,
 // which is how encoding/json writes them.
 type etcdTxnOverHTTP struct {
-	bare
+	unsupportedLocker
 	*httpConn
 	lease int64
 	owner string
 }
 
 func (r *etcdRunning) newTxnOverHTTP(ctx context.Context, c *httpConn, worker int) (load.Locker, error) {
-	lease, err := r.admin.Grant(ctx, int64(holdFor.Seconds()))
+	lease, err := r.admin.Grant(ctx, int64(lockTTL.Seconds()))
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +113,14 @@ func (l *etcdTxnOverHTTP) Release(ctx context.Context, name string) error {
 // etcdLockOverHTTP uses etcd's lock service, which runs its Mutex on the server. The service has no
 // non-blocking acquire.
 type etcdLockOverHTTP struct {
-	bare
+	unsupportedLocker
 	*httpConn
 	lease int64
 	key   []byte // of the last grant
 }
 
 func (r *etcdRunning) newLockOverHTTP(ctx context.Context, c *httpConn, _ int) (load.Locker, error) {
-	lease, err := r.admin.Grant(ctx, int64(holdFor.Seconds())) // one per worker: users of the same lease do not exclude each other
+	lease, err := r.admin.Grant(ctx, int64(lockTTL.Seconds())) // one per worker: users of the same lease do not exclude each other
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ type Cluster interface {
 	// Leader returns the index of the leader.
 	Leader(ctx context.Context) (int, error)
 	// WaitCaughtUp waits until all nodes follow the leader and have its whole log.
-	Whole(ctx context.Context) error
+	WaitCaughtUp(ctx context.Context) error
 	// Endpoints returns the addresses at which the nodes serve clients.
 	Endpoints() []string
 	// Node returns one of the nodes.
@@ -79,7 +79,7 @@ type nodes []*Node
 
 // startNodes starts processes at the same time and waits until all are ready.
 func startNodes(ctx context.Context, specs []proc.Spec) (_ nodes, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var all nodes
 	defer func() {
@@ -138,10 +138,10 @@ func (n *Node) Kill() error { return n.Process.Kill() }
 func (n *Node) Terminate() error { return n.Signal(syscall.SIGTERM) }
 
 // pairs returns a member list in the form "id=address,…", with prefix before each address.
-func pairs(ids, addrs []string, before string) string {
+func pairs(ids, addrs []string, prefix string) string {
 	all := make([]string, len(ids))
 	for i, id := range ids {
-		all[i] = id + "=" + before + addrs[i]
+		all[i] = id + "=" + prefix + addrs[i]
 	}
 	return strings.Join(all, ",")
 }

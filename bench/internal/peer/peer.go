@@ -23,12 +23,12 @@ var ErrAbsent = errors.New("not installed")
 
 // Time limits for starting and stopping a peer.
 const (
-	startWithin = 60 * time.Second
-	stopWithin  = 15 * time.Second
+	startTimeout = 60 * time.Second
+	stopTimeout  = 15 * time.Second
 )
 
 // lockTTL is the TTL of locks whose client does not renew them. It is longer than any run.
-const holdFor = time.Hour
+const lockTTL = time.Hour
 
 // Peer is a system that can be measured.
 type Peer interface {
@@ -61,7 +61,7 @@ type About struct {
 // Running is a peer that has been started.
 type Running interface {
 	// Variants returns the client setups that can run c. There may be none.
-	Ways(c workload.Case) []Way
+	Variants(c workload.Case) []Variant
 	// Pids returns the IDs of the server processes, the leader's first. It returns none if the server
 	// starts a process for each connection.
 	Pids(ctx context.Context) ([]int, error)
@@ -71,14 +71,14 @@ type Running interface {
 
 // Variant is one client setup for a peer. Variants with the same column do the same work with
 // differently configured clients, and the report shows only the fastest.
-type Way struct {
+type Variant struct {
 	Column string // name in the report's tables
 	Note   string // distinguishes variants with the same column
 	Open   func(ctx context.Context, workers int) (*Access, error)
 }
 
-func columns(ways []Way) (names []string) {
-	for _, w := range ways {
+func columns(variants []Variant) (names []string) {
+	for _, w := range variants {
 		names = append(names, w.Column)
 	}
 	return names
@@ -130,18 +130,18 @@ func Serve(ctx context.Context, args []string, out io.Writer) error {
 
 // unsupportedLocker is a Locker that supports no operation. Other Lockers embed it and override what
 // they support.
-type bare struct{}
+type unsupportedLocker struct{}
 
-var _ load.Locker = bare{}
+var _ load.Locker = unsupportedLocker{}
 
-func (bare) TryAcquire(context.Context, string) (bool, error) {
+func (unsupportedLocker) TryAcquire(context.Context, string) (bool, error) {
 	return false, unsupported("TryAcquire")
 }
-func (bare) Touch(context.Context, string) error   { return unsupported("Touch") }
-func (bare) Release(context.Context, string) error { return unsupported("Release") }
-func (bare) Lock(context.Context, string) error    { return unsupported("Lock") }
-func (bare) Get(context.Context, string) error     { return unsupported("Get") }
-func (bare) Close() error                          { return nil }
+func (unsupportedLocker) Touch(context.Context, string) error   { return unsupported("Touch") }
+func (unsupportedLocker) Release(context.Context, string) error { return unsupported("Release") }
+func (unsupportedLocker) Lock(context.Context, string) error    { return unsupported("Lock") }
+func (unsupportedLocker) Get(context.Context, string) error     { return unsupported("Get") }
+func (unsupportedLocker) Close() error                          { return nil }
 
 func unsupported(what string) error { return fmt.Errorf("%s: %w", what, errors.ErrUnsupported) }
 
@@ -158,9 +158,9 @@ func pause(ctx context.Context, d time.Duration) error {
 }
 
 // until calls try until it succeeds or ctx ends.
-func until(ctx context.Context, what string, ask func() error) error {
+func until(ctx context.Context, what string, try func() error) error {
 	for {
-		err := ask()
+		err := try()
 		if err == nil {
 			return nil
 		}
@@ -177,7 +177,7 @@ func concurrently(ctx context.Context, n int, do func(ctx context.Context, i int
 	group.SetLimit(64)
 	for i := range n {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, startWithin)
+			ctx, cancel := context.WithTimeout(ctx, startTimeout)
 			defer cancel()
 			return do(ctx, i)
 		})

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 
 // The comparison is fair only if the other systems provide mutual exclusion. Every variant of every
 // installed peer must exclude a second client, and grant it the lock after a release.
-func TestEveryWayExcludes(t *testing.T) {
+func TestEveryVariantProvidesMutualExclusion(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts every peer that is installed")
 	}
@@ -63,11 +63,11 @@ func TestEveryWayExcludes(t *testing.T) {
 				if c.Clients == workload.TLS && secure != nil {
 					running = secure
 				}
-				for _, way := range running.Ways(c) {
-					if c.Mode == load.Cycle && c.Clients == workload.Shared && way.Column == "etcd, Mutex" {
+				for _, variant := range running.Variants(c) {
+					if c.Mode == load.Cycle && c.Clients == workload.Shared && variant.Column == "etcd, Mutex" {
 						continue // a Mutex excludes only other sessions, and these workers share one
 					}
-					t.Run(fmt.Sprintf("%v/%s/%s", c, way.Column, way.Note), func(t *testing.T) { excludes(t, c.Mode, way) })
+					t.Run(fmt.Sprintf("%v/%s/%s", c, variant.Column, variant.Note), func(t *testing.T) { checkExclusion(t, c.Mode, variant) })
 				}
 			}
 		})
@@ -89,8 +89,8 @@ func TestHoldersHoldTheirLocks(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer holders.Stop()
-			ways := cluster.Ways(workload.Case{Mode: load.Handoff, Clients: workload.Shared})
-			access, err := ways[0].Open(t.Context(), 1)
+			variants := cluster.Variants(workload.Case{Mode: load.Handoff, Clients: workload.Shared})
+			access, err := variants[0].Open(t.Context(), 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestHoldersHoldTheirLocks(t *testing.T) {
 }
 
 // Semaphores and read locks admit concurrent holders, up to their limit.
-func TestSeveralHold(t *testing.T) {
+func TestSharedLocksAdmitConcurrentHolders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the peers that are installed")
 	}
@@ -118,15 +118,15 @@ func TestSeveralHold(t *testing.T) {
 			continue
 		}
 		running := start(t, p, peer.Options{})
-		for _, way := range running.Ways(workload.Case{Mode: workload.Permits, Clients: workload.PerWorker}) {
-			t.Run(fmt.Sprintf("%s/permits/%s", p.Name(), way.Note), func(t *testing.T) {
-				holdTogether(t, way, []int{0, 1, 2, 3, 4, 5, 6, 7}, 8)
+		for _, variant := range running.Variants(workload.Case{Mode: workload.Permits, Clients: workload.PerWorker}) {
+			t.Run(fmt.Sprintf("%s/permits/%s", p.Name(), variant.Note), func(t *testing.T) {
+				holdTogether(t, variant, []int{0, 1, 2, 3, 4, 5, 6, 7}, 8)
 			})
 		}
-		for _, way := range running.Ways(workload.Case{Mode: workload.Readers, Clients: workload.PerWorker}) {
-			t.Run(fmt.Sprintf("%s/readers/%s", p.Name(), way.Note), func(t *testing.T) {
-				holdTogether(t, way, []int{1, 2, 3}, workload.Writer)
-				holdTogether(t, way, []int{workload.Writer}, 1)
+		for _, variant := range running.Variants(workload.Case{Mode: workload.Readers, Clients: workload.PerWorker}) {
+			t.Run(fmt.Sprintf("%s/readers/%s", p.Name(), variant.Note), func(t *testing.T) {
+				holdTogether(t, variant, []int{1, 2, 3}, workload.Writer)
+				holdTogether(t, variant, []int{workload.Writer}, 1)
 			})
 		}
 	}
@@ -134,10 +134,10 @@ func TestSeveralHold(t *testing.T) {
 
 // holdTogether checks that the workers in together can hold the lock concurrently, and that worker
 // alone is rejected until they release it.
-func holdTogether(t *testing.T, way peer.Way, together []int, alone int) {
+func holdTogether(t *testing.T, variant peer.Variant, together []int, alone int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	access, err := way.Open(ctx, 9)
+	access, err := variant.Open(ctx, 9)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,18 +188,18 @@ func start(t *testing.T, p peer.Peer, opts peer.Options) peer.Running {
 	return running
 }
 
-func excludes(t *testing.T, mode load.Mode, way peer.Way) {
+func checkExclusion(t *testing.T, mode load.Mode, variant peer.Variant) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	access, err := way.Open(ctx, 2)
+	access, err := variant.Open(ctx, 2)
 	if err != nil {
 		t.Fatal(err)
 	}
 	one, two := dial(t, access, 0), dial(t, access, 1)
-	if name := load.NewPrefix() + "/lock"; mode == load.Handoff || way.Column == "etcd, lock" { // these block instead of rejecting
-		passesOn(t, ctx, one, two, name)
+	if name := load.NewPrefix() + "/lock"; mode == load.Handoff || variant.Column == "etcd, lock" { // these block instead of rejecting
+		checkHandsOff(t, ctx, one, two, name)
 	} else {
-		refuses(t, ctx, one, two, name)
+		checkRejects(t, ctx, one, two, name)
 	}
 	for _, err := range []error{one.Close(), two.Close(), access.Close()} {
 		if err != nil {
@@ -217,17 +217,17 @@ func dial(t *testing.T, access *peer.Access, worker int) load.Locker {
 	return l
 }
 
-func refuses(t *testing.T, ctx context.Context, one, two load.Locker, name string) {
+func checkRejects(t *testing.T, ctx context.Context, one, two load.Locker, name string) {
 	t.Helper()
-	try := func(who load.Locker, want bool) {
+	try := func(l load.Locker, want bool) {
 		t.Helper()
-		if got, err := who.TryAcquire(ctx, name); got != want || err != nil {
+		if got, err := l.TryAcquire(ctx, name); got != want || err != nil {
 			t.Fatalf("TryAcquire is %v, %v, want %v", got, err, want)
 		}
 	}
-	release := func(who load.Locker) {
+	release := func(l load.Locker) {
 		t.Helper()
-		if err := who.Release(ctx, name); err != nil {
+		if err := l.Release(ctx, name); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -242,7 +242,7 @@ func refuses(t *testing.T, ctx context.Context, one, two load.Locker, name strin
 	release(one)
 }
 
-func passesOn(t *testing.T, ctx context.Context, one, two load.Locker, name string) {
+func checkHandsOff(t *testing.T, ctx context.Context, one, two load.Locker, name string) {
 	t.Helper()
 	if err := one.Lock(ctx, name); err != nil {
 		t.Fatal(err)

@@ -76,7 +76,7 @@ func unprivileged() (*syscall.Credential, error) {
 	return nil, errors.New("cannot run PostgreSQL as root: create the user \"postgres\" or \"nobody\"")
 }
 
-func (*postgres) Columns(c workload.Case) []string { return columns(new(postgresRunning).Ways(c)) }
+func (*postgres) Columns(c workload.Case) []string { return columns(new(postgresRunning).Variants(c)) }
 
 func (p *postgres) Start(ctx context.Context, dir string, _ Options) (Running, error) {
 	if p.as != nil {
@@ -84,7 +84,7 @@ func (p *postgres) Start(ctx context.Context, dir string, _ Options) (Running, e
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	data := filepath.Join(dir, "data")
 	if _, err := proc.Run(ctx, proc.Spec{Path: filepath.Join(p.bin, "initdb"), Dir: dir, As: p.as,
@@ -121,7 +121,7 @@ type postgresRunning struct {
 }
 
 // Stop requests an immediate shutdown, because the data is discarded.
-func (r *postgresRunning) Stop() error { return r.server.Stop(syscall.SIGQUIT, stopWithin) }
+func (r *postgresRunning) Stop() error { return r.server.Stop(syscall.SIGQUIT, stopTimeout) }
 
 // prepare creates the table. The fill factor of 50 leaves free space in each page, so that an update
 // stays in the row's page and need not change the index.
@@ -143,16 +143,16 @@ func (r *postgresRunning) prepare(ctx context.Context) (err error) {
 // Pids implements [Running].
 func (*postgresRunning) Pids(context.Context) ([]int, error) { return nil, nil }
 
-// Ways implements [Running]. A shared client is a connection pool.
-func (r *postgresRunning) Ways(c workload.Case) []Way {
+// Variants implements [Running]. A shared client is a connection pool.
+func (r *postgresRunning) Variants(c workload.Case) []Variant {
 	switch {
 	case c.Mode == load.Handoff && c.Clients == workload.PerWorker:
-		return []Way{
+		return []Variant{
 			{"PostgreSQL, row lock", "", r.dedicated(newPostgresTx)},
 			{"PostgreSQL, advisory lock", "", r.dedicated(newPostgresAdvisory)},
 		}
 	case (c.Mode == load.Cycle || c.Mode == load.Poll) && c.Clients == workload.Shared:
-		return []Way{
+		return []Variant{
 			{"PostgreSQL", "pool of 16 connections", r.pooled(16)},
 			{"PostgreSQL", "pool of 64 connections", r.pooled(64)},
 		}

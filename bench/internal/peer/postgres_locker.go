@@ -14,13 +14,13 @@ import (
 )
 
 // pooled makes the workers share a pool of at most maxConns connections.
-func (r *postgresRunning) pooled(most int32) func(context.Context, int) (*Access, error) {
+func (r *postgresRunning) pooled(maxConns int32) func(context.Context, int) (*Access, error) {
 	return func(ctx context.Context, workers int) (*Access, error) {
 		cfg, err := pgxpool.ParseConfig(r.dsn)
 		if err != nil {
 			return nil, err
 		}
-		cfg.MaxConns = min(most, int32(workers)+1)
+		cfg.MaxConns = min(maxConns, int32(workers)+1)
 		pool, err := pgxpool.NewWithConfig(ctx, cfg)
 		if err != nil {
 			return nil, err
@@ -36,7 +36,7 @@ func (r *postgresRunning) pooled(most int32) func(context.Context, int) (*Access
 
 // postgresRow stores a lock as a row with its owner and expiry time.
 type postgresRow struct {
-	bare
+	unsupportedLocker
 	pool  *pgxpool.Pool
 	owner string
 	name  string // a lock whose row is known to exist
@@ -52,7 +52,7 @@ func (l *postgresRow) TryAcquire(ctx context.Context, name string) (bool, error)
 		l.name = name
 	}
 	err := l.pool.QueryRow(ctx, `UPDATE semaphore SET owner = $2, token = token + 1, expires = now() + $3
-		WHERE name = $1 AND expires < now() RETURNING token`, name, l.owner, holdFor).Scan(&l.token)
+		WHERE name = $1 AND expires < now() RETURNING token`, name, l.owner, lockTTL).Scan(&l.token)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, nil
 	}
@@ -83,7 +83,7 @@ func (r *postgresRunning) dedicated(locker func(*pgx.Conn) load.Locker) func(con
 
 // postgresTx holds a lock by keeping a transaction open that has locked a row.
 type postgresTx struct {
-	bare
+	unsupportedLocker
 	conn *pgx.Conn
 	name string // a lock whose row is known to exist
 	tx   pgx.Tx // nil unless the lock is held
@@ -123,7 +123,7 @@ func (l *postgresTx) Close() error { return closeConn(l.conn) }
 // postgresAdvisory uses advisory locks, which are in the server's memory, write nothing, and belong
 // to the session.
 type postgresAdvisory struct {
-	bare
+	unsupportedLocker
 	conn *pgx.Conn
 	held bool
 }
@@ -148,7 +148,7 @@ func (l *postgresAdvisory) Release(ctx context.Context, name string) error {
 func (l *postgresAdvisory) Close() error { return closeConn(l.conn) }
 
 func closeConn(conn *pgx.Conn) error {
-	ctx, cancel := context.WithTimeout(context.Background(), stopWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	return conn.Close(ctx)
 }

@@ -27,7 +27,7 @@ type redisPeer struct{ path string }
 
 func (*redisPeer) Name() string { return "redis" }
 
-func (*redisPeer) Columns(c workload.Case) []string { return columns(new(redisRunning).Ways(c)) }
+func (*redisPeer) Columns(c workload.Case) []string { return columns(new(redisRunning).Variants(c)) }
 
 func (p *redisPeer) Find(ctx context.Context) (About, error) {
 	path, err := exec.LookPath("redis-server")
@@ -66,7 +66,7 @@ func (p *redisPeer) Start(ctx context.Context, dir string, opts Options) (Runnin
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := server.WaitReady(ctx); err != nil {
 		return nil, errors.Join(err, server.Kill())
@@ -81,13 +81,13 @@ type redisRunning struct {
 	tls    *tls.Config // nil without Options.TLS
 }
 
-func (r *redisRunning) Stop() error { return r.server.Stop(syscall.SIGTERM, stopWithin) }
+func (r *redisRunning) Stop() error { return r.server.Stop(syscall.SIGTERM, stopTimeout) }
 
 // Pids implements [Running].
 func (r *redisRunning) Pids(context.Context) ([]int, error) { return []int{r.server.Pid()}, nil }
 
-// Ways implements [Running]. A shared client pipelines the workers' commands, and cannot block.
-func (r *redisRunning) Ways(c workload.Case) []Way {
+// Variants implements [Running]. A shared client pipelines the workers' commands, and cannot block.
+func (r *redisRunning) Variants(c workload.Case) []Variant {
 	const column = "Redis"
 	plain := func(l redisTry) load.Locker { return &l }
 	waits := c.Mode != load.Cycle && c.Mode != load.Poll
@@ -95,17 +95,17 @@ func (r *redisRunning) Ways(c workload.Case) []Way {
 	case c.Clients.OverHTTP(), c.Clients == workload.Shared && waits:
 		return nil
 	case c.Clients == workload.Shared:
-		return []Way{{Column: column + ", pipelined", Open: r.pipelined(plain)}}
+		return []Variant{{Column: column + ", pipelined", Open: r.pipelined(plain)}}
 	case c.Mode == workload.Permits, c.Mode == workload.Readers:
-		return r.several(c.Mode)
+		return r.sharedVariants(c.Mode)
 	case c.Mode == load.Handoff:
-		return []Way{
+		return []Variant{
 			{column, "polling every 1 ms", r.pooled(redisPolls(time.Millisecond))},
 			{column, "polling every 10 ms", r.pooled(redisPolls(10 * time.Millisecond))},
 			{column, "woken by BLPOP", r.pooled(func(l redisTry) load.Locker { return &redisWoken{redisTry: l} })},
 		}
 	}
-	return []Way{{Column: column, Open: r.pooled(plain)}}
+	return []Variant{{Column: column, Open: r.pooled(plain)}}
 }
 
 // redisLockerFunc returns a Locker that is based on a redisTry.

@@ -38,14 +38,14 @@ return 1`
 
 // redisTry acquires with SET NX PX, and releases with a script that deletes only its own key.
 type redisTry struct {
-	bare
+	unsupportedLocker
 	cmds    redis.Cmdable
 	scripts redisScripts
 	owner   string
 }
 
 func (l *redisTry) TryAcquire(ctx context.Context, name string) (bool, error) {
-	err := l.cmds.SetArgs(ctx, name, l.owner, redis.SetArgs{Mode: "NX", TTL: holdFor}).Err()
+	err := l.cmds.SetArgs(ctx, name, l.owner, redis.SetArgs{Mode: "NX", TTL: lockTTL}).Err()
 	if errors.Is(err, redis.Nil) {
 		return false, nil
 	}

@@ -123,7 +123,7 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 		return nil, err
 	}
 	if r.admin, err = r.client(); err == nil {
-		err = r.Whole(ctx)
+		err = r.WaitCaughtUp(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.Stop())
@@ -159,12 +159,12 @@ func (r *semaRunning) Stop() error {
 	return errors.Join(err, r.stop())
 }
 
-// Ways implements [Running].
-func (r *semaRunning) Ways(c workload.Case) []Way {
+// Variants implements [Running].
+func (r *semaRunning) Variants(c workload.Case) []Variant {
 	if c.Clients.OverHTTP() {
-		return []Way{httpWay(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
+		return []Variant{httpVariant(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
 	}
-	return []Way{{Column: r.column, Open: func(ctx context.Context, workers int) (*Access, error) { return r.open(ctx, c, workers) }}}
+	return []Variant{{Column: r.column, Open: func(ctx context.Context, workers int) (*Access, error) { return r.open(ctx, c, workers) }}}
 }
 
 // open connects the clients and spreads the workers over them. Each client is configured with all
@@ -241,9 +241,9 @@ func (r *semaRunning) LogIndex(ctx context.Context) (uint64, error) {
 	return status.Nodes[leader].CommitIndex, nil
 }
 
-// Whole implements [Cluster].
-func (r *semaRunning) Whole(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+// WaitCaughtUp implements [Cluster].
+func (r *semaRunning) WaitCaughtUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return until(ctx, "wait for all nodes to catch up", func() error {
 		status, leader, err := r.status(ctx)

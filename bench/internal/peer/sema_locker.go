@@ -16,7 +16,7 @@ import (
 // semaLocker uses a client, which other workers may share. It calls the client's Service for
 // non-blocking acquires, and uses a Lock, which renews itself, to wait in the queue.
 type semaLocker struct {
-	bare
+	unsupportedLocker
 	client  *client.Client
 	service sema.Service
 	terms   sema.Terms
@@ -52,10 +52,10 @@ func (l *semaLocker) TryAcquire(ctx context.Context, name string) (bool, error) 
 
 // Lock stops waiting when ctx ends. A granted lock outlives ctx.
 func (l *semaLocker) Lock(ctx context.Context, name string) error {
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	waiting := context.AfterFunc(ctx, end)
-	lock, err := l.client.Lock(life, name, client.LockOptions{Owner: l.owner, Permits: l.terms.Permits, Shared: l.terms.Shared})
-	waiting()
+	lockCtx, end := context.WithCancel(context.WithoutCancel(ctx))
+	stopWatching := context.AfterFunc(ctx, end)
+	lock, err := l.client.Lock(lockCtx, name, client.LockOptions{Owner: l.owner, Permits: l.terms.Permits, Shared: l.terms.Shared})
+	stopWatching()
 	if err != nil {
 		end()
 		return err

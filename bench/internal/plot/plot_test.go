@@ -52,7 +52,7 @@ func text(t *testing.T, svg []byte) string {
 	}
 }
 
-func TestChartSaysWhatItShows(t *testing.T) {
+func TestChartContainsLabels(t *testing.T) {
 	svg := chart().SVG()
 	if *keep != "" {
 		if err := os.WriteFile(*keep, svg, 0o600); err != nil {
@@ -91,7 +91,7 @@ func TestNamesDoNotOverlap(t *testing.T) {
 	}
 }
 
-func TestWhatHasNoPlaceIsLeftOut(t *testing.T) {
+func TestUnplottableValuesAreOmitted(t *testing.T) {
 	tests := map[string]plot.Chart{
 		"nothing":           {},
 		"a line of nothing": {Series: []plot.Series{{Name: "a"}}},

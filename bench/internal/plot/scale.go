@@ -15,14 +15,14 @@ type scale struct {
 }
 
 // newScale returns a scale for the values. If pad is set, the scale has a small margin at both ends.
-func newScale(values []float64, from, to float64, round bool) scale {
+func newScale(values []float64, from, to float64, pad bool) scale {
 	if len(values) == 0 {
 		values = []float64{1, 10}
 	}
 	s := scale{low: math.Log10(slices.Min(values)), high: math.Log10(slices.Max(values)), from: from, to: to}
-	if round {
-		room := max(0.06*(s.high-s.low), 0.04)
-		s.low, s.high = s.low-room, s.high+room
+	if pad {
+		margin := max(0.06*(s.high-s.low), 0.04)
+		s.low, s.high = s.low-margin, s.high+margin
 	}
 	if s.high-s.low < 1e-9 { // center a single value
 		s.low, s.high = s.low-0.5, s.high+0.5

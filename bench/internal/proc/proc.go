@@ -139,11 +139,11 @@ func (p *Process) Kill() error {
 // Stop sends sig and waits for the process to exit. If that takes longer than within, Stop kills it.
 func (p *Process) Stop(sig syscall.Signal, within time.Duration) error {
 	err := p.Signal(sig)
-	late := time.NewTimer(within)
-	defer late.Stop()
+	timeout := time.NewTimer(within)
+	defer timeout.Stop()
 	select {
 	case <-p.ended:
-	case <-late.C:
+	case <-timeout.C:
 	}
 	return errors.Join(err, p.Kill())
 }

@@ -30,7 +30,7 @@ func start(t *testing.T, spec proc.Spec) *proc.Process {
 	return p
 }
 
-func TestReadyIsALineOfOutput(t *testing.T) {
+func TestWaitReadyMatchesSplitLine(t *testing.T) {
 	p := start(t, shell("echo starting; printf 'it is re'; printf 'ady now\\n' >&2; sleep 100", "is ready"))
 	if err := p.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestReadyIsALineOfOutput(t *testing.T) {
 	}
 }
 
-func TestAnEndBeforeReadyTellsWhatWasSaid(t *testing.T) {
+func TestWaitReadyReportsOutputOfExitedProcess(t *testing.T) {
 	p := start(t, shell("echo the disk is full; exit 3", "is ready"))
 	err := p.WaitReady(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "the disk is full") || !strings.Contains(err.Error(), "exit status 3") {
@@ -48,7 +48,7 @@ func TestAnEndBeforeReadyTellsWhatWasSaid(t *testing.T) {
 	}
 }
 
-func TestWaitingForReadyEndsWithItsContext(t *testing.T) {
+func TestWaitReadyHonorsContext(t *testing.T) {
 	p := start(t, shell("sleep 100", "is ready"))
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
@@ -58,7 +58,7 @@ func TestWaitingForReadyEndsWithItsContext(t *testing.T) {
 }
 
 // Kill also ends the children that the process has started.
-func TestKillTakesTheWholeGroup(t *testing.T) {
+func TestKillEndsProcessGroup(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "child")
 	p := start(t, shell("sleep 100 & echo $! >"+file+"; echo up; wait", "up"))
 	if err := p.WaitReady(t.Context()); err != nil {
@@ -93,7 +93,7 @@ func zombie(pid int) bool {
 	return err == nil && strings.Contains(string(text), ") Z ")
 }
 
-func TestStopGivesTimeAndThenKills(t *testing.T) {
+func TestStopKillsAfterTimeout(t *testing.T) {
 	clean := start(t, shell("trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done", "up"))
 	deaf := start(t, shell("trap '' TERM; echo up; while :; do sleep 0.01; done", "up"))
 	for name, p := range map[string]*proc.Process{"clean": clean, "deaf": deaf} {

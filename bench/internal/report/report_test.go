@@ -182,7 +182,7 @@ func TestDocument(t *testing.T) {
 	}
 }
 
-func TestJSONComesBack(t *testing.T) {
+func TestJSONRoundTrip(t *testing.T) {
 	d := page()
 	text, err := d.JSON()
 	if err != nil {

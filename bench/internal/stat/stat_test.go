@@ -28,7 +28,7 @@ func TestOf(t *testing.T) {
 	}
 }
 
-func TestRatiosAreOfTheSameRound(t *testing.T) {
+func TestRatiosArePairwise(t *testing.T) {
 	got := stat.Ratios([]float64{10, 40, 5, 7}, []float64{5, 10, 0})
 	if want := []float64{2, 4}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

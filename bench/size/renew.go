@@ -26,10 +26,10 @@ import (
 
 const (
 	// renewInterval is the longest time between two renewals of a lock: a third of its TTL.
-	touchEvery = 30 * time.Second
+	renewInterval = 30 * time.Second
 	// renewingClients is the number of clients that share the locks. A client renews all of its locks
 	// together, so more clients spread the renewals over time.
-	touchers = 30
+	renewingClients = 30
 	// probeRate is the number of cycles per second that measure the latency of other clients.
 	probeRate = 100
 	// probeRounds is the number of latency measurements. The median of the rounds excludes a single
@@ -40,27 +40,27 @@ const (
 )
 
 // renewFromOneClient measures one client that renews many locks.
-func (b *bench) handlesKept(ctx context.Context) error {
-	return b.keep(ctx, keeping{
+func (b *bench) renewFromOneClient(ctx context.Context) error {
+	return b.measureRenewals(ctx, renewalLoad{
 		title: fmt.Sprintf("Renewing %s locks from one client", count(b.handles)), locks: b.handles, clients: 1, timeout: sema.DefaultTimeout,
 	})
 }
 
 // renewAll measures renewing every lock of the largest cluster every 30 s.
-func (b *bench) touched(ctx context.Context) error {
-	return b.keep(ctx, keeping{
-		title: fmt.Sprintf("Renewing %s locks every %v", count(b.holds), touchEvery), locks: b.holds, clients: touchers, timeout: 3 * touchEvery,
+func (b *bench) renewAll(ctx context.Context) error {
+	return b.measureRenewals(ctx, renewalLoad{
+		title: fmt.Sprintf("Renewing %s locks every %v", count(b.holds), renewInterval), locks: b.holds, clients: renewingClients, timeout: 3 * renewInterval,
 	})
 }
 
 // renewalLoad describes a set of locks and the clients that renew them.
-type keeping struct {
+type renewalLoad struct {
 	title          string
 	locks, clients int
 	timeout        time.Duration
 }
 
-func (b *bench) keep(ctx context.Context, k keeping) (err error) {
+func (b *bench) measureRenewals(ctx context.Context, k renewalLoad) (err error) {
 	f, err := b.start(ctx, k.locks)
 	if err != nil {
 		return err
@@ -89,14 +89,14 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 	held := make([]*client.Lock, k.locks)
 	err = each(ctx, k.locks, func(i int) (err error) { // each client gets a consecutive range of locks
 		c := clients[i*k.clients/k.locks]
-		held[i], err = c.TryLock(context.WithoutCancel(ctx), holdName(i), client.LockOptions{Owner: "size", Timeout: k.timeout})
+		held[i], err = c.TryLock(context.WithoutCancel(ctx), lockName(i), client.LockOptions{Owner: "size", Timeout: k.timeout})
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	filled := time.Since(began)
-	b.say("%s locks in %s", count(k.locks), seconds(filled))
+	b.logf("%s locks in %s", count(k.locks), seconds(filled))
 	handle := float64(heapInUse()-before) / float64(k.locks)
 	host.Settle() // the writes of the acquires must not delay the syncs that follow
 	began = time.Now()
@@ -125,7 +125,7 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 	t.add("client heap per lock", stat.Figure(handle)+" bytes")
 	t.add(fmt.Sprintf("another process, %d cycles/s: p50, p99, max", probeRate), loaded)
 	t.add("the same before the locks were acquired", baseline)
-	b.say("leader %s, followers %s, client %s cores; %d lost, nearest %s; cycles %s",
+	b.logf("leader %s, followers %s, client %s cores; %d lost, nearest %s; cycles %s",
 		cores(use.nodes.leader), cores(use.nodes.follower), cores(use.client), lost, seconds(soonest), loaded)
 	runtime.KeepAlive(held)
 	if lost > 0 {
@@ -183,18 +183,18 @@ func (b *bench) use(ctx context.Context, f *fleet) (u use, err error) {
 	if err != nil {
 		return u, err
 	}
-	before, err := f.processors(ctx)
+	before, err := f.cpuTime(ctx)
 	if err != nil {
 		return u, err
 	}
-	own, began := ownProcessorTime(), time.Now()
+	own, began := ownCPUTime(), time.Now()
 	select {
 	case <-time.After(b.window):
 	case <-ctx.Done():
 		return u, ctx.Err()
 	}
-	u.wall, u.client = time.Since(began), ownProcessorTime()-own
-	after, err := f.processors(ctx)
+	u.wall, u.client = time.Since(began), ownCPUTime()-own
+	after, err := f.cpuTime(ctx)
 	if err != nil {
 		return u, err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// TestLife runs the Kubernetes commands in docs/install.md while clients use the cluster.
-func TestLife(t *testing.T) {
+// TestLifecycle runs the Kubernetes commands in docs/install.md while clients use the cluster.
+func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.publish("v1.0.0", "v1.0.1")
 	h.edit("example", "  - ../components/cert-manager\n", "", "  - ../components/monitoring\n", "")
@@ -24,10 +24,10 @@ func TestLife(t *testing.T) {
 	began := time.Now()
 	step := func(what string) { t.Logf("%5.1f s  %s", time.Since(began).Seconds(), what) }
 
-	create, install, _ := strings.Cut(h.page("Kubernetes")[0], "\n")
+	create, install, _ := strings.Cut(h.docCommands("Kubernetes")[0], "\n")
 	h.run(create)
 	h.run("kubectl label namespace sema pod-security.kubernetes.io/enforce=restricted")
-	h.run(h.page("Certificates without cert-manager")[0])
+	h.run(h.docCommands("Certificates without cert-manager")[0])
 	h.run(install)
 	step("installed")
 	clients := startLoad(t, "semanode.sema.svc:7362", tlsfiles.Config{
@@ -39,10 +39,10 @@ func TestLife(t *testing.T) {
 	step("a job has run")
 
 	h.edit("example", "v1.0.0", "v1.0.1")
-	h.run(h.page("Upgrade the StatefulSet")[0])
+	h.run(h.docCommands("Upgrade the StatefulSet")[0])
 	step("upgraded")
 
-	more, fewer := h.page("Scale the StatefulSet")[0], h.page("Scale the StatefulSet")[1]
+	more, fewer := h.docCommands("Scale the StatefulSet")[0], h.docCommands("Scale the StatefulSet")[1]
 	h.run(more)
 	h.awaitVoters(5)
 	step("scaled up")
@@ -50,7 +50,7 @@ func TestLife(t *testing.T) {
 	h.awaitVoters(3)
 	step("scaled down")
 
-	lose, remove := h.page("Replace a lost persistent volume")[0], h.page("Replace a lost persistent volume")[1]
+	lose, remove := h.docCommands("Replace a lost persistent volume")[0], h.docCommands("Replace a lost persistent volume")[1]
 	h.run(lose)
 	h.await(`kubectl -n sema logs semanode-1 | grep -q "waiting to join the cluster"`)
 	h.run(remove)
@@ -76,14 +76,14 @@ func TestLife(t *testing.T) {
 	clients.stop()
 
 	h.run("kubectl -n sema exec semanode-0 -- semanode acquire kept --owner accounting --timeout 1h")
-	majority := h.page("Restore a backup on Kubernetes")
+	majority := h.docCommands("Restore a backup on Kubernetes")
 	h.run(majority[0])
 	h.run(majority[1])
 	h.edit("example", "components:\n", "components:\n  - ../components/restore\n")
 	h.run(majority[2])
 	h.ready()
 	h.edit("example", "  - ../components/restore\n", "")
-	h.run(h.page("Upgrade the StatefulSet")[0])
+	h.run(h.docCommands("Upgrade the StatefulSet")[0])
 	if hold := h.run("kubectl -n sema exec semanode-1 -- semanode get kept"); !strings.Contains(hold, "accounting") {
 		t.Errorf("it was restored, and the hold is %s", hold)
 	}
@@ -125,7 +125,7 @@ func newHost(t *testing.T) *host {
 func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 
 // docCommands returns the commands in a section of docs/install.md, as one string per code block.
-func (h *host) page(section string) []string {
+func (h *host) docCommands(section string) []string {
 	h.t.Helper()
 	return docpage.Commands(h.t, "../../docs/install.md", section)
 }

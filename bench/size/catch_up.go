@@ -14,7 +14,7 @@ const trailingLogs = 10240
 
 // catchUp measures how long a killed follower takes to catch up: first after an immediate restart, and
 // then after the other nodes have discarded the entries that it missed, so that it needs a snapshot.
-func (b *bench) away(ctx context.Context, f *fleet) error {
+func (b *bench) catchUp(ctx context.Context, f *fleet) error {
 	t := b.table("Node restart", "", "time to serve", "time to catch up")
 	follower, err := f.follower(ctx)
 	if err != nil {
@@ -29,10 +29,10 @@ func (b *bench) away(ctx context.Context, f *fleet) error {
 			return err
 		}
 		ready := time.Since(began)
-		if err := f.Whole(ctx); err != nil {
+		if err := f.WaitCaughtUp(ctx); err != nil {
 			return err
 		}
-		b.say("%s: %s, %s", what, seconds(ready), seconds(time.Since(began)))
+		b.logf("%s: %s, %s", what, seconds(ready), seconds(time.Since(began)))
 		t.add(what, seconds(ready), seconds(time.Since(began)))
 		return nil
 	}
@@ -69,19 +69,19 @@ func (b *bench) leaveBehind(ctx context.Context, f *fleet) (missed uint64, err e
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errors.New("timed out waiting for the leader to truncate its log"))
+	ctx, cancel := context.WithTimeoutCause(ctx, snapshotTimeout, errors.New("timed out waiting for the leader to truncate its log"))
 	defer cancel()
 	cycling, stop := context.WithCancel(ctx)
 	done := make(chan []span, 1)
 	go func() { done <- cycle(cycling, f) }()
 	defer func() { stop(); <-done }()
-	look := time.NewTicker(100 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(100 * time.Millisecond)
+	defer poll.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
-		case <-look.C:
+		case <-poll.C:
 			if f.newest(leader) > from+trailingLogs {
 				index, err := f.LogIndex(ctx)
 				return index - from, err

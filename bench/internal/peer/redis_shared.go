@@ -80,26 +80,26 @@ func kindOf(w load.Mode, worker int) redisKind {
 }
 
 // sharedVariants returns the variants for a workload with concurrent holders.
-func (r *redisRunning) several(w load.Mode) []Way {
+func (r *redisRunning) sharedVariants(w load.Mode) []Variant {
 	const column = "Redis, Redisson-style"
 	open := func(every time.Duration) func(context.Context, int) (*Access, error) {
 		return func(_ context.Context, workers int) (*Access, error) {
 			c := r.client(workers + 1)
-			news := &redisNews{client: c, again: make(chan struct{}, workers)}
+			wakeups := &redisWakeups{client: c, retries: make(chan struct{}, workers)}
 			return &Access{
 				Dial: func(worker int) (load.Locker, error) {
 					kind := kindOf(w, worker)
-					return &redisBeside{client: c, take: redis.NewScript(kind.take), free: redis.NewScript(kind.free),
-						owner: fmt.Sprintf("worker-%d", worker), news: news, every: every}, nil
+					return &redisShared{client: c, take: redis.NewScript(kind.take), free: redis.NewScript(kind.free),
+						owner: fmt.Sprintf("worker-%d", worker), wakeups: wakeups, every: every}, nil
 				},
 				Close: func() error {
-					news.close()
+					wakeups.close()
 					return c.Close()
 				},
 			}, nil
 		}
 	}
-	return []Way{
+	return []Variant{
 		{column, "woken by a message", open(0)},
 		{column, "polling every 1 ms", open(time.Millisecond)},
 		{column, "polling every 10 ms", open(10 * time.Millisecond)},
@@ -107,32 +107,32 @@ func (r *redisRunning) several(w load.Mode) []Way {
 }
 
 // redisShared is a Locker for a redisKind.
-type redisBeside struct {
-	bare
+type redisShared struct {
+	unsupportedLocker
 	client     *redis.Client
 	take, free *redis.Script
 	owner      string
-	news       *redisNews
+	wakeups    *redisWakeups
 	every      time.Duration // pause between two tries; 0 waits for a wakeup instead
 }
 
-func (l *redisBeside) TryAcquire(ctx context.Context, name string) (bool, error) {
+func (l *redisShared) TryAcquire(ctx context.Context, name string) (bool, error) {
 	now := time.Now()
-	taken, err := l.take.Run(ctx, l.client, []string{name}, l.owner, now.UnixMilli(), now.Add(holdFor).UnixMilli()).Int()
+	taken, err := l.take.Run(ctx, l.client, []string{name}, l.owner, now.UnixMilli(), now.Add(lockTTL).UnixMilli()).Int()
 	return taken == 1, err
 }
 
-func (l *redisBeside) Release(ctx context.Context, name string) error {
-	return l.free.Run(ctx, l.client, []string{name}, l.owner, newsOf(name)).Err()
+func (l *redisShared) Release(ctx context.Context, name string) error {
+	return l.free.Run(ctx, l.client, []string{name}, l.owner, wakeupChannel(name)).Err()
 }
 
-func (l *redisBeside) Lock(ctx context.Context, name string) error {
+func (l *redisShared) Lock(ctx context.Context, name string) error {
 	wait := func() error { return pause(ctx, l.every/2+rand.N(l.every)) }
 	if l.every == 0 {
-		if err := l.news.subscribe(ctx, name); err != nil {
+		if err := l.wakeups.subscribe(ctx, name); err != nil {
 			return err
 		}
-		wait = func() error { return l.news.await(ctx) }
+		wait = func() error { return l.wakeups.await(ctx) }
 	}
 	for {
 		if ok, err := l.TryAcquire(ctx, name); ok || err != nil {
@@ -144,26 +144,26 @@ func (l *redisBeside) Lock(ctx context.Context, name string) error {
 	}
 }
 
-func newsOf(name string) string { return name + "/news" }
+func wakeupChannel(name string) string { return name + "/news" }
 
 // redisWakeups receives the messages that releases of one lock publish. All waiters of a client share
 // one subscription.
-type redisNews struct {
-	client *redis.Client
-	again  chan struct{} // one element for each waiter that may retry
+type redisWakeups struct {
+	client  *redis.Client
+	retries chan struct{} // one element for each waiter that may retry
 
 	mu     sync.Mutex
 	sub    *redis.PubSub
 	closed chan struct{}
 }
 
-func (n *redisNews) subscribe(ctx context.Context, name string) error {
+func (n *redisWakeups) subscribe(ctx context.Context, name string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sub != nil {
 		return nil
 	}
-	sub := n.client.Subscribe(ctx, newsOf(name))
+	sub := n.client.Subscribe(ctx, wakeupChannel(name))
 	if _, err := sub.Receive(ctx); err != nil { // the confirmation
 		_ = sub.Close()
 		return fmt.Errorf("subscribe: %w", err)
@@ -174,13 +174,13 @@ func (n *redisNews) subscribe(ctx context.Context, name string) error {
 }
 
 // listen turns messages into wakeups until the subscription is closed.
-func (n *redisNews) listen(messages <-chan *redis.Message) {
+func (n *redisWakeups) listen(messages <-chan *redis.Message) {
 	defer close(n.closed)
 	for m := range messages {
 		waiters, _ := strconv.Atoi(m.Payload)
-		for range min(waiters, cap(n.again)) {
+		for range min(waiters, cap(n.retries)) {
 			select {
-			case n.again <- struct{}{}:
+			case n.retries <- struct{}{}:
 			default: // all waiters already have a wakeup
 			}
 		}
@@ -188,19 +188,19 @@ func (n *redisNews) listen(messages <-chan *redis.Message) {
 }
 
 // await blocks until this waiter may retry. A lost message delays it by one second.
-func (n *redisNews) await(ctx context.Context) error {
-	late := time.NewTimer(time.Second)
-	defer late.Stop()
+func (n *redisWakeups) await(ctx context.Context) error {
+	timeout := time.NewTimer(time.Second)
+	defer timeout.Stop()
 	select {
-	case <-n.again:
-	case <-late.C:
+	case <-n.retries:
+	case <-timeout.C:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	return nil
 }
 
-func (n *redisNews) close() {
+func (n *redisWakeups) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sub != nil {

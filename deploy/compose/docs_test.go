@@ -13,47 +13,47 @@ import (
 	"github.com/semanode/sema/deploy/internal/docpage"
 )
 
-// TestPage runs the Compose commands in docs/install.md, from the first start to the final cleanup.
-func TestPage(t *testing.T) {
+// TestDocumentedCommands runs the Compose commands in docs/install.md, from the first start to the final cleanup.
+func TestDocumentedCommands(t *testing.T) {
 	dockertest.Need(t)
 	if out, err := exec.Command("docker", "compose", "version").CombinedOutput(); err != nil {
 		dockertest.Missing(t, "the page is for Compose 2 or later: "+string(out))
 	}
 	sh := newShell(newProject(t, "docker", "compose"))
 
-	sh.prints("leader", "cd ../..\n"+sh.page("Docker Compose"))
+	sh.wantOutput("leader", "cd ../..\n"+sh.docCommands("Docker Compose"))
 	dockertest.Docker(t, "cp", sh.container("n1")+":/semanode", sh.dir)
-	onHost := sh.page("Connect from the host")
-	sh.prints("holding the lock", onHost)
-	sh.prints("backing up under token 2\nunder token 3\n", sh.page("Run a job in a container"))
+	onHost := sh.docCommands("Connect from the host")
+	sh.wantOutput("holding the lock", onHost)
+	sh.wantOutput("backing up under token 2\nunder token 3\n", sh.docCommands("Run a job in a container"))
 
 	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
-	sh.prints("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", "--token 7", 1))
+	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", "--token 7", 1))
 
 	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
-	sh.run(sh.page("Start Prometheus and Grafana"))
+	sh.run(sh.docCommands("Start Prometheus and Grafana"))
 
 	sh.run("docker tag $SEMA_IMAGE $SEMA_IMAGE-next")
 	sh.image += "-next"
-	sh.run(sh.page("Upgrade the containers"))
-	sh.prints(strings.Repeat(sh.image+"\n", 3), "docker compose ps --format '{{.Image}}' n1 n2 n3")
+	sh.run(sh.docCommands("Upgrade the containers"))
+	sh.wantOutput(strings.Repeat(sh.image+"\n", 3), "docker compose ps --format '{{.Image}}' n1 n2 n3")
 
 	sh.run("docker compose rm -sf n3; docker volume rm " + name + "_n3; docker compose up -d --no-deps n3")
-	sh.run(sh.page("Replace a lost Docker volume"))
+	sh.run(sh.docCommands("Replace a lost Docker volume"))
 	sh.ready("n3")
 
-	sh.run(sh.page("Back up and restore the volumes"))
-	sh.prints("accounting", "docker compose exec n3 semanode get kept")
+	sh.run(sh.docCommands("Back up and restore the volumes"))
+	sh.wantOutput("accounting", "docker compose exec n3 semanode get kept")
 
 	before := sh.run("cat certs/jobs.pem")
-	sh.run(sh.page("Renew the certificates"))
-	sh.prints("accounting", onHost+"semanode get kept")
+	sh.run(sh.docCommands("Renew the certificates"))
+	sh.wantOutput("accounting", onHost+"semanode get kept")
 	if sh.run("cat certs/jobs.pem") == before {
 		t.Error("the certificate of clients was not renewed")
 	}
 
-	sh.run(sh.page("Stop the cluster"))
+	sh.run(sh.docCommands("Stop the cluster"))
 	for _, kind := range []string{"container ls -a", "volume ls", "network ls"} {
 		if left := sh.run("docker " + kind + " -q --filter label=com.docker.compose.project=" + name); left != "" {
 			t.Errorf("docker %s still shows\n%s", kind, left)
@@ -80,7 +80,7 @@ func newShell(p *project) shell {
 
 // docCommands returns the commands in a section of docs/install.md. It renames the volumes, so that the
 // test cannot touch those of a real cluster.
-func (sh shell) page(section string) string {
+func (sh shell) docCommands(section string) string {
 	sh.Helper()
 	return strings.ReplaceAll(strings.Join(docpage.Commands(sh, "../../docs/install.md", section), ""), "sema_", name+"_")
 }
@@ -102,7 +102,7 @@ func (sh shell) run(commands string) string {
 }
 
 // wantOutput runs commands and checks that their output contains want.
-func (sh shell) prints(want, commands string) {
+func (sh shell) wantOutput(want, commands string) {
 	sh.Helper()
 	if out := sh.run(commands); !strings.Contains(out, want) {
 		sh.Errorf("%s\nprints\n%s\nand not %q", commands, out, want)
