@@ -169,7 +169,7 @@ func TestHandoffsCountChangesOfHolder(t *testing.T) {
 		}
 	}
 	if got := h.changedShare(); got != 0.5 {
-		t.Errorf("%v of the grants changed hands, want the first and the last of four", got)
+		t.Errorf("changedShare = %v, want 0.5: the first and the last of four grants", got)
 	}
 }
 

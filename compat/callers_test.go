@@ -46,7 +46,7 @@ func (c callers) queue(retry bool) (carol, dave <-chan uint64) {
 	first, carol := c.carol.enqueue("late", retry)
 	second, dave := c.dave.enqueue("late", retry)
 	if first != 1 || second != 2 {
-		c.t.Fatalf("carol and dave have the places %d and %d in line, want 1 and 2", first, second)
+		c.t.Fatalf("carol and dave have queue positions %d and %d, want 1 and 2", first, second)
 	}
 	return carol, dave
 }
@@ -94,26 +94,26 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 
 	// Earlier responses are remembered: a retried acquire returns the same lock instead of a new one.
 	if got := c.alice.mustAcquire("early", 1, true); got != tokens["early"] {
-		c.t.Errorf("alice asks again and has token %d, want %d", got, tokens["early"])
+		c.t.Errorf("alice's retried acquire returned token %d, want %d", got, tokens["early"])
 	}
 	if _, err := c.alice.acquire("freed", 2, true); code(c.t, err) != semav1.ErrorCode_ATTEMPT_FINISHED {
-		c.t.Errorf("alice asks again for what she has released: %v", err)
+		c.t.Errorf("retry of an acquire that was released: got %v, want ATTEMPT_FINISHED", err)
 	}
 
 	// The owner of each lock and the lock count of each identity are preserved.
 	if identities {
 		if _, err := c.ci.acquire("ci/3", 3, false); code(c.t, err) != semav1.ErrorCode_LIMIT {
-			c.t.Errorf("a third hold of ci: %v", err)
+			c.t.Errorf("ci acquires a third lock: got %v, want LIMIT", err)
 		}
 		if _, err := c.ci.acquire("early", 4, false); code(c.t, err) != semav1.ErrorCode_DENIED {
-			c.t.Errorf("ci acquires what it has no right on: %v", err)
+			c.t.Errorf("ci acquires outside its prefix: got %v, want DENIED", err)
 		}
 		if err := c.alice.touch("ci/1", tokens["ci/1"]); code(c.t, err) != semav1.ErrorCode_NOT_HELD {
-			c.t.Errorf("the operator touches a hold of ci: %v", err)
+			c.t.Errorf("the operator renews a lock of ci: got %v, want NOT_HELD", err)
 		}
 	}
 	if err := c.ci.touch("ci/1", tokens["ci/1"]); err != nil {
-		c.t.Errorf("ci touches its hold: %v", err)
+		c.t.Errorf("ci renews its lock: %v", err)
 	}
 
 	// The waiters get the lock in FIFO order, with increasing tokens.
@@ -122,7 +122,7 @@ func (c callers) check(was *semav1.ListResponse, identities bool) {
 	first := c.granted(carol)
 	c.carol.release("late", first)
 	if second := c.granted(dave); first <= last || second <= first {
-		c.t.Errorf("tokens %d and %d after %d", first, second, last)
+		c.t.Errorf("got tokens %d and %d after %d, want them to increase", first, second, last)
 	}
 }
 
@@ -130,7 +130,7 @@ func (c callers) granted(tokens <-chan uint64) uint64 {
 	c.t.Helper()
 	token, ok := <-tokens
 	if !ok {
-		c.t.Fatal("somebody in line lost their place")
+		c.t.Fatal("a waiter lost its queue position")
 	}
 	return token
 }

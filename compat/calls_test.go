@@ -122,6 +122,6 @@ func code(t *testing.T, err error) semav1.ErrorCode {
 			return d.GetCode()
 		}
 	}
-	t.Fatalf("want a refusal with a code, got %v", err)
+	t.Fatalf("got %v, want an error with a code", err)
 	return 0
 }

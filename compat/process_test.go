@@ -7,16 +7,17 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // process is a running semanode.
 type process struct {
 	t      *testing.T
 	cmd    *exec.Cmd
-	stderr output
+	stderr testutil.Buffer
 	wrote  chan struct{} // closed when it has written to stdout or exited
 	ended  chan struct{}
 }
@@ -67,7 +68,7 @@ func (p *process) ready() {
 	p.t.Helper()
 	<-p.wrote
 	if !p.running() {
-		p.t.Fatalf("%s ended before it was ready", p.cmd)
+		p.t.Fatalf("%s exited before it was ready", p.cmd)
 	}
 }
 
@@ -97,24 +98,6 @@ func command(t *testing.T, program string, args ...string) string {
 		t.Fatalf("%s: %v\n%s", cmd, err, stderr.String())
 	}
 	return strings.TrimSpace(string(out))
-}
-
-// output is a buffer that can be read while a process writes to it.
-type output struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
 }
 
 // waitTimeout is how long a test waits for anything before it fails. It is far longer than needed, as

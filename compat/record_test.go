@@ -47,7 +47,7 @@ func TestRecord(t *testing.T) {
 	first, joined := newOldNode(t, r, "n1"), newOldNode(t, r, "n2")
 	first.serve("--peers", "n1="+first.raft)
 	joined.serve("--join", first.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
-	eventually(t, "n2 has a vote", func() bool {
+	eventually(t, "n2 is a voter", func() bool {
 		return strings.Count(command(t, oldProgram, "members", "--endpoints", first.grpc, "-o", "json"), `"voter":true`) == 2
 	})
 	operator := []string{"--endpoints", joined.grpc, "--token-file", "testdata/operator.token"}
@@ -181,7 +181,7 @@ func (n *oldNode) awaitLimits() {
 	n.t.Helper()
 	ci := newCallers(n.t, dial(n.t, n.grpc)).ci
 	seq := uint64(100)
-	eventually(n.t, "a third hold of ci is refused", func() bool {
+	eventually(n.t, "a third lock of ci is rejected", func() bool {
 		held := map[string]uint64{}
 		for _, name := range []string{"ci/a", "ci/b", "ci/c"} {
 			seq++
@@ -266,7 +266,7 @@ func eventually(t *testing.T, condition string, holds func() bool) {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); !holds(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", waitTimeout, condition)
+			t.Fatalf("timed out after %v waiting until %s", waitTimeout, condition)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func checkDirectory(t *testing.T, from release, dir, node, list string, identiti
 		t.Fatal(err)
 	}
 	if got := c.list(from); !proto.Equal(got, &want) {
-		t.Fatalf("holds and lines are\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
+		t.Fatalf("locks and queues are\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
 	}
 	c.check(&want, identities)
 	if from.sharing {

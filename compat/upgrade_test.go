@@ -41,7 +41,7 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	waiters := []*process{c.lock(oldProgram, "turn")}
 	for i, by := range []string{program, oldProgram, program} {
 		waiters = append(waiters, c.queue(by, "turn"))
-		eventually(t, "one more waits in line", func() bool { return c.get("turn").Waiting == i+1 })
+		eventually(t, "the new waiter is queued", func() bool { return c.get("turn").Waiting == i+1 })
 	}
 	held := []string{"old", "new", "turn"}
 	if from.sharing {
@@ -87,7 +87,7 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 		}
 		for name, want := range before {
 			if got := c.get(name); got != want {
-				t.Errorf("%+v: %s is %+v, and was %+v", step, name, got, want)
+				t.Errorf("%+v: %s is %+v, want %+v", step, name, got, want)
 			}
 		}
 	}
@@ -99,16 +99,16 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	reader := launch(t, program, c.args("lock", "doc", "--shared", "--", "sh", "-c", "echo mine; exec sleep 600")...)
 	reader.ready()
 	if c.get("doc").token() == 0 {
-		t.Error("an old program does not see the reader")
+		t.Error("the released binary does not report the shared lock")
 	}
 	if out, err := exec.Command(oldProgram, c.args("lock", "doc", "--wait", "0", "--", "echo", "mine")...).CombinedOutput(); err == nil {
-		t.Errorf("an old program has an exclusive lock beside a reader: %s", out)
+		t.Errorf("the released binary got an exclusive lock while a reader held it: %s", out)
 	}
 	reader.stop(syscall.SIGTERM)
 	for i, p := range waiters { // each waiter gets the lock, in FIFO order
 		p.ready()
 		if i+1 < len(waiters) && c.get("turn").Waiting != len(waiters)-i-1 {
-			t.Errorf("%d wait behind number %d", c.get("turn").Waiting, i)
+			t.Errorf("got %d waiters behind holder %d, want %d", c.get("turn").Waiting, i, len(waiters)-i-1)
 		}
 		p.stop(syscall.SIGTERM)
 	}
@@ -231,7 +231,7 @@ func (c *mixed) share(program string) {
 		args = append(args, c.args("lock", "doc", "--shared", "--wait", "0", "--", "echo", "both hold")...)
 		if len(old) == 0 {
 			// The leader notices within a second that the last old node was upgraded.
-			eventually(c.t, fmt.Sprintf("two hold, through n%d", i+1), func() bool {
+			eventually(c.t, fmt.Sprintf("two shared locks are granted through n%d", i+1), func() bool {
 				out, err := exec.Command(program, args...).CombinedOutput()
 				return err == nil && strings.TrimSpace(string(out)) == "both hold"
 			})
@@ -241,7 +241,7 @@ func (c *mixed) share(program string) {
 		// The error names an old node, or the node that received the request.
 		namesNode := strings.Contains(string(out), addr) || slices.ContainsFunc(old, func(id string) bool { return strings.Contains(string(out), id) })
 		if err == nil || !advisesUpgrade(out) || !namesNode {
-			c.t.Errorf("through n%d, with %v old: %v\n%s", i+1, old, err, out)
+			c.t.Errorf("shared lock through n%d: want an error that advises upgrading %v, got %v\n%s", i+1, old, err, out)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func (c *mixed) makeLeader(i int) {
 	eventually(c.t, id+" leads", func() bool {
 		out, err := exec.Command(c.programs[i], c.args("transfer-leadership", id)...).CombinedOutput()
 		if err != nil {
-			c.t.Logf("not yet: %s", out)
+			c.t.Logf("retrying the leadership transfer: %s", out)
 		}
 		return err == nil
 	})

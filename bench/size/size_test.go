@@ -70,7 +70,7 @@ func TestParseRejectsInvalidFlags(t *testing.T) {
 		"touch":                 "unexpected",
 	} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want it to tell of %q", args, err, want)
+			t.Errorf("%s: got %v, want an error that contains %q", args, err, want)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestUsage(t *testing.T) {
 	for began := ownCPUTime(); ownCPUTime()-began < 50*time.Millisecond; {
 	}
 	if after, err := proc.CPUTime(pid); err != nil || after-before < 20*time.Millisecond {
-		t.Errorf("%v of 50 ms, %v", after-before, err)
+		t.Errorf("CPUTime increased by %v, %v; want about 50 ms", after-before, err)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestLocksSurviveUpgradeAndFailures(t *testing.T) {
 		cause func()
 		end   func()
 	}{
-		{"the nodes are upgraded, one after the other", 5 * time.Second, func() {
+		{"rolling upgrade", 5 * time.Second, func() {
 			for _, node := range []string{"n1", "n2", "n3"} {
 				p.compose("up", "-d", "--no-deps", node)
 				p.ready(node)
@@ -43,12 +43,12 @@ func TestLocksSurviveUpgradeAndFailures(t *testing.T) {
 		{"the leader is paused", 5 * time.Second,
 			func() { p.docker("pause", leader) },
 			func() { p.docker("unpause", leader) }},
-		{"the leader is cut off", 5 * time.Second,
+		{"the leader is disconnected", 5 * time.Second,
 			func() { dockertest.Docker(t, "network", "disconnect", p.network(), p.container(leader)) },
 			func() {
 				dockertest.Docker(t, "network", "connect", "--alias", leader, p.network(), p.container(leader))
 			}},
-		{"all nodes are killed, and started with other addresses", 20 * time.Second, p.killAndMove, nil},
+		{"all nodes are killed and restart with new addresses", 20 * time.Second, p.killAndMove, nil},
 	} {
 		began := time.Now()
 		leader = p.leader(c)
@@ -61,16 +61,16 @@ func TestLocksSurviveUpgradeAndFailures(t *testing.T) {
 			contenders.awaitProgress()
 		}
 		longest := contenders.longest()
-		t.Logf("%s: %.2f s without a grant; %.1f s in all", event.name, longest.Seconds(), time.Since(began).Seconds())
+		t.Logf("%s: %.2f s without a grant; %.1f s in total", event.name, longest.Seconds(), time.Since(began).Seconds())
 		if longest > event.limit {
-			t.Errorf("%s: nothing was granted for %v", event.name, longest)
+			t.Errorf("%s: no grant for %v, want at most %v", event.name, longest, event.limit)
 		}
 		job.checkHeld(c)
 	}
 	p.awaitMonitoring()
 	for line := range strings.Lines(p.compose("logs", "n1", "n2", "n3")) {
 		if strings.Contains(line, "[ERROR]") {
-			t.Errorf("nobody has to act, and a node logs %s", line)
+			t.Errorf("a node logged an error that requires no action: %s", line)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (cs *contenders) enter(token uint64) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.holders++; cs.holders > 1 {
-		cs.t.Errorf("two hold at once, with the tokens %d and %d", cs.token, token)
+		cs.t.Errorf("two clients hold the lock, with tokens %d and %d", cs.token, token)
 	}
 	if token <= cs.token {
 		cs.t.Errorf("token %d after %d", token, cs.token)
@@ -100,7 +100,7 @@ func (cs *contenders) awaitProgress() {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
 		if cs.grants < from+10 {
-			return errors.New("nothing is granted")
+			return errors.New("timed out waiting for more grants")
 		}
 		return nil
 	})

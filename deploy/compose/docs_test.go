@@ -11,13 +11,14 @@ import (
 
 	"github.com/semanode/sema/deploy/internal/dockertest"
 	"github.com/semanode/sema/deploy/internal/docpage"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestDocumentedCommands runs the Compose commands in docs/install.md, from the first start to the final cleanup.
 func TestDocumentedCommands(t *testing.T) {
 	dockertest.Need(t)
 	if out, err := exec.Command("docker", "compose", "version").CombinedOutput(); err != nil {
-		dockertest.Missing(t, "the page is for Compose 2 or later: "+string(out))
+		testutil.Missing(t, "DOCKER", "the documented commands need Compose 2 or later: %s", out)
 	}
 	sh := newShell(newProject(t, "docker", "compose"))
 
@@ -50,7 +51,7 @@ func TestDocumentedCommands(t *testing.T) {
 	sh.run(sh.docCommands("Renew the certificates"))
 	sh.wantOutput("accounting", onHost+"semanode get kept")
 	if sh.run("cat certs/jobs.pem") == before {
-		t.Error("the certificate of clients was not renewed")
+		t.Error("the client certificate was not renewed")
 	}
 
 	sh.run(sh.docCommands("Stop the cluster"))
@@ -105,6 +106,6 @@ func (sh shell) run(commands string) string {
 func (sh shell) wantOutput(want, commands string) {
 	sh.Helper()
 	if out := sh.run(commands); !strings.Contains(out, want) {
-		sh.Errorf("%s\nprints\n%s\nand not %q", commands, out, want)
+		sh.Errorf("%s\nprinted\n%s\nwant it to contain %q", commands, out, want)
 	}
 }

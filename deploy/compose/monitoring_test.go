@@ -37,14 +37,14 @@ func TestGrafanaProvisioning(t *testing.T) {
 		files = append(files, parts[1])
 	}
 	if len(sources.Datasources) != 1 || len(dashboards.Providers) != 1 || len(files) != 1 {
-		t.Fatalf("Grafana is given %+v, %+v and %v", sources, dashboards, files)
+		t.Fatalf("got data sources %+v, providers %+v and dashboards %v, want one of each", sources, dashboards, files)
 	}
 	source, provider := sources.Datasources[0], dashboards.Providers[0]
 	if _, port, _ := strings.Cut(source.URL, "http://prometheus:"); source.Type != "prometheus" || port == "" || !strings.HasSuffix(compose.Services["prometheus"].Ports[0], ":"+port) {
-		t.Errorf("the data source is %+v", source)
+		t.Errorf("data source %+v does not point to the Prometheus service", source)
 	}
 	if provider.Type != "file" || provider.Options.Path != filepath.Dir(files[0]) {
-		t.Errorf("dashboards are looked for in %+v, and are in %v", provider, files)
+		t.Errorf("provider %+v does not point to the dashboards %v", provider, files)
 	}
 }
 

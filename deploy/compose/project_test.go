@@ -166,7 +166,7 @@ func (p *project) leader(c *client.Client) (leader string) {
 			}
 		}
 		if following != 2 {
-			return fmt.Errorf("the nodes do not follow one: %+v", status.Nodes)
+			return fmt.Errorf("want two followers, got %+v", status.Nodes)
 		}
 		return nil
 	})
@@ -187,7 +187,7 @@ func (p *project) startJob(c *client.Client) *job {
 		info, err := c.Get(p.Context(), "nightly-backup")
 		j.token = info.Token
 		if err == nil && j.token == 0 {
-			err = errors.New("the job has no lock")
+			err = errors.New("the job has not acquired its lock")
 		}
 		return err
 	})
@@ -200,7 +200,7 @@ func (j *job) checkHeld(c *client.Client) {
 	info, err := c.Get(j.Context(), "nightly-backup")
 	state := dockertest.Docker(j, "inspect", "-f", "{{.State.Status}}", j.container("job"))
 	if err != nil || info.Token != j.token || state != "running" {
-		j.Fatalf("the job is %s and had token %d. Its lock: %+v, %v", state, j.token, info, err)
+		j.Fatalf("the job is %s and its lock is %+v, %v; want it running with token %d", state, info, err, j.token)
 	}
 }
 
@@ -216,7 +216,7 @@ func (p *project) awaitMonitoring() {
 			defer resp.Body.Close()
 			body, err := io.ReadAll(resp.Body)
 			if err == nil && !strings.Contains(string(body), want) {
-				err = fmt.Errorf("Prometheus answers to %s without %s: %s", path, want, body)
+				err = fmt.Errorf("the response of Prometheus to %s does not contain %s: %s", path, want, body)
 			}
 			return err
 		})

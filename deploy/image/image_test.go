@@ -41,7 +41,7 @@ func awaitLog(t *testing.T, container, text string) string {
 	t.Helper()
 	dockertest.Until(t, func() error {
 		if all := logs(t, container); !strings.Contains(all, text) {
-			return fmt.Errorf("%s does not say %q:\n%s", container, text, all)
+			return fmt.Errorf("the output of %s does not contain %q:\n%s", container, text, all)
 		}
 		return nil
 	})
@@ -69,7 +69,7 @@ func TestDevCommandsWorkInContainer(t *testing.T) {
 	at := dockertest.Docker(t, "port", dev, "7362")
 	commands := regexp.MustCompile(`(?m)^  ((?:curl|docker exec) .+)$`).FindAllStringSubmatch(text, -1)
 	if len(commands) < 6 {
-		t.Fatalf("too little to try in\n%s", text)
+		t.Fatalf("want at least 6 example commands in\n%s", text)
 	}
 	for _, command := range commands {
 		line := strings.ReplaceAll(command[1], "127.0.0.1:7362", at)
@@ -81,11 +81,11 @@ func TestDevCommandsWorkInContainer(t *testing.T) {
 	for _, leader := range []string{"n1", "n2", "n3"} {
 		dockertest.Docker(t, "exec", dev, "semanode", "transfer-leadership", leader)
 		if out, code := shell(t, fmt.Sprintf(`curl -sSfd '{"name": "%s", "timeout": "1m"}' http://%s/v1/acquire`, leader, at)); code != 0 {
-			t.Errorf("%s leads, and does not answer through the one port: %s", leader, out)
+			t.Errorf("acquire through the published port failed with leader %s: %s", leader, out)
 		}
 	}
 	if out, code := shell(t, "curl -sSf http://"+at+"/"); code != 0 || !strings.Contains(out, "<html") {
-		t.Errorf("no page: %s", out)
+		t.Errorf("the web UI is not served: %s", out)
 	}
 	dockertest.Docker(t, "exec", dev, "semanode", "status", "--ready") // the health check
 	stopCleanly(t, dev)
@@ -98,7 +98,7 @@ func TestImageContents(t *testing.T) {
 	t.Cleanup(func() { dockertest.Docker(t, "rm", "-v", node) })
 	out, code := shell(t, "docker diff "+node+"; docker save "+dockertest.Image(t)+" | tar -xO --wildcards '*.tar' | tar -t | sort | xargs")
 	if want := "data/ etc/ etc/ssl/ etc/ssl/certs/ etc/ssl/certs/ca-certificates.crt semanode"; code != 0 || strings.TrimSpace(out) != want {
-		t.Errorf("it has %q, want %q", out, want)
+		t.Errorf("the image contains %q, want %q", out, want)
 	}
 }
 
@@ -129,12 +129,12 @@ func TestDataDirectoryOwnership(t *testing.T) {
 		user      string
 		wantError string
 	}{
-		{"the image's", -1, "", ""},
-		{"any, in the group 0", -1, "1000", ""},
-		{"the image's, in its directory", user, "", ""},
-		{"another, in its directory", 1000, "1000:1000", ""},
-		{"the image's, in root's directory", 0, "", `/data belongs to user 0, but this process runs as user 65532: run "chown -R 65532" on /data`},
-		{"the image's, in another's directory", 1000, "", "or run the node as user 1000"},
+		{"default user with a new volume", -1, "", ""},
+		{"arbitrary user in group 0", -1, "1000", ""},
+		{"default user with its own directory", user, "", ""},
+		{"other user with its own directory", 1000, "1000:1000", ""},
+		{"default user with root's directory", 0, "", `/data belongs to user 0, but this process runs as user 65532: run "chown -R 65532" on /data`},
+		{"default user with another user's directory", 1000, "", "or run the node as user 1000"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -186,7 +186,7 @@ func TestLayoutIsReproducible(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := write("semanode:latest", "", foreign, build{}, []string{binary}); err == nil || !strings.Contains(err.Error(), "not empty") {
-		t.Errorf("it writes into a directory that is none: %v", err)
+		t.Errorf("writing to a directory that is not a layout: got %v, want a \"not empty\" error", err)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestClusterSurvivesAddressChanges(t *testing.T) {
 	_, example, _ := strings.Cut(help, "# three nodes")
 	example, after, _ := strings.Cut(example, "docker exec")
 	if after == "" {
-		t.Fatalf("it does not say how to start three nodes:\n%s", help)
+		t.Fatalf("the help does not show how to start three nodes:\n%s", help)
 	}
 	nodes := []string{"image-n1", "image-n2", "image-n3"}
 	example = "#" + strings.NewReplacer("n$i", "image-n$i", "n1", "image-n1", "n2", "image-n2", "n3", "image-n3",
@@ -231,14 +231,14 @@ func TestClusterSurvivesAddressChanges(t *testing.T) {
 		}
 		for _, name := range nodes {
 			if !strings.Contains(out, " "+name+":7373 ") {
-				t.Errorf("%s is called otherwise:\n%s", name, out)
+				t.Errorf("the status does not list the address %s:7373:\n%s", name, out)
 			}
 		}
 		return leader
 	}
 	ready(nodes...)
 	if out := logs(t, nodes[0]); !strings.Contains(out, "nodes at image-n1:7373") {
-		t.Errorf("it calls itself otherwise:\n%s", out)
+		t.Errorf("the node does not advertise its container name:\n%s", out)
 	}
 	dockertest.Until(t, func() error {
 		if health := dockertest.Docker(t, "inspect", "-f", "{{.State.Health.Status}}", nodes[0]); health != "healthy" {
@@ -253,7 +253,7 @@ func TestClusterSurvivesAddressChanges(t *testing.T) {
 	leader := status(nodes[0])
 	stopCleanly(t, leader)
 	if out := logs(t, leader); !strings.Contains(out, "transferred leadership before shutdown") {
-		t.Errorf("the others were left to miss their leader:\n%s", out)
+		t.Errorf("the leader did not transfer leadership before it stopped:\n%s", out)
 	}
 	dockertest.Docker(t, "start", leader)
 	ready(leader)
@@ -269,13 +269,13 @@ func TestClusterSurvivesAddressChanges(t *testing.T) {
 	}
 	ready(nodes...)
 	if address(nodes[0]) == before {
-		t.Errorf("it has the address that it had, %s", before)
+		t.Errorf("the node still has the address %s, want a new one", before)
 	}
 	if status(nodes[1]) == "" {
-		t.Error("nobody leads")
+		t.Error("the cluster has no leader")
 	}
 	if out := dockertest.Docker(t, "exec", nodes[1], "semanode", "list", "--endpoints", "127.0.0.1:7362"); !strings.Contains(out, "held") {
-		t.Errorf("a hold was lost:\n%s", out)
+		t.Errorf("the lock was lost:\n%s", out)
 	}
 	for _, node := range nodes {
 		for _, line := range strings.Split(logs(t, node), "\n") {

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/deploy/internal/dockertest"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // controlPlane is a Kubernetes API server on loopback, without kubelets or controllers.
@@ -29,10 +30,7 @@ type controlPlane struct {
 func startControlPlane(t *testing.T) *controlPlane {
 	for _, program := range []string{"etcd", "kube-apiserver", "kube-scheduler", "kubectl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			if os.Getenv("SEMA_REQUIRE_KUBERNETES") != "" {
-				t.Fatal(err)
-			}
-			t.Skipf("%v: see .ci/run for how to install it", err)
+			testutil.Missing(t, "KUBERNETES", "%v: .ci/setup installs it", err)
 		}
 	}
 	c := &controlPlane{t: t, dir: t.TempDir()}

@@ -24,7 +24,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-var update = flag.Bool("update", false, "write components/monitoring/alerts.yaml anew")
+var update = flag.Bool("update", false, "regenerate components/monitoring/alerts.yaml")
 
 // kinds are the types of all objects in the manifests.
 var kinds = map[string]func() metav1.Object{
@@ -107,17 +107,17 @@ func TestObjectReferencesResolve(t *testing.T) {
 			selects := func(what string, s *metav1.LabelSelector) {
 				selector, err := metav1.LabelSelectorAsSelector(s)
 				if err != nil || selector.Empty() || !selector.Matches(pods) {
-					t.Errorf("%s selects %v, error %v, and the pods have %v", what, selector, err, pods)
+					t.Errorf("%s has selector %v (error %v), which does not match the pod labels %v", what, selector, err, pods)
 				}
 			}
 			hasPort := func(what, port string) {
 				if !slices.ContainsFunc(container.Ports, func(p corev1.ContainerPort) bool { return p.Name == port }) {
-					t.Errorf("%s is for a port %q, which no pod has", what, port)
+					t.Errorf("%s refers to port %q, which the pods do not define", what, port)
 				}
 			}
-			selects("the set", set.Spec.Selector)
+			selects("the StatefulSet", set.Spec.Selector)
 			for _, c := range set.Spec.Template.Spec.TopologySpreadConstraints {
-				selects("spreading over "+c.TopologyKey, c.LabelSelector)
+				selects("the spread constraint on "+c.TopologyKey, c.LabelSelector)
 			}
 			for _, o := range objects {
 				what := fmt.Sprintf("%T %s", o, o.GetName())
@@ -151,7 +151,7 @@ func TestObjectReferencesResolve(t *testing.T) {
 				hasPort(what, probe.HTTPGet.Port.StrVal)
 			}
 			if path := container.LivenessProbe.HTTPGet.Path; path != "/livez" { // any other probe would restart nodes that are waiting for a leader
-				t.Errorf("nodes are restarted on %s", path)
+				t.Errorf("the liveness probe uses %s, want /livez", path)
 			}
 			for _, m := range container.VolumeMounts {
 				inPod := slices.ContainsFunc(set.Spec.Template.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name })
@@ -170,10 +170,10 @@ func TestAddressesMatchPodNames(t *testing.T) {
 	set := only[*appsv1.StatefulSet](t, objects, "semanode")
 	service := only[*corev1.Service](t, objects, set.Spec.ServiceName)
 	if service.Spec.ClusterIP != corev1.ClusterIPNone || !service.Spec.PublishNotReadyAddresses {
-		t.Error("pods have no names before they are ready")
+		t.Error("the service must be headless and publish pods that are not ready")
 	}
 	if set.Spec.PodManagementPolicy != appsv1.ParallelPodManagement {
-		t.Error("the second pod would wait for the first, and that for the second")
+		t.Error("pods must start in parallel: the first cannot become ready without the second")
 	}
 	var names []string
 	for i := range 5 {
@@ -182,7 +182,7 @@ func TestAddressesMatchPodNames(t *testing.T) {
 		names = append(names, name+":7373")
 		flags := settings(set, pod)
 		if flags["id"] != pod || flags["raft-advertise"] != names[i] || flags["grpc-advertise"] != name+"."+set.Namespace+".svc:7362" {
-			t.Errorf("%s has %v", pod, flags)
+			t.Errorf("%s has the wrong ID or advertised addresses: %v", pod, flags)
 		}
 	}
 	var peers []string
@@ -191,32 +191,32 @@ func TestAddressesMatchPodNames(t *testing.T) {
 	}
 	flags := settings(set, "semanode-0")
 	if flags["peers"] != strings.Join(peers, ",") {
-		t.Errorf("the founding members are %s", flags["peers"])
+		t.Errorf("--peers = %s, want %v", flags["peers"], peers)
 	}
 	if flags["join"] != strings.Join(names[len(peers):], ",") {
-		t.Errorf("the others are %s", flags["join"])
+		t.Errorf("--join = %s, want %v", flags["join"], names[len(peers):])
 	}
 
 	restoring := only[*appsv1.StatefulSet](t, build(t, "testdata/restore"), "semanode").Spec.Template.Spec.InitContainers[0]
 	if !slices.Contains(restoring.Args, "--peers="+flags["peers"]) {
-		t.Errorf("a backup is restored with %v", restoring.Args)
+		t.Errorf("the restore has the arguments %v, want the nodes' --peers", restoring.Args)
 	}
 
 	certificate := only[*certmanager.Certificate](t, objects, "semanode")
 	if !slices.ContainsFunc(set.Spec.Template.Spec.Volumes, func(v corev1.Volume) bool {
 		return v.Secret != nil && v.Secret.SecretName == certificate.Spec.SecretName
 	}) {
-		t.Errorf("no pod has the secret %s", certificate.Spec.SecretName)
+		t.Errorf("the pods do not mount the secret %s", certificate.Spec.SecretName)
 	}
 	host, _, _ := net.SplitHostPort(flags["grpc-advertise"])
 	_, domain, _ := strings.Cut(host, ".")
 	for _, want := range []string{"node.sema", "localhost", "semanode", "semanode.sema.svc", "semanode-ready", "semanode-ready.sema.svc", "*." + domain} {
 		if !slices.Contains(certificate.Spec.DNSNames, want) {
-			t.Errorf("the certificate is not for %s", want)
+			t.Errorf("the certificate lacks the DNS name %s", want)
 		}
 	}
 	if want := []certmanager.KeyUsage{certmanager.UsageServerAuth, certmanager.UsageClientAuth}; !slices.Equal(certificate.Spec.Usages[1:], want) {
-		t.Errorf("the certificate is for %v", certificate.Spec.Usages)
+		t.Errorf("the certificate's usages are %v, want server and client authentication", certificate.Spec.Usages)
 	}
 }
 
@@ -242,7 +242,7 @@ spec:
 		}
 	}
 	if got, err := os.ReadFile(file); err != nil || string(got) != want {
-		t.Errorf("%s is not as the alerts are, error %v: go test -run TestAlerts -update", file, err)
+		t.Errorf("%s is out of date (error %v): run go test -run TestAlerts -update", file, err)
 	}
 }
 
@@ -254,6 +254,6 @@ func TestCronJobRunsUnderLock(t *testing.T) {
 	job := decode(t, text).(*batchv1.CronJob)
 	container := job.Spec.JobTemplate.Spec.Template.Spec.Containers[0]
 	if !slices.Contains(container.Command, "lock") {
-		t.Errorf("it runs %v", container.Command)
+		t.Errorf("the job's command is %v, want semanode lock", container.Command)
 	}
 }

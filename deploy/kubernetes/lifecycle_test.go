@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/deploy/internal/docpage"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
@@ -33,10 +34,10 @@ func TestLifecycle(t *testing.T) {
 	clients := startLoad(t, "semanode.sema.svc:7362", tlsfiles.Config{
 		Use: tlsfiles.Client, CA: h.path("ca.pem"), Cert: h.path("jobs.pem"), Key: h.path("jobs-key.pem"),
 	})
-	step("used")
+	step("clients started")
 
 	h.job()
-	step("a job has run")
+	step("job completed")
 
 	h.edit("example", "v1.0.0", "v1.0.1")
 	h.run(h.docCommands("Upgrade the StatefulSet")[0])
@@ -56,11 +57,11 @@ func TestLifecycle(t *testing.T) {
 	h.run(remove)
 	h.ready()
 	h.awaitVoters(3)
-	step("a lost volume is replaced")
+	step("lost volume replaced")
 
 	h.run("kubectl drain machine-0 --ignore-daemonsets")
 	if out, err := h.try("kubectl drain machine-1 --ignore-daemonsets --timeout 2s"); err == nil {
-		t.Errorf("the second of three nodes was drained:\n%s", out)
+		t.Errorf("the disruption budget allowed draining two of three nodes:\n%s", out)
 	}
 	h.run("kubectl uncordon machine-0 machine-1")
 	h.ready()
@@ -72,7 +73,7 @@ func TestLifecycle(t *testing.T) {
 	clients.awaitProgress()
 	h.run("ip link set " + machine + " up")
 	h.ready()
-	step("a lost zone is back")
+	step("lost zone recovered")
 	clients.stop()
 
 	h.run("kubectl -n sema exec semanode-0 -- semanode acquire kept --owner accounting --timeout 1h")
@@ -85,7 +86,7 @@ func TestLifecycle(t *testing.T) {
 	h.edit("example", "  - ../components/restore\n", "")
 	h.run(h.docCommands("Upgrade the StatefulSet")[0])
 	if hold := h.run("kubectl -n sema exec semanode-1 -- semanode get kept"); !strings.Contains(hold, "accounting") {
-		t.Errorf("it was restored, and the hold is %s", hold)
+		t.Errorf("after the restore the lock is %s, want the owner accounting", hold)
 	}
 	step("restored")
 }
@@ -101,10 +102,7 @@ type host struct {
 func newHost(t *testing.T) *host {
 	registry := os.Getenv("REGISTRY")
 	if registry == "" {
-		if os.Getenv("SEMA_REQUIRE_KUBERNETES") != "" {
-			t.Fatal("no Kubernetes")
-		}
-		t.Skip("no Kubernetes: try deploy/with-kubernetes")
+		testutil.Missing(t, "KUBERNETES", "no Kubernetes cluster: try deploy/with-kubernetes")
 	}
 	h := &host{t: t, dir: t.TempDir(), registry: registry}
 	for _, dir := range []string{"base", "components", "example"} {
@@ -214,6 +212,6 @@ func (h *host) job() {
 		kubectl create job --from=cronjob/nightly-backup now
 		kubectl wait --for=condition=complete job/now --timeout=1m`, h.registry))
 	if log := h.run("kubectl logs job/now"); !regexp.MustCompile(`(?s)token \d+.*nightly-backup`).MatchString(log) {
-		h.t.Errorf("the job says\n%s", log)
+		h.t.Errorf("the job's log lacks its token or the lock's name:\n%s", log)
 	}
 }

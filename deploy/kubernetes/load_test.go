@@ -57,7 +57,7 @@ func startLoad(t *testing.T, endpoint string, certificates tlsfiles.Config) *loa
 		t.Fatal(err)
 	}
 	context.AfterFunc(l.kept.Context(), func() {
-		l.cancel(fmt.Errorf("the lock that is kept: %w", context.Cause(l.kept.Context())))
+		l.cancel(fmt.Errorf("lost the long-held lock: %w", context.Cause(l.kept.Context())))
 	})
 	for n := range names {
 		var holders atomic.Int32
@@ -90,7 +90,7 @@ func cycle(ctx context.Context, c *client.Client, name string, holders *atomic.I
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if n := holders.Add(1); n != 1 {
-		return fmt.Errorf("%s: %d have it at once", name, n)
+		return fmt.Errorf("%s: %d concurrent holders", name, n)
 	}
 	if before := last.Swap(lock.Token()); before >= lock.Token() {
 		return fmt.Errorf("%s: token %d came after %d", name, lock.Token(), before)
@@ -130,7 +130,7 @@ func (l *load) stop() {
 		l.t.Fatal(err)
 	}
 	if err := l.kept.Unlock(l.t.Context()); err != nil {
-		l.t.Errorf("the lock that was kept: %v", err)
+		l.t.Errorf("unlock the long-held lock: %v", err)
 	}
-	l.t.Logf("%d locks, the longest after %v", l.cycles.Load(), time.Duration(l.longest.Load()).Round(time.Millisecond))
+	l.t.Logf("%d cycles; the slowest took %v", l.cycles.Load(), time.Duration(l.longest.Load()).Round(time.Millisecond))
 }

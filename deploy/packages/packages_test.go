@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/deploy/internal/dockertest"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 const root, machineImage = "../..", "semanode-machine:test"
@@ -30,7 +31,7 @@ func packages(t *testing.T) built {
 	dockertest.Need(t, "goreleaser", "syft", "dpkg-deb", "lintian")
 	debian := os.Getenv("SEMA_DEBIAN")
 	if debian == "" {
-		dockertest.Missing(t, "$SEMA_DEBIAN names no machine: see deploy/packages/machine")
+		testutil.Missing(t, "DOCKER", "$SEMA_DEBIAN is not set: see deploy/packages/machine")
 	}
 	b := built{dir: t.TempDir()}
 	if err := b.make(); err != nil {
@@ -138,7 +139,7 @@ func (m machine) until(line string) {
 func (m machine) wantOutput(want, line string) {
 	m.t.Helper()
 	if out := m.run(line); !strings.Contains(out, want) {
-		m.t.Errorf("%s\nprints\n%s\nand not %q", line, out, want)
+		m.t.Errorf("%s\nprinted\n%s\nwant it to contain %q", line, out, want)
 	}
 }
 
@@ -151,7 +152,7 @@ func TestPackages(t *testing.T) {
 	t.Run("archive", func(t *testing.T) { t.Parallel(); archive(t, b) })
 	t.Run("lintian", func(t *testing.T) { t.Parallel(); lintDeb(t, b) })
 	t.Run("deb", func(t *testing.T) { t.Parallel(); debLifecycle(t, b) })
-	t.Run("by hand", func(t *testing.T) { t.Parallel(); overManualInstall(t, b) })
+	t.Run("over a manual installation", func(t *testing.T) { t.Parallel(); overManualInstall(t, b) })
 	t.Run("rpm", func(t *testing.T) { t.Parallel(); rpmLifecycle(t, b) })
 }
 
@@ -220,7 +221,7 @@ func debLifecycle(t *testing.T, b built) {
 	before := m.run("systemctl show -P MainPID semanode")
 	m.run("dpkg -i /root/semanode_*.deb")
 	if now := m.run("systemctl show -P MainPID semanode"); now == before || now == "0" {
-		t.Errorf("process %s before the upgrade, %s after it", before, now)
+		t.Errorf("the upgrade did not restart the node: PID %s before, %s after", before, now)
 	}
 	m.run("grep 'id: n1' /etc/semanode/semanode.yaml")
 	m.run("semanode get work")
@@ -267,7 +268,7 @@ func rpmLifecycle(t *testing.T, b built) {
 	m := boot(t, b.rpm)
 	rpm := func(args string) string { return m.run("rpm --force-debian --nodeps " + args) }
 	if out := rpm("-i /root/*.rpm"); !strings.Contains(out, "systemctl enable --now semanode") {
-		t.Errorf("it does not say what to do: %s", out)
+		t.Errorf("the installation does not print the next steps: %s", out)
 	}
 	m.wantOutput("disabled", "systemctl is-enabled semanode || true")
 	m.wantOutput("semanode.yaml cn", "rpm -q --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\\n]' semanode") // config, noreplace
@@ -280,7 +281,7 @@ func rpmLifecycle(t *testing.T, b built) {
 	before := m.run("systemctl show -P MainPID semanode")
 	rpm("-U --replacepkgs /root/*.rpm")
 	if now := m.run("systemctl show -P MainPID semanode"); now == before || now == "0" {
-		t.Errorf("process %s before the upgrade, %s after it", before, now)
+		t.Errorf("the upgrade did not restart the node: PID %s before, %s after", before, now)
 	}
 	m.run("grep 'id: n1' /etc/semanode/semanode.yaml && semanode get kept")
 

@@ -13,7 +13,7 @@ func TestDescribe(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	if runtime.GOOS == "linux" && (f.Kernel == "linux" || f.FileSystem == "unknown" || f.MemoryGB == 0) {
-		t.Errorf("/proc tells more than %+v", f)
+		t.Errorf("got %+v, want the kernel, file system and memory from /proc", f)
 	}
 }
 

@@ -40,7 +40,7 @@ func TestEveryVariantProvidesMutualExclusion(t *testing.T) {
 	for _, p := range peer.All(peer.Config{Scratch: t.TempDir(), Waiters: 4}) {
 		about, err := p.Find(t.Context())
 		if errors.Is(err, peer.ErrAbsent) {
-			t.Logf("%s is left out: %v", p.Name(), err)
+			t.Logf("skipping %s: %v", p.Name(), err)
 			continue
 		}
 		if err != nil {
@@ -114,7 +114,7 @@ func TestSharedLocksAdmitConcurrentHolders(t *testing.T) {
 			continue
 		}
 		if _, err := p.Find(t.Context()); errors.Is(err, peer.ErrAbsent) {
-			t.Logf("%s is left out: %v", p.Name(), err)
+			t.Logf("skipping %s: %v", p.Name(), err)
 			continue
 		}
 		running := start(t, p, peer.Options{})
@@ -152,7 +152,7 @@ func holdTogether(t *testing.T, variant peer.Variant, together []int, alone int)
 	}
 	last := dial(t, access, alone)
 	if got, err := last.TryAcquire(ctx, name); got || err != nil {
-		t.Errorf("worker %d holds beside %d: %v, %v", alone, together, got, err)
+		t.Errorf("TryAcquire by worker %d while %d hold the lock = %v, %v, want false", alone, together, got, err)
 	}
 	waited := make(chan error, 1)
 	go func() { waited <- last.Lock(ctx, name) }()
@@ -251,7 +251,7 @@ func checkHandsOff(t *testing.T, ctx context.Context, one, two load.Locker, name
 	go func() { locked <- two.Lock(ctx, name) }()
 	select {
 	case err := <-locked:
-		t.Fatalf("both have it: %v", err)
+		t.Fatalf("Lock returned %v while another worker held the lock", err)
 	case <-time.After(100 * time.Millisecond): // enough for a faulty lock to be granted
 	}
 	if err := one.Release(ctx, name); err != nil {

@@ -93,16 +93,16 @@ func TestNamesDoNotOverlap(t *testing.T) {
 
 func TestUnplottableValuesAreOmitted(t *testing.T) {
 	tests := map[string]plot.Chart{
-		"nothing":           {},
-		"a line of nothing": {Series: []plot.Series{{Name: "a"}}},
-		"one point":         {Series: []plot.Series{{Name: "a", Points: []plot.Point{{X: 64, Y: 10, Low: 10, High: 10}}}}},
-		"zeros":             {Series: []plot.Series{{Name: "a", Points: []plot.Point{{X: 1, Y: 0}, {X: 64, Y: 10}, {X: 256, Y: math.Inf(1)}}}}},
+		"nothing":      {},
+		"empty series": {Series: []plot.Series{{Name: "a"}}},
+		"one point":    {Series: []plot.Series{{Name: "a", Points: []plot.Point{{X: 64, Y: 10, Low: 10, High: 10}}}}},
+		"zeros":        {Series: []plot.Series{{Name: "a", Points: []plot.Point{{X: 1, Y: 0}, {X: 64, Y: 10}, {X: 256, Y: math.Inf(1)}}}}},
 	}
 	for name, c := range tests {
 		svg := c.SVG()
 		text(t, svg)
 		if bytes.Contains(svg, []byte("NaN")) || bytes.Contains(svg, []byte("Inf")) {
-			t.Errorf("%s: a place that is no number in\n%s", name, svg)
+			t.Errorf("%s: a coordinate is NaN or infinite in\n%s", name, svg)
 		}
 	}
 }

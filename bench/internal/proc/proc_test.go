@@ -36,7 +36,7 @@ func TestWaitReadyMatchesSplitLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := p.Err(); err != nil {
-		t.Errorf("it runs, and %v", err)
+		t.Errorf("Err of a running process = %v, want nil", err)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestKillEndsProcessGroup(t *testing.T) {
 		time.Sleep(time.Millisecond) // only the parent is notified when a process exits
 	}
 	if err := p.Kill(); err != nil {
-		t.Errorf("again: %v", err)
+		t.Errorf("second Kill: %v", err)
 	}
 }
 

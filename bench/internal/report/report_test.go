@@ -154,7 +154,7 @@ func TestNothingMeasured(t *testing.T) {
 func TestWarnings(t *testing.T) {
 	d := data()
 	if got := d.Warnings(); got != "" {
-		t.Errorf("all is well, and it says %q", got)
+		t.Errorf("Warnings = %q, want none", got)
 	}
 	d.Machine.FileSystem = "tmpfs"
 	d.Absent = []string{"redis-server: not installed"}
@@ -178,7 +178,7 @@ func TestDocument(t *testing.T) {
 	wantLine(t, string(text), "# figures of 2031-01-02")
 	wantLine(t, string(text), "| etcd | 150 (100 to 200) | 4,000 |")
 	if _, err := page().Document("{{.Page.Section `nonsense`}}", ""); err == nil {
-		t.Error("a figure that does not exist was left out in silence")
+		t.Error("no error for an unknown section")
 	}
 }
 
@@ -193,7 +193,7 @@ func TestJSONRoundTrip(t *testing.T) {
 		t.Errorf("%v\n%+v\n%+v", err, back, d)
 	}
 	if _, err := report.Decode([]byte("{")); err == nil {
-		t.Error("half a file was read")
+		t.Error("no error for truncated JSON")
 	}
 }
 

@@ -5,12 +5,13 @@ package dockertest
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Need calls [testutil.Missing] unless a Docker engine is reachable and the given programs are
@@ -18,22 +19,13 @@ import (
 func Need(t testing.TB, programs ...string) {
 	t.Helper()
 	if out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput(); err != nil {
-		Missing(t, fmt.Sprintf("no Docker engine: try deploy/with-docker: %v\n%s", err, out))
+		testutil.Missing(t, "DOCKER", "no Docker engine: try deploy/with-docker: %v\n%s", err, out)
 	}
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
-			Missing(t, err.Error()+": see .ci/run for how to install it")
+			testutil.Missing(t, "DOCKER", "%v: .ci/setup installs it", err)
 		}
 	}
-}
-
-// Missing skips a test for which this machine lacks something. With $SEMA_REQUIRE_DOCKER it fails.
-func Missing(t testing.TB, what string) {
-	t.Helper()
-	if os.Getenv("SEMA_REQUIRE_DOCKER") != "" {
-		t.Fatal(what)
-	}
-	t.Skip(what)
 }
 
 const tag = "semanode:test"
