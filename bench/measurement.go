@@ -142,12 +142,14 @@ func (t measurement) measure(ctx context.Context, running peer.Running, variant 
 		run.Entries, run.EntriesUnits = log.entries(), log.cyclesDone()
 	}
 	t.data.Runs = append(t.data.Runs, run)
-	t.logf("%s: %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors", t.describe(variant), result.CyclesPerSecond, result.P50Ms, result.P99Ms, result.Errors)
+	t.logf("%s: %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors", t.describe(variant), result.CyclesPerSecond, result.P50Ms,
+		result.P99Ms, result.Errors)
 	return nil
 }
 
 // observe waits for the warm-up, and then measures the CPU usage and takes the requested profiles.
-func (t measurement) observe(ctx context.Context, running peer.Running, servers []int, variant peer.Variant) (cores report.Cores, err error) {
+func (t measurement) observe(ctx context.Context, running peer.Running, servers []int,
+	variant peer.Variant) (cores report.Cores, err error) {
 	var nodes []string
 	if p, ok := running.(peer.Profiler); ok && t.profile != "" {
 		if nodes, err = p.ProfileAddrs(ctx); err != nil {

@@ -51,7 +51,8 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(usage)
 	only := flags.String("only", "", "systems to measure, from sema,etcd,redis,postgres (default all)")
-	sections := flags.String("workloads", strings.Join(report.Sections(), ","), "sections of the document to measure; the others keep their figures")
+	sections := flags.String("workloads", strings.Join(report.Sections(), ","),
+		"sections of the document to measure; the others keep their figures")
 	cases := flags.String("cases", "", fmt.Sprintf("measure only these cases, and print the results with the CPU time per cycle\n"+
 		"a case is MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v", workload.Modes(), workload.Arrangements()))
 	workers := flags.String("workers", "1,64,256,1024", "worker counts for cycles with a shared client")
@@ -65,13 +66,15 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.failover, "failover", 20, "number of times to kill the leader, and to stop it; 0 skips failover")
 	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader; 0 skips them")
 	rollingOnly := flags.Bool("rolling-only", false, "short for -workloads rolling")
-	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to create or update, with charts and JSON in the same directory; if empty, print to stdout")
+	flags.StringVar(&o.out, "out", "../docs/benchmarks.md",
+		"document to create or update, with charts and JSON in the same directory; if empty, print to stdout")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
 	semaFlags := flags.String("sema-flags", "", "flags to add to semanode serve")
 	flags.StringVar(&o.baseline, "baseline", "", "second semanode binary to compare with, in the headline or in -cases")
 	baselineFlags := flags.String("baseline-flags", "", "flags to add to the baseline's semanode serve")
-	flags.StringVar(&o.profile, "profile", "", "with -cases: directory for CPU profiles of the load generator, Sema's leader and a follower")
+	flags.StringVar(&o.profile, "profile", "",
+		"with -cases: directory for CPU profiles of the load generator, Sema's leader and a follower")
 	flags.BoolVar(&o.single, "single", false, "with -cases: run one node instead of three")
 	flags.BoolVar(&o.pin, "pin", false, "with -cases: pin the leader to half of the CPUs, and everything else to the rest (Linux)")
 	flags.BoolVar(&o.render, "render", false, "regenerate the document from its JSON without measuring")

@@ -30,7 +30,8 @@ func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 					return err
 				}
 				p50[i], p99[i], rate[i] = append(p50[i], r.P50Ms), append(p99[i], r.P99Ms), append(rate[i], r.CyclesPerSecond)
-				b.logf("%d workers with %s locks held: %.0f/s, p50 %.3g ms, p99 %.3g ms", workers, count(fleets[i].holds), r.CyclesPerSecond, r.P50Ms, r.P99Ms)
+				b.logf("%d workers with %s locks held: %.0f/s, p50 %.3g ms, p99 %.3g ms", workers, count(fleets[i].holds),
+					r.CyclesPerSecond, r.P50Ms, r.P99Ms)
 			}
 		}
 		for _, row := range []struct {

@@ -43,7 +43,8 @@ func measure(ctx context.Context, o options, log io.Writer) (_ document, err err
 	if err != nil {
 		return document{}, err
 	}
-	b.document = document{Day: time.Now().UTC().Format(time.DateOnly), Version: about.Version, Machine: host.Describe(dir), Before: before, Holds: o.holds}
+	b.document = document{Day: time.Now().UTC().Format(time.DateOnly), Version: about.Version, Machine: host.Describe(dir),
+		Before: before, Holds: o.holds}
 	b.logf("Sema %s", about.Version)
 	for _, step := range []struct {
 		parts []string // measured by this step

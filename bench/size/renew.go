@@ -42,14 +42,16 @@ const (
 // renewFromOneClient measures one client that renews many locks.
 func (b *bench) renewFromOneClient(ctx context.Context) error {
 	return b.measureRenewals(ctx, renewalLoad{
-		title: fmt.Sprintf("Renewing %s locks from one client", count(b.handles)), locks: b.handles, clients: 1, timeout: sema.DefaultTimeout,
+		title: fmt.Sprintf("Renewing %s locks from one client", count(b.handles)), locks: b.handles, clients: 1,
+		timeout: sema.DefaultTimeout,
 	})
 }
 
 // renewAll measures renewing every lock of the largest cluster every 30 s.
 func (b *bench) renewAll(ctx context.Context) error {
 	return b.measureRenewals(ctx, renewalLoad{
-		title: fmt.Sprintf("Renewing %s locks every %v", count(b.holds), renewInterval), locks: b.holds, clients: renewingClients, timeout: 3 * renewInterval,
+		title: fmt.Sprintf("Renewing %s locks every %v", count(b.holds), renewInterval), locks: b.holds,
+		clients: renewingClients, timeout: 3 * renewInterval,
 	})
 }
 
@@ -224,8 +226,9 @@ func probe(ctx context.Context, f *fleet, d time.Duration) (string, error) {
 	}
 	var p50, p99, most []float64
 	for range probeRounds {
-		out, err := exec.CommandContext(ctx, binary, "bench", "--endpoints", strings.Join(f.Endpoints(), ","), "--output", "json", "--quiet",
-			"--workers", "16", "--rate", strconv.Itoa(probeRate), "--warmup", min(d, time.Second/2).String(), "--duration", max(d, time.Second/2).String()).Output()
+		out, err := exec.CommandContext(ctx, binary, "bench", "--endpoints", strings.Join(f.Endpoints(), ","),
+			"--output", "json", "--quiet", "--workers", "16", "--rate", strconv.Itoa(probeRate),
+			"--warmup", min(d, time.Second/2).String(), "--duration", max(d, time.Second/2).String()).Output()
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			err = fmt.Errorf("%w: %s", err, exit.Stderr)
 		}

@@ -28,7 +28,8 @@ func (b *bench) state(ctx context.Context) error {
 		return err
 	}
 	all := parseBenchmarks(text)
-	stalls := b.table("Apply latency", "ms per entry", "p50", "p99", "max", "during snapshot: p50", "p99", "max", "CPU p50", "max", "CPU during snapshot: p50", "max")
+	stalls := b.table("Apply latency", "ms per entry", "p50", "p99", "max", "during snapshot: p50", "p99", "max", "CPU p50",
+		"max", "CPU during snapshot: p50", "max")
 	sizes := b.table("State machine size", "1,000,000 locks", "memory per lock", "snapshot under load", "snapshot size", "restore")
 	for _, of := range []struct{ clients, title string }{{"1", "one client"}, {"1000000", "client per lock"}} {
 		for _, load := range []struct{ name, title string }{{"touch", "renewals"}, {"cycle", "cycles"}} {
@@ -37,7 +38,8 @@ func (b *bench) state(ctx context.Context) error {
 				return fmt.Errorf("no benchmark of %s of %s clients in:\n%s", load.name, of.clients, text)
 			}
 			row := []string{load.title + ", " + of.title}
-			for _, unit := range []string{"quiet-p50-ms", "quiet-p99-ms", "quiet-max-ms", "snapshot-p50-ms", "snapshot-p99-ms", "snapshot-max-ms",
+			for _, unit := range []string{"quiet-p50-ms", "quiet-p99-ms", "quiet-max-ms",
+				"snapshot-p50-ms", "snapshot-p99-ms", "snapshot-max-ms",
 				"quiet-p50-cpu-ms", "quiet-max-cpu-ms", "snapshot-p50-cpu-ms", "snapshot-max-cpu-ms"} {
 				row = append(row, stat.Figure(m[unit]))
 			}

@@ -33,7 +33,8 @@ const user = 65532
 func main() {
 	tag := flag.String("tag", "semanode:latest", "`NAME:TAG` of the image")
 	load := flag.String("load", "", "`FILE` for \"docker load\", containing only the first binary's image")
-	dir := flag.String("layout", "", "write the images of all binaries to `DIR` as an OCI layout, to push to a registry;\nreplaces an existing layout")
+	dir := flag.String("layout", "",
+		"write the images of all binaries to `DIR` as an OCI layout, to push to a registry;\nreplaces an existing layout")
 	var b build
 	flag.StringVar(&b.version, "version", "", "`VERSION` of the binaries, if it was set at build time")
 	flag.StringVar(&b.commit, "commit", "", "`COMMIT` of the binaries, if it was set at build time")
@@ -140,7 +141,8 @@ func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 	config.Config = v1.Config{
 		User:       fmt.Sprint(user),
 		Entrypoint: []string{"/semanode"},
-		Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/", "SEMANODE_DATA_DIR=/data", "SEMANODE_LISTEN=0.0.0.0",
+		Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/", "SEMANODE_DATA_DIR=/data",
+			"SEMANODE_LISTEN=0.0.0.0",
 			"TMPDIR=/data", "HOME=/data", "USER=semanode"},
 		Cmd:          []string{"help", "container"},
 		Volumes:      map[string]struct{}{"/data": {}},

@@ -80,8 +80,8 @@ func topologies() []topology {
 	}
 }
 
-// TestSpreadAcrossTopologies checks where the real scheduler places the pods in each topology. All objects exist before the
-// scheduler starts, so the result does not depend on the order in which it receives them.
+// TestSpreadAcrossTopologies checks where the real scheduler places the pods in each topology. All objects
+// exist before the scheduler starts, so the result does not depend on the order in which it receives them.
 func TestSpreadAcrossTopologies(t *testing.T) {
 	cluster := startControlPlane(t)
 	cases := topologies()

@@ -29,7 +29,8 @@ const unknown = "unknown"
 // Describe returns the facts about this machine and the file system of dir. Values that it cannot
 // determine are "unknown".
 func Describe(dir string) Facts {
-	f := Facts{CPU: unknown, Cores: runtime.NumCPU(), Kernel: runtime.GOOS, FileSystem: unknown, Go: runtime.Version() + " " + runtime.GOARCH}
+	f := Facts{CPU: unknown, Cores: runtime.NumCPU(), Kernel: runtime.GOOS, FileSystem: unknown,
+		Go: runtime.Version() + " " + runtime.GOARCH}
 	describe(&f, dir)
 	return f
 }

@@ -16,7 +16,8 @@ import (
 type httpLockerFunc func(ctx context.Context, c *httpConn, worker int) (load.Locker, error)
 
 // httpVariant gives each worker its own connection to the leader, or to the same follower.
-func httpVariant(column string, clients workload.Clients, cluster Cluster, endpoints []string, crashed func() error, locker httpLockerFunc) Variant {
+func httpVariant(column string, clients workload.Clients, cluster Cluster, endpoints []string, crashed func() error,
+	locker httpLockerFunc) Variant {
 	return Variant{Column: column, Open: func(ctx context.Context, _ int) (*Access, error) {
 		nodes, err := leaderFirst(ctx, cluster, endpoints)
 		if err != nil {

@@ -55,7 +55,8 @@ func (p *postgres) Find(ctx context.Context) (About, error) {
 	if err != nil {
 		return About{}, err
 	}
-	return About{Name: "PostgreSQL", Version: strings.TrimPrefix(text, "postgres (PostgreSQL) "), Settings: "one server, no replica; fsync and synchronous_commit on; otherwise default, except for the connection limit"}, nil
+	return About{Name: "PostgreSQL", Version: strings.TrimPrefix(text, "postgres (PostgreSQL) "),
+		Settings: "one server, no replica; fsync and synchronous_commit on; otherwise default, except for the connection limit"}, nil
 }
 
 // unprivileged returns a user for the server if this process runs as root, because PostgreSQL does not
@@ -98,7 +99,8 @@ func (p *postgres) Start(ctx context.Context, dir string, _ Options) (Running, e
 	}
 	server, err := proc.Start(proc.Spec{
 		Path: filepath.Join(p.bin, "postgres"), Dir: dir, As: p.as, OnOrphan: syscall.SIGQUIT, Ready: "ready to accept connections",
-		Args: []string{"-D", data, "-c", "listen_addresses=" + host, "-c", "port=" + port, "-c", "unix_socket_directories=", "-c", "logging_collector=off",
+		Args: []string{"-D", data, "-c", "listen_addresses=" + host, "-c", "port=" + port, "-c", "unix_socket_directories=",
+			"-c", "logging_collector=off",
 			"-c", "max_connections=" + strconv.Itoa(p.waiters+poolConnections)},
 	})
 	if err != nil {

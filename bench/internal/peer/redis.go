@@ -42,7 +42,8 @@ func (p *redisPeer) Find(ctx context.Context) (About, error) {
 	if match := regexp.MustCompile(`v=(\S+)`).FindStringSubmatch(text); match != nil {
 		text = match[1]
 	}
-	return About{Name: "Redis", Version: text, Settings: "one process, no replica; appendonly yes, appendfsync always, no snapshots; otherwise default"}, nil
+	return About{Name: "Redis", Version: text,
+		Settings: "one process, no replica; appendonly yes, appendfsync always, no snapshots; otherwise default"}, nil
 }
 
 func (p *redisPeer) Start(ctx context.Context, dir string, opts Options) (Running, error) {
@@ -57,7 +58,8 @@ func (p *redisPeer) Start(ctx context.Context, dir string, opts Options) (Runnin
 		if certs, err = newCertificates(dir); err != nil {
 			return nil, err
 		}
-		listen = []string{"--port", "0", "--tls-port", port, "--tls-cert-file", certs.cert, "--tls-key-file", certs.key, "--tls-ca-cert-file", certs.ca}
+		listen = []string{"--port", "0", "--tls-port", port, "--tls-cert-file", certs.cert, "--tls-key-file", certs.key,
+			"--tls-ca-cert-file", certs.ca}
 	}
 	server, err := proc.Start(proc.Spec{
 		Path: p.path, Dir: dir, Ready: "Ready to accept connections",
@@ -146,7 +148,8 @@ func (r *redisRunning) client(pool int) *redis.Client {
 	})
 }
 
-func (r *redisRunning) open(ctx context.Context, pool int, commands func(*redis.Client) (redis.Cmdable, error), locker redisLockerFunc) (*Access, error) {
+func (r *redisRunning) open(ctx context.Context, pool int, commands func(*redis.Client) (redis.Cmdable, error),
+	locker redisLockerFunc) (*Access, error) {
 	c := r.client(pool)
 	cmds, err := commands(c)
 	var scripts redisScripts

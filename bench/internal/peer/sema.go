@@ -69,7 +69,8 @@ func (s *semaPeer) Find(ctx context.Context) (About, error) {
 
 // revision returns the commit of the repository, or "unknown revision".
 func revision(ctx context.Context, root string) string {
-	text, err := proc.Run(ctx, proc.Spec{Path: "git", Args: []string{"describe", "--always", "--tags", "--dirty=, changed since"}, Dir: root})
+	text, err := proc.Run(ctx,
+		proc.Spec{Path: "git", Args: []string{"describe", "--always", "--tags", "--dirty=, changed since"}, Dir: root})
 	if err != nil {
 		return "unknown revision"
 	}
@@ -105,7 +106,8 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 			return nil, err
 		}
 		r.tls = certs.client
-		flags = slices.Concat(flags, []string{"--tls-cert", certs.cert, "--tls-key", certs.key, "--tls-client-ca", certs.ca, "--peer-tls-ca", certs.ca})
+		flags = slices.Concat(flags, []string{"--tls-cert", certs.cert, "--tls-key", certs.key, "--tls-client-ca", certs.ca,
+			"--peer-tls-ca", certs.ca})
 	}
 	if opts.Profile {
 		r.pprof = freeAddrs(len(ids))

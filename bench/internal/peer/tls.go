@@ -28,7 +28,8 @@ func newCertificates(dir string) (certificates, error) {
 	if err != nil {
 		return certificates{}, err
 	}
-	node, err := ca.Issue(pki.Request{Name: "node", Hosts: []string{"127.0.0.1", "node.sema"}, Server: true, Client: true, From: from, To: to})
+	node, err := ca.Issue(pki.Request{Name: "node", Hosts: []string{"127.0.0.1", "node.sema"}, Server: true, Client: true,
+		From: from, To: to})
 	if err != nil {
 		return certificates{}, err
 	}
@@ -45,5 +46,6 @@ func newCertificates(dir string) (certificates, error) {
 		client: &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}},
 	}
 	c.client.RootCAs.AddCert(ca.Cert)
-	return c, errors.Join(os.WriteFile(c.ca, root.Cert, 0o600), os.WriteFile(c.cert, node.Cert, 0o600), os.WriteFile(c.key, node.Key, 0o600))
+	return c, errors.Join(os.WriteFile(c.ca, root.Cert, 0o600), os.WriteFile(c.cert, node.Cert, 0o600),
+		os.WriteFile(c.key, node.Key, 0o600))
 }

@@ -43,7 +43,8 @@ func (c Chart) SVG() []byte {
 	c = c.placeable()
 	d := drawing{xs: newScale(c.all(func(p Point) []float64 { return []float64{p.X} }), left, width-right, false),
 		ys: newScale(c.all(func(p Point) []float64 { return []float64{p.Y, p.Low, p.High} }), height-bottom, top, true)}
-	d.f(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="img" font-family="system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif" font-size="13">`+"\n", width, height, width, height)
+	d.f(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="img" `+
+		`font-family="system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif" font-size="13">`+"\n", width, height, width, height)
 	d.f("<title>%s</title>\n", escape(c.Title))
 	d.text(left, 26, `font-size="17" font-weight="600"`, c.Title)
 	d.axes(c)
@@ -141,7 +142,8 @@ func (d *drawing) series(s Series, i int) {
 		}
 		fmt.Fprintf(&path, "%s%.1f %.1f", command, x, y)
 		if positive(p.Low) && p.High > p.Low {
-			d.line(x, d.ys.at(p.Low), x, d.ys.at(p.High), fmt.Sprintf(`stroke="%s" stroke-width="%.1f" stroke-opacity="0.45" stroke-linecap="round"`, colour, stroke+3))
+			d.line(x, d.ys.at(p.Low), x, d.ys.at(p.High),
+				fmt.Sprintf(`stroke="%s" stroke-width="%.1f" stroke-opacity="0.45" stroke-linecap="round"`, colour, stroke+3))
 		}
 		d.mark(x, y, i)
 	}

@@ -97,7 +97,8 @@ func (p *Process) WaitReady(ctx context.Context) error {
 	case <-p.out.ready:
 		return nil
 	case <-p.ended:
-		return fmt.Errorf("%s exited (%v) before it was ready; last output:\n%s", filepath.Base(p.spec.Path), p.cmd.ProcessState, p.out.tail())
+		return fmt.Errorf("%s exited (%v) before it was ready; last output:\n%s", filepath.Base(p.spec.Path),
+			p.cmd.ProcessState, p.out.tail())
 	case <-ctx.Done():
 		return fmt.Errorf("%s is not ready: %w; last output:\n%s", filepath.Base(p.spec.Path), context.Cause(ctx), p.out.tail())
 	}

@@ -176,7 +176,8 @@ func (d Data) Permits() string {
 
 // Readers returns the results for a read-write lock.
 func (d Data) Readers() string {
-	return d.byCase(Readers, "read-write grants/s", []string{"writer grants/s"}, func(c cell) []string { return []string{c.sum(written).Text("")} })
+	return d.byCase(Readers, "read-write grants/s", []string{"writer grants/s"},
+		func(c cell) []string { return []string{c.sum(written).Text("")} })
 }
 
 // Handoff returns the results for one lock that all workers wait for.
