@@ -29,10 +29,10 @@ type caller struct {
 }
 
 // dial connects to the client port of a node.
-func dial(t *testing.T, addr string) semav1.SemaClient {
+func dial(t *testing.T, addr string, opts ...grpc.DialOption) semav1.SemaClient {
 	t.Helper()
-	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
+	opts = append(opts, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
+	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)
 	if err != nil {
 		t.Fatal(err)
 	}

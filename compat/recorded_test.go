@@ -5,12 +5,17 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
+	"testing/synctest"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -30,6 +35,7 @@ var recorded = []struct {
 
 // TestRecordedDirectories starts nodes on the data directories of each release.
 func TestRecordedDirectories(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, from := range releases {
 		for _, r := range recorded {
@@ -37,7 +43,7 @@ func TestRecordedDirectories(t *testing.T) {
 				t.Parallel()
 				dir := t.TempDir()
 				unpack(t, filepath.Join(from.testdata, r.name+".tar.gz"), dir)
-				checkDirectory(t, from, dir, r.node, r.name, r.identities)
+				synctest.Test(t, func(t *testing.T) { checkDirectory(t, from, dir, r.node, r.name, r.identities) })
 			})
 		}
 	}
@@ -45,11 +51,12 @@ func TestRecordedDirectories(t *testing.T) {
 
 // TestRecordedBackup restores the backup that each release took of joined-boltdb.
 func TestRecordedBackup(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, from := range releases {
 		t.Run(from.commit, func(t *testing.T) {
 			t.Parallel()
-			checkBackup(t, from)
+			synctest.Test(t, func(t *testing.T) { checkBackup(t, from) })
 		})
 	}
 }
@@ -70,12 +77,18 @@ func checkBackup(t *testing.T, from release) {
 
 // checkDirectory starts a node on a data directory and checks that nothing was lost: locks, queues,
 // tokens, the responses to requests that may be retried, and the owner of each lock.
+//
+// It must run in a synctest bubble. The disk is real, but the network is in memory, so that time is virtual:
+// a resumed waiter would otherwise wait a second for its queue position.
 func checkDirectory(t *testing.T, from release, dir, node, list string, identities bool) {
 	t.Helper()
-	cfg := cluster.Config{ID: node, DataDir: dir, RaftAddr: "127.0.0.1:0", GRPCAddr: "127.0.0.1:0", ElectionTimeout: 50 * time.Millisecond,
-		WaiterGrace: time.Hour} // the waiters may be slow to reconnect
+	network := memnet.New(memnet.Latency{}, 1)
+	t.Cleanup(func() { network.Close() })
+	machine := network.Host("127.0.0.1", new(gate.Gate))
+	cfg := cluster.Config{ID: node, DataDir: dir, RaftAddr: "127.0.0.1:0", GRPCAddr: "127.0.0.1:0", Host: host.Host{Network: machine}}
 	if identities {
 		cfg.AccessFile = "testdata/access.yaml"
+		cfg.InsecureTokens = true // an in-memory connection does not count as loopback
 	}
 	n, err := cluster.Open(t.Context(), cfg)
 	if err != nil {
@@ -87,7 +100,7 @@ func checkDirectory(t *testing.T, from release, dir, node, list string, identiti
 	if err := n.WaitLeader(ctx); err != nil {
 		t.Fatal(err)
 	}
-	c := newCallers(t, dial(t, n.GRPCAddr()))
+	c := newCallers(t, dial(t, n.GRPCAddr(), grpc.WithContextDialer(machine.Dial)))
 
 	var want semav1.ListResponse
 	text, err := os.ReadFile(filepath.Join(from.testdata, list+".json"))
