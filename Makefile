@@ -96,14 +96,14 @@ chaos:
 # Tests the history checks on random histories of correct and faulty services. HISTORIES is the count.
 HISTORIES ?= 20000
 verdicts:
-	go test ./testcluster/history -v -timeout 0 -histories $(HISTORIES)
+	SEMA_LONG=1 go test ./testcluster/history -v -timeout 0 -histories $(HISTORIES)
 
 # Tests power failures, full disks, damaged logs and killed conversions, TIMES each. Requires root.
 TIMES ?= 200
 disk:
 	SEMA_LONG=1 SEMA_REQUIRE_CRASHDISK=1 go test ./cluster -run 'TestPowerCuts|TestFullDisk|TestDamagedTails|TestConvertIsKilled' -v -timeout 0 -parallel 1 \
 		-cuts $(TIMES) -fills $(TIMES) -tails $(TIMES) -kills $(TIMES)
-	go test ./cluster/internal/disklog -v -timeout 0 -runs $(TIMES)
+	SEMA_LONG=1 go test ./cluster/internal/disklog -v -timeout 0 -runs $(TIMES)
 
 # Runs every Go test with the race detector, including those that the CI step leaves out.
 race:

@@ -63,7 +63,7 @@ func documentation(t *testing.T) []string {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
-	return append(pages, "README.md", "CHANGELOG.md", "CONTRIBUTING.md")
+	return append(pages, "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
 }
 
 // headings returns the anchors that GitHub generates for the headings of a page.
