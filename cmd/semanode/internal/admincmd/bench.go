@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -91,12 +90,10 @@ type benchCmd struct {
 func (b *benchCmd) validate() error {
 	var clients, timeoutErr, modeErr error
 	if b.clients < 1 || b.clients > min(max(b.config.Workers, 1), maxBenchClients) {
-		clients = &sema.InvalidError{Field: "clients", Value: strconv.Itoa(b.clients),
-			Limit: fmt.Sprintf("1 to %d, and at most --workers", maxBenchClients)}
+		clients = settings.Invalid("clients", b.clients, "1 to %d, and at most --workers", maxBenchClients)
 	}
 	if b.conn.Timeout <= 0 || b.conn.Timeout > load.MaxDuration {
-		timeoutErr = &sema.InvalidError{Field: "rpc-timeout", Value: b.conn.Timeout.String(),
-			Limit: fmt.Sprintf("more than 0, at most %v", load.MaxDuration)}
+		timeoutErr = settings.Invalid("rpc-timeout", b.conn.Timeout, "more than 0, at most %v", load.MaxDuration)
 	}
 	if terms := b.terms.Terms(); !terms.Exclusive() && (b.config.Mode == load.Poll || b.config.Mode == load.Mixed) {
 		modeErr = settings.Invalid("mode", b.config.Mode,

@@ -145,18 +145,14 @@ func printMembers(p output.Printer, st transport.ClusterStatus) error {
 
 func printRemoved(p output.Printer, id string) error {
 	if p.JSON {
-		return p.Encode(struct {
-			Removed string `json:"removed"`
-		}{id})
+		return p.Encode(map[string]string{"removed": id})
 	}
 	return p.Printf("node %s was removed\n", id)
 }
 
 func printLeader(p output.Printer, id string) error {
 	if p.JSON {
-		return p.Encode(struct {
-			Leader string `json:"leader"`
-		}{id})
+		return p.Encode(map[string]string{"leader": id})
 	}
 	return p.Printf("node %s is the leader\n", id)
 }

@@ -70,7 +70,7 @@ func (s *saveCmd) save(cmd *cobra.Command, path string) error {
 	}
 	take := func(to io.Writer) (backup.Summary, error) {
 		if output.IsTerminal(cmd.ErrOrStderr()) {
-			to = &progressWriter{to: to, progress: cmd.ErrOrStderr(), reported: time.Now()}
+			to = withProgress(to, cmd.ErrOrStderr())
 		}
 		return writeVerified(to, func(to io.Writer) error { return from(cmd, to) })
 	}
@@ -190,21 +190,15 @@ func publish(temporary, path string, force bool) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// progressWriter reports the number of bytes written, once per second.
-type progressWriter struct {
-	to       io.Writer
-	progress io.Writer
-	reported time.Time
-	bytes    int64
-}
-
-// Write implements [io.Writer].
-func (w *progressWriter) Write(p []byte) (int, error) {
-	n, err := w.to.Write(p)
-	w.bytes += int64(n)
-	if time.Since(w.reported) >= time.Second {
-		w.reported = time.Now()
-		fmt.Fprintf(w.progress, "%.1f MiB saved\n", float64(w.bytes)/(1<<20))
-	}
-	return n, err
+// withProgress returns a writer to w that reports the number of bytes written, once per second.
+func withProgress(w, progress io.Writer) io.Writer {
+	total, reported := int64(0), time.Now()
+	return writerFunc(func(p []byte) (int, error) {
+		n, err := w.Write(p)
+		if total += int64(n); time.Since(reported) >= time.Second {
+			reported = time.Now()
+			fmt.Fprintf(progress, "%.1f MiB saved\n", float64(total)/(1<<20))
+		}
+		return n, err
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -116,22 +117,10 @@ func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, source 
 			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: warning: "+warning)
 		}
 	}
-	if leaderOf(st) == nil {
+	if !slices.ContainsFunc(st.Nodes, func(n transport.NodeStatus) bool { return n.Leader }) {
 		return fmt.Errorf("no leader: %d of %d nodes are reachable; queried %s", reachable(st), len(st.Nodes), source)
 	}
 	return nil
-}
-
-// leaderOf returns the leader's status, or nil. A deposed leader may still claim the role, but its term
-// is lower.
-func leaderOf(st transport.ClusterStatus) *transport.NodeStatus {
-	var leader *transport.NodeStatus
-	for i, n := range st.Nodes {
-		if n.Leader && (leader == nil || n.Term > leader.Term) {
-			leader = &st.Nodes[i]
-		}
-	}
-	return leader
 }
 
 // reachable returns how many nodes the queried node could reach.

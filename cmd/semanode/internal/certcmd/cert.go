@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,7 +138,7 @@ The certificate always includes localhost and node.sema. The CA is read from
 		names := []string{transport.NodeName}
 		for _, text := range append(*hosts, "localhost", "127.0.0.1", "::1") {
 			host := hostport.Host(settings.Unquote(text)) // certificates have hosts without ports
-			if net.ParseIP(host) == nil && !isDNSName(host) {
+			if net.ParseIP(host) == nil && (len(host) > 253 || !dnsName.MatchString(host)) {
 				return &sema.InvalidError{Field: "host", Value: text, Limit: "an IP address or a DNS name"}
 			}
 			if !slices.Contains(names, host) {
@@ -173,7 +174,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
-	if !isFileName(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
+	if !fileName.MatchString(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
 		return &sema.InvalidError{Field: "name", Value: r.Name,
 			Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) +
 				", and not ending in -key, which is reserved for key files"}
@@ -217,27 +218,8 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	return nil
 }
 
-// isDNSName reports whether name is valid in a certificate: labels of letters, digits, - and _. The
-// first label may be *.
-func isDNSName(name string) bool {
-	ok := len(name) <= 253
-	for i, label := range strings.Split(name, ".") {
-		if i == 0 && label == "*" {
-			continue
-		}
-		ok = ok && len(label) >= 1 && len(label) <= 63 && label[0] != '-' && label[len(label)-1] != '-'
-		for _, r := range label {
-			ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_')
-		}
-	}
-	return ok
-}
+// dnsName matches a name that is valid in a certificate. The first label may be *.
+var dnsName = regexp.MustCompile(`^(\*|\w([\w-]{0,61}\w)?)(\.\w([\w-]{0,61}\w)?)*$`)
 
-// isFileName reports whether name is valid both as a file name and as the subject of a certificate.
-func isFileName(name string) bool {
-	ok := len(name) >= 1 && len(name) <= 64 && name[0] != '.' && name[0] != '-'
-	for _, r := range name {
-		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-' || r == '@')
-	}
-	return ok
-}
+// fileName matches a name that is valid both for a file and as the subject of a certificate.
+var fileName = regexp.MustCompile(`^[\w@][\w.@-]{0,63}$`)

@@ -48,10 +48,8 @@ func addDebugFlags(cmd *cobra.Command) *debugAddrs {
 // validate returns all errors, joined.
 func (o *debugAddrs) validate() error {
 	var errs []error
-	if o.metricsAddr != "" {
-		if !settings.HasPort(o.metricsAddr) {
-			errs = append(errs, &sema.InvalidError{Field: "metrics-addr", Value: o.metricsAddr, Limit: "HOST:PORT"})
-		}
+	if o.metricsAddr != "" && !settings.HasPort(o.metricsAddr) {
+		errs = append(errs, settings.Invalid("metrics-addr", o.metricsAddr, "HOST:PORT"))
 	}
 	if o.pprofAddr != "" && (!settings.HasPort(o.pprofAddr) || !onLoopback(o.pprofAddr)) {
 		errs = append(errs, &sema.InvalidError{Field: "pprof-addr", Value: o.pprofAddr,
@@ -109,16 +107,7 @@ func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Hand
 	if err != nil {
 		return fmt.Errorf("%s address: %w", what, err)
 	}
-	server := &http.Server{
-		Handler:           h,
-		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      writeTimeout,
-		IdleTimeout:       time.Minute,
-		MaxHeaderBytes:    8 << 10,
-		ErrorLog:          log.New(io.Discard, "", 0), // do not log malformed requests
-		ConnState:         newConnLimit(maxDebugConns).connState,
-	}
+	server := newHTTPServer(h, writeTimeout, maxDebugConns)
 	s.servers = append(s.servers, server)
 	s.wg.Go(func() {
 		if err := server.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
@@ -127,6 +116,20 @@ func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Hand
 	})
 	logger.Info("serving "+what, "addr", lis.Addr().String())
 	return nil
+}
+
+// newHTTPServer returns a server for h with timeouts and a connection limit.
+func newHTTPServer(h http.Handler, writeTimeout time.Duration, maxConns int) *http.Server {
+	return &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    8 << 10,
+		ErrorLog:          log.New(io.Discard, "", 0), // do not log malformed requests
+		ConnState:         newConnLimit(maxConns).connState,
+	}
 }
 
 // pprofHandler serves /debug/pprof/, which net/http/pprof registers only on the default mux.

@@ -34,18 +34,14 @@ type demoCheck struct {
 type demoSlot struct {
 	// Each section reads counter and writes it back incremented, so overlapping sections would lose an
 	// update.
-	counter   *atomic.Int64
+	counter   atomic.Int64
 	running   int
 	lastToken uint64
 }
 
 func newDemoCheck(permits int) *demoCheck {
 	now := time.Now()
-	l := &demoCheck{began: now, lastEnd: now, slots: make([]demoSlot, permits)}
-	for i := range l.slots {
-		l.slots[i].counter = new(atomic.Int64)
-	}
-	return l
+	return &demoCheck{began: now, lastEnd: now, slots: make([]demoSlot, permits)}
 }
 
 // enter records that a section begins in slot with the given fencing token. It returns the slot's
@@ -69,7 +65,7 @@ func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 		l.staleTokens++
 	}
 	in.lastToken, l.lastToken = token, token
-	return in.counter
+	return &in.counter
 }
 
 // exitTimer records that a section ended, and whether it completed.
@@ -114,8 +110,8 @@ func (l *demoCheck) summary(out io.Writer) error {
 	now := time.Now()
 	l.notePause(now)
 	number, after := int64(0), l.done-l.doneBefore
-	for _, slot := range l.slots {
-		number += slot.counter.Load()
+	for i := range l.slots {
+		number += l.slots[i].counter.Load()
 	}
 	when := fmt.Sprintf("%.1fs after the start", l.pauseBegan.Sub(l.began).Seconds())
 	if !l.died.IsZero() && l.pauseBegan.Before(l.died.Add(time.Second)) && l.pauseBegan.Add(l.pause).After(l.died) {

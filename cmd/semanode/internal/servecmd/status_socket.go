@@ -3,8 +3,6 @@ package servecmd
 import (
 	"context"
 	"errors"
-	"io"
-	"log"
 	"net/http"
 	"sync"
 	"time"
@@ -59,16 +57,7 @@ func openStatusSocket(dir string, node func() *cluster.Node, logger hclog.Logger
 		_, _ = w.Write(text) // an error means that the client is gone
 	})
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &statusSocket{dir: dir, log: logger, cancel: cancel, server: &http.Server{
-		Handler:           mux,
-		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      2 * statusTimeout,
-		IdleTimeout:       time.Minute,
-		MaxHeaderBytes:    8 << 10,
-		ErrorLog:          log.New(io.Discard, "", 0),
-		ConnState:         newConnLimit(maxStatusConns).connState,
-	}}
+	s := &statusSocket{dir: dir, log: logger, cancel: cancel, server: newHTTPServer(mux, 2*statusTimeout, maxStatusConns)}
 	_ = s.listen() // nodeOpened reports a persistent failure
 	s.wg.Go(func() {
 		again := time.NewTicker(statusSocketRetry)
