@@ -1,4 +1,4 @@
-"""What tests start with: real nodes, shared between tests, and whole again after each."""
+"""Shared fixtures. The clusters of real nodes last for the whole session and are healed after each test."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from semanode import Client
 
 @pytest.fixture(scope="session")
 def semanode(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The program: $SEMANODE, or else built from this checkout."""
+    """The semanode binary: $SEMANODE if it is set, otherwise a build of this checkout."""
     if given := os.environ.get("SEMANODE"):
         return Path(given).absolute()
     binary = tmp_path_factory.mktemp("bin") / "semanode"
@@ -41,21 +41,21 @@ def _tls_nodes(semanode: Path) -> Iterator[Nodes]:
 
 @pytest.fixture
 def cluster(_plain_nodes: Nodes) -> Iterator[Nodes]:
-    """Three nodes without TLS. What earlier tests hold may still be held: use `name`."""
+    """Three nodes without TLS. Locks of earlier tests may still be held, so use the `name` fixture."""
     yield _plain_nodes
     _plain_nodes.heal()
 
 
 @pytest.fixture
 def tls_cluster(_tls_nodes: Nodes) -> Iterator[Nodes]:
-    """Three nodes that want to know who asks, by certificate or by token."""
+    """Three nodes with TLS that require a client certificate or an access token."""
     yield _tls_nodes
     _tls_nodes.heal()
 
 
 @pytest.fixture
 def name(request: pytest.FixtureRequest) -> str:
-    """A semaphore that no other test uses."""
+    """A lock name that no other test uses."""
     return str(request.node.nodeid)
 
 

@@ -1,4 +1,4 @@
-"""Three real nodes on this machine, which tests may kill, pause and start again."""
+"""A local cluster of three real nodes, which tests can kill, pause and restart."""
 
 from __future__ import annotations
 
@@ -19,27 +19,27 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-PATIENCE = 60  # seconds for a machine that has a lot to do
+PATIENCE = 60  # seconds; generous because the machine may be busy
 
 
 class Nodes:
-    """A cluster of the nodes n1, n2 and n3, with a directory that is removed at the end."""
+    """A cluster of the nodes n1, n2 and n3, in a temporary directory that `close` removes."""
 
     def __init__(self, binary: Path, *, tls: bool = False) -> None:
         self.binary, self.directory = binary, Path(tempfile.mkdtemp(prefix="semanode-"))
         ports = iter(free_ports(6))
         self._raft = {id: f"127.0.0.1:{next(ports)}" for id in ("n1", "n2", "n3")}
         self.addresses = {id: f"127.0.0.1:{next(ports)}" for id in self._raft}
-        """Where each node listens for clients."""
+        """The client address of each node."""
         self.endpoints = [f"{'https' if tls else 'http'}://{address}" for address in self.addresses.values()]
         self.tls: dict[str, str] = {}
-        """The arguments `ca`, `cert` and `key` of a client that may do everything. Empty without TLS."""
+        """The arguments `ca`, `cert` and `key` of a client with all permissions. Empty without TLS."""
         self.token_file = ""
-        """With TLS: the access token of a client that may acquire what begins with "billing/", and nothing else."""
+        """With TLS: the access token of a client that may only use names that begin with "billing/"."""
         self._flags: list[str] = []
         if tls:
             self._make_certificates()
-        # The nodes are in the process group of this shell, which ends them when the tests have ended, however.
+        # The nodes join the process group of this shell, which kills them when the test process exits for any reason.
         end = 'read -r _; rm -rf "$0"; kill -KILL 0'
         self._group = subprocess.Popen(["sh", "-c", end, self.directory], stdin=subprocess.PIPE, process_group=0)
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
@@ -53,7 +53,7 @@ class Nodes:
             raise
 
     def close(self) -> None:
-        """End all nodes at once."""
+        """Kill all nodes and remove their data."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self._group.pid, signal.SIGKILL)
         for process in (self._group, *self._processes.values()):
@@ -63,29 +63,29 @@ class Nodes:
         shutil.rmtree(self.directory)
 
     def kill(self, id: str) -> None:
-        """End a node with SIGKILL. `restart` lets it come back with its data."""
+        """Kill a node with SIGKILL. Its data is kept for `restart`."""
         self._processes[id].kill()
         self._processes[id].wait()
         self._paused.discard(id)
 
     def restart(self, id: str) -> None:
-        """Start a node again, after killing it if it runs, and wait until it knows the leader."""
+        """Kill a node if it is running, start it again, and wait until it reports a leader."""
         self.kill(id)
         self._start(id)
         self._wait_for_leader([id])
 
     def pause(self, id: str) -> None:
-        """Stop a node, so that its connections stay open and nothing answers."""
+        """Pause a node with SIGSTOP. Its connections stay open, but it does not respond."""
         self._processes[id].send_signal(signal.SIGSTOP)
         self._paused.add(id)
 
     def resume(self, id: str) -> None:
-        """Let a paused node go on."""
+        """Resume a paused node."""
         self._processes[id].send_signal(signal.SIGCONT)
         self._paused.discard(id)
 
     def heal(self) -> None:
-        """Let all nodes run, and wait until each knows the leader."""
+        """Resume or restart all nodes, and wait until they agree on a leader."""
         for id in self.addresses:
             self.resume(id)
             if self._processes[id].poll() is not None:
@@ -93,11 +93,11 @@ class Nodes:
         self._wait_for_leader(self.addresses)
 
     def leader(self) -> str:
-        """Return the id of the node that leads, as the nodes say that answer."""
+        """Wait until a running node reports that it is the leader, and return its ID."""
         return self._wait_for_leader([])
 
     def request(self, id: str, path: str, body: object = None) -> Any:
-        """Ask one node, past the client under test, and return its answer whatever its status is."""
+        """Send a request to one node without the client under test. Return the JSON response, even for an error."""
         data = None if body is None else json.dumps(body).encode()
         context = None
         if self.tls:
@@ -115,7 +115,7 @@ class Nodes:
                 return json.load(refusal)
 
     def run(self, *arguments: str, environment: Mapping[str, str] | None = None) -> str:
-        """Run `semanode` with these arguments, and return what it writes."""
+        """Run `semanode` with these arguments, and return its combined output."""
         done = subprocess.run(
             [self.binary, *arguments], env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         )
@@ -138,7 +138,7 @@ class Nodes:
             )
 
     def _wait_for_leader(self, ids: Iterable[str]) -> str:
-        """Wait until one node says that it leads, and all of these say that it does."""
+        """Wait until a node reports that it is the leader and all nodes in `ids` agree. Return its ID."""
         end = time.monotonic() + PATIENCE
         while time.monotonic() < end:
             said = {id: self._leader_by(id) for id in self.addresses if self._answers(id)}
@@ -147,7 +147,7 @@ class Nodes:
                     return leader
             time.sleep(0.02)
         logs = "\n".join(file.read_text()[-2000:] for file in sorted(self.directory.glob("*.log")))
-        raise TimeoutError(f"no leader that {', '.join(ids) or 'any node'} knows: {said}\n{logs}")
+        raise TimeoutError(f"no agreed leader reported by {', '.join(ids) or 'any node'}: {said}\n{logs}")
 
     def _answers(self, id: str) -> bool:
         return id not in self._paused and self._processes[id].poll() is None
@@ -178,7 +178,7 @@ class Nodes:
             ],
         }
         (files / "access.yaml").write_text(json.dumps(access))  # JSON is YAML
-        os.utime(files / "access.yaml", (0, 0))  # a node waits for seconds if somebody may still be writing it
+        os.utime(files / "access.yaml", (0, 0))  # a node waits for seconds before it loads a newly modified file
         self.tls = {"ca": str(files / "ca.pem"), "cert": str(files / "jobs.pem"), "key": str(files / "jobs-key.pem")}
         self._flags = ["--tls-cert", str(files / "node.pem"), "--tls-key", str(files / "node-key.pem")]
         self._flags += ["--tls-client-ca", self.tls["ca"], "--peer-tls-ca", self.tls["ca"]]
@@ -186,7 +186,7 @@ class Nodes:
 
 
 def free_ports(count: int) -> list[int]:
-    """Return ports on which nobody listens, and from which no system lets connections begin."""
+    """Return unused ports below the ephemeral range, so that no outgoing connection can take them."""
     with contextlib.ExitStack() as taken:
         ports: list[int] = []
         while len(ports) < count:

@@ -1,4 +1,4 @@
-"""Servers that send what a test says."""
+"""Servers that send scripted responses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 class Server:
-    """A server that handles each connection as a script says, and counts them."""
+    """A TCP server that runs a script for each connection and counts the connections."""
 
     def __init__(self, script: Script) -> None:
         self._script = script
@@ -41,7 +41,7 @@ class Server:
         self._tasks.append(asyncio.create_task(self._serve(reader, writer)))
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with suppress(EOFError, OSError):  # the client has gone
+        with suppress(EOFError, OSError):  # the client has disconnected
             await self._script(reader, writer)
         with suppress(OSError):
             writer.close()
@@ -49,7 +49,7 @@ class Server:
 
 
 def answering(*answers: bytes, then_close: bool = False) -> Script:
-    """Answer one request after the other, each with the next text, and at last keep the connection or close it."""
+    """Return a script that sends one response per request, in order, and then keeps or closes the connection."""
 
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         for answer in answers:
@@ -63,10 +63,10 @@ def answering(*answers: bytes, then_close: bool = False) -> Script:
 
 
 class ScriptedNode(Server):
-    """A node whose answers a test makes up. It keeps what it was asked."""
+    """A fake node that sends scripted responses and records the requests."""
 
     def __init__(self, *answers: tuple[int, object] | None) -> None:
-        """Each answer is a status and its JSON, or None to hang up without one. The last one is repeated."""
+        """Each response is a status and a body, or None to close the connection. The last one is repeated."""
         super().__init__(self._answer)
         self._answers = list(answers)
         self.asked: list[Any] = []

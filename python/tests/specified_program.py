@@ -1,4 +1,4 @@
-"""A program as somebody wrote it for the specification, with an enum of its own. Only `connect` was changed for Sema."""
+"""A program written against the specification, with its own status enum. Only `connect` is specific to Sema."""
 
 from __future__ import annotations
 
@@ -34,14 +34,14 @@ def connect(endpoints: list[str]) -> semanode.SemaphoreService:
 
 
 class Job:
-    """Runs on several hosts, of which one works at a time."""
+    """A job that is deployed on several hosts and must run on only one at a time."""
 
     def __init__(self, service: semanode.SemaphoreService, name: str, host: str) -> None:
         self.service, self.name, self.host = service, name, host
         self.log: list[str] = []
 
     async def step(self, timeout: timedelta = MINUTE) -> bool:
-        """Acquire by hand, and release by name."""
+        """Acquire, renew and release with explicit calls. Return False if another owner holds the semaphore."""
         info = await self.service.acquire_semaphore_async(self.name, self.host, timeout)
         while info.status in AGAIN:
             self.log.append(TEXTS[info.status])
@@ -65,7 +65,7 @@ class Job:
         return len(self.log)
 
     async def isolated(self, notify: Callable[[str], None] | None = None) -> int:
-        """Let the service do all of it."""
+        """Run the work through `isolate_work_async`, with positional and with keyword arguments."""
         counted: int = await self.service.isolate_work_async(self.name, self.host, MINUTE, self.count, notify)
         again: int = await self.service.isolate_work_async(
             semaphore_name=self.name,

@@ -1,4 +1,4 @@
-"""Types as programs for the specification write them. It is enough that mypy accepts this file."""
+"""Type annotations that programs written against the specification use. This file is only checked by mypy."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class SemaphoreInfo:
 
 
 class Acquires(Protocol):
-    """Where even the info is the program's own, one cast is enough."""
+    """A program that also defines its own SemaphoreInfo needs only one cast."""
 
     async def acquire_semaphore_async(self, name: str, owner: str, timeout: timedelta) -> SemaphoreInfo: ...
 

@@ -33,7 +33,7 @@ async def no_fault(_: str) -> None:
 
 
 class Network(Memory):
-    """An in-memory cluster behind a network that can fail. Each fault gets the name of the call."""
+    """An in-memory cluster behind a network that can fail. Each fault is called with the operation's name."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -88,7 +88,7 @@ def cut(*calls: str) -> Fault:
 
 
 def once(error: Exception) -> Fault:
-    """Return a fault of the first acquire."""
+    """Return a fault that makes only the first acquire raise `error`."""
     left = [error]
 
     async def fail(call: str) -> None:
@@ -122,7 +122,7 @@ def held_elsewhere(client: semanode.Client, name: str, **options: Any) -> semano
 
 
 class Pauses:
-    """Measures how long this process does not run, as happens on a busy machine."""
+    """Measures the longest scheduling pause of this process, which can be long on a busy machine."""
 
     def __init__(self) -> None:
         self.longest = 0.0

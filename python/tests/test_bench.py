@@ -1,4 +1,4 @@
-"""The benchmark runs to its end. How fast the clients are is not checked here."""
+"""A smoke test of the benchmark. It does not check the speed of the clients."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""The package is installed as users do it, without a package index."""
+"""Builds the package and installs it with pip, without a package index."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def run(tmp_path: Path) -> Run:
 def test_pip_installs_it(run: Run, tmp_path: Path) -> None:
     venv.create(tmp_path / "venv")
     python = tmp_path / "venv/bin/python"
-    pip = (sys.executable, "-m", "pip", "--python", python)  # quicker than one of its own
+    pip = (sys.executable, "-m", "pip", "--python", python)  # faster than installing pip into the venv
     where = (python, "-c", "import semanode; print(semanode.__file__)")
 
     run(*pip, "install", "--editable", PACKAGE)
     assert run(*where).strip() == str(PACKAGE / "semanode/__init__.py")
 
-    # Now from an archive of the source, as from a repository, in place of the other.
+    # Replace the editable install with a regular one, built from the source distribution.
     source = tmp_path / build_backend.build_sdist(str(tmp_path))
     run(*pip, "install", "--force-reinstall", source)
     installed = Path(run(*where).strip())

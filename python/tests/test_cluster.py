@@ -1,4 +1,4 @@
-"""The cluster over HTTP, against real nodes, and against servers that say what no real node says."""
+"""The HTTP backend, against real nodes and against scripted nodes that send unusual responses."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def connect(*args: Any, **options: Any) -> Cluster:
 
 
 class Caller:
-    """Somebody who acquires through one cluster, and numbers the attempts."""
+    """Acquires locks through one backend, with its own client ID and attempt numbers."""
 
     def __init__(self, backend: Cluster) -> None:
         self.backend = backend
@@ -163,7 +163,7 @@ async def test_leader_is_killed(caller: Caller, cluster: Nodes, name: str) -> No
 
 @pytest.mark.parametrize("leads", [True, False])
 async def test_node_hangs_where_somebody_waits(cluster: Nodes, name: str, leads: bool) -> None:
-    """The place in line is kept, so whoever came later does not get it."""
+    """The waiter fails over and keeps its queue position, so a later waiter cannot overtake it."""
     leader = cluster.leader()
     hangs = leader if leads else next(id for id in cluster.addresses if id != leader)
     others = [cluster.addresses[id] for id in cluster.addresses if id != hangs]
@@ -222,7 +222,7 @@ async def test_watch_goes_on_at_another_node(caller: Caller, cluster: Nodes, nam
         cluster.kill(node)
         again = await anext(changes)
         assert again.restart and again.synced
-        while not again.semaphores:  # another node may learn only from the next leader what was the last that was done
+        while not again.semaphores:  # the new node may apply the last commit only after the next election
             again = await anext(changes)
         assert again.semaphores == first.semaphores
         await caller.backend.release(name, hold.token)
@@ -258,7 +258,7 @@ async def test_tls(tls_cluster: Nodes, name: str) -> None:
     await backend.close()
 
 
-# What follows has answers that real nodes seldom give.
+# Responses that are hard to provoke from real nodes.
 
 GRANTED = (
     200,
@@ -293,7 +293,7 @@ async def test_acquire_is_repeated_at_the_next_node(first: tuple[int, object] | 
 
 
 async def test_acquire_that_waits_keeps_its_place() -> None:
-    """A node that stops says that it has changed nothing, but the place in line is there."""
+    """CLOSED normally means that the request had no effect, but a waiter may already be in the queue."""
     async with ScriptedNode(error(503, "CLOSED")) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         await caller.hold("x", wait=timedelta(seconds=20))
@@ -344,7 +344,7 @@ async def test_refusal_after_a_lost_answer_does_not_say_that_nothing_was_done() 
 
 
 async def test_old_connection_is_not_the_fault_of_the_node() -> None:
-    """It is closed with the second request, so the same node is asked again."""
+    """The node closes the reused connection on the second request. That is no reason to fail over."""
     async with ScriptedNode(GRANTED, None, (200, {**GRANTED[1], "token": "8"})) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         await caller.hold("x")
@@ -354,7 +354,7 @@ async def test_old_connection_is_not_the_fault_of_the_node() -> None:
 
 
 async def test_watch_that_ends_at_once_again_and_again() -> None:
-    """Each connection tells everything, so there are pauses between them."""
+    """Each new connection resends the whole state, so the client must pause between them."""
     change = b'data: {"restart": true, "synced": true}\n\n'
     async with ScriptedNode((200, change)) as node:
         backend = connect([node.address])
@@ -451,7 +451,7 @@ def test_http_and_certificates(tls_cluster: Nodes, monkeypatch: pytest.MonkeyPat
 async def test_settings_come_from_the_environment(
     tls_cluster: Nodes, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """They are those of `semanode`, which speaks TLS if there is a CA."""
+    """The client reads the same variables as the CLI and, like the CLI, uses TLS if a CA is set."""
     monkeypatch.setenv("SEMANODE_ENDPOINTS", ", ".join(tls_cluster.addresses.values()))
     monkeypatch.setenv("SEMANODE_TLS_CA", f'"{tls_cluster.tls["ca"]}"')
     monkeypatch.setenv("SEMANODE_TLS_CERT", "")
@@ -470,7 +470,7 @@ async def test_token_file_is_read_again(tmp_path: Path) -> None:
         backend = connect([node.address], token_file=file)
         for content, shown in [(first, first), (second, second), (second[:20], second), ("", second), (first, first)]:
             file.write_text(content)
-            os.utime(file, ns=(0, len(node.asked)))  # the clock of a file system may be too coarse for this test
+            os.utime(file, ns=(0, len(node.asked)))  # file system timestamps may be too coarse for this test
             await backend.renew("x", 7)
             assert f"Authorization: Bearer {shown}\r\n" in node.asked[-1]["head"]
         await backend.close()
@@ -486,7 +486,7 @@ def test_certificates_are_read_again(tls_cluster: Nodes, tmp_path: Path) -> None
     os.utime(files["cert"], ns=(1, 1))
     second = context()
     assert second is not first
-    files["key"].write_text("half a k")  # somebody is writing it
+    files["key"].write_text("half a k")  # simulates a partly written file
     assert context() is second
 
 

@@ -1,4 +1,4 @@
-"""What locks can rely on, whoever keeps the semaphores: the cluster in memory gives the answers of real nodes."""
+"""The contract of a Backend. Every test runs against both the in-memory cluster and real nodes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NO_WAIT, SOON, PATIENT = timedelta(), timedelta(seconds=1), timedelta(seconds=60
 
 
 class Caller:
-    """Somebody who acquires, under an owner of its own."""
+    """Acquires locks with its own owner, client ID and attempt numbers."""
 
     def __init__(self, backend: Backend, name: str, owner: str) -> None:
         self.backend, self.name, self.owner = backend, name, owner
@@ -51,12 +51,12 @@ class Caller:
         return await self.backend.acquire(request, attempt, wait.total_seconds())
 
     async def hold(self, terms: Terms = LOCK, *, timeout: timedelta = LONG, name: str = "") -> int:
-        """Acquire what is free, and return the token."""
+        """Acquire a lock that must be available, and return its token."""
         return token_of(await self.acquire(terms, timeout=timeout, name=name))
 
     async def try_until_free(self) -> Outcome:
-        """Try again and again while somebody else holds."""
-        return await until("nobody holds", self.acquire, _is_decided)
+        """Retry while another owner holds the lock, and return the first other outcome."""
+        return await until("the lock is no longer held", self.acquire, _is_decided)
 
 
 def _is_decided(outcome: Outcome) -> bool:
@@ -69,12 +69,12 @@ def token_of(outcome: Outcome) -> int:
 
 
 async def until(what: str, look: Callable[[], Coroutine[Any, Any, T]], right: Callable[[T], bool]) -> T:
-    """Look again and again until it is right."""
+    """Poll until the result satisfies the condition, and return that result."""
     for _ in range(1000):
         if right(seen := await look()):
             return seen
         await asyncio.sleep(0.02)
-    pytest.fail(f"{what}: not yet, but {seen}")
+    pytest.fail(f"timed out waiting for: {what}; last result: {seen}")
 
 
 @pytest.fixture(params=["memory", "nodes"])
@@ -97,14 +97,14 @@ def ben(backend: Backend, name: str) -> Caller:
 
 
 async def waits(caller: Caller, terms: Terms = LOCK, attempt: Attempt | None = None) -> asyncio.Task[Outcome]:
-    """Let somebody wait, and return when that one stands in line."""
+    """Start a waiting acquire, and return its task once the waiter is in the queue."""
 
     async def places() -> int:
         return [w.owner for w in (await caller.backend.get(caller.name, 100)).line].count(caller.owner)
 
     before = await places()
     task = asyncio.create_task(caller.acquire(terms, wait=PATIENT, attempt=attempt))
-    await until(f"{caller.owner} stands in line", places, lambda now: now > before)
+    await until(f"{caller.owner} is in the queue", places, lambda now: now > before)
     return task
 
 
@@ -117,7 +117,7 @@ async def test_one_holds(backend: Backend, anna: Caller, ben: Caller) -> None:
     assert hold.created_at and hold.expires_at and hold.created_at.utcoffset() == timedelta()
     assert abs(hold.expires_at - hold.created_at - LONG) < timedelta(seconds=1)
 
-    for who in (ben, anna):  # there is no re-entrance
+    for who in (ben, anna):  # locks are not reentrant
         refused = await who.acquire()
         assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold and refused.waiting == 0
         assert (refused.hold.token, refused.hold.owner, refused.hold.timeout) == (token, "anna", LONG)
@@ -145,7 +145,7 @@ async def test_what_has_ended(backend: Backend, anna: Caller, ben: Caller) -> No
 async def test_an_overdue_hold_ends_when_somebody_wants_it(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold(timeout=SHORT)
     await asyncio.sleep(2 * SHORT.total_seconds())
-    hold = await backend.renew(anna.name, token)  # nobody has asked for it
+    hold = await backend.renew(anna.name, token)  # expired, but not reclaimed yet
     assert hold.expires_at and hold.token == token
 
     outcome = await ben.try_until_free()
@@ -202,7 +202,7 @@ async def test_touching_starts_the_timeout_again(backend: Backend, anna: Caller)
     async def touch() -> datetime | None:
         return (await backend.renew(anna.name, token)).expires_at
 
-    await until("a later end", touch, lambda end: end is not None and end > last)
+    await until("a later expiry", touch, lambda end: end is not None and end > last)
 
 
 async def test_an_attempt_has_its_effect_once(backend: Backend, anna: Caller, ben: Caller) -> None:
@@ -265,9 +265,9 @@ async def test_a_place_in_line_is_kept_between_two_calls(backend: Backend, anna:
 
 
 async def test_a_wait_whose_answer_was_lost_is_answered_in_time(anna: Caller, ben: Caller) -> None:
-    """It learns who holds, as if it had not been sent before."""
+    """The retry reports the holder, as a first request would."""
     token, attempt = await anna.hold(), replace(ben.attempt(), retry=True)
-    async with asyncio.timeout(9):  # less than a call without an answer takes
+    async with asyncio.timeout(9):  # below the time limit of a call that gets no response
         refused = await ben.acquire(wait=SOON, attempt=attempt)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold and refused.hold.token == token
 
@@ -299,7 +299,7 @@ async def test_permits_and_slots(backend: Backend, anna: Caller) -> None:
     assert (first.slots, second.slots) == ((0, 1), (2,))
     assert (first.fence, second.fence) == (str(first.token), f"{second.token},{first.token}")
     assert (await backend.get(anna.name, 0)).holding == 2
-    assert (await anna.acquire(Terms(permits=10))).status is Status.OWNED_BY_SOMEONE_ELSE  # the strictest counts
+    assert (await anna.acquire(Terms(permits=10))).status is Status.OWNED_BY_SOMEONE_ELSE  # the smallest limit applies
     await backend.release(anna.name, first.token)
     third = (await anna.acquire(three)).hold
     assert third and third.slots == (0,) and third.terms == three

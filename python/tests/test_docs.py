@@ -34,7 +34,7 @@ print(answer.status_code, answer.json())
 
 
 def programs() -> Iterator[tuple[str, str]]:
-    """Return the complete programs, each with its heading."""
+    """Yield the heading and text of each complete program."""
     text = (CHECKOUT / "docs/python.md").read_text("utf-8")
     for heading, section in re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", text, re.M | re.S):
         for program in re.findall(r"^```python\n(.*?)^```", section, re.M | re.S):

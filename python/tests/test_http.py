@@ -1,4 +1,4 @@
-"""The HTTP client, against servers that send what a test says."""
+"""The HTTP client, against scripted servers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a lock promises, each by a test that shows how it would be broken."""
+"""The guarantees of Lock. Each test sets up a situation that could violate one of them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from semanode._attempts import MAX_OPEN, Attempts
 
 
 async def test_told_before_anybody_else_can_hold(network: Network, client: semanode.Client) -> None:
-    """Its answer was slow, and then it cannot touch: the time counts from before the request was sent."""
+    """The grant arrives late and renewals fail. The lease must count from before the request was sent."""
 
     async def slow(call: str) -> None:
         if call == "acquire":
@@ -58,7 +58,7 @@ async def test_told_before_anybody_else_can_hold(network: Network, client: seman
 
 
 async def test_told_before_real_nodes_let_anybody_else_hold(cluster: Nodes, name: str) -> None:
-    """Its only node stops, and another client waits at the others."""
+    """The holder's only node is paused while another client waits at the other nodes."""
     cut_off = next(id for id in cluster.addresses if id != cluster.leader())
     client = semanode.Client(cluster.addresses[cut_off])
     other = semanode.Client([address for id, address in cluster.addresses.items() if id != cut_off])
@@ -86,13 +86,13 @@ async def test_told_before_real_nodes_let_anybody_else_hold(cluster: Nodes, name
 
 
 def test_after_a_pause_the_first_question_says_lost() -> None:
-    """Even before any other thread has run: this process asks at once, and lets no other thread run."""
+    """`check` must not depend on the I/O thread, so the child process keeps all other threads from running."""
     script = """
         sys.setswitchinterval(1000)
         with client.lock("a", timeout=1) as lock:
             now = last = time.monotonic()
             print("held", flush=True)
-            while now < last + 1:  # on a busy machine it is paused for shorter times, too
+            while now < last + 1:  # ignore the shorter pauses of a busy machine
                 last, now = now, time.monotonic()
             try:
                 lock.check()
@@ -103,18 +103,18 @@ def test_after_a_pause_the_first_question_says_lost() -> None:
     with started(script) as child:
         assert child.stdout and child.stdout.readline() == "held\n"
         child.send_signal(signal.SIGSTOP)
-        time.sleep(1.1)  # the timeout
+        time.sleep(1.1)  # longer than the TTL
         child.send_signal(signal.SIGCONT)
         assert child.stdout.readline() == "lost\n"
 
 
 def test_a_late_answer_does_not_revive_it(network: Network, client: semanode.Client) -> None:
-    """The background thread is stopped while it touches, as by a call that keeps the interpreter's lock."""
+    """The I/O thread stalls during a renewal, as it would if another thread kept the GIL."""
     touched = threading.Event()
 
     async def stop(call: str) -> None:
         if call == "renew" and not touched.is_set():
-            time.sleep(0.8)  # noqa: ASYNC251, that is the point
+            time.sleep(0.8)  # noqa: ASYNC251, blocks on purpose
             touched.set()
 
     with suppress(semanode.LockLost), client.lock("a", timeout=0.6) as lock:
@@ -123,17 +123,17 @@ def test_a_late_answer_does_not_revive_it(network: Network, client: semanode.Cli
         with pytest.raises(semanode.LockLost):
             lock.check()
         assert touched.wait(PATIENCE)
-        client.get("a").result()  # the thread has done what it had to do
+        client.get("a").result()  # the I/O thread has now processed the late response
         with pytest.raises(semanode.LockLost):
             lock.check()
 
 
 async def test_a_suspension_of_the_machine_counts(client: semanode.Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Timers stand still meanwhile, so nobody may rely on one for the whole time that is left."""
+    """Timers stop while the machine is suspended, so the client must not use one timer for the whole lease."""
     now = _clock.now
     with pytest.raises(semanode.LockLost):
         async with client.lock("a", timeout=3600):
-            await client.get("a")  # the background thread has gone to sleep
+            await client.get("a")  # the I/O thread is now idle
             monkeypatch.setattr(_clock, "now", lambda: now() + 3600)
             async with asyncio.timeout(PATIENCE):
                 await asyncio.sleep(3600)
@@ -141,7 +141,7 @@ async def test_a_suspension_of_the_machine_counts(client: semanode.Client, monke
 
 async def test_renewed_while_the_event_loop_is_blocked(network: Network, client: semanode.Client) -> None:
     async with client.lock("a", timeout=0.6) as lock:
-        time.sleep(1)  # noqa: ASYNC251, that is the point
+        time.sleep(1)  # noqa: ASYNC251, blocks on purpose
         lock.check()
         busy_until = time.monotonic() + 1
         while time.monotonic() < busy_until:
@@ -159,13 +159,13 @@ async def test_renewed_when_the_leader_is_gone(cluster: Nodes, name: str, fault:
     async with client.lock(name, timeout=9) as lock:
         fault(cluster, cluster.leader())
         before = lock.hold.expires_at
-        await eventually(lambda: lock.hold.expires_at != before, "it is renewed")
+        await eventually(lambda: lock.hold.expires_at != before, "the lock is renewed")
         lock.check()
     await client.close()
 
 
 async def test_after_a_wait_the_whole_timeout_is_left(client: semanode.Client) -> None:
-    """It was granted while the answer was on its way, or the place was kept: it counts from a touch."""
+    """The grant may have happened at any time during the wait, so the client renews it before the block begins."""
     async with client.lock("a"):
         waiting = asyncio.create_task(anext(hold(client, "a", timeout=0.6)))
         await asyncio.sleep(1)
@@ -177,7 +177,7 @@ async def hold(client: semanode.Client, name: str, **options: Any) -> Any:
         yield lock
 
 
-# The block.
+# Leaving a block.
 
 
 async def test_the_block_is_cancelled_when_the_hold_is_lost(network: Network, client: semanode.Client) -> None:
@@ -188,11 +188,11 @@ async def test_the_block_is_cancelled_when_the_hold_is_lost(network: Network, cl
     assert lost.value.name == "report"
     task = asyncio.current_task()
     assert task and task.cancelling() == 0
-    await asyncio.sleep(0)  # nothing is left of the cancellation
+    await asyncio.sleep(0)  # raises if a cancellation is still pending
 
 
 async def test_a_cancellation_from_outside_stays_one(network: Network, client: semanode.Client) -> None:
-    """Also if the hold is lost at the same time."""
+    """The task ends with CancelledError even if the lock is lost at the same time."""
     for lose in (False, True):
         inside = asyncio.Event()
 
@@ -204,7 +204,7 @@ async def test_a_cancellation_from_outside_stays_one(network: Network, client: s
                 try:
                     await asyncio.sleep(PATIENCE)
                 except asyncio.CancelledError:
-                    await asyncio.sleep(0 if not lose else PATIENCE)  # the other one comes, too
+                    await asyncio.sleep(0 if not lose else PATIENCE)  # wait for the second cancellation
                     raise
 
         task = asyncio.create_task(work())
@@ -241,7 +241,7 @@ def test_a_loss_that_nobody_asked_for_is_told_at_the_end(network: Network, clien
         pass
 
 
-# Acquires that nobody waits for any more, and answers that are lost.
+# Cancelled acquires and lost responses.
 
 
 async def test_cancelled_acquires_leave_nothing_behind(network: Network, client: semanode.Client) -> None:
@@ -271,13 +271,13 @@ async def test_cancelled_acquires_leave_nothing_behind(network: Network, client:
         task.cancel()
     await asyncio.gather(*tasks, return_exceptions=True)
     assert [name for name in set(names) if not network.free(name)] == []
-    assert 0 < held < len(names), "some were cancelled, and some were not"
+    assert 0 < held < len(names), "want both cancelled and completed acquires"
 
 
 async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, name: str) -> None:
-    """Each is cancelled at a random moment between its beginning and some time after its grant.
+    """Each acquire is cancelled at a random time between its start and shortly after its grant.
 
-    With CANCELLED=1000 in the environment it does so a thousand times.
+    The environment variable CANCELLED sets the number of acquires. The default is 100.
     """
     count, client = int(os.environ.get("CANCELLED", 100)), semanode.Client(cluster.endpoints)
     seed = random.randrange(1 << 32)
@@ -286,7 +286,7 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
     async def acquire(number: int) -> None:
         nonlocal inside, took
         began = time.monotonic()
-        # Two thirds find it free, and the others have to wait in line.
+        # Two thirds of the acquires find their lock free, and the rest have to queue.
         async with client.lock(f"{name}/{number - number % 3 // 2}"):
             inside += 1
             took += (time.monotonic() - began - took) / 10
@@ -313,11 +313,11 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
 
 @pytest.mark.parametrize("at_least", [0, 3600])
 async def test_cancelled_at_the_moment_of_the_grant(network: Network, client: semanode.Client, at_least: int) -> None:
-    """The answer is there already when the task is cancelled, but the task has not seen it."""
+    """The task is cancelled after the grant has arrived, but before the task has processed it."""
 
     async def acquire() -> None:
         async with client.lock("a", at_least=at_least):
-            pytest.fail("it was cancelled before")
+            pytest.fail("a cancelled task entered the block")
 
     task = asyncio.create_task(acquire())
     await asyncio.sleep(0)
@@ -329,7 +329,7 @@ async def test_cancelled_at_the_moment_of_the_grant(network: Network, client: se
 
 
 def test_keyboard_interrupt_gives_the_place_back(network: Network, client: semanode.Client) -> None:
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # ignored in what a shell starts with &
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background jobs ignore SIGINT
     main = threading.main_thread().ident
     assert main
 
@@ -342,7 +342,7 @@ def test_keyboard_interrupt_gives_the_place_back(network: Network, client: seman
     thread = threading.Thread(target=interrupt)
     thread.start()
     with pytest.raises(KeyboardInterrupt), client.lock("a"):
-        pytest.fail("two hold it")
+        pytest.fail("two callers hold the lock")
     signal.signal(signal.SIGINT, before)
     thread.join()
     assert client.get("a").result().waiting == 0
@@ -375,21 +375,21 @@ async def test_a_wait_in_several_requests_keeps_its_position(
 
 
 async def test_a_lost_answer_locks_nobody_out(network: Network, client: semanode.Client) -> None:
-    network.after = once(semanode.OutcomeUnknown("the answer was lost"))
+    network.after = once(semanode.OutcomeUnknown("the response was lost"))
     async with client.lock("a", wait=PATIENCE) as lock:
-        assert lock.token == 1, "the same attempt finds its hold"
+        assert lock.token == 1, "the retry must return the original grant"
         first, second = network.attempts
         assert (first.number, first.retry, second.number, second.retry) == (1, False, 1, True)
 
-    network.after = once(semanode.OutcomeUnknown("the answer was lost"))
+    network.after = once(semanode.OutcomeUnknown("the response was lost"))
     with pytest.raises(semanode.OutcomeUnknown):
         async with client.lock("a", wait=0):
-            pytest.fail("nobody knows whether it holds")
-    await eventually(lambda: network.free("a"), "what was acquired is given back")
+            pytest.fail("entered the block although the outcome is unknown")
+    await eventually(lambda: network.free("a"), "the acquire is undone")
 
 
 def test_a_long_wait_does_not_block_the_numbers() -> None:
-    """The cluster remembers so many numbers of a client, from the lowest open one on."""
+    """The cluster remembers only MAX_OPEN attempt numbers per client ID, starting at the lowest open one."""
     attempts = Attempts()
     waiting = attempts.begin()
     for _ in range(2 * MAX_OPEN):
@@ -398,7 +398,7 @@ def test_a_long_wait_does_not_block_the_numbers() -> None:
         attempts.end(attempt)
     assert attempt.client != waiting.client
     attempts.end(waiting)
-    assert attempts.begin().client == waiting.client, "it is used again"
+    assert attempts.begin().client == waiting.client, "the first client ID must be reused"
 
 
 # Threads, event loops, processes.
@@ -410,7 +410,7 @@ def test_several_event_loops(client: semanode.Client) -> None:
             assert (await client.get("a")).holding == 1
             return lock.token
 
-    with ThreadPoolExecutor(1) as thread:  # the event loop of this one belongs to pytest
+    with ThreadPoolExecutor(1) as thread:  # pytest owns the event loop of the main thread
         assert [thread.submit(lambda: asyncio.run(work())).result() for _ in range(3)] == [1, 2, 3]
 
 
@@ -434,7 +434,7 @@ def test_its_state_is_in_the_lock_and_not_in_the_thread(network: Network, client
 
 
 def test_a_process_can_end_without_close(cluster: Nodes, name: str) -> None:
-    """At once, and without a word, also if an acquire was given up just before."""
+    """The process exits promptly and prints nothing, even right after a cancelled acquire."""
     script = """
         with client.lock(name):
             client.get(name).result()
@@ -454,11 +454,11 @@ def test_a_process_can_end_without_close(cluster: Nodes, name: str) -> None:
 
 
 def test_what_is_given_back_goes_out_before_the_process_ends() -> None:
-    """Nobody waits for it: the answer was lost, and that is what the program was told."""
+    """The program gets OutcomeUnknown without waiting for the undo, so the exit handler has to wait for it."""
     script = """
         class Slow(Memory):
             async def acquire(self, *args):
-                raise semanode.OutcomeUnknown("the answer was lost")
+                raise semanode.OutcomeUnknown("the response was lost")
             async def undo(self, *args):
                 await asyncio.sleep(0.3)
                 print("undone", flush=True)
@@ -473,7 +473,7 @@ def test_what_is_given_back_goes_out_before_the_process_ends() -> None:
 
 
 def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> None:
-    """It does not renew or release those of its parent, and does not take them for its own."""
+    """A forked child neither renews nor releases its parent's locks, and sees them as lost."""
     script = """
         with client.lock(name, timeout=3) as lock:
             if os.fork() == 0:
@@ -504,10 +504,10 @@ def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> Non
             "parent is killed",
         ]
         with semanode.Client(cluster.endpoints).lock(name, wait=PATIENCE):
-            pass  # the second child lives, and does not renew it
+            pass  # the second child is still alive, but does not renew the lock
 
 
-# What it knows, and what it is for.
+# Options, decorators and inspection.
 
 
 async def test_several_at_once(client: semanode.Client) -> None:

@@ -1,4 +1,4 @@
-"""A lock inside itself: an error by default, and counted with reentrant=True."""
+"""Nested acquires of one lock raise SelfDeadlock by default, and are counted with reentrant=True."""
 
 from __future__ import annotations
 

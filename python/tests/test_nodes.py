@@ -1,4 +1,4 @@
-"""The nodes that other tests need do what they say."""
+"""Tests of the cluster fixtures that the other tests rely on."""
 
 from __future__ import annotations
 

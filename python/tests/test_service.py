@@ -1,4 +1,4 @@
-"""The interface of the specification does what programs expect that were written for it."""
+"""SemaphoreService behaves as programs written against the specification expect."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ async def nothing() -> None:
 
 
 async def free(service: SemaphoreService, name: str) -> None:
-    """Return when nobody holds."""
+    """Wait until the semaphore has no holder."""
     async with asyncio.timeout(30):
         while await service.get_semaphore_async(name):
             await asyncio.sleep(0.01)
 
 
-# The program.
+# Programs written against the specification.
 
 
 async def test_a_program_for_the_specification(cluster: Nodes, name: str) -> None:
@@ -116,7 +116,7 @@ async def test_a_program_may_give_its_enum(fake: FakeCluster) -> None:
         assert (await service.acquire_semaphore_async("a", "me", LONG)).status is status
 
 
-# By hand.
+# Explicit acquire, touch and release.
 
 
 async def test_what_is_told_of_a_hold(fake: FakeCluster) -> None:
@@ -260,7 +260,7 @@ async def test_it_forgets_what_has_run_out(fake: FakeCluster, monkeypatch: pytes
     assert len(service._own) <= 1100
 
 
-# Isolated work.
+# isolate_work_async.
 
 
 async def test_isolate_hands_on_what_the_work_does(fake: FakeCluster) -> None:
@@ -270,12 +270,12 @@ async def test_isolate_hands_on_what_the_work_does(fake: FakeCluster) -> None:
         return await fake.service().get_semaphore_async("a")
 
     async def fail() -> None:
-        raise KeyError("of the work")
+        raise KeyError("from the work")
 
     info = await service.isolate_work_async("a", "me", LONG, work)
     assert info and info.owner == "me"
     assert await service.isolate_work_async("a", "me", LONG, lambda: 7) == 7
-    with pytest.raises(KeyError, match="of the work"):
+    with pytest.raises(KeyError, match="from the work"):
         await service.isolate_work_async("a", "me", LONG, fail)
     assert await service.get_semaphore_async("a") is None
 
@@ -320,7 +320,7 @@ async def test_isolate_reports_the_holder(fake: FakeCluster) -> None:
 
 
 async def test_isolate_is_served_when_its_turn_comes(fake: FakeCluster) -> None:
-    """It does not sleep on while the semaphore is free, and nobody overtakes it."""
+    """The call waits in the queue, so it gets the semaphore on release and not after `sleep_between_attempts`."""
     holder, lines = fake.service(), asyncio.Queue[str]()
     await holder.acquire_semaphore_async("a", "holder", LONG)
     work = asyncio.create_task(fake.service().isolate_work_async("a", "me", LONG, nothing, lines.put_nowait, LONG))
@@ -334,7 +334,7 @@ async def test_isolate_is_served_when_its_turn_comes(fake: FakeCluster) -> None:
 
 async def test_isolate_goes_on_when_no_node_answers(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     answers, lines = Memory.acquire, asyncio.Queue[str]()
-    failures = iter([semanode.Unavailable("no node could do it"), semanode.OutcomeUnknown("the answer was lost")])
+    failures = iter([semanode.Unavailable("no node responded"), semanode.OutcomeUnknown("the response was lost")])
 
     async def acquire(*request: Any) -> Outcome:
         for failure in failures:
@@ -345,7 +345,7 @@ async def test_isolate_goes_on_when_no_node_answers(fake: FakeCluster, monkeypat
     monkeypatch.setattr(Memory, "acquire", acquire)
     async with asyncio.timeout(30):
         await fake.service().isolate_work_async("a", "me", LONG, nothing, lines.put_nowait, SLEEP)
-    assert "could not acquire 'a' yet, still trying: no node could do it" in lines.get_nowait()
+    assert "could not acquire 'a' yet, still trying: no node responded" in lines.get_nowait()
 
 
 @pytest.mark.parametrize("held", [False, True])

@@ -151,7 +151,7 @@ def test_block_may_end_in_another_thread(network: Network, client: semanode.Clie
     requests = [dependency() for _ in range(3)]
     with ThreadPoolExecutor(1) as pool:
         steps = [pool.submit(contextvars.Context().run, next, request) for request in requests]
-        wait_until(lambda: network.state("a").waiting, "the third request waits, and is no deadlock")
+        wait_until(lambda: network.state("a").waiting, "the third request waits instead of raising SelfDeadlock")
         next(requests[0], None)
         assert [step.result() for step in steps] == [1, 2, 3]
     assert [hold.token for hold in network.state("a").holders] == [2, 3]

@@ -1,4 +1,4 @@
-"""The fake cluster does to code under test what a cluster would."""
+"""FakeCluster behaves like a real cluster toward the code under test."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def fake() -> FakeCluster:
 def test_clients_see_the_same_semaphores(fake: FakeCluster) -> None:
     with fake.client().lock("a", owner="other"):
         with pytest.raises(semanode.LockHeld, match="other"), fake.client().lock("a", wait=0):
-            pytest.fail("two hold")
+            pytest.fail("two clients hold the lock")
         with FakeCluster().client().lock("a", wait=0):
             pass
 
@@ -29,7 +29,7 @@ def test_locks_stand_when_time_passes(fake: FakeCluster) -> None:
         for _ in range(3):
             fake.advance(timedelta(hours=1))
             with pytest.raises(semanode.LockHeld), fake.client().lock("a", wait=0):
-                pytest.fail("two hold")
+                pytest.fail("two clients hold the lock")
         lock.check()
 
 
