@@ -108,11 +108,11 @@ class Nodes:
             urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
         )
         try:
-            with opener.open(urllib.request.Request(url, data), timeout=5) as answer:
-                return json.load(answer)
-        except urllib.error.HTTPError as refusal:
-            with refusal:
-                return json.load(refusal)
+            with opener.open(urllib.request.Request(url, data), timeout=5) as response:
+                return json.load(response)
+        except urllib.error.HTTPError as error:
+            with error:
+                return json.load(error)
 
     def run(self, *arguments: str, environment: Mapping[str, str] | None = None) -> str:
         """Run `semanode` with these arguments, and return its combined output."""
@@ -141,18 +141,18 @@ class Nodes:
         """Wait until a node reports that it is the leader and all nodes in `ids` agree. Return its ID."""
         end = time.monotonic() + PATIENCE
         while time.monotonic() < end:
-            said = {id: self._leader_by(id) for id in self.addresses if self._answers(id)}
-            for leader in said:
-                if said[leader] == leader and all(said.get(id) == leader for id in ids):
+            leaders = {id: self._reported_leader(id) for id in self.addresses if self._is_running(id)}
+            for leader in leaders:
+                if leaders[leader] == leader and all(leaders.get(id) == leader for id in ids):
                     return leader
             time.sleep(0.02)
         logs = "\n".join(file.read_text()[-2000:] for file in sorted(self.directory.glob("*.log")))
-        raise TimeoutError(f"no agreed leader reported by {', '.join(ids) or 'any node'}: {said}\n{logs}")
+        raise TimeoutError(f"no agreed leader reported by {', '.join(ids) or 'any node'}: {leaders}\n{logs}")
 
-    def _answers(self, id: str) -> bool:
+    def _is_running(self, id: str) -> bool:
         return id not in self._paused and self._processes[id].poll() is None
 
-    def _leader_by(self, id: str) -> str | None:
+    def _reported_leader(self, id: str) -> str | None:
         try:
             nodes = self.request(id, "/v1/status")["nodes"]
         except (OSError, KeyError, ValueError):
@@ -165,8 +165,8 @@ class Nodes:
         self.run("cert", "node", "node", "--dir", str(files), "--host", "127.0.0.1")
         self.run("cert", "client", "jobs", "--dir", str(files))
         self.token_file = str(files / "billing.token")
-        said = self.run("token", "new", "billing", "--out", self.token_file)
-        token_hash = next(word.strip('"[],') for word in said.split() if "sha256:" in word)
+        output = self.run("token", "new", "billing", "--out", self.token_file)
+        token_hash = next(word.strip('"[],') for word in output.split() if "sha256:" in word)
         access = {
             "identities": [
                 {"name": "jobs", "certificate": {"cn": ["jobs"]}},

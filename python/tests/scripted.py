@@ -48,13 +48,13 @@ class Server:
             await writer.wait_closed()
 
 
-def answering(*answers: bytes, then_close: bool = False) -> Script:
+def responding(*responses: bytes, then_close: bool = False) -> Script:
     """Return a script that sends one response per request, in order, and then keeps or closes the connection."""
 
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        for answer in answers:
+        for response in responses:
             await reader.readuntil(b"\r\n\r\n")
-            writer.write(answer)
+            writer.write(response)
             await writer.drain()
         if not then_close:
             await reader.read()
@@ -65,27 +65,27 @@ def answering(*answers: bytes, then_close: bool = False) -> Script:
 class ScriptedNode(Server):
     """A fake node that sends scripted responses and records the requests."""
 
-    def __init__(self, *answers: tuple[int, object] | None) -> None:
+    def __init__(self, *responses: tuple[int, object] | None) -> None:
         """Each response is a status and a body, or None to close the connection. The last one is repeated."""
-        super().__init__(self._answer)
-        self._answers = list(answers)
-        self.asked: list[Any] = []
+        super().__init__(self._respond)
+        self._responses = list(responses)
+        self.requests: list[Any] = []
 
     @property
     def address(self) -> str:
         return f"127.0.0.1:{self.port}"
 
-    async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _respond(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while True:
             head = await reader.readuntil(b"\r\n\r\n")
             _, _, length = head.partition(b"Content-Length: ")
             body = await reader.readexactly(int(length or 0))
-            self.asked.append({"head": head.decode(), **json.loads(body or b"{}")})
-            answer = self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
-            if answer is None:
+            self.requests.append({"head": head.decode(), **json.loads(body or b"{}")})
+            response = self._responses.pop(0) if len(self._responses) > 1 else self._responses[0]
+            if response is None:
                 return
-            status, said = answer
-            text = said if isinstance(said, bytes) else json.dumps(said).encode()
+            status, payload = response
+            text = payload if isinstance(payload, bytes) else json.dumps(payload).encode()
             retry_after = "Retry-After: 1\r\n" if status in (429, 503) else ""
             writer.write(f"HTTP/1.1 {status} X\r\n{retry_after}Content-Length: {len(text)}\r\n\r\n".encode() + text)
 

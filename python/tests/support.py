@@ -164,13 +164,13 @@ def started(
         with suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)  # including its own children
 
-    too_late = threading.Timer(patience, end)
-    too_late.start()
+    watchdog = threading.Timer(patience, end)
+    watchdog.start()
     with child:
         try:
             yield child
         finally:
-            too_late.cancel()
+            watchdog.cancel()
             end()
 
 

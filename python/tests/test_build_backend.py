@@ -41,7 +41,7 @@ def run(tmp_path: Path) -> Run:
     return run
 
 
-def test_pip_installs_it(run: Run, tmp_path: Path) -> None:
+def test_pip_installs_editable_and_from_sdist(run: Run, tmp_path: Path) -> None:
     venv.create(tmp_path / "venv")
     python = tmp_path / "venv/bin/python"
     pip = (sys.executable, "-m", "pip", "--python", python)  # faster than installing pip into the venv
@@ -58,7 +58,7 @@ def test_pip_installs_it(run: Run, tmp_path: Path) -> None:
     assert installed.with_name("py.typed").exists()
 
 
-def test_same_source_same_bytes(tmp_path: Path) -> None:
+def test_build_is_reproducible(tmp_path: Path) -> None:
     another = tmp_path / "another"
     another.mkdir()
     source = tmp_path / build_backend.build_sdist(str(tmp_path))

@@ -45,7 +45,7 @@ def test_name_may_be_an_enum_member(client: semanode.Client) -> None:
         {"on_lost": asyncio.sleep},
     ],
 )
-def test_invalid_options(client: semanode.Client, options) -> None:
+def test_lock_rejects_invalid_options(client: semanode.Client, options) -> None:
     with pytest.raises(semanode.InvalidRequest, match=next(iter(options))):
         client.lock("a", **options)
 

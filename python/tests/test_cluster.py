@@ -55,14 +55,14 @@ class Caller:
         number = next(self._numbers)
         return Attempt(self._client, number, number)
 
-    async def ask(
+    async def acquire(
         self, name: str, *, wait: timedelta = NO_WAIT, terms: Terms = LOCK, attempt: Attempt | None = None
     ) -> Outcome:
         request = Request(name, "tester", LONG, terms)
         return await self.backend.acquire(request, attempt or self.attempt(), wait.total_seconds())
 
     async def hold(self, name: str, **options: Any) -> Hold:
-        outcome = await self.ask(name, **options)
+        outcome = await self.acquire(name, **options)
         assert outcome.status is Status.ACQUIRED and outcome.hold
         return outcome.hold
 
@@ -74,7 +74,7 @@ async def caller(cluster: Nodes) -> AsyncIterator[Caller]:
     await backend.close()
 
 
-async def test_all_calls(caller: Caller, name: str) -> None:
+async def test_lock_lifecycle_through_backend_calls(caller: Caller, name: str) -> None:
     backend = caller.backend
     hold = await caller.hold(name)
     assert (hold.name, hold.owner, hold.timeout, hold.slots, hold.fence) == (
@@ -85,43 +85,43 @@ async def test_all_calls(caller: Caller, name: str) -> None:
         str(hold.token),
     )
 
-    refused = await caller.ask(name)
+    refused = await caller.acquire(name)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold
     assert (refused.hold.owner, refused.hold.token, refused.hold.timeout) == ("tester", hold.token, LONG)
     assert refused.nodes == (backend._failover._nodes._preferred.name,)
 
-    waiting = asyncio.create_task(caller.ask(name, wait=LONG))
+    waiting = asyncio.create_task(caller.acquire(name, wait=LONG))
     async with asyncio.timeout(30):
         while not (semaphore := await backend.get(name, 10)).line:
             pass
     assert (semaphore.holding, semaphore.waiting, semaphore.line[0].position) == (1, 1, 1)
     assert (await backend.list(name, "", 10))[0] == [semaphore]
 
-    touched = await backend.renew(name, hold.token, 30)
-    assert touched.token == hold.token and touched.expires_at and hold.expires_at
-    assert touched.expires_at > hold.expires_at
+    renewed = await backend.renew(name, hold.token, 30)
+    assert renewed.token == hold.token and renewed.expires_at and hold.expires_at
+    assert renewed.expires_at > hold.expires_at
 
     await backend.release(name, hold.token)
     async with asyncio.timeout(30):
-        next_one = (await waiting).hold
-    assert next_one and next_one.token > hold.token
+        next_hold = (await waiting).hold
+    assert next_hold and next_hold.token > hold.token
     with pytest.raises(NotHeld, match=name):
         await backend.release(name, hold.token)
     with pytest.raises(NotHeld):
         await backend.renew(name, hold.token)
 
-    ended = await backend.force_release(name, next_one.token)
-    assert (ended.name, ended.owner, ended.token) == (name, "tester", next_one.token)
+    ended = await backend.force_release(name, next_hold.token)
+    assert (ended.name, ended.owner, ended.token) == (name, "tester", next_hold.token)
     with pytest.raises(NotHeld):
-        await backend.force_release(name, next_one.token)
+        await backend.force_release(name, next_hold.token)
     assert (await backend.get(name, 0)).holding == 0
 
 
-async def test_terms(caller: Caller, name: str) -> None:
+async def test_sharing_options_round_trip(caller: Caller, name: str) -> None:
     terms = Terms(permits=4, weight=3)
     first = await caller.hold(name, terms=terms)
     assert first.slots == (0, 1, 2) and first.terms == terms
-    assert (await caller.ask(name, terms=terms)).status is Status.OWNED_BY_SOMEONE_ELSE
+    assert (await caller.acquire(name, terms=terms)).status is Status.OWNED_BY_SOMEONE_ELSE
     second = await caller.hold(name, terms=Terms(permits=4))
     assert second.slots == (3,)
     semaphore = await caller.backend.get(name, 0)
@@ -132,7 +132,7 @@ async def test_terms(caller: Caller, name: str) -> None:
     assert [h.terms.at_least for h in (await caller.backend.get(readers, 0)).holders] == [timedelta(seconds=1.5)] * 2
 
 
-async def test_attempt_has_its_effect_once(caller: Caller, name: str) -> None:
+async def test_attempt_is_idempotent(caller: Caller, name: str) -> None:
     attempt = caller.attempt()
     first = await caller.hold(name, attempt=attempt)
     again = Attempt(attempt.client, attempt.number, attempt.lowest_open, retry=True)
@@ -140,16 +140,16 @@ async def test_attempt_has_its_effect_once(caller: Caller, name: str) -> None:
     await caller.backend.undo(name, attempt)
     await caller.backend.undo(name, attempt)
     with pytest.raises(NotHeld):
-        await caller.ask(name, attempt=again)
+        await caller.acquire(name, attempt=again)
     never_sent = caller.attempt()
     await caller.backend.undo(name, never_sent)
-    assert (await caller.ask(name, attempt=never_sent)).status is not Status.ACQUIRED
+    assert (await caller.acquire(name, attempt=never_sent)).status is not Status.ACQUIRED
     assert (await caller.backend.get(name, 0)).holding == 0
 
 
-async def test_leader_is_killed(caller: Caller, cluster: Nodes, name: str) -> None:
+async def test_holder_and_waiter_survive_leader_failure(caller: Caller, cluster: Nodes, name: str) -> None:
     hold = await caller.hold(name)
-    waiting = asyncio.create_task(caller.ask(name, wait=LONG))
+    waiting = asyncio.create_task(caller.acquire(name, wait=LONG))
     async with asyncio.timeout(30):
         while not (await caller.backend.get(name, 0)).waiting:
             pass
@@ -162,22 +162,22 @@ async def test_leader_is_killed(caller: Caller, cluster: Nodes, name: str) -> No
 
 
 @pytest.mark.parametrize("leads", [True, False])
-async def test_node_hangs_where_somebody_waits(cluster: Nodes, name: str, leads: bool) -> None:
+async def test_waiter_keeps_its_position_when_its_node_hangs(cluster: Nodes, name: str, leads: bool) -> None:
     """The waiter fails over and keeps its queue position, so a later waiter cannot overtake it."""
     leader = cluster.leader()
-    hangs = leader if leads else next(id for id in cluster.addresses if id != leader)
-    others = [cluster.addresses[id] for id in cluster.addresses if id != hangs]
-    here, elsewhere = Caller(connect([cluster.addresses[hangs], *others])), Caller(connect(others))
+    hung = leader if leads else next(id for id in cluster.addresses if id != leader)
+    others = [cluster.addresses[id] for id in cluster.addresses if id != hung]
+    here, elsewhere = Caller(connect([cluster.addresses[hung], *others])), Caller(connect(others))
     hold = await elsewhere.hold(name)
-    first = asyncio.create_task(here.ask(name, wait=LONG))
+    first = asyncio.create_task(here.acquire(name, wait=LONG))
     async with asyncio.timeout(30):
         while (await elsewhere.backend.get(name, 0)).waiting < 1:
             pass
-    second = asyncio.create_task(elsewhere.ask(name, wait=LONG))
+    second = asyncio.create_task(elsewhere.acquire(name, wait=LONG))
     async with asyncio.timeout(60):
         while (await elsewhere.backend.get(name, 0)).waiting < 2:
             pass
-        cluster.pause(hangs)
+        cluster.pause(hung)
         await elsewhere.backend.release(name, hold.token)
         done, _ = await asyncio.wait({first, second}, return_when=asyncio.FIRST_COMPLETED)
     assert done == {first} and first.result().status is Status.ACQUIRED
@@ -187,18 +187,18 @@ async def test_node_hangs_where_somebody_waits(cluster: Nodes, name: str, leads:
     await elsewhere.backend.close()
 
 
-async def test_hung_node_costs_little(cluster: Nodes, name: str) -> None:
+async def test_hung_node_is_skipped_by_later_calls(cluster: Nodes, name: str) -> None:
     leader = cluster.leader()
-    hangs = next(id for id in cluster.addresses if id != leader)
-    caller = Caller(connect([cluster.addresses[hangs], cluster.addresses[leader]]))
+    hung = next(id for id in cluster.addresses if id != leader)
+    caller = Caller(connect([cluster.addresses[hung], cluster.addresses[leader]]))
     hold = await caller.hold(name)
-    cluster.pause(hangs)
+    cluster.pause(hung)
     await caller.backend.renew(name, hold.token, 9)
-    assert (await caller.ask(name)).nodes == (cluster.addresses[leader],), "the next call skips the node"
+    assert (await caller.acquire(name)).nodes == (cluster.addresses[leader],), "the next call skips the node"
     await caller.backend.close()
 
 
-async def test_no_node_answers(cluster: Nodes, name: str) -> None:
+async def test_unavailable_lists_every_node_tried(cluster: Nodes, name: str) -> None:
     for id in cluster.addresses:
         cluster.kill(id)
     backend = connect(cluster.endpoints)
@@ -211,7 +211,7 @@ async def test_no_node_answers(cluster: Nodes, name: str) -> None:
     await backend.close()
 
 
-async def test_watch_goes_on_at_another_node(caller: Caller, cluster: Nodes, name: str) -> None:
+async def test_watch_fails_over_to_another_node(caller: Caller, cluster: Nodes, name: str) -> None:
     hold = await caller.hold(name)
     node = next(
         id for id, address in cluster.addresses.items() if caller.backend._failover._nodes._preferred.name == address
@@ -229,7 +229,7 @@ async def test_watch_goes_on_at_another_node(caller: Caller, cluster: Nodes, nam
         assert (await anext(changes)).semaphores[0].holding == 0
 
 
-async def test_what_watches_may_be_refused(tls_cluster: Nodes, caller: Caller) -> None:
+async def test_watch_raises_for_invalid_prefix_or_missing_credentials(tls_cluster: Nodes, caller: Caller) -> None:
     with pytest.raises(InvalidRequest, match="tried"):
         await anext(caller.backend.watch("a\n"))
     backend = connect(tls_cluster.endpoints, ca=tls_cluster.tls["ca"])
@@ -238,7 +238,7 @@ async def test_what_watches_may_be_refused(tls_cluster: Nodes, caller: Caller) -
     await backend.close()
 
 
-async def test_tls(tls_cluster: Nodes, name: str) -> None:
+async def test_tls_authenticates_by_certificate_or_token(tls_cluster: Nodes, name: str) -> None:
     backend = connect(tls_cluster.endpoints, **tls_cluster.tls)
     caller = Caller(backend)
     hold = await caller.hold(name)
@@ -282,26 +282,26 @@ PROXY = 502, b"<html>Bad Gateway</html>"
         (error(503, "CLOSED"), False),
     ],
 )
-async def test_acquire_is_repeated_at_the_next_node(first: tuple[int, object] | None, may_have_acquired: bool) -> None:
+async def test_acquire_is_retried_at_the_next_node(first: tuple[int, object] | None, may_have_acquired: bool) -> None:
     async with ScriptedNode(first) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         assert (await caller.hold("x")).token == 7
-        (before,), (after,) = one.asked, two.asked
+        (before,), (after,) = one.requests, two.requests
         assert (before["client"], before["attempt"]) == (after["client"], after["attempt"])
         assert "retry" not in before and after.get("retry", False) == may_have_acquired
         await caller.backend.close()
 
 
-async def test_acquire_that_waits_keeps_its_place() -> None:
+async def test_waiting_acquire_is_marked_as_retry_after_node_shutdown() -> None:
     """CLOSED normally means that the request had no effect, but a waiter may already be in the queue."""
     async with ScriptedNode(error(503, "CLOSED")) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         await caller.hold("x", wait=timedelta(seconds=20))
-        assert one.asked[0]["wait"].endswith("ms") and two.asked[0]["retry"]
+        assert one.requests[0]["wait"].endswith("ms") and two.requests[0]["retry"]
         await caller.backend.close()
 
 
-async def test_overloaded_cluster_is_left_alone() -> None:
+async def test_overloaded_response_delays_the_retry() -> None:
     async with ScriptedNode(error(503, "OVERLOADED"), GRANTED) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         began = time.monotonic()
@@ -311,7 +311,7 @@ async def test_overloaded_cluster_is_left_alone() -> None:
 
 
 @pytest.mark.parametrize(
-    ("answer", "kind"),
+    ("response", "kind"),
     [
         (error(400, "INVALID"), InvalidRequest),
         (error(401, "UNAUTHENTICATED"), Unauthenticated),
@@ -323,50 +323,50 @@ async def test_overloaded_cluster_is_left_alone() -> None:
         (error(501, "UPGRADING"), Upgrading),
     ],
 )
-async def test_final_answers(answer: tuple[int, object], kind: type[Exception]) -> None:
-    async with ScriptedNode(answer) as one, ScriptedNode(GRANTED) as two:
+async def test_final_errors_are_not_retried(response: tuple[int, object], kind: type[Exception]) -> None:
+    async with ScriptedNode(response) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         with pytest.raises(kind, match=f"'x': this is .*tried {re.escape(one.address)}") as failure:
-            await caller.ask("x")
-        assert not two.asked
+            await caller.acquire("x")
+        assert not two.requests
         if isinstance(failure.value, LimitReached):
             assert failure.value.retry_after == timedelta(seconds=1)
         await caller.backend.close()
 
 
-async def test_refusal_after_a_lost_answer_does_not_say_that_nothing_was_done() -> None:
+async def test_rejection_after_a_lost_response_raises_outcome_unknown() -> None:
     async with ScriptedNode(None) as one, ScriptedNode(error(429, "LIMIT")) as two:
         caller = Caller(connect([one.address, two.address]))
         with pytest.raises(OutcomeUnknown, match="this is LIMIT") as failure:
-            await caller.ask("x")
+            await caller.acquire("x")
         assert [node.partition(": ")[0] for node in failure.value.nodes] == [one.address, two.address]
         await caller.backend.close()
 
 
-async def test_old_connection_is_not_the_fault_of_the_node() -> None:
+async def test_stale_connection_is_retried_at_the_same_node() -> None:
     """The node closes the reused connection on the second request. That is no reason to fail over."""
     async with ScriptedNode(GRANTED, None, (200, {**GRANTED[1], "token": "8"})) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         await caller.hold("x")
         await caller.hold("x")
-        assert [asked.get("retry", False) for asked in one.asked] == [False, False, True] and not two.asked
+        assert [request.get("retry", False) for request in one.requests] == [False, False, True] and not two.requests
         await caller.backend.close()
 
 
-async def test_watch_that_ends_at_once_again_and_again() -> None:
+async def test_watch_backs_off_when_streams_end_immediately() -> None:
     """Each new connection resends the whole state, so the client must pause between them."""
     change = b'data: {"restart": true, "synced": true}\n\n'
     async with ScriptedNode((200, change)) as node:
         backend = connect([node.address])
         with suppress(TimeoutError):
             async with asyncio.timeout(1), aclosing(backend.watch("")) as changes:
-                async for told in changes:
-                    assert told.restart
-        assert 2 <= len(node.asked) < 30
+                async for event in changes:
+                    assert event.restart
+        assert 2 <= len(node.requests) < 30
         await backend.close()
 
 
-async def test_watch_that_has_begun_waits_for_room_at_another_node() -> None:
+async def test_watch_retries_a_limit_error_only_after_it_has_synced() -> None:
     change = 200, b'data: {"synced": true}\n\n'
     full = error(429, "LIMIT")
     async with ScriptedNode(full) as node:
@@ -378,26 +378,26 @@ async def test_watch_that_has_begun_waits_for_room_at_another_node() -> None:
         backend = connect([node.address])
         async with aclosing(backend.watch("")) as changes:
             assert (await anext(changes)).synced and (await anext(changes)).synced
-        assert len(node.asked) == 3
+        assert len(node.requests) == 3
         await backend.close()
 
 
-async def test_text_that_is_no_unicode(caller: Caller) -> None:
-    for call in (caller.ask("\ud800"), caller.backend.get("\ud800", 0)):
+async def test_name_with_a_lone_surrogate_is_rejected(caller: Caller) -> None:
+    for call in (caller.acquire("\ud800"), caller.backend.get("\ud800", 0)):
         with pytest.raises(InvalidRequest, match="UTF-8"):
             await call
 
 
-async def test_next_call_begins_at_another_node() -> None:
+async def test_next_call_avoids_the_failed_node() -> None:
     async with ScriptedNode(PROXY) as one, ScriptedNode(GRANTED) as two:
         backend = connect([one.address, two.address])
         await backend.renew("x", 7)
         await backend.renew("x", 7)
-        assert (len(one.asked), len(two.asked)) == (1, 2)
+        assert (len(one.requests), len(two.requests)) == (1, 2)
         await backend.close()
 
 
-async def test_release_whose_answer_was_lost() -> None:
+async def test_release_retry_after_a_lost_response_does_not_raise() -> None:
     async with ScriptedNode(None) as one, ScriptedNode(error(409, "NOT_HELD")) as two:
         backend = connect([one.address, two.address])
         assert await backend.release("x", 7) is False, "a retry that finds no lock confirms nothing"
@@ -407,7 +407,7 @@ async def test_release_whose_answer_was_lost() -> None:
         await backend.close()
 
 
-async def test_no_answer_in_time() -> None:
+async def test_persistent_proxy_error_raises_outcome_unknown() -> None:
     async with ScriptedNode(PROXY) as node:
         backend = connect([node.address])
         with pytest.raises(OutcomeUnknown, match="502"):
@@ -431,7 +431,7 @@ async def test_no_answer_in_time() -> None:
         "me:secret@n1:1",
     ],
 )
-def test_endpoints_that_are_none(endpoint: str) -> None:
+def test_invalid_endpoint_is_rejected(endpoint: str) -> None:
     with pytest.raises(InvalidRequest, match="endpoint") as failure:
         connect([endpoint])
     assert "secret" not in str(failure.value)
@@ -441,7 +441,9 @@ def _read(file: str) -> str:
     return Path(file).read_text()
 
 
-def test_http_and_certificates(tls_cluster: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_http_endpoint_rejects_ca_argument_but_ignores_ca_variable(
+    tls_cluster: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with pytest.raises(InvalidRequest, match="use https"):
         connect("http://n1:1", ca=tls_cluster.tls["ca"])
     monkeypatch.setenv("SEMANODE_TLS_CA", tls_cluster.tls["ca"])  # for another cluster
@@ -462,21 +464,21 @@ async def test_settings_come_from_the_environment(
     await backend.close()
 
 
-async def test_token_file_is_read_again(tmp_path: Path) -> None:
+async def test_token_file_is_reloaded(tmp_path: Path) -> None:
     first, second = "sema_" + "a" * 48, "sema_" + "b" * 48
     file = tmp_path / "token"
     file.write_text(first + "\n")
     async with ScriptedNode(GRANTED) as node:
         backend = connect([node.address], token_file=file)
-        for content, shown in [(first, first), (second, second), (second[:20], second), ("", second), (first, first)]:
+        for content, want in [(first, first), (second, second), (second[:20], second), ("", second), (first, first)]:
             file.write_text(content)
-            os.utime(file, ns=(0, len(node.asked)))  # file system timestamps may be too coarse for this test
+            os.utime(file, ns=(0, len(node.requests)))  # file system timestamps may be too coarse for this test
             await backend.renew("x", 7)
-            assert f"Authorization: Bearer {shown}\r\n" in node.asked[-1]["head"]
+            assert f"Authorization: Bearer {want}\r\n" in node.requests[-1]["head"]
         await backend.close()
 
 
-def test_certificates_are_read_again(tls_cluster: Nodes, tmp_path: Path) -> None:
+def test_certificates_are_reloaded(tls_cluster: Nodes, tmp_path: Path) -> None:
     files = {name: tmp_path / name for name in tls_cluster.tls}
     for name, file in files.items():
         file.write_bytes(Path(tls_cluster.tls[name]).read_bytes())
@@ -490,7 +492,7 @@ def test_certificates_are_read_again(tls_cluster: Nodes, tmp_path: Path) -> None
     assert context() is second
 
 
-def test_token_that_is_none(tmp_path: Path) -> None:
+def test_invalid_token_is_rejected_without_revealing_it(tmp_path: Path) -> None:
     secret = "sema_" + "a" * 40
     (tmp_path / "token").write_text(secret)
     for options in ({"token": secret}, {"token_file": tmp_path / "token"}, {"token_file": secret}):
@@ -505,7 +507,7 @@ async def test_token_is_not_sent_without_tls(monkeypatch: pytest.MonkeyPatch) ->
         backend = connect(f"http://remote.example:{node.port}", token="sema_" + "a" * 48)
         with pytest.raises(Unauthenticated, match="without TLS"):
             await backend.get("x", 0)
-        assert not node.asked
+        assert not node.requests
 
 
 @pytest.mark.parametrize(
@@ -533,7 +535,7 @@ async def test_base_path_precedes_every_route() -> None:
     async with ScriptedNode(GRANTED) as node:
         backend = connect(f"http://{node.address}/locks/")
         await backend.renew("x", 7)
-        assert node.asked[0]["head"].startswith("POST /locks/v1/touch ")
+        assert node.requests[0]["head"].startswith("POST /locks/v1/touch ")
         await backend.close()
 
 
@@ -555,7 +557,7 @@ async def test_token_file_is_read_as_the_cli_reads_it(
     async with ScriptedNode(GRANTED) as node:
         backend = connect(node.address)
         await backend.renew("x", 7)
-        assert f"Bearer {token}\r\n" in node.asked[0]["head"]
+        assert f"Bearer {token}\r\n" in node.requests[0]["head"]
         await backend.close()
 
 
@@ -564,7 +566,7 @@ async def test_delayed_copy_of_a_grant_is_not_a_second_grant() -> None:
     async with ScriptedNode(GRANTED, GRANTED, refused) as node:
         caller = Caller(connect(node.address))
         await caller.hold("x")
-        assert (await caller.ask("x")).status is Status.OWNED_BY_SOMEONE_ELSE
+        assert (await caller.acquire("x")).status is Status.OWNED_BY_SOMEONE_ELSE
         await caller.backend.close()
 
 
@@ -577,11 +579,11 @@ async def test_each_address_of_a_name_is_a_node(monkeypatch: pytest.MonkeyPatch)
             caller = Caller(connect(f"nodes.example:{node.port}"))
             async with asyncio.timeout(30):
                 await caller.hold("x", wait=LONG)
-            assert node.asked[0]["retry"] and f"Host: nodes.example:{node.port}" in node.asked[0]["head"]
+            assert node.requests[0]["retry"] and f"Host: nodes.example:{node.port}" in node.requests[0]["head"]
             await caller.backend.close()
 
 
-async def test_unknown_host_name(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unknown_host_name_raises_unavailable(monkeypatch: pytest.MonkeyPatch) -> None:
     def unknown(*_: object) -> None:
         raise OSError(-2, "Name or service not known")
 

@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 SHORT, LONG = timedelta(milliseconds=100), timedelta(hours=1)
 LOCK, READER = Terms(), Terms(shared=True)
-NO_WAIT, SOON, PATIENT = timedelta(), timedelta(seconds=1), timedelta(seconds=60)
+NO_WAIT, SHORT_WAIT, LONG_WAIT = timedelta(), timedelta(seconds=1), timedelta(seconds=60)
 
 
 class Caller:
@@ -68,10 +68,10 @@ def token_of(outcome: Outcome) -> int:
     return outcome.hold.token
 
 
-async def until(what: str, look: Callable[[], Coroutine[Any, Any, T]], right: Callable[[T], bool]) -> T:
+async def until(what: str, poll: Callable[[], Coroutine[Any, Any, T]], condition: Callable[[T], bool]) -> T:
     """Poll until the result satisfies the condition, and return that result."""
     for _ in range(1000):
-        if right(seen := await look()):
+        if condition(seen := await poll()):
             return seen
         await asyncio.sleep(0.02)
     pytest.fail(f"timed out waiting for: {what}; last result: {seen}")
@@ -96,19 +96,19 @@ def ben(backend: Backend, name: str) -> Caller:
     return Caller(backend, name, "ben")
 
 
-async def waits(caller: Caller, terms: Terms = LOCK, attempt: Attempt | None = None) -> asyncio.Task[Outcome]:
+async def start_waiter(caller: Caller, terms: Terms = LOCK, attempt: Attempt | None = None) -> asyncio.Task[Outcome]:
     """Start a waiting acquire, and return its task once the waiter is in the queue."""
 
-    async def places() -> int:
+    async def queued() -> int:
         return [w.owner for w in (await caller.backend.get(caller.name, 100)).line].count(caller.owner)
 
-    before = await places()
-    task = asyncio.create_task(caller.acquire(terms, wait=PATIENT, attempt=attempt))
-    await until(f"{caller.owner} is in the queue", places, lambda now: now > before)
+    before = await queued()
+    task = asyncio.create_task(caller.acquire(terms, wait=LONG_WAIT, attempt=attempt))
+    await until(f"{caller.owner} is in the queue", queued, lambda now: now > before)
     return task
 
 
-async def test_one_holds(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_exclusive_lock_has_one_holder(backend: Backend, anna: Caller, ben: Caller) -> None:
     outcome = await anna.acquire()
     hold, token = outcome.hold, token_of(outcome)
     assert hold
@@ -117,8 +117,8 @@ async def test_one_holds(backend: Backend, anna: Caller, ben: Caller) -> None:
     assert hold.created_at and hold.expires_at and hold.created_at.utcoffset() == timedelta()
     assert abs(hold.expires_at - hold.created_at - LONG) < timedelta(seconds=1)
 
-    for who in (ben, anna):  # locks are not reentrant
-        refused = await who.acquire()
+    for caller in (ben, anna):  # locks are not reentrant
+        refused = await caller.acquire()
         assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold and refused.waiting == 0
         assert (refused.hold.token, refused.hold.owner, refused.hold.timeout) == (token, "anna", LONG)
         assert refused.hold.created_at == hold.created_at and refused.hold.updated_at
@@ -126,12 +126,12 @@ async def test_one_holds(backend: Backend, anna: Caller, ben: Caller) -> None:
     assert await ben.hold() > token
 
 
-async def test_tokens_rise_over_all_names(anna: Caller, ben: Caller) -> None:
-    tokens = [await who.hold(name=f"{who.name}/{who.owner}{i}") for i in range(3) for who in (anna, ben)]
+async def test_tokens_increase_across_names(anna: Caller, ben: Caller) -> None:
+    tokens = [await caller.hold(name=f"{caller.name}/{caller.owner}{i}") for i in range(3) for caller in (anna, ben)]
     assert tokens == sorted(set(tokens))
 
 
-async def test_what_has_ended(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_released_token_raises_not_held(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold()
     await backend.release(anna.name, token)
     for free in (True, False):
@@ -142,7 +142,7 @@ async def test_what_has_ended(backend: Backend, anna: Caller, ben: Caller) -> No
             await ben.hold()
 
 
-async def test_an_overdue_hold_ends_when_somebody_wants_it(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_expired_lock_is_reclaimed_only_by_an_acquire(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold(timeout=SHORT)
     await asyncio.sleep(2 * SHORT.total_seconds())
     hold = await backend.renew(anna.name, token)  # expired, but not reclaimed yet
@@ -181,54 +181,54 @@ async def test_get_reports_expiry_and_permit_usage(backend: Backend, anna: Calle
     assert (await anna.acquire()).status is Status.FORCED_RELEASED
 
 
-async def test_minimum_hold_time_is_not_free(backend: Backend, anna: Caller) -> None:
+async def test_lock_is_not_free_during_minimum_hold_time(backend: Backend, anna: Caller) -> None:
     await backend.release(anna.name, await anna.hold(Terms(at_least=LONG), timeout=SHORT))
     await asyncio.sleep(2 * SHORT.total_seconds())
     kept = await backend.get(anna.name, 0)
     assert kept.free is False and not kept.holders[0].expired and await backend.locked(anna.name)
 
 
-async def test_who_waits_gets_an_overdue_hold(anna: Caller, ben: Caller) -> None:
+async def test_waiter_acquires_an_expired_lock(anna: Caller, ben: Caller) -> None:
     await anna.hold(timeout=SHORT)
-    token_of(await ben.acquire(wait=PATIENT))
+    token_of(await ben.acquire(wait=LONG_WAIT))
 
 
-async def test_touching_starts_the_timeout_again(backend: Backend, anna: Caller) -> None:
+async def test_renew_restarts_the_ttl(backend: Backend, anna: Caller) -> None:
     outcome = await anna.acquire()
     token = token_of(outcome)
     assert outcome.hold and outcome.hold.expires_at
     last: datetime = outcome.hold.expires_at
 
-    async def touch() -> datetime | None:
+    async def renew() -> datetime | None:
         return (await backend.renew(anna.name, token)).expires_at
 
-    await until("a later expiry", touch, lambda end: end is not None and end > last)
+    await until("a later expiry", renew, lambda end: end is not None and end > last)
 
 
-async def test_an_attempt_has_its_effect_once(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_attempt_is_idempotent(backend: Backend, anna: Caller, ben: Caller) -> None:
     attempt = anna.attempt()
     token = token_of(await anna.acquire(attempt=attempt))
     again = Attempt(attempt.client, attempt.number, attempt.lowest_open, retry=True)
-    for wait in (NO_WAIT, PATIENT):
+    for wait in (NO_WAIT, LONG_WAIT):
         assert token_of(await anna.acquire(attempt=again, wait=wait)) == token
     await backend.undo(anna.name, attempt)
     await backend.undo(anna.name, attempt)
-    for wait in (NO_WAIT, PATIENT):
+    for wait in (NO_WAIT, LONG_WAIT):
         with pytest.raises(NotHeld):
             await anna.acquire(attempt=again, wait=wait)
     await ben.hold()
 
 
-async def test_an_attempt_is_undone_before_it_arrives(backend: Backend, anna: Caller) -> None:
+async def test_attempt_undone_before_it_arrives_is_never_granted(backend: Backend, anna: Caller) -> None:
     attempt = anna.attempt()
     await backend.undo(anna.name, attempt)
     assert (await anna.acquire(attempt=attempt)).status is Status.RELEASED_IN_THE_MEAN_TIME
     with pytest.raises(NotHeld):
-        await anna.acquire(attempt=attempt, wait=PATIENT)
+        await anna.acquire(attempt=attempt, wait=LONG_WAIT)
     assert (await backend.get(anna.name, 0)).holding == 0
 
 
-async def test_a_rejected_attempt_is_never_granted(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_rejected_attempt_is_never_granted(backend: Backend, anna: Caller, ben: Caller) -> None:
     token, attempt = await anna.hold(), ben.attempt()
     assert (await ben.acquire(attempt=attempt)).status is Status.OWNED_BY_SOMEONE_ELSE
     assert (await ben.acquire(attempt=attempt)).status is Status.OWNED_BY_SOMEONE_ELSE
@@ -237,10 +237,10 @@ async def test_a_rejected_attempt_is_never_granted(backend: Backend, anna: Calle
     token_of(await ben.acquire())
 
 
-async def test_first_come_first_served(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_queue_is_fifo(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold()
     carl = Caller(backend, anna.name, "carl")
-    second, third = await waits(ben), await waits(carl)
+    second, third = await start_waiter(ben), await start_waiter(carl)
     semaphore = await backend.get(anna.name, 10)
     assert [(w.position, w.owner) for w in semaphore.line] == [(1, "ben"), (2, "carl")]
     assert (await anna.acquire()).waiting == semaphore.waiting == 2
@@ -253,30 +253,30 @@ async def test_first_come_first_served(backend: Backend, anna: Caller, ben: Call
     assert token_of(await third) > token
 
 
-async def test_a_place_in_line_is_kept_between_two_calls(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_queue_position_is_kept_between_calls(backend: Backend, anna: Caller, ben: Caller) -> None:
     token, attempt = await anna.hold(), ben.attempt()
-    refused = await ben.acquire(wait=SOON, attempt=attempt)
+    refused = await ben.acquire(wait=SHORT_WAIT, attempt=attempt)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold and refused.hold.token == token
-    behind = await waits(Caller(backend, anna.name, "carl"))
+    behind = await start_waiter(Caller(backend, anna.name, "carl"))
     await backend.release(anna.name, token)
-    token = token_of(await ben.acquire(wait=PATIENT, attempt=attempt))
+    token = token_of(await ben.acquire(wait=LONG_WAIT, attempt=attempt))
     await backend.release(anna.name, token)
     token_of(await behind)
 
 
-async def test_a_wait_whose_answer_was_lost_is_answered_in_time(anna: Caller, ben: Caller) -> None:
+async def test_retried_wait_returns_when_the_wait_ends(anna: Caller, ben: Caller) -> None:
     """The retry reports the holder, as a first request would."""
     token, attempt = await anna.hold(), replace(ben.attempt(), retry=True)
     async with asyncio.timeout(9):  # below the time limit of a call that gets no response
-        refused = await ben.acquire(wait=SOON, attempt=attempt)
+        refused = await ben.acquire(wait=SHORT_WAIT, attempt=attempt)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold and refused.hold.token == token
 
 
-async def test_whoever_gives_up_leaves_the_line(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_undo_removes_a_waiter_from_the_queue(backend: Backend, anna: Caller, ben: Caller) -> None:
     token, attempt = await anna.hold(), ben.attempt()
-    gone = await waits(ben, attempt=attempt)
-    behind = await waits(Caller(backend, anna.name, "carl"))
-    gone.cancel()
+    abandoned = await start_waiter(ben, attempt=attempt)
+    behind = await start_waiter(Caller(backend, anna.name, "carl"))
+    abandoned.cancel()
     await backend.undo(anna.name, attempt)
     await backend.release(anna.name, token)
     token_of(await behind)
@@ -306,12 +306,12 @@ async def test_permits_and_slots(backend: Backend, anna: Caller) -> None:
     assert [h.terms for h in (await backend.get(anna.name, 0)).holders] == [three, three]
 
 
-async def test_readers_and_a_writer(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_readers_share_and_do_not_overtake_a_writer(backend: Backend, anna: Caller, ben: Caller) -> None:
     readers = [await anna.hold(READER) for _ in range(3)]
     assert [h.slots for h in (await backend.get(anna.name, 0)).holders] == [()] * 3
-    writer = await waits(ben)
+    writer = await start_waiter(ben)
     assert (await anna.acquire(READER)).status is Status.OWNED_BY_SOMEONE_ELSE  # it would overtake the writer
-    late = [await waits(anna, READER) for _ in range(2)]
+    late = [await start_waiter(anna, READER) for _ in range(2)]
     for token in readers:
         assert not writer.done()
         await backend.release(anna.name, token)
@@ -319,16 +319,20 @@ async def test_readers_and_a_writer(backend: Backend, anna: Caller, ben: Caller)
     assert len({token_of(outcome) for outcome in await asyncio.gather(*late)}) == 2
 
 
-async def test_overdue_holds_end_only_if_that_is_of_use(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_expired_holder_is_kept_if_eviction_admits_no_request(
+    backend: Backend, anna: Caller, ben: Caller
+) -> None:
     await anna.hold(READER)
-    overdue = await anna.hold(READER, timeout=SHORT)
+    expired = await anna.hold(READER, timeout=SHORT)
     await asyncio.sleep(2 * SHORT.total_seconds())
     assert (await ben.acquire()).status is Status.OWNED_BY_SOMEONE_ELSE
     await ben.hold(READER)
-    await backend.renew(anna.name, overdue)
+    await backend.renew(anna.name, expired)
 
 
-async def test_no_more_overdue_holds_end_than_it_takes(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_acquire_evicts_only_as_many_expired_holders_as_needed(
+    backend: Backend, anna: Caller, ben: Caller
+) -> None:
     two = Terms(permits=2)
     first, second = [await anna.hold(two, timeout=SHORT) for _ in range(2)]
     await asyncio.sleep(2 * SHORT.total_seconds())
@@ -338,7 +342,9 @@ async def test_no_more_overdue_holds_end_than_it_takes(backend: Backend, anna: C
     await backend.renew(anna.name, second)
 
 
-async def test_who_works_is_told_before_who_has_released(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_refusal_reports_an_active_holder_before_a_released_one(
+    backend: Backend, anna: Caller, ben: Caller
+) -> None:
     token = await anna.hold(Terms(permits=2, at_least=LONG))
     await ben.hold(Terms(permits=2))
     await backend.release(anna.name, token)
@@ -346,7 +352,7 @@ async def test_who_works_is_told_before_who_has_released(backend: Backend, anna:
     assert refused.hold and refused.hold.owner == "ben"
 
 
-async def test_at_least(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_minimum_hold_time_outlasts_release(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold(Terms(at_least=timedelta(seconds=2)), timeout=SHORT)
     for _ in range(2):
         await backend.release(anna.name, token)
@@ -356,14 +362,14 @@ async def test_at_least(backend: Backend, anna: Caller, ben: Caller) -> None:
     token_of(await ben.try_until_free())
 
 
-async def test_force_release_tells_who_held(backend: Backend, anna: Caller) -> None:
+async def test_force_release_returns_the_holder(backend: Backend, anna: Caller) -> None:
     token = await anna.hold()
     hold = await backend.force_release(anna.name, token)
     assert (hold.name, hold.owner, hold.token, hold.timeout) == (anna.name, "anna", token, LONG)
     assert await backend.get(anna.name, 0) == Semaphore(anna.name)
 
 
-async def test_list(backend: Backend, anna: Caller) -> None:
+async def test_list_returns_held_names_in_order(backend: Backend, anna: Caller) -> None:
     for letter in "bca":
         await anna.hold(name=f"{anna.name}/{letter}")
     await backend.release(f"{anna.name}/c", (await backend.get(f"{anna.name}/c", 0)).holders[0].token)
@@ -373,34 +379,34 @@ async def test_list(backend: Backend, anna: Caller) -> None:
     assert [s.name[-1] for s in page] == ["b"] and page[0].holders[0].owner == "anna"
 
 
-async def test_watch(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_watch_reports_holders_waiters_and_forced_releases(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold()
     changes = backend.watch(anna.name)
     known: dict[str, Semaphore] = {}
     ended: list[EndedHold] = []
 
-    async def see(right: Callable[[], bool]) -> None:
+    async def watch_until(condition: Callable[[], bool]) -> None:
         async with asyncio.timeout(30):
-            while not right():
+            while not condition():
                 change = await anext(changes)
                 if change.restart:
                     known.clear()
                 known.update({s.name: s for s in change.semaphores})
                 ended.extend(change.ended)
 
-    await see(lambda: anna.name in known)
+    await watch_until(lambda: anna.name in known)
     assert known[anna.name].holders[0].token == token
-    waiting = await waits(ben)
-    await see(lambda: [w.owner for w in known[anna.name].line] == ["ben"])
+    waiting = await start_waiter(ben)
+    await watch_until(lambda: [w.owner for w in known[anna.name].line] == ["ben"])
     await backend.force_release(anna.name, token)
-    await see(lambda: bool(ended))
+    await watch_until(lambda: bool(ended))
     assert [(e.name, e.owner, e.token, e.forced) for e in ended] == [(anna.name, "anna", token, True)]
     await backend.release(anna.name, token_of(await waiting))
-    await see(lambda: known[anna.name].holding == 0)
+    await watch_until(lambda: known[anna.name].holding == 0)
 
 
 @pytest.mark.parametrize(
-    ("fault", "wrong"),
+    ("field", "invalid_call"),
     [
         ("name", lambda c: c.acquire(name="a\n")),
         ("name", lambda c: c.acquire(name="ä" * 257)),
@@ -416,11 +422,11 @@ async def test_watch(backend: Backend, anna: Caller, ben: Caller) -> None:
         ("lowest", lambda c: c.acquire(attempt=Attempt("random", 2000, 2))),
     ],
 )
-async def test_what_is_wrong_is_refused(
-    anna: Caller, fault: str, wrong: Callable[[Caller], Coroutine[Any, Any, object]]
+async def test_invalid_request_is_rejected(
+    anna: Caller, field: str, invalid_call: Callable[[Caller], Coroutine[Any, Any, object]]
 ) -> None:
-    with pytest.raises(InvalidRequest, match=fault):
-        await wrong(anna)
+    with pytest.raises(InvalidRequest, match=field):
+        await invalid_call(anna)
     assert (await anna.backend.get(anna.name, 0)).holding == 0
 
 

@@ -14,7 +14,7 @@ import pytest
 from nodes import Nodes
 
 CHECKOUT = Path(__file__).parents[2]
-SHOWS = {
+EXPECTED_OUTPUT = {
     "Quick start": "writing under token",
     "Locks": "closing under accounts/7",
     "Lock loss": "importing under token",
@@ -28,8 +28,8 @@ SHOWS = {
 FRAMEWORKS = {"Servers": ["fastapi", "httpx"]}
 CALL_FASTAPI = """
 from fastapi.testclient import TestClient
-answer = TestClient(app).post("/accounts/1/close")
-print(answer.status_code, answer.json())
+response = TestClient(app).post("/accounts/1/close")
+print(response.status_code, response.json())
 """
 
 
@@ -45,7 +45,7 @@ def programs() -> Iterator[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(("heading", "program"), [pytest.param(*p, id=p[0]) for p in programs()])
-def test_program(heading: str, program: str, cluster: Nodes, tmp_path: Path) -> None:
+def test_documented_program_prints_expected_output(heading: str, program: str, cluster: Nodes, tmp_path: Path) -> None:
     missing = [name for name in FRAMEWORKS.get(heading, []) if not importlib.util.find_spec(name)]
     if missing and not os.environ.get("SEMA_REQUIRE_SERVERS"):
         pytest.skip(f"{missing} is not installed")
@@ -58,17 +58,17 @@ def test_program(heading: str, program: str, cluster: Nodes, tmp_path: Path) -> 
         command, env=environment, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
         assert process.stdout
-        said = ""
+        output = ""
         for line in process.stdout:
-            said += line
-            if SHOWS[heading] in line:
+            output += line
+            if EXPECTED_OUTPUT[heading] in line:
                 break
         if "while True:" in program:
             process.kill()
-        said += process.stdout.read()
-    assert SHOWS[heading] in said
-    assert process.returncode == 0 or "while True:" in program, said
+        output += process.stdout.read()
+    assert EXPECTED_OUTPUT[heading] in output
+    assert process.returncode == 0 or "while True:" in program, output
 
 
-def test_all_programs_were_found() -> None:
-    assert {heading for heading, _ in programs()} == set(SHOWS)
+def test_every_expected_program_is_found() -> None:
+    assert {heading for heading, _ in programs()} == set(EXPECTED_OUTPUT)

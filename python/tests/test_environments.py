@@ -23,7 +23,7 @@ def require(module: str) -> None:
 
 @pytest.mark.parametrize("library", PATCHES)
 @pytest.mark.parametrize("patch_late", [False, True])
-def test_monkey_patching(tls_cluster: Nodes, name: str, library: str, patch_late: bool) -> None:
+def test_locks_work_under_monkey_patching(tls_cluster: Nodes, name: str, library: str, patch_late: bool) -> None:
     require(library)
     endpoints = [endpoint.replace("127.0.0.1", "localhost") for endpoint in tls_cluster.endpoints]
     script = f"""
@@ -78,7 +78,7 @@ def test_fake_cluster_under_frozen_time(import_while_frozen: bool) -> None:
     assert output_of(script, prelude=freeze if import_while_frozen else "").split() == ["False", "acquired"]
 
 
-def test_uvloop(cluster: Nodes, name: str) -> None:
+def test_lock_works_under_uvloop(cluster: Nodes, name: str) -> None:
     require("uvloop")
     script = """
         import uvloop
@@ -91,7 +91,7 @@ def test_uvloop(cluster: Nodes, name: str) -> None:
     assert output_of(script, cluster.endpoints, name) == "1"
 
 
-def test_thread_and_loop_are_invisible() -> None:
+def test_io_thread_and_loop_are_hidden_from_the_program() -> None:
     script = """
         import threading
         with client.lock("a"):

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
-from scripted import Script, Server, answering
+from scripted import Script, Server, responding
 
 from semanode import _response
 from semanode._endpoint import Endpoint
@@ -31,8 +31,8 @@ async def serving(script: Script) -> AsyncIterator[tuple[Origin, Server]]:
             origin.close()
 
 
-async def ask(origin: Origin, method: str = "GET", *, answer: float = 10, body: float = 10) -> tuple[int, bytes]:
-    async with origin.request(method, "/x", {"X": "y"}, connect=10, respond=answer) as response:
+async def fetch(origin: Origin, method: str = "GET", *, respond: float = 10, body: float = 10) -> tuple[int, bytes]:
+    async with origin.request(method, "/x", {"X": "y"}, connect=10, respond=respond) as response:
         return response.status, await response.read(body)
 
 
@@ -41,7 +41,7 @@ CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3;x=
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "reply",
     [
         LENGTH,
         CHUNKED,
@@ -49,30 +49,30 @@ CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3;x=
         LENGTH.replace(b"\r\n\r\n", b"\r\nX: " + b"x" * 60_000 + b"\r\n\r\n"),
     ],
 )
-async def test_connection_is_used_again(answer: bytes) -> None:
-    async with serving(answering(answer, answer, answer)) as (origin, server):
+async def test_connection_is_reused(reply: bytes) -> None:
+    async with serving(responding(reply, reply, reply)) as (origin, server):
         for _ in range(3):
-            assert await ask(origin) == (200, b"hello")
+            assert await fetch(origin) == (200, b"hello")
         assert server.connections == 1
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "reply",
     [
         LENGTH.replace(b"OK\r\n", b"OK\r\nConnection: close\r\n"),
         LENGTH.replace(b"HTTP/1.1", b"HTTP/1.0"),
         b"HTTP/1.1 200 OK\r\n\r\nhello",
     ],
 )
-async def test_server_ends_the_connection_after_the_answer(answer: bytes) -> None:
-    async with serving(answering(answer, then_close=True)) as (origin, server):
+async def test_connection_without_keep_alive_is_not_reused(reply: bytes) -> None:
+    async with serving(responding(reply, then_close=True)) as (origin, server):
         for _ in range(2):
-            assert await ask(origin) == (200, b"hello")
+            assert await fetch(origin) == (200, b"hello")
         assert server.connections == 2
 
 
-async def test_requests_at_the_same_time_have_a_connection_each() -> None:
-    all_there = asyncio.Event()
+async def test_concurrent_requests_use_separate_connections() -> None:
+    all_arrived = asyncio.Event()
     arrived = 0
 
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -80,37 +80,37 @@ async def test_requests_at_the_same_time_have_a_connection_each() -> None:
         await reader.readuntil(b"\r\n\r\n")
         arrived += 1
         if arrived == 3:
-            all_there.set()
-        await all_there.wait()
+            all_arrived.set()
+        await all_arrived.wait()
         writer.write(LENGTH)
         await reader.read()
 
     async with serving(script) as (origin, server):
-        assert await asyncio.gather(*(ask(origin) for _ in range(3))) == [(200, b"hello")] * 3
+        assert await asyncio.gather(*(fetch(origin) for _ in range(3))) == [(200, b"hello")] * 3
         assert server.connections == 3
 
 
-async def test_connection_that_was_closed_meanwhile_is_replaced() -> None:
-    async with serving(answering(LENGTH, then_close=True)) as (origin, server):
-        await ask(origin)
+async def test_closed_idle_connection_is_replaced() -> None:
+    async with serving(responding(LENGTH, then_close=True)) as (origin, server):
+        await fetch(origin)
         async with asyncio.timeout(10):
             while not origin._idle[0].reader.at_eof():
                 await asyncio.sleep(0)
-        assert await ask(origin) == (200, b"hello")
+        assert await fetch(origin) == (200, b"hello")
         assert server.connections == 2
 
 
-async def test_old_connection_that_is_closed_at_the_moment_of_a_request() -> None:
+async def test_reused_connection_closed_during_a_request_is_reported_as_stale() -> None:
     """The request may have arrived, so it is up to the caller to repeat it."""
-    async with serving(answering(LENGTH, b"", then_close=True)) as (origin, _):
-        await ask(origin)
+    async with serving(responding(LENGTH, b"", then_close=True)) as (origin, _):
+        await fetch(origin)
         with pytest.raises(HTTPError) as failure:
-            await ask(origin)
+            await fetch(origin)
         assert failure.value.sent and failure.value.stale
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "reply",
     [
         b"",
         b"HTTP/1.1 200 OK\r\nContent-Le",
@@ -119,19 +119,19 @@ async def test_old_connection_that_is_closed_at_the_moment_of_a_request() -> Non
         CHUNKED[:-2],
     ],
 )
-async def test_half_an_answer(answer: bytes) -> None:
-    async with serving(answering(answer, then_close=True)) as (origin, _):
+async def test_truncated_response_raises(reply: bytes) -> None:
+    async with serving(responding(reply, then_close=True)) as (origin, _):
         with pytest.raises(HTTPError, match="connection closed") as failure:
-            await ask(origin)
+            await fetch(origin)
         assert failure.value.sent and not failure.value.stale
-    async with serving(answering(answer)) as (origin, _):
+    async with serving(responding(reply)) as (origin, _):
         with pytest.raises(Silence) as failure:
-            await ask(origin, answer=0.05, body=0.05)
+            await fetch(origin, respond=0.05, body=0.05)
         assert failure.value.sent
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "reply",
     [
         b"SSH-2.0-OpenSSH_9.2\r\n\r\n",
         b"HTTP/2 200\r\n\r\n",
@@ -147,36 +147,36 @@ async def test_half_an_answer(answer: bytes) -> None:
         b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999999999999\r\n\r\n",
     ],
 )
-async def test_what_is_no_answer(answer: bytes) -> None:
-    async with serving(answering(answer)) as (origin, server):
+async def test_malformed_response_raises_and_closes_the_connection(reply: bytes) -> None:
+    async with serving(responding(reply)) as (origin, server):
         for _ in range(2):
             with pytest.raises(HTTPError, match="invalid HTTP/1.1") as failure:
-                await ask(origin)
+                await fetch(origin)
             assert failure.value.sent
         assert server.connections == 2
 
 
 @pytest.mark.parametrize("head", [b"Content-Length: 6", b"Transfer-Encoding: chunked"])
-async def test_body_that_is_too_large(head: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_oversized_body_is_rejected(head: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_response, "MAX_BODY", 5)
-    answer = (
+    reply = (
         b"HTTP/1.1 200 OK\r\n" + head + b"\r\n\r\n" + (b"hello!" if b"Length" in head else b"3\r\nhel\r\n3\r\nlo!\r\n")
     )
-    async with serving(answering(answer)) as (origin, _):
+    async with serving(responding(reply)) as (origin, _):
         with pytest.raises(HTTPError, match="more than 5 bytes"):
-            await ask(origin)
+            await fetch(origin)
 
 
-async def test_nobody_listens() -> None:
-    async with serving(answering()) as (origin, _):
+async def test_refused_connection_is_reported_as_not_sent() -> None:
+    async with serving(responding()) as (origin, _):
         pass
     with pytest.raises(HTTPError, match="refused") as failure:
-        await ask(origin)
+        await fetch(origin)
     assert not failure.value.sent
 
 
-async def test_tls_handshake_has_no_answer() -> None:
-    async with serving(answering()) as (_, server):
+async def test_tls_handshake_timeout_is_reported_as_not_sent() -> None:
+    async with serving(responding()) as (_, server):
         origin = origin_of(server, tls=ssl.create_default_context)
         with pytest.raises(Silence, match="timed out") as failure:
             async with origin.request("GET", "/", {}, connect=0.05, respond=10):
@@ -187,7 +187,7 @@ async def test_tls_handshake_has_no_answer() -> None:
                 await asyncio.sleep(0)
 
 
-async def test_body_comes_in_pieces() -> None:
+async def test_read_some_returns_chunks_as_they_arrive() -> None:
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n")
@@ -204,8 +204,8 @@ async def test_body_comes_in_pieces() -> None:
             assert await response.read_some(10) == b""
 
 
-async def test_cancelled_request_leaves_no_connection() -> None:
-    gone = asyncio.Event()
+async def test_cancelled_request_closes_its_connection() -> None:
+    closed = asyncio.Event()
     arrived = asyncio.Event()
 
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -214,26 +214,26 @@ async def test_cancelled_request_leaves_no_connection() -> None:
         try:
             await reader.read()
         finally:
-            gone.set()
+            closed.set()
 
     async with serving(script) as (origin, _):
-        request = asyncio.create_task(ask(origin))
+        request = asyncio.create_task(fetch(origin))
         await arrived.wait()
         request.cancel()
         async with asyncio.timeout(10):
-            await gone.wait()
+            await closed.wait()
 
 
 async def test_connection_with_unread_data_is_not_reused() -> None:
     """Otherwise a duplicated response would answer the next request."""
     stale = LENGTH.replace(b"hello", b"stale")
-    async with serving(answering(LENGTH + stale)) as (origin, server):
-        assert [await ask(origin) for _ in range(2)] == [(200, b"hello")] * 2
+    async with serving(responding(LENGTH + stale)) as (origin, server):
+        assert [await fetch(origin) for _ in range(2)] == [(200, b"hello")] * 2
         assert server.connections == 2
 
 
-async def test_a_request_is_one_request() -> None:
-    async with serving(answering(LENGTH)) as (origin, server):
+async def test_header_with_a_line_break_is_rejected() -> None:
+    async with serving(responding(LENGTH)) as (origin, server):
         with pytest.raises(ValueError, match="more than one line"):
             async with origin.request("GET", "/", {"X": "a\r\nY: b"}, connect=10, respond=10):
                 pass

@@ -25,7 +25,7 @@ from semanode._attempts import MAX_OPEN, Attempts
 # The lease.
 
 
-async def test_told_before_anybody_else_can_hold(network: Network, client: semanode.Client) -> None:
+async def test_loss_is_reported_before_the_next_grant(network: Network, client: semanode.Client) -> None:
     """The grant arrives late and renewals fail. The lease must count from before the request was sent."""
 
     async def slow(call: str) -> None:
@@ -57,7 +57,7 @@ async def test_told_before_anybody_else_can_hold(network: Network, client: seman
     assert lost < granted[0] or paused
 
 
-async def test_told_before_real_nodes_let_anybody_else_hold(cluster: Nodes, name: str) -> None:
+async def test_loss_is_reported_before_real_nodes_grant_again(cluster: Nodes, name: str) -> None:
     """The holder's only node is paused while another client waits at the other nodes."""
     cut_off = next(id for id in cluster.addresses if id != cluster.leader())
     client = semanode.Client(cluster.addresses[cut_off])
@@ -85,7 +85,7 @@ async def test_told_before_real_nodes_let_anybody_else_hold(cluster: Nodes, name
     await asyncio.gather(client.close(), other.close())
 
 
-def test_after_a_pause_the_first_question_says_lost() -> None:
+def test_first_check_after_a_process_pause_raises() -> None:
     """`check` must not depend on the I/O thread, so the child process keeps all other threads from running."""
     script = """
         sys.setswitchinterval(1000)
@@ -108,27 +108,29 @@ def test_after_a_pause_the_first_question_says_lost() -> None:
         assert child.stdout.readline() == "lost\n"
 
 
-def test_a_late_answer_does_not_revive_it(network: Network, client: semanode.Client) -> None:
+def test_late_renewal_does_not_revive_a_lost_lock(network: Network, client: semanode.Client) -> None:
     """The I/O thread stalls during a renewal, as it would if another thread kept the GIL."""
-    touched = threading.Event()
+    renewed = threading.Event()
 
-    async def stop(call: str) -> None:
-        if call == "renew" and not touched.is_set():
+    async def stall(call: str) -> None:
+        if call == "renew" and not renewed.is_set():
             time.sleep(0.8)  # noqa: ASYNC251, blocks on purpose
-            touched.set()
+            renewed.set()
 
     with suppress(semanode.LockLost), client.lock("a", timeout=0.6) as lock:
-        network.after = stop
+        network.after = stall
         time.sleep(0.6)
         with pytest.raises(semanode.LockLost):
             lock.check()
-        assert touched.wait(PATIENCE)
+        assert renewed.wait(PATIENCE)
         client.get("a").result()  # the I/O thread has now processed the late response
         with pytest.raises(semanode.LockLost):
             lock.check()
 
 
-async def test_a_suspension_of_the_machine_counts(client: semanode.Client, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_machine_suspension_counts_against_the_lease(
+    client: semanode.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Timers stop while the machine is suspended, so the client must not use one timer for the whole lease."""
     now = _clock.now
     with pytest.raises(semanode.LockLost):
@@ -139,7 +141,7 @@ async def test_a_suspension_of_the_machine_counts(client: semanode.Client, monke
                 await asyncio.sleep(3600)
 
 
-async def test_renewed_while_the_event_loop_is_blocked(network: Network, client: semanode.Client) -> None:
+async def test_lock_is_renewed_while_the_event_loop_is_blocked(network: Network, client: semanode.Client) -> None:
     async with client.lock("a", timeout=0.6) as lock:
         time.sleep(1)  # noqa: ASYNC251, blocks on purpose
         lock.check()
@@ -154,7 +156,9 @@ async def test_renewed_while_the_event_loop_is_blocked(network: Network, client:
 
 
 @pytest.mark.parametrize("fault", [Nodes.kill, Nodes.pause])
-async def test_renewed_when_the_leader_is_gone(cluster: Nodes, name: str, fault: Callable[[Nodes, str], None]) -> None:
+async def test_lock_is_renewed_after_leader_failure(
+    cluster: Nodes, name: str, fault: Callable[[Nodes, str], None]
+) -> None:
     client = semanode.Client(cluster.endpoints)
     async with client.lock(name, timeout=9) as lock:
         fault(cluster, cluster.leader())
@@ -164,7 +168,7 @@ async def test_renewed_when_the_leader_is_gone(cluster: Nodes, name: str, fault:
     await client.close()
 
 
-async def test_after_a_wait_the_whole_timeout_is_left(client: semanode.Client) -> None:
+async def test_lock_is_valid_after_a_wait_longer_than_its_ttl(client: semanode.Client) -> None:
     """The grant may have happened at any time during the wait, so the client renews it before the block begins."""
     async with client.lock("a"):
         waiting = asyncio.create_task(anext(hold(client, "a", timeout=0.6)))
@@ -180,7 +184,7 @@ async def hold(client: semanode.Client, name: str, **options: Any) -> Any:
 # Leaving a block.
 
 
-async def test_the_block_is_cancelled_when_the_hold_is_lost(network: Network, client: semanode.Client) -> None:
+async def test_block_is_cancelled_when_the_lock_is_lost(network: Network, client: semanode.Client) -> None:
     with pytest.raises(semanode.LockLost, match="'report': the lock expired") as lost:
         async with client.lock("report", timeout=0.3):
             network.expire("report")
@@ -191,7 +195,7 @@ async def test_the_block_is_cancelled_when_the_hold_is_lost(network: Network, cl
     await asyncio.sleep(0)  # raises if a cancellation is still pending
 
 
-async def test_a_cancellation_from_outside_stays_one(network: Network, client: semanode.Client) -> None:
+async def test_external_cancellation_propagates(network: Network, client: semanode.Client) -> None:
     """The task ends with CancelledError even if the lock is lost at the same time."""
     for lose in (False, True):
         inside = asyncio.Event()
@@ -217,14 +221,14 @@ async def test_a_cancellation_from_outside_stays_one(network: Network, client: s
         assert network.free("a")
 
 
-async def test_a_timeout_around_it_stays_one(network: Network, client: semanode.Client) -> None:
+async def test_enclosing_timeout_raises_timeout_error(network: Network, client: semanode.Client) -> None:
     with pytest.raises(TimeoutError):
         async with asyncio.timeout(0.05), client.lock("a"):
             await asyncio.sleep(PATIENCE)
     assert network.free("a")
 
 
-async def test_an_error_of_the_block_is_not_hidden(network: Network, client: semanode.Client) -> None:
+async def test_block_error_takes_precedence_over_lock_lost(network: Network, client: semanode.Client) -> None:
     with pytest.raises(KeyError):
         async with client.lock("a"):
             network.expire("a")
@@ -234,7 +238,7 @@ async def test_an_error_of_the_block_is_not_hidden(network: Network, client: sem
         raise KeyError
 
 
-def test_a_loss_that_nobody_asked_for_is_told_at_the_end(network: Network, client: semanode.Client) -> None:
+def test_unchecked_loss_raises_at_the_end_of_the_block(network: Network, client: semanode.Client) -> None:
     with pytest.raises(semanode.LockLost), client.lock("a"):
         network.expire("a")
     with client.lock("a"):
@@ -281,20 +285,20 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
     """
     count, client = int(os.environ.get("CANCELLED", 100)), semanode.Client(cluster.endpoints)
     seed = random.randrange(1 << 32)
-    rng, inside, took = random.Random(seed), 0, 0.05
+    rng, inside, mean_latency = random.Random(seed), 0, 0.05
 
     async def acquire(number: int) -> None:
-        nonlocal inside, took
+        nonlocal inside, mean_latency
         began = time.monotonic()
         # Two thirds of the acquires find their lock free, and the rest have to queue.
         async with client.lock(f"{name}/{number - number % 3 // 2}"):
             inside += 1
-            took += (time.monotonic() - began - took) / 10
+            mean_latency += (time.monotonic() - began - mean_latency) / 10
             await asyncio.sleep(PATIENCE)
 
     async def cancel(number: int) -> None:
         task = asyncio.create_task(acquire(number))
-        await asyncio.sleep(rng.uniform(0, 1.5 * took))
+        await asyncio.sleep(rng.uniform(0, 1.5 * mean_latency))
         task.cancel()
         await asyncio.wait({task})
 
@@ -312,7 +316,9 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
 
 
 @pytest.mark.parametrize("at_least", [0, 3600])
-async def test_cancelled_at_the_moment_of_the_grant(network: Network, client: semanode.Client, at_least: int) -> None:
+async def test_cancellation_racing_with_the_grant_undoes_it(
+    network: Network, client: semanode.Client, at_least: int
+) -> None:
     """The task is cancelled after the grant has arrived, but before the task has processed it."""
 
     async def acquire() -> None:
@@ -328,7 +334,7 @@ async def test_cancelled_at_the_moment_of_the_grant(network: Network, client: se
     await eventually(lambda: network.free("a"), "the acquire is undone")
 
 
-def test_keyboard_interrupt_gives_the_place_back(network: Network, client: semanode.Client) -> None:
+def test_keyboard_interrupt_removes_the_waiter(network: Network, client: semanode.Client) -> None:
     before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background jobs ignore SIGINT
     main = threading.main_thread().ident
     assert main
@@ -350,7 +356,7 @@ def test_keyboard_interrupt_gives_the_place_back(network: Network, client: seman
     assert network.free("a")
 
 
-async def test_a_wait_in_several_requests_keeps_its_position(
+async def test_wait_across_several_requests_keeps_its_position(
     cluster: Nodes, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("semanode._session.MAX_WAIT_PER_REQUEST", 0.2)
@@ -374,7 +380,7 @@ async def test_a_wait_in_several_requests_keeps_its_position(
     assert served == [0, 1]
 
 
-async def test_a_lost_answer_locks_nobody_out(network: Network, client: semanode.Client) -> None:
+async def test_lost_response_does_not_leak_the_lock(network: Network, client: semanode.Client) -> None:
     network.after = once(semanode.OutcomeUnknown("the response was lost"))
     async with client.lock("a", wait=PATIENCE) as lock:
         assert lock.token == 1, "the retry must return the original grant"
@@ -388,7 +394,7 @@ async def test_a_lost_answer_locks_nobody_out(network: Network, client: semanode
     await eventually(lambda: network.free("a"), "the acquire is undone")
 
 
-def test_a_long_wait_does_not_block_the_numbers() -> None:
+def test_long_wait_does_not_exhaust_attempt_numbers() -> None:
     """The cluster remembers only MAX_OPEN attempt numbers per client ID, starting at the lowest open one."""
     attempts = Attempts()
     waiting = attempts.begin()
@@ -404,7 +410,7 @@ def test_a_long_wait_does_not_block_the_numbers() -> None:
 # Threads, event loops, processes.
 
 
-def test_several_event_loops(client: semanode.Client) -> None:
+def test_client_works_in_several_event_loops(client: semanode.Client) -> None:
     async def work() -> int:
         async with client.lock("a") as lock:
             assert (await client.get("a")).holding == 1
@@ -414,7 +420,7 @@ def test_several_event_loops(client: semanode.Client) -> None:
         assert [thread.submit(lambda: asyncio.run(work())).result() for _ in range(3)] == [1, 2, 3]
 
 
-def test_its_state_is_in_the_lock_and_not_in_the_thread(network: Network, client: semanode.Client) -> None:
+def test_held_lock_can_be_checked_from_another_thread(network: Network, client: semanode.Client) -> None:
     seen: list[object] = []
 
     def work(lock: semanode.Lock) -> None:
@@ -433,7 +439,7 @@ def test_its_state_is_in_the_lock_and_not_in_the_thread(network: Network, client
     assert seen == [1, 2, semanode.NotHeld]
 
 
-def test_a_process_can_end_without_close(cluster: Nodes, name: str) -> None:
+def test_process_exits_cleanly_without_close(cluster: Nodes, name: str) -> None:
     """The process exits promptly and prints nothing, even right after a cancelled acquire."""
     script = """
         with client.lock(name):
@@ -453,7 +459,7 @@ def test_a_process_can_end_without_close(cluster: Nodes, name: str) -> None:
     assert semanode.Client(cluster.endpoints).get(name).result().holding == 0
 
 
-def test_what_is_given_back_goes_out_before_the_process_ends() -> None:
+def test_pending_undo_finishes_before_the_process_exits() -> None:
     """The program gets OutcomeUnknown without waiting for the undo, so the exit handler has to wait for it."""
     script = """
         class Slow(Memory):
@@ -472,7 +478,7 @@ def test_what_is_given_back_goes_out_before_the_process_ends() -> None:
         assert child.stdout and child.stdout.read() == "undone\n"
 
 
-def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> None:
+def test_forked_child_does_not_inherit_locks(cluster: Nodes, name: str) -> None:
     """A forked child neither renews nor releases its parent's locks, and sees them as lost."""
     script = """
         with client.lock(name, timeout=3) as lock:
@@ -496,8 +502,8 @@ def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> Non
         """
     with started(script, endpoints=cluster.endpoints, name=name) as child:
         assert child.stdout
-        said = [child.stdout.readline().strip() for _ in range(4)]
-        assert said == [
+        lines = [child.stdout.readline().strip() for _ in range(4)]
+        assert lines == [
             f"{name!r}: the lock belongs to the parent process",
             "child holds 1",
             "parent holds True",
@@ -510,7 +516,7 @@ def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> Non
 # Options, decorators and inspection.
 
 
-async def test_several_at_once(client: semanode.Client) -> None:
+async def test_permits_and_shared_locks_allow_concurrent_holders(client: semanode.Client) -> None:
     async with client.lock("a", permits=3) as one, client.lock("a", permits=3, weight=2) as two:
         assert (one.slots, two.slots) == ((0,), (1, 2))
         assert (one.fence, two.fence) == ("1", "2,1")
@@ -521,14 +527,14 @@ async def test_several_at_once(client: semanode.Client) -> None:
         pass
 
 
-def test_at_least(client: semanode.Client) -> None:
+def test_minimum_hold_time_outlasts_the_block(client: semanode.Client) -> None:
     with client.lock("a", at_least=60):
         pass
     with pytest.raises(semanode.LockHeld), client.lock("a", wait=0):
         pass
 
 
-def test_who_holds_it(client: semanode.Client) -> None:
+def test_lock_held_error_names_the_holder(client: semanode.Client) -> None:
     holder = held_elsewhere(client, "a", owner="me")
     for wait in (0, 0.05, timedelta(milliseconds=50)):
         with pytest.raises(semanode.LockHeld, match="'a': held by 'me'") as held, client.lock("a", wait=wait):
@@ -538,7 +544,7 @@ def test_who_holds_it(client: semanode.Client) -> None:
     holder.release()
 
 
-async def test_functions_that_run_alone(client: semanode.Client) -> None:
+async def test_decorated_functions_are_mutually_exclusive(client: semanode.Client) -> None:
     running = 0
 
     @client.lock("a")
@@ -562,7 +568,7 @@ async def test_functions_that_run_alone(client: semanode.Client) -> None:
         client.lock("a")(hold)
 
 
-async def test_lists_and_watches(client: semanode.Client) -> None:
+async def test_list_and_watch_report_held_locks(client: semanode.Client) -> None:
     async with client.lock("a"), client.lock("b"):
         assert [semaphore.name async for semaphore in client.list()] == ["a", "b"]
         async for change in client.watch("b"):
@@ -572,7 +578,7 @@ async def test_lists_and_watches(client: semanode.Client) -> None:
             await client.force_release("a", 99)
 
 
-def test_wrong_arguments(client: semanode.Client) -> None:
+def test_invalid_wait_and_timeout_are_rejected(client: semanode.Client) -> None:
     with pytest.raises(semanode.InvalidRequest, match="wait"):
         client.lock("a", wait=-1)
     with pytest.raises(semanode.InvalidRequest, match="timeout"), client.lock("a", timeout=0):

@@ -38,7 +38,7 @@ def skip_ahead(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
         (False, [error(409, "NOT_HELD")], True),
     ],
 )
-async def test_only_a_confirmed_release_excuses_a_lapsed_lease(monkeypatch, lapsed, responses, raises) -> None:
+async def test_lapsed_lease_raises_unless_the_release_is_confirmed(monkeypatch, lapsed, responses, raises) -> None:
     def work(client):
         try:
             with client.lock("a", ttl=3600):
@@ -152,7 +152,7 @@ def test_lease_clock_ignores_slewing_and_counts_suspensions() -> None:
     assert output_of(script, prelude=prelude).split() == ["100.0", "1100.0"]
 
 
-def test_lock_of_a_closed_event_loop_is_given_up(network: Network, client: semanode.Client) -> None:
+def test_grant_for_a_closed_event_loop_is_undone(network: Network, client: semanode.Client) -> None:
     loop, lock = asyncio.new_event_loop(), client.lock("a")
     with client.lock("a"):
         waiter = lock.acquire_async()
@@ -177,4 +177,4 @@ async def test_last_token_is_used_if_no_thread_can_start(monkeypatch: pytest.Mon
     async with ScriptedNode(grant("1h"), (200, {"released": True})) as node:
         async with semanode.Client(node.address, token=lambda: "sema_" + "a" * 48) as client, client.lock("a"):
             monkeypatch.setattr("semanode._native.start_thread", refuse)
-        assert node.asked[-1]["token"] == "7"
+        assert node.requests[-1]["token"] == "7"

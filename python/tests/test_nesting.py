@@ -81,7 +81,7 @@ async def test_reader_behind_a_waiting_writer_raises(network: Network, client: s
         await asyncio.wait({writer})
 
 
-def test_same_name_in_another_cluster_is_no_deadlock() -> None:
+def test_same_name_in_another_cluster_does_not_deadlock() -> None:
     one, other = FakeCluster().client(), FakeCluster().client()
     holder = held_elsewhere(other, "a")
     with one.lock("a"):
@@ -89,7 +89,7 @@ def test_same_name_in_another_cluster_is_no_deadlock() -> None:
     holder.release()
 
 
-def test_under_the_lock_command(cluster: Nodes, name: str) -> None:
+def test_lock_held_by_an_enclosing_cli_command_raises(cluster: Nodes, name: str) -> None:
     script = f"""
 import sys
 sys.path.insert(0, {str(Path(__file__).parents[1])!r})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from nodes import Nodes
 
 
-def test_nodes_come_back(cluster: Nodes, name: str) -> None:
+def test_killed_leader_is_replaced_and_can_restart(cluster: Nodes, name: str) -> None:
     leader = cluster.leader()
     cluster.kill(leader)
     assert cluster.leader() != leader
@@ -13,11 +13,11 @@ def test_nodes_come_back(cluster: Nodes, name: str) -> None:
     assert cluster.request(leader, "/v1/acquire", {"name": name})["status"] == "ACQUIRED"
 
 
-def test_a_paused_node_leads_no_more(cluster: Nodes) -> None:
+def test_paused_leader_is_replaced(cluster: Nodes) -> None:
     leader = cluster.leader()
     cluster.pause(leader)
     assert cluster.leader() != leader
 
 
-def test_tls(tls_cluster: Nodes, name: str) -> None:
+def test_tls_cluster_serves_requests(tls_cluster: Nodes, name: str) -> None:
     assert tls_cluster.request("n1", "/v1/acquire", {"name": name})["status"] == "ACQUIRED"

@@ -73,7 +73,7 @@ def get(cluster: Nodes, name: str) -> Any:
     return wait_until("the cluster responds", response)
 
 
-def assert_tokens_rise(sandbox: Sandbox, count: int) -> None:
+def assert_tokens_increase(sandbox: Sandbox, count: int) -> None:
     tokens = [int(line) for line in sandbox.read("tokens").split()]
     assert len(tokens) == count
     assert tokens == sorted(set(tokens))
@@ -86,7 +86,7 @@ def test_workers_exclude_each_other(sandbox: Sandbox, config: Config, name: str)
     calls = server.saturate("contend", name=name, rounds=ROUNDS)
     sandbox.create("go")
     assert len({call.result() for call in calls}) == 2
-    assert_tokens_rise(sandbox, len(calls) * ROUNDS)
+    assert_tokens_increase(sandbox, len(calls) * ROUNDS)
     stop(server)
 
 
@@ -175,4 +175,4 @@ def test_pool_workers_are_separate_callers(sandbox: Sandbox, library: str, metho
     report = json.loads(sandbox.read("report"))
     assert report.get("held") == {"name": name, "token": report["token"]}, "LockHeld did not reach the parent intact"
     assert len(set(report["pids"])) == workers
-    assert_tokens_rise(sandbox, workers * ROUNDS)
+    assert_tokens_increase(sandbox, workers * ROUNDS)

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import specified_program
+import spec_program
 from nodes import Nodes
-from specified_program import Job
+from spec_program import Job
 
 import semanode
 from semanode import SemaphoreInfo, SemaphoreService, SemaphoreStatusEnu
@@ -49,8 +49,8 @@ async def free(service: SemaphoreService, name: str) -> None:
 # Programs written against the specification.
 
 
-async def test_a_program_for_the_specification(cluster: Nodes, name: str) -> None:
-    one, other = (Job(specified_program.connect(cluster.endpoints), name, host) for host in ("one", "other"))
+async def test_specification_program_runs_on_real_nodes(cluster: Nodes, name: str) -> None:
+    one, other = (Job(spec_program.connect(cluster.endpoints), name, host) for host in ("one", "other"))
     assert await one.step() and await other.step()
     assert await one.service.isolate_work_async(name, "one", LONG, other.step) is False
     assert other.log == ["mine", "taken by one"]
@@ -65,15 +65,15 @@ async def test_a_program_for_the_specification(cluster: Nodes, name: str) -> Non
     assert await one.isolated() == 2
 
 
-def test_programs_for_the_specification_are_typed(tmp_path: Path) -> None:
+def test_specification_programs_pass_mypy(tmp_path: Path) -> None:
     tests = Path(__file__).parent
-    programs = [str(tests / "specified_program.py"), str(tests / "specified_types.py")]
+    programs = [str(tests / "spec_program.py"), str(tests / "spec_types.py")]
     mypy = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", str(tmp_path), "--config-file", ""]
     checked = subprocess.run([*mypy, *programs], cwd=tests.parent, stdout=subprocess.PIPE, text=True)
     assert checked.returncode == 0, checked.stdout
 
 
-def test_names_and_arguments() -> None:
+def test_signatures_match_the_specification() -> None:
     def arguments(method: Callable[..., Any]) -> str:
         return ", ".join(str(p.replace(annotation=p.empty)) for p in inspect.signature(method).parameters.values())
 
@@ -89,12 +89,12 @@ def test_names_and_arguments() -> None:
 # The enum.
 
 
-def test_a_copy_of_the_enum_is_equal() -> None:
-    theirs = specified_program.SemaphoreStatusEnu
+def test_status_equals_a_copy_of_the_enum() -> None:
+    theirs = spec_program.SemaphoreStatusEnu
     for mine in SemaphoreStatusEnu:
-        for its in theirs:
-            assert (mine == its) == (its == mine) == (mine.value == its.value)
-            assert (mine != its) == (its != mine) == (mine.value != its.value)
+        for their_status in theirs:
+            assert (mine == their_status) == (their_status == mine) == (mine.value == their_status.value)
+            assert (mine != their_status) == (their_status != mine) == (mine.value != their_status.value)
         assert {theirs(mine.value): 1}[mine] == {mine: 1}[theirs(mine.value)] == 1
         match mine:
             case theirs.ACQUIRED:
@@ -107,11 +107,11 @@ def test_a_copy_of_the_enum_is_equal() -> None:
     assert SemaphoreStatusEnu.ACQUIRED != 1
 
 
-async def test_a_program_may_give_its_enum(fake: FakeCluster) -> None:
-    service = fake.service(specified_program.SemaphoreStatusEnu)
+async def test_service_returns_members_of_a_custom_enum(fake: FakeCluster) -> None:
+    service = fake.service(spec_program.SemaphoreStatusEnu)
     for status in (
-        specified_program.SemaphoreStatusEnu.ACQUIRED,
-        specified_program.SemaphoreStatusEnu.OWNED_BY_SOMEONE_ELSE,
+        spec_program.SemaphoreStatusEnu.ACQUIRED,
+        spec_program.SemaphoreStatusEnu.OWNED_BY_SOMEONE_ELSE,
     ):
         assert (await service.acquire_semaphore_async("a", "me", LONG)).status is status
 
@@ -119,7 +119,7 @@ async def test_a_program_may_give_its_enum(fake: FakeCluster) -> None:
 # Explicit acquire, touch and release.
 
 
-async def test_what_is_told_of_a_hold(fake: FakeCluster) -> None:
+async def test_semaphore_info_describes_the_holder(fake: FakeCluster) -> None:
     mine, other = fake.service(), fake.service()
     info = await mine.acquire_semaphore_async("a", "me", LONG)
     assert (info.status, info.name, info.owner, info.timeout) == (SemaphoreStatusEnu.ACQUIRED, "a", "me", LONG)
@@ -142,12 +142,12 @@ async def test_what_is_told_of_a_hold(fake: FakeCluster) -> None:
     assert await mine.get_semaphore_async("b") is None
 
 
-async def test_an_acquired_hold_ends_if_it_is_not_touched(fake: FakeCluster) -> None:
+async def test_acquired_lock_expires_without_renewal(fake: FakeCluster) -> None:
     mine, other = fake.service(), fake.service()
     await mine.acquire_semaphore_async("a", "me", LONG)
     fake.advance(LONG)
-    answers = [(await other.acquire_semaphore_async("a", "other", LONG)).status for _ in range(2)]
-    assert answers == [SemaphoreStatusEnu.FORCED_RELEASE, SemaphoreStatusEnu.ACQUIRED]
+    statuses = [(await other.acquire_semaphore_async("a", "other", LONG)).status for _ in range(2)]
+    assert statuses == [SemaphoreStatusEnu.FORCED_RELEASE, SemaphoreStatusEnu.ACQUIRED]
     for call in (mine.touch_semaphore_async, mine.release_semaphore_async):
         with pytest.raises(semanode.NotHeld, match="no lock with this token"):
             await call("a")
@@ -212,7 +212,9 @@ async def test_copy_of_a_service_holds_nothing(fake: FakeCluster) -> None:
 
 
 @pytest.mark.parametrize("notify", [None, len])
-async def test_isolate_gives_up_only_on_request(fake: FakeCluster, notify: Callable[[str], None] | None) -> None:
+async def test_isolate_times_out_only_with_give_up_after_timeout(
+    fake: FakeCluster, notify: Callable[[str], None] | None
+) -> None:
     holder, short = fake.service(), timedelta(milliseconds=300)
     await holder.acquire_semaphore_async("a", "holder", LONG)
     patient = asyncio.create_task(fake.service().isolate_work_async("a", "me", short, nothing, notify))
@@ -224,7 +226,7 @@ async def test_isolate_gives_up_only_on_request(fake: FakeCluster, notify: Calla
     await asyncio.wait({patient})
 
 
-async def test_one_service_in_several_loops(fake: FakeCluster) -> None:
+async def test_service_works_in_several_event_loops(fake: FakeCluster) -> None:
     service = fake.service()
     for _ in range(2):
         info = await asyncio.to_thread(asyncio.run, service.acquire_semaphore_async("a", "me", LONG))
@@ -232,7 +234,7 @@ async def test_one_service_in_several_loops(fake: FakeCluster) -> None:
         await asyncio.to_thread(asyncio.run, service.release_semaphore_async("a"))
 
 
-async def test_a_cancelled_acquire_leaves_nothing_behind(cluster: Nodes, name: str) -> None:
+async def test_cancelled_acquire_leaves_nothing_behind(cluster: Nodes, name: str) -> None:
     service = SemaphoreService(cluster.endpoints)
     cancelled = 0
     for i in range(100):
@@ -251,7 +253,7 @@ async def test_a_cancelled_acquire_leaves_nothing_behind(cluster: Nodes, name: s
     assert not left
 
 
-async def test_it_forgets_what_has_run_out(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_service_prunes_records_of_expired_locks(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     service, now = fake.service(), 0.0
     monkeypatch.setattr("semanode._service._clock.now", lambda: now)
     for i in range(3000):
@@ -263,7 +265,7 @@ async def test_it_forgets_what_has_run_out(fake: FakeCluster, monkeypatch: pytes
 # isolate_work_async.
 
 
-async def test_isolate_hands_on_what_the_work_does(fake: FakeCluster) -> None:
+async def test_isolate_propagates_results_and_errors(fake: FakeCluster) -> None:
     service = fake.service()
 
     async def work() -> SemaphoreInfo | None:
@@ -280,7 +282,7 @@ async def test_isolate_hands_on_what_the_work_does(fake: FakeCluster) -> None:
     assert await service.get_semaphore_async("a") is None
 
 
-async def test_isolate_keeps_the_hold_alive(fake: FakeCluster) -> None:
+async def test_isolate_renews_the_lock(fake: FakeCluster) -> None:
     async def work() -> SemaphoreStatusEnu:
         await asyncio.sleep(1.2 * SECOND.total_seconds())
         return (await fake.service().acquire_semaphore_async("a", "other", LONG)).status
@@ -289,7 +291,7 @@ async def test_isolate_keeps_the_hold_alive(fake: FakeCluster) -> None:
     assert await service.isolate_work_async("a", "me", SECOND, work) is SemaphoreStatusEnu.OWNED_BY_SOMEONE_ELSE
 
 
-async def test_isolate_tries_again_at_once_after_a_forced_release(fake: FakeCluster) -> None:
+async def test_isolate_retries_immediately_after_a_forced_release(fake: FakeCluster) -> None:
     await fake.service().acquire_semaphore_async("a", "dead", SECOND)
     fake.advance(1)
     lines: list[str] = []
@@ -300,18 +302,18 @@ async def test_isolate_tries_again_at_once_after_a_forced_release(fake: FakeClus
 
 async def test_isolate_reports_the_holder(fake: FakeCluster) -> None:
     holder, lines = fake.service(), []
-    told = asyncio.Event()
+    notified = asyncio.Event()
 
     def notify(line: str) -> None:
         lines.append(line)
         if len(lines) == 3:
-            told.set()
+            notified.set()
 
     info = await holder.acquire_semaphore_async("a", "holder", LONG)
     work = asyncio.create_task(fake.service().isolate_work_async("a", "me", LONG, nothing, notify, SLEEP))
     began = asyncio.get_running_loop().time()
     async with asyncio.timeout(30):
-        await told.wait()
+        await notified.wait()
     assert asyncio.get_running_loop().time() - began >= 1.8 * SLEEP.total_seconds()
     since = f"{info.create_date_utc:%H:%M:%S}"
     assert set(lines) == {f"'a' is held by 'holder' since {since}Z; waiting in the queue, next report in 0.1 s"}
@@ -319,7 +321,7 @@ async def test_isolate_reports_the_holder(fake: FakeCluster) -> None:
     await work
 
 
-async def test_isolate_is_served_when_its_turn_comes(fake: FakeCluster) -> None:
+async def test_isolate_acquires_as_soon_as_the_holder_releases(fake: FakeCluster) -> None:
     """The call waits in the queue, so it gets the semaphore on release and not after `sleep_between_attempts`."""
     holder, lines = fake.service(), asyncio.Queue[str]()
     await holder.acquire_semaphore_async("a", "holder", LONG)
@@ -332,15 +334,17 @@ async def test_isolate_is_served_when_its_turn_comes(fake: FakeCluster) -> None:
         await work
 
 
-async def test_isolate_goes_on_when_no_node_answers(fake: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    answers, lines = Memory.acquire, asyncio.Queue[str]()
+async def test_isolate_keeps_trying_while_the_cluster_is_unavailable(
+    fake: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real_acquire, lines = Memory.acquire, asyncio.Queue[str]()
     failures = iter([semanode.Unavailable("no node responded"), semanode.OutcomeUnknown("the response was lost")])
 
     async def acquire(*request: Any) -> Outcome:
         for failure in failures:
             await asyncio.sleep(SLEEP.total_seconds())
             raise failure
-        return await answers(*request)
+        return await real_acquire(*request)
 
     monkeypatch.setattr(Memory, "acquire", acquire)
     async with asyncio.timeout(30):
@@ -370,7 +374,7 @@ async def test_isolate_releases_if_it_is_cancelled(fake: FakeCluster, held: bool
     assert semaphore.holding == semaphore.waiting == 0
 
 
-async def test_isolate_ends_with_an_error_of_notify(fake: FakeCluster) -> None:
+async def test_isolate_propagates_an_error_from_notify(fake: FakeCluster) -> None:
     def notify(line: str) -> None:
         raise KeyError(line)
 
@@ -380,7 +384,7 @@ async def test_isolate_ends_with_an_error_of_notify(fake: FakeCluster) -> None:
     assert (await fake.client().get("a")).waiting == 0
 
 
-async def test_isolated_work_ends_when_the_hold_is_lost(fake: FakeCluster) -> None:
+async def test_isolated_work_is_cancelled_when_the_lock_is_lost(fake: FakeCluster) -> None:
     async def work() -> None:
         fake.lose("a")
         await asyncio.sleep(60)
@@ -396,7 +400,7 @@ async def test_isolated_work_may_touch_by_name(fake: FakeCluster) -> None:
         await service.touch_semaphore_async("a")
 
 
-async def test_arguments_are_checked(fake: FakeCluster) -> None:
+async def test_invalid_durations_are_rejected(fake: FakeCluster) -> None:
     service = fake.service()
     with pytest.raises(semanode.InvalidRequest, match="timeout"):
         await service.acquire_semaphore_async("a", "me", timedelta())

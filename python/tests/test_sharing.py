@@ -129,7 +129,7 @@ async def test_each_task_and_its_children_see_its_own_permit(client: semanode.Cl
     assert sorted(await asyncio.gather(work(), work(), work())) == [1, 2, 3]
 
 
-def test_loser_does_not_see_the_token_of_the_next_holder(network: Network, client: semanode.Client) -> None:
+def test_previous_holder_does_not_see_the_token_of_the_next_holder(network: Network, client: semanode.Client) -> None:
     lock = client.lock("a")
     with ThreadPoolExecutor(1) as other:
         with pytest.raises(semanode.LockLost), lock:

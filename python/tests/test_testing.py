@@ -24,7 +24,7 @@ def test_clients_see_the_same_semaphores(fake: FakeCluster) -> None:
             pass
 
 
-def test_locks_stand_when_time_passes(fake: FakeCluster) -> None:
+def test_advance_keeps_renewed_locks(fake: FakeCluster) -> None:
     with fake.client().lock("a", timeout=10) as lock:
         for _ in range(3):
             fake.advance(timedelta(hours=1))
@@ -33,7 +33,7 @@ def test_locks_stand_when_time_passes(fake: FakeCluster) -> None:
         lock.check()
 
 
-async def test_who_waits_is_served_when_time_passes(fake: FakeCluster) -> None:
+async def test_advance_grants_an_expired_lock_to_its_waiter(fake: FakeCluster) -> None:
     await fake.service().acquire_semaphore_async("a", "dead", timedelta(hours=1))
     waiting = asyncio.create_task(fake.service().isolate_work_async("a", "me", timedelta(hours=1), lambda: "served"))
     async with asyncio.timeout(10):
@@ -43,7 +43,7 @@ async def test_who_waits_is_served_when_time_passes(fake: FakeCluster) -> None:
         assert await waiting == "served"
 
 
-def test_a_lock_knows_at_once_that_it_is_lost(fake: FakeCluster) -> None:
+def test_lose_makes_check_raise_immediately(fake: FakeCluster) -> None:
     with pytest.raises(semanode.LockLost):
         with fake.client().lock("a", owner="me") as lock:
             assert fake.lose("a").owner == "me"
@@ -53,14 +53,14 @@ def test_a_lock_knows_at_once_that_it_is_lost(fake: FakeCluster) -> None:
                 pass
 
 
-async def test_a_block_is_cancelled_when_its_lock_is_lost(fake: FakeCluster) -> None:
+async def test_lose_cancels_an_async_block(fake: FakeCluster) -> None:
     with pytest.raises(semanode.LockLost):
         async with asyncio.timeout(10), fake.client().lock("a"):
             fake.lose("a")
             await asyncio.Event().wait()
 
 
-def test_what_cannot_be(fake: FakeCluster) -> None:
+def test_lose_and_advance_reject_invalid_arguments(fake: FakeCluster) -> None:
     with pytest.raises(semanode.NotHeld, match="not held"):
         fake.lose("a")
     with pytest.raises(semanode.InvalidRequest, match="back"):

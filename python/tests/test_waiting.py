@@ -130,14 +130,18 @@ async def test_unreachable_cluster_is_never_reported_as_held(listens: bool) -> N
 async def test_waiter_keeps_its_position_at_a_full_node() -> None:
     responses = REFUSED, error(429, "LIMIT"), GRANTED, (200, {"released": True})
     async with ScriptedNode(*responses) as node, semanode.Client(node.address) as client, client.lock("a"):
-        assert [(sent["attempt"], sent.get("retry")) for sent in node.asked] == [("1", None), ("1", None), ("1", True)]
+        assert [(sent["attempt"], sent.get("retry")) for sent in node.requests] == [
+            ("1", None),
+            ("1", None),
+            ("1", True),
+        ]
 
 
 async def test_new_waiter_at_a_full_node_is_rejected() -> None:
     async with ScriptedNode(error(429, "LIMIT")) as node, semanode.Client(node.address) as client:
         with pytest.raises(semanode.LimitReached):
             await client.lock("a").acquire_async()
-        assert len(node.asked) == 1
+        assert len(node.requests) == 1
 
 
 async def test_wait_until_free(client: semanode.Client) -> None:
@@ -190,7 +194,9 @@ def _held(timeout: str, **fields: object) -> tuple[int, object]:
         (_held("1h"), True, False),
     ],
 )
-async def test_node_decides_expiry_if_it_can(response: tuple[int, object], locked: bool, becomes_free: bool) -> None:
+async def test_expiry_reported_by_the_node_takes_precedence(
+    response: tuple[int, object], locked: bool, becomes_free: bool
+) -> None:
     async with ScriptedNode(response) as node:
         client = semanode.Client(node.address)
         assert await client.lock("a").locked_async() == locked
@@ -211,7 +217,7 @@ async def test_list_continues_after_a_short_page() -> None:
 
 
 @pytest.mark.parametrize("wait", [0.4, 1])
-async def test_short_wait_leaves_a_silent_node(wait: float) -> None:
+async def test_short_wait_fails_over_from_an_unresponsive_node(wait: float) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         async with ScriptedNode(GRANTED) as node:
             backend = Cluster(_settings.read([f"127.0.0.1:{silent.getsockname()[1]}", node.address]))

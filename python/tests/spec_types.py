@@ -58,11 +58,11 @@ def status_of(info: semanode.SemaphoreInfo) -> SemaphoreStatusEnu:
     return info.status
 
 
-async def alone(service: semanode.SemaphoreService, work: Callable[[], Awaitable[T]]) -> T:
+async def isolate_awaitable(service: semanode.SemaphoreService, work: Callable[[], Awaitable[T]]) -> T:
     return await service.isolate_work_async("name", "owner", MINUTE, work)
 
 
-async def also_alone(service: semanode.SemaphoreService, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+async def isolate_coroutine(service: semanode.SemaphoreService, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
     return await service.isolate_work_async("name", "owner", MINUTE, work)
 
 
@@ -72,4 +72,8 @@ async def add(a: int, b: int) -> int:
 
 async def main(service: semanode.SemaphoreService) -> int:
     three: int = await service.isolate_work_async("name", "owner", MINUTE, partial(add, 1, 2))
-    return three + await alone(service, partial(add, 1, 2)) + await also_alone(service, partial(add, 1, 2))
+    return (
+        three
+        + await isolate_awaitable(service, partial(add, 1, 2))
+        + await isolate_coroutine(service, partial(add, 1, 2))
+    )
