@@ -39,13 +39,6 @@ async def nothing() -> None:
     pass
 
 
-async def free(service: SemaphoreService, name: str) -> None:
-    """Wait until the semaphore has no holder."""
-    async with asyncio.timeout(30):
-        while await service.get_semaphore_async(name):
-            await asyncio.sleep(0.01)
-
-
 # Programs written against the specification.
 
 
