@@ -157,7 +157,7 @@ func verdictsWith(t *testing.T, duration time.Duration, names []string, noSync, 
 	if noSync {
 		opts.sabotage = func(c *Cluster) {
 			for _, m := range c.machines {
-				m.disk.ForgetSync(true)
+				m.disk.ForgetSync(5 * time.Second)
 			}
 		}
 	}

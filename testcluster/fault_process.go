@@ -102,10 +102,10 @@ func pauseGate(g *gate.Gate) Injury {
 
 func (c *Cluster) killNode(id string, powerCut bool) Injury {
 	m := c.machine(id)
-	gone := m.kill(powerCut)
+	lost := m.kill(powerCut)
 	return Injury{
 		Undo:  func() error { return c.ensureRunning(m) },
-		Proof: fixedProof(fmt.Sprintf("killed, %d unsynced entries lost", gone.Entries)),
+		Proof: fixedProof(fmt.Sprintf("killed, %d unsynced entries lost", lost)),
 	}
 }
 

@@ -173,26 +173,26 @@ func (m *machine) stop() error {
 
 // kill terminates the node immediately. If only the process dies, the machine resets its connections.
 // After a power cut, the machine stops responding.
-func (m *machine) kill(powerCut bool) memdisk.Lost {
+func (m *machine) kill(powerCut bool) (lostEntries int) {
 	m.abort(powerCut)
 	return m.end(powerCut)
 }
 
 // end kills the node, if one has finished starting.
-func (m *machine) end(powerCut bool) memdisk.Lost {
+func (m *machine) end(powerCut bool) (lostEntries int) {
 	node := m.takeNode()
 	if node == nil {
-		return memdisk.Lost{}
+		return 0
 	}
 	m.net.Down()
-	gone := m.disk.Cut(!powerCut)
+	lostEntries = m.disk.Cut(!powerCut)
 	m.gate.Open()      // lets its goroutines exit; the network and disk are already cut off
 	m.logReader.Open() // the next process starts with unblocked output
 	node.Kill()
 	if !powerCut {
 		m.net.Up()
 	}
-	return gone
+	return lostEntries
 }
 
 // isVoter reports whether the node is serving and is not being replaced, which means that it is a voter.

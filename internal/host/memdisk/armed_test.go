@@ -25,17 +25,17 @@ func TestCutAtNextWrite(t *testing.T) {
 			want(t, "fired", ok, true)
 			d = open(t, &disk)
 			if keep {
-				want(t, "lost", lost, memdisk.Lost{})
+				want(t, "lost", lost, 0)
 				expectEntries(t, d, "1a 2b 3c")
 			} else {
-				want(t, "lost", lost, memdisk.Lost{Entries: 2})
+				want(t, "lost", lost, 2)
 				expectEntries(t, d, "1a")
 			}
 			_, ok = <-cut
 			want(t, "fired again", ok, false)
 			noError(t, d.StoreLog(entry(2, "B")))
 			stats := disk.Stats()
-			want(t, "cuts, armed cuts, interrupted", [3]int{stats.Cuts, stats.ArmedCuts, stats.Interrupted}, [3]int{1, 1, 1})
+			want(t, "cuts, armed cuts", [2]int{stats.Cuts, stats.ArmedCuts}, [2]int{1, 1})
 		})
 	}
 }

@@ -14,26 +14,21 @@ import (
 	"github.com/semanode/sema/internal/host/memdisk"
 )
 
-// writes lists all operations that write and sync, with what a cut before the sync loses.
+// writes lists all operations that write and sync, with the entries that a cut before the sync loses.
 var writes = []struct {
 	name string
 	op   func(host.Disk, raft.SnapshotSink) error
-	lost memdisk.Lost
+	lost int
 }{
-	{"StoreLog", func(d host.Disk, _ raft.SnapshotSink) error { return d.StoreLog(entry(4, "new")) },
-		memdisk.Lost{Entries: 1}},
+	{"StoreLog", func(d host.Disk, _ raft.SnapshotSink) error { return d.StoreLog(entry(4, "new")) }, 1},
 	{"StoreLogs", func(d host.Disk, _ raft.SnapshotSink) error {
 		return d.StoreLogs([]*raft.Log{entry(3, "new"), entry(4, "new"), entry(9, "new")})
-	}, memdisk.Lost{Entries: 3}},
-	{"DeleteRange", func(d host.Disk, _ raft.SnapshotSink) error { return d.DeleteRange(1, 2) }, memdisk.Lost{}},
-	{"Set", func(d host.Disk, _ raft.SnapshotSink) error { return d.Set([]byte("vote"), []byte("new")) },
-		memdisk.Lost{Keys: 1}},
-	{"Set of a new key", func(d host.Disk, _ raft.SnapshotSink) error { return d.Set([]byte("x"), []byte("new")) },
-		memdisk.Lost{Keys: 1}},
-	{"SetUint64", func(d host.Disk, _ raft.SnapshotSink) error { return d.SetUint64([]byte("term"), 9) },
-		memdisk.Lost{Keys: 1}},
-	{"sink.Close", func(_ host.Disk, sink raft.SnapshotSink) error { return sink.Close() },
-		memdisk.Lost{Snapshots: 1}},
+	}, 3},
+	{"DeleteRange", func(d host.Disk, _ raft.SnapshotSink) error { return d.DeleteRange(1, 2) }, 0},
+	{"Set", func(d host.Disk, _ raft.SnapshotSink) error { return d.Set([]byte("vote"), []byte("new")) }, 0},
+	{"Set of a new key", func(d host.Disk, _ raft.SnapshotSink) error { return d.Set([]byte("x"), []byte("new")) }, 0},
+	{"SetUint64", func(d host.Disk, _ raft.SnapshotSink) error { return d.SetUint64([]byte("term"), 9) }, 0},
+	{"sink.Close", func(_ host.Disk, sink raft.SnapshotSink) error { return sink.Close() }, 0},
 }
 
 // prepare writes to an empty disk, and begins a snapshot.
@@ -102,7 +97,7 @@ func TestCutDuringAWrite(t *testing.T) {
 					}
 					lost := disk.Cut(c.keep)
 					synctest.Wait()
-					var wantLost memdisk.Lost
+					var wantLost int
 					if c.acked {
 						noError(t, result(t, done))
 					} else {
@@ -141,7 +136,7 @@ func TestSyncCoversAllThatWasWritten(t *testing.T) {
 		synctest.Wait()
 		disk.SetLatency(0, 0)
 		noError(t, d.Set([]byte("vote"), []byte("b")))
-		want(t, "lost", disk.Cut(false), memdisk.Lost{})
+		want(t, "lost", disk.Cut(false), 0)
 		synctest.Wait()
 		wantErr(t, result(t, slow), memdisk.ErrCut)
 		expectEntries(t, open(t, &disk), "1a")
@@ -171,7 +166,7 @@ func TestManyUnsyncedWritesAreUndoneInOrder(t *testing.T) {
 			synctest.Wait()
 		}
 		want(t, "unsynced", state(t, d), "2low snapshot 3 snapshot 2 vote 2 x  term 1")
-		want(t, "lost", disk.Cut(false), memdisk.Lost{Entries: 4, Keys: 1, Snapshots: 1})
+		want(t, "lost", disk.Cut(false), 4)
 		want(t, "after the cut", state(t, open(t, &disk)), before)
 	})
 }
@@ -211,7 +206,6 @@ func TestEveryOperationOfACutHandleFails(t *testing.T) {
 		}
 	}
 	want(t, "the disk", state(t, next), before)
-	want(t, "interrupted", disk.Stats().Interrupted, 0)
 }
 
 // operations returns all that can be done with a handle.
@@ -256,7 +250,7 @@ func TestCutAfterClose(t *testing.T) {
 		d = open(t, &disk)
 		expectEntries(t, d, "1a")
 		noError(t, d.Close())
-		want(t, "lost", disk.Cut(false), memdisk.Lost{Entries: 1})
+		want(t, "lost", disk.Cut(false), 1)
 		expectEntries(t, open(t, &disk), "")
 	})
 }

@@ -30,27 +30,19 @@ type Disk struct {
 	live  *handle // nil while the disk is not open
 	stats Stats
 
-	write, sync phase
-	stalled     chan struct{} // closed by Unstall; nil while the disk runs
-	writeErr    error
-	gate        func(cut <-chan struct{})
-	onStore     func([]*raft.Log)
-	armed       *armedCut
-	skipSync    bool
-	writeback   time.Duration
-}
-
-// Lost counts the unsynced writes that a power failure discarded.
-type Lost struct {
-	Entries   int // log entries, counted by index
-	Keys      int // keys of the stable store
-	Snapshots int
+	writeLatency, syncLatency time.Duration
+	stalled                   chan struct{} // closed by Unstall; nil while the disk runs
+	writeErr                  error
+	gate                      func(cut <-chan struct{})
+	onStore                   func([]*raft.Log)
+	armed                     *armedCut
+	writeback                 time.Duration // see ForgetSync
 }
 
 // armedCut is a cut that happens at the next StoreLogs.
 type armedCut struct {
 	keep bool
-	lost chan Lost // buffered, so that the cut does not wait for a reader
+	lost chan int // buffered, so that the cut does not wait for a reader
 }
 
 // Open returns a handle to the disk. It returns ErrInUse while another handle is live, that is, neither
@@ -88,18 +80,17 @@ func (d *Disk) Wrap(inner host.Disk) host.Disk {
 
 // Cut ends the live handle immediately, as SIGKILL or a power failure does. All its operations return
 // ErrCut, including slow, stalled and paused ones. With keepUnsynced, unsynced writes become durable.
-// Otherwise they are discarded, and Cut returns their counts. Without a live handle, Cut does the same
+// Otherwise they are discarded, and Cut returns how many log entries were lost. Without a live handle, Cut does the same
 // to the writes of earlier handles. The disk can then be opened again. An operation that had just
 // synced may still return nil, and its write is durable.
-func (d *Disk) Cut(keepUnsynced bool) Lost {
+func (d *Disk) Cut(keepUnsynced bool) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.cutOff(keepUnsynced)
 }
 
 // cutOff is Cut with mu held.
-func (d *Disk) cutOff(keep bool) Lost {
-	var lost Lost
+func (d *Disk) cutOff(keep bool) (lost int) {
 	d.mem.writeBackDue()
 	if keep {
 		d.reportUnsynced()
@@ -111,9 +102,7 @@ func (d *Disk) cutOff(keep bool) Lost {
 		d.live.end(ErrCut)
 	}
 	d.stats.Cuts++
-	d.stats.Lost.Entries += lost.Entries
-	d.stats.Lost.Keys += lost.Keys
-	d.stats.Lost.Snapshots += lost.Snapshots
+	d.stats.Lost += lost
 	return lost
 }
 
@@ -126,14 +115,14 @@ func (d *Disk) Wipe() {
 }
 
 // CutAtNextWrite arms a cut that happens at the next StoreLogs or StoreLog, between its write and
-// its sync. The channel then yields what was lost, and is closed; it is closed without a value if
+// its sync. The channel then yields the count of lost entries, and is closed; it is closed without a value if
 // the cut was disarmed. A StoreLogs that fails before it has written leaves the cut armed, and so
 // does any other cut. Arming a cut disarms the one before it.
-func (d *Disk) CutAtNextWrite(keepUnsynced bool) <-chan Lost {
+func (d *Disk) CutAtNextWrite(keepUnsynced bool) <-chan int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.disarm()
-	d.armed = &armedCut{keep: keepUnsynced, lost: make(chan Lost, 1)}
+	d.armed = &armedCut{keep: keepUnsynced, lost: make(chan int, 1)}
 	return d.armed.lost
 }
 

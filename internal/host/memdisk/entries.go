@@ -2,6 +2,7 @@ package memdisk
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -40,25 +41,15 @@ func (l *entries) find(index uint64) (pos int, found bool) {
 		}
 	}
 	return slices.BinarySearchFunc(l.list, index, func(entry raft.Log, index uint64) int {
-		switch {
-		case entry.Index < index:
-			return -1
-		case entry.Index > index:
-			return 1
-		}
-		return 0
+		return cmp.Compare(entry.Index, index)
 	})
 }
 
 // put stores an entry, in place of the one with its index, if any.
 func (l *entries) put(entry raft.Log) {
-	pos, found := l.find(entry.Index)
-	switch {
-	case found:
+	if pos, found := l.find(entry.Index); found {
 		l.list[pos] = entry
-	case pos == len(l.list):
-		l.list = append(l.list, entry)
-	default:
+	} else {
 		l.list = slices.Insert(l.list, pos, entry)
 	}
 }

@@ -6,33 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// defaultWriteback is about how long a kernel keeps dirty pages before it writes them to disk.
-const defaultWriteback = 5 * time.Second
-
-// minPause is how long the gate must hold an operation for that to count as a pause.
-const minPause = time.Millisecond
-
-// phase is one half of a write operation.
-type phase struct {
-	latency time.Duration
-	slowed  *int // counts the operations that waited for latency
-}
-
 // Stats counts a disk's operations, and how often each fault had an effect.
 type Stats struct {
 	Writes int // operations that wrote; each is counted once it has written
-	Syncs  int // operations that synced and so succeeded
 
-	SlowWrites  int  // operations that began to wait for the latency of the write
-	SlowSyncs   int  // operations that began to wait for the latency of the sync
-	Stalled     int  // times that a stall began to hold an operation
-	Paused      int  // times that the gate had held an operation for a millisecond or more
-	Failed      int  // operations that returned the error of FailWrites
-	Cuts        int  // cuts, armed ones included
-	ArmedCuts   int  // cuts that CutAtNextWrite had armed
-	Interrupted int  // operations that failed because their handle ended meanwhile
-	Lost        Lost // total of all cuts
-	Forgotten   int  // operations that succeeded without a sync, because of ForgetSync
+	SlowSyncs int // operations that began to wait for the latency of the sync
+	Stalled   int // times that a stall began to hold an operation
+	Failed    int // operations that returned the error of FailWrites
+	Cuts      int // cuts, armed ones included
+	ArmedCuts int // cuts that CutAtNextWrite had armed
+	Lost      int // log entries that cuts have discarded
 }
 
 // Stats returns what has happened so far.
@@ -48,8 +31,7 @@ func (d *Disk) Stats() Stats {
 func (d *Disk) SetLatency(write, sync time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.write = phase{latency: write, slowed: &d.stats.SlowWrites}
-	d.sync = phase{latency: sync, slowed: &d.stats.SlowSyncs}
+	d.writeLatency, d.syncLatency = write, sync
 }
 
 // Stall blocks every operation until Unstall or the end of its handle. A write that has begun
@@ -103,32 +85,13 @@ func (d *Disk) OnStore(hook func([]*raft.Log)) {
 	d.onStore = hook
 }
 
-// ForgetSync makes writes return without a sync and without its latency. They become durable with
-// any later sync, or after the time that SetWriteback sets. It imitates a node that forgets to
-// sync, which a good test suite must detect.
-func (d *Disk) ForgetSync(on bool) {
+// ForgetSync makes writes return without a sync and without its latency, until ForgetSync(0) is
+// called. They become durable with any later sync, or after writeback, which is about 5 s in a real
+// kernel. It imitates a node that forgets to sync, which a good test suite must detect.
+func (d *Disk) ForgetSync(writeback time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.skipSync = on
-}
-
-// SetWriteback sets how long later writes under ForgetSync stay volatile. 0 means the default, 5
-// seconds.
-func (d *Disk) SetWriteback(after time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.writeback = after
-}
-
-// scheduleWriteback lets all writes so far become durable after the time that SetWriteback set. It
-// is called with mu held.
-func (d *Disk) scheduleWriteback() {
-	after := d.writeback
-	if after == 0 {
-		after = defaultWriteback
-	}
-	d.reportUnsynced()
-	d.mem.scheduleWriteback(time.Now().Add(after))
+	d.writeback = writeback
 }
 
 // reportUnsynced calls the hook for all unsynced entries that it was not yet called for. It is

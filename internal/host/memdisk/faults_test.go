@@ -27,14 +27,13 @@ func TestLatency(t *testing.T) {
 		want(t, "time for all writes", time.Since(begun), time.Duration(len(writes))*7*time.Millisecond)
 		state(t, d)
 		want(t, "time with reads", time.Since(begun), time.Duration(len(writes))*7*time.Millisecond)
-		stats := disk.Stats()
-		want(t, "slow writes and syncs", [2]int{stats.SlowWrites, stats.SlowSyncs}, [2]int{len(writes), len(writes)})
+		want(t, "slow syncs", disk.Stats().SlowSyncs, len(writes))
 
 		disk.SetLatency(0, 0)
 		begun = time.Now()
 		noError(t, d.StoreLog(entry(7, "x")))
 		want(t, "time of a write without faults", time.Since(begun), 0)
-		want(t, "slow writes", disk.Stats().SlowWrites, len(writes))
+		want(t, "slow syncs", disk.Stats().SlowSyncs, len(writes))
 	})
 }
 
@@ -87,7 +86,6 @@ func TestStall(t *testing.T) {
 				}
 			}
 			if cut {
-				want(t, "interrupted", disk.Stats().Interrupted, len(ops))
 				disk.Unstall()
 				want(t, "the disk", state(t, open(t, &disk)), before)
 			}
@@ -106,7 +104,7 @@ func TestStallDuringSync(t *testing.T) {
 		disk.Stall()
 		advance(time.Hour)
 		expectRunning(t, done)
-		want(t, "lost", disk.Cut(false), memdisk.Lost{Entries: 1})
+		want(t, "lost", disk.Cut(false), 1)
 	})
 }
 
@@ -137,9 +135,7 @@ func TestGate(t *testing.T) {
 		for _, done := range paused {
 			result(t, done)
 		}
-		want(t, "paused", disk.Stats().Paused, len(ops))
 		noError(t, d.StoreLog(entry(8, "x")))
-		want(t, "paused after the pause", disk.Stats().Paused, len(ops))
 
 		resume = make(chan struct{})
 		paused = pauseAll()
@@ -172,7 +168,7 @@ func TestFailedWritesChangeNothing(t *testing.T) {
 			disk.FailWrites(nil)
 			noError(t, d.StoreLog(entry(7, "x")))
 			noError(t, d.DeleteRange(7, 7))
-			want(t, "lost", disk.Cut(false), memdisk.Lost{})
+			want(t, "lost", disk.Cut(false), 0)
 			want(t, "the disk after a sync and a cut", state(t, open(t, &disk)), before)
 		})
 	}
@@ -203,5 +199,5 @@ func TestStatsOfAQuietDisk(t *testing.T) {
 	d := open(t, &disk)
 	sink := prepare(t, d) // three writes and three snapshots
 	noError(t, sink.Close())
-	want(t, "stats", disk.Stats(), memdisk.Stats{Writes: 7, Syncs: 7})
+	want(t, "stats", disk.Stats(), memdisk.Stats{Writes: 7})
 }

@@ -27,103 +27,73 @@ var (
 	_ raft.MonotonicLogStore = (*handle)(nil)
 )
 
-// passGate is the start of every operation: it waits at the gate, and then as waitForDisk does.
-func (h *handle) passGate(p *phase) error {
-	d := h.disk
-	d.mu.Lock()
-	ended, gate := h.ended, d.gate
-	d.mu.Unlock()
-	if ended != nil {
-		return ended
-	}
-	if gate != nil {
-		start := time.Now()
+// passGate is the start of every operation.
+func (h *handle) passGate() {
+	h.disk.mu.Lock()
+	ended, gate := h.ended, h.disk.gate
+	h.disk.mu.Unlock()
+	if ended == nil && gate != nil {
 		gate(h.cut)
-		if time.Since(start) >= minPause {
-			d.mu.Lock()
-			d.stats.Paused++
-			d.mu.Unlock()
-		}
-	}
-	return h.waitForDisk(p)
-}
-
-// waitForDisk waits for the latency of p, unless p is nil, and then as long as the disk is stalled.
-func (h *handle) waitForDisk(p *phase) error {
-	d := h.disk
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if p != nil && p.latency > 0 && h.ended == nil {
-		*p.slowed++
-		h.sleep(p.latency)
-	}
-	for h.ended == nil && d.stalled != nil {
-		d.stats.Stalled++
-		h.await(d.stalled)
-	}
-	return h.checkEnded()
-}
-
-// sleep waits for the given time, or until the handle ends. Meanwhile it releases the disk's mu,
-// which the caller holds.
-func (h *handle) sleep(latency time.Duration) {
-	h.disk.mu.Unlock()
-	defer h.disk.mu.Lock()
-	timer := time.NewTimer(latency)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-h.cut:
 	}
 }
 
-// await waits until released is closed or the handle ends. Meanwhile it releases the disk's mu,
-// which the caller holds.
-func (h *handle) await(released <-chan struct{}) {
-	h.disk.mu.Unlock()
-	defer h.disk.mu.Lock()
-	select {
-	case <-released:
-	case <-h.cut:
+// waitForDisk waits for latency, and then as long as the disk is stalled. It returns why the handle
+// has ended, or nil. It is called with the disk's mu held.
+func (h *handle) waitForDisk(latency time.Duration) error {
+	if latency > 0 && h.ended == nil {
+		await(h, time.After(latency))
 	}
-}
-
-// checkEnded returns why the handle has ended, or nil, and counts the operation as interrupted in
-// the first case. It is called with the disk's mu held.
-func (h *handle) checkEnded() error {
-	if h.ended != nil {
-		h.disk.stats.Interrupted++
+	for h.ended == nil && h.disk.stalled != nil {
+		h.disk.stats.Stalled++
+		await(h, h.disk.stalled)
 	}
 	return h.ended
 }
 
+// await waits until c is ready or the handle ends. Meanwhile it releases the disk's mu, which the
+// caller holds.
+func await[T any](h *handle, c <-chan T) {
+	h.disk.mu.Unlock()
+	defer h.disk.mu.Lock()
+	select {
+	case <-c:
+	case <-h.cut:
+	}
+}
+
 // read runs an operation that changes nothing.
 func (h *handle) read(op func() error) error {
-	if err := h.passGate(nil); err != nil {
-		return err
-	}
+	h.passGate()
 	h.disk.mu.Lock()
 	defer h.disk.mu.Unlock()
-	if err := h.checkEnded(); err != nil {
+	if err := h.waitForDisk(0); err != nil {
 		return err
 	}
 	return h.do(op)
 }
 
+// query is like read, for an operation that returns a value.
+func query[T any](h *handle, op func() (T, error)) (value T, err error) {
+	err = h.read(func() error {
+		value, err = op()
+		return err
+	})
+	return value, err
+}
+
 // writeVolatile runs a write that needs no sync: Create and Write of a snapshot, of which nothing
 // is kept before Close. FailWrites applies to it.
 func (h *handle) writeVolatile(op func() error) error {
-	if err := h.passGate(nil); err != nil {
-		return err
-	}
+	h.passGate()
 	h.disk.mu.Lock()
 	defer h.disk.mu.Unlock()
-	return h.doOrFail(op)
+	return h.doOrFail(0, op)
 }
 
-// doOrFail runs op, unless FailWrites has set an error. It is called with the disk's mu held.
-func (h *handle) doOrFail(op func() error) error {
-	if err := h.checkEnded(); err != nil {
+// doOrFail waits for the disk and then runs op, unless FailWrites has set an error. It is called
+// with the disk's mu held.
+func (h *handle) doOrFail(latency time.Duration, op func() error) error {
+	if err := h.waitForDisk(latency); err != nil {
 		return err
 	}
 	if err := h.disk.writeErr; err != nil {
@@ -135,9 +105,7 @@ func (h *handle) doOrFail(op func() error) error {
 
 // write runs a write and then its sync. stored are the entries if it is a StoreLogs, else nil.
 func (h *handle) write(stored []*raft.Log, op func() error) error {
-	if err := h.passGate(&h.disk.write); err != nil {
-		return err
-	}
+	h.passGate()
 	if err := h.apply(stored, op); err != nil {
 		return err
 	}
@@ -149,7 +117,7 @@ func (h *handle) apply(stored []*raft.Log, op func() error) error {
 	d := h.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := h.doOrFail(op); err != nil {
+	if err := h.doOrFail(d.writeLatency, op); err != nil {
 		return err
 	}
 	d.stats.Writes++
@@ -167,24 +135,21 @@ func (h *handle) apply(stored []*raft.Log, op func() error) error {
 func (h *handle) sync() error {
 	d := h.disk
 	d.mu.Lock()
-	forgotten := h.inMemory && d.skipSync && h.ended == nil
-	if forgotten {
-		d.stats.Forgotten++
-		d.scheduleWriteback()
+	defer d.mu.Unlock()
+	if h.ended != nil {
+		return h.ended
 	}
-	d.mu.Unlock()
-	if forgotten {
+	if h.inMemory && d.writeback > 0 {
+		d.reportUnsynced()
+		d.mem.scheduleWriteback(time.Now().Add(d.writeback))
 		return nil
 	}
-	if err := h.waitForDisk(&d.sync); err != nil {
+	if d.syncLatency > 0 {
+		d.stats.SlowSyncs++
+	}
+	if err := h.waitForDisk(d.syncLatency); err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if err := h.checkEnded(); err != nil {
-		return err
-	}
-	d.stats.Syncs++
 	if h.inMemory {
 		d.reportUnsynced()
 		d.mem.sync()

@@ -86,7 +86,7 @@ func (m *memory) Set(key, value []byte) error {
 		m.keys = make(map[string][]byte)
 	}
 	m.keys[name] = bytes.Clone(value)
-	m.addUnsynced(change{key: &name, undo: func() {
+	m.addUnsynced(change{undo: func() {
 		if had {
 			m.keys[name] = old
 		} else {

@@ -118,20 +118,27 @@ func (m *model) check(t *rapid.T) {
 	}
 }
 
+func (m *model) toggleSync(*rapid.T) {
+	if m.forgetful = !m.forgetful; m.forgetful {
+		m.disk.ForgetSync(24 * time.Hour)
+	} else {
+		m.disk.ForgetSync(0)
+	}
+}
+
 // After any sequence of writes, syncs and cuts the disk has the expected content.
 func TestModel(t *testing.T) {
 	testutil.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
 		empty := contents{map[uint64]string{}, map[string]string{}}
 		m := &model{volatile: empty, durable: empty.clone()}
-		m.disk.SetWriteback(24 * time.Hour)
 		m.open(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"store":  m.store,
 			"delete": m.delete,
 			"set":    m.set,
 			"cut":    m.cut,
-			"forget": func(t *rapid.T) { m.forgetful = !m.forgetful; m.disk.ForgetSync(m.forgetful) },
+			"forget": m.toggleSync,
 			"":       m.check,
 		})
 	})

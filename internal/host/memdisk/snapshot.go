@@ -57,7 +57,7 @@ func (s *memorySink) Close() error {
 	after := append(slices.Clone(before), s.snapshot)
 	slices.SortFunc(after, compareNewestFirst)
 	m.snapshots = after[:min(len(after), retainedSnapshots)]
-	m.addUnsynced(change{snapshot: true, undo: func() { m.snapshots = before }})
+	m.addUnsynced(change{undo: func() { m.snapshots = before }})
 	return nil
 }
 
@@ -80,13 +80,7 @@ func (h *handle) Create(version raft.SnapshotVersion, index, term uint64, member
 }
 
 // List implements [raft.SnapshotStore].
-func (h *handle) List() (list []*raft.SnapshotMeta, err error) {
-	err = h.read(func() error {
-		list, err = h.backend.List()
-		return err
-	})
-	return list, err
-}
+func (h *handle) List() ([]*raft.SnapshotMeta, error) { return query(h, h.backend.List) }
 
 // Open implements [raft.SnapshotStore]. The reader remains valid after newer snapshots replace this
 // one, but not after the handle ends.
@@ -159,12 +153,8 @@ type reader struct {
 }
 
 // Read implements [io.Reader].
-func (r *reader) Read(p []byte) (n int, err error) {
-	err = r.handle.read(func() error {
-		n, err = r.inner.Read(p)
-		return err
-	})
-	return n, err
+func (r *reader) Read(p []byte) (int, error) {
+	return query(r.handle, func() (int, error) { return r.inner.Read(p) })
 }
 
 // Close implements [io.Closer]. Neither gate nor stall blocks it.
@@ -173,8 +163,5 @@ func (r *reader) Close() error {
 	d := r.handle.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r.handle.ended != nil {
-		return r.handle.ended
-	}
-	return err
+	return cmp.Or(r.handle.ended, err)
 }

@@ -3,22 +3,10 @@ package memdisk
 import "github.com/hashicorp/raft"
 
 // FirstIndex implements [raft.LogStore].
-func (h *handle) FirstIndex() (index uint64, err error) {
-	err = h.read(func() error {
-		index, err = h.backend.FirstIndex()
-		return err
-	})
-	return index, err
-}
+func (h *handle) FirstIndex() (uint64, error) { return query(h, h.backend.FirstIndex) }
 
 // LastIndex implements [raft.LogStore].
-func (h *handle) LastIndex() (index uint64, err error) {
-	err = h.read(func() error {
-		index, err = h.backend.LastIndex()
-		return err
-	})
-	return index, err
-}
+func (h *handle) LastIndex() (uint64, error) { return query(h, h.backend.LastIndex) }
 
 // GetLog implements [raft.LogStore].
 func (h *handle) GetLog(index uint64, entry *raft.Log) error {
@@ -50,12 +38,8 @@ func (h *handle) Set(key, value []byte) error {
 }
 
 // Get implements [raft.StableStore].
-func (h *handle) Get(key []byte) (value []byte, err error) {
-	err = h.read(func() error {
-		value, err = h.backend.Get(key)
-		return err
-	})
-	return value, err
+func (h *handle) Get(key []byte) ([]byte, error) {
+	return query(h, func() ([]byte, error) { return h.backend.Get(key) })
 }
 
 // SetUint64 implements [raft.StableStore].
@@ -64,10 +48,6 @@ func (h *handle) SetUint64(key []byte, value uint64) error {
 }
 
 // GetUint64 implements [raft.StableStore].
-func (h *handle) GetUint64(key []byte) (value uint64, err error) {
-	err = h.read(func() error {
-		value, err = h.backend.GetUint64(key)
-		return err
-	})
-	return value, err
+func (h *handle) GetUint64(key []byte) (uint64, error) {
+	return query(h, func() (uint64, error) { return h.backend.GetUint64(key) })
 }

@@ -9,9 +9,7 @@ import (
 
 // change is a write that was not synced yet. It can be undone after all later ones were undone.
 type change struct {
-	entries  []raft.Log // of a StoreLogs
-	key      *string    // of a Set
-	snapshot bool       // whether it added a snapshot
+	entries []raft.Log // of a StoreLogs
 
 	undo      func()
 	durableAt time.Time // zero: not before the next sync
@@ -48,23 +46,16 @@ func (m *memory) writeBackDue() {
 	m.forgetUndo(n)
 }
 
-// rollBack undoes everything that was not synced.
-func (m *memory) rollBack() Lost {
-	var lost Lost
-	indexes, keys := make(map[uint64]struct{}), make(map[string]struct{})
+// rollBack undoes everything that was not synced. It returns the number of lost log entries,
+// counted by index.
+func (m *memory) rollBack() int {
+	indexes := make(map[uint64]struct{})
 	for _, c := range slices.Backward(m.unsynced) {
 		c.undo()
 		for _, entry := range c.entries {
 			indexes[entry.Index] = struct{}{}
 		}
-		if c.key != nil {
-			keys[*c.key] = struct{}{}
-		}
-		if c.snapshot {
-			lost.Snapshots++
-		}
 	}
 	m.sync()
-	lost.Entries, lost.Keys = len(indexes), len(keys)
-	return lost
+	return len(indexes)
 }

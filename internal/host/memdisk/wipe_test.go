@@ -3,6 +3,7 @@ package memdisk_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/internal/host/memdisk"
 )
@@ -14,9 +15,9 @@ func TestWipe(t *testing.T) {
 	for range 2 {
 		d := open(t, &disk)
 		unfinished := prepare(t, d)
-		disk.ForgetSync(true)
+		disk.ForgetSync(time.Hour)
 		noError(t, d.StoreLog(entry(4, "unsynced")))
-		disk.ForgetSync(false)
+		disk.ForgetSync(0)
 		disk.FailWrites(full)
 		disk.Wipe()
 		wantErr(t, d.Set([]byte("vote"), []byte("new")), memdisk.ErrCut)

@@ -24,7 +24,7 @@ func TestWrapCutLosesNothing(t *testing.T) {
 	noError(t, d.StoreLog(entry(1, "a")))
 	cut := disk.CutAtNextWrite(false)
 	wantErr(t, d.StoreLog(entry(2, "b")), memdisk.ErrCut)
-	want(t, "lost", <-cut, memdisk.Lost{})
+	want(t, "lost", <-cut, 0)
 	wantErr(t, d.StoreLog(entry(3, "c")), memdisk.ErrCut)
 	wantErr(t, d.Close(), memdisk.ErrCut) // after this the files can be opened again
 	wantErr(t, d.Close(), memdisk.ErrCut)
@@ -57,7 +57,7 @@ func TestWrapInjectsFaults(t *testing.T) {
 		stalled := start(func() error { return d.StoreLog(entry(2, "b")) })
 		advance(time.Hour)
 		expectRunning(t, stalled)
-		want(t, "lost", front.Cut(false), memdisk.Lost{})
+		want(t, "lost", front.Cut(false), 0)
 		synctest.Wait()
 		wantErr(t, result(t, stalled), memdisk.ErrCut)
 		front.Unstall()
@@ -72,7 +72,7 @@ func TestWrapInjectsFaults(t *testing.T) {
 		wantErr(t, d.Close(), memdisk.ErrCut)
 		expectEntries(t, open(t, &backing), "1a 2b")
 		stats := front.Stats()
-		want(t, "faults", [4]int{stats.SlowWrites, stats.SlowSyncs, stats.Stalled, stats.Interrupted}, [4]int{3, 2, 1, 2})
+		want(t, "faults", [2]int{stats.SlowSyncs, stats.Stalled}, [2]int{2, 1})
 	})
 }
 
