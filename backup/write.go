@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"hash"
 	"io"
+	"slices"
 )
 
 // A backup file consists of these parts. Integers are big endian.
@@ -39,7 +39,7 @@ func Write(to io.Writer, h Header, state func(io.Writer) error) error {
 	if _, err := w.Write(append(start, header...)); err != nil {
 		return err
 	}
-	frames := bufio.NewWriterSize(&frameWriter{to: out, sum: sum}, frameBytes)
+	frames := bufio.NewWriterSize(frameWriter{w}, frameBytes)
 	if err := state(frames); err != nil {
 		return err
 	}
@@ -56,20 +56,15 @@ func Write(to io.Writer, h Header, state func(io.Writer) error) error {
 }
 
 // frameWriter splits its input into frames.
-type frameWriter struct {
-	to  *bufio.Writer
-	sum hash.Hash
-}
+type frameWriter struct{ to io.Writer }
 
 // Write implements [io.Writer].
-func (w *frameWriter) Write(p []byte) (int, error) {
+func (w frameWriter) Write(p []byte) (int, error) {
 	done := 0
-	for done < len(p) {
-		part := p[done:min(len(p), done+frameBytes)]
+	for part := range slices.Chunk(p, frameBytes) {
 		var length [4]byte
 		binary.BigEndian.PutUint32(length[:], uint32(len(part)))
 		for _, b := range [][]byte{length[:], part} {
-			w.sum.Write(b)
 			if _, err := w.to.Write(b); err != nil {
 				return done, fmt.Errorf("backup: %w", err)
 			}

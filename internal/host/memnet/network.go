@@ -106,11 +106,7 @@ func (n *Network) ResetDialled(match func(from, to string) bool) int {
 func (n *Network) connections() []*conn {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	all := make([]*conn, 0, len(n.conns))
-	for c := range n.conns {
-		all = append(all, c)
-	}
-	return all
+	return slices.Collect(maps.Keys(n.conns))
 }
 
 // wake makes every blocked goroutine recheck its condition.
