@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -56,8 +57,7 @@ func newChain(tokens []*grant) *chain {
 
 // find returns the index of a token, false if the chain does not have it.
 func (c *chain) find(token uint64) (int, bool) {
-	i := sort.Search(len(c.tokens), func(i int) bool { return c.tokens[i].token >= token })
-	return i, i < len(c.tokens) && c.tokens[i].token == token
+	return slices.BinarySearchFunc(c.tokens, token, func(g *grant, token uint64) int { return cmp.Compare(g.token, token) })
 }
 
 func (e *event) notBefore(at int, why reason) {

@@ -45,9 +45,7 @@ func (p *constraints) drawing(dir string, ops []*Op) (string, error) {
 // shown returns the steps that a drawing shows, and the state before them.
 func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 	from, to := len(p.chain.tokens), -1
-	concerned := map[*Op]bool{}
 	for _, op := range ops {
-		concerned[op] = true
 		for _, token := range tokensOf(op) {
 			if i, ok := p.chain.find(token); ok {
 				from, to = min(from, i), max(to, i)
@@ -60,8 +58,7 @@ func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 	from, to = max(0, from-around), min(len(p.chain.tokens)-1, to+around)
 	begin, end := 0, 0
 	if from > 0 {
-		before := p.chain.tokens[from-1].token
-		first = state{highest: before}
+		first = state{highest: p.chain.tokens[from-1].token}
 		begin = p.chain.events[from].grant.earliest.at
 	}
 	before := first.highest
@@ -81,7 +78,7 @@ func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 		before = g.token
 		end = max(end, p.chain.events[i].grant.earliest.at)
 	}
-	for op := range concerned {
+	for _, op := range ops {
 		end = max(end, p.spans[op].from)
 	}
 	for _, st := range p.steps {

@@ -10,55 +10,48 @@ import (
 // nothingLost implements [NothingLost].
 func nothingLost(e *evidence) (f finding) {
 	if e.logErr != nil {
-		f.violations = append(f.violations, Violation{Text: "cannot replay the log: " + e.logErr.Error()})
+		f.add(Violation{Text: "cannot replay the log: " + e.logErr.Error()})
 	}
 	if e.log == nil {
-		f.skipped = append(f.skipped, "a journal is needed to check that acknowledged grants are in the log")
+		f.skipped = "a journal is needed to check that acknowledged grants are in the log"
 	}
 	for _, s := range e.semaphores {
 		for _, g := range s.tokens {
-			if !g.acknowledged {
-				continue
-			}
-			if v, lost := e.missingInLog(s, g); lost {
-				f.violations = append(f.violations, v)
-			}
-			if v, lost := e.goneEarly(s, g); lost {
-				f.violations = append(f.violations, v)
+			if g.acknowledged {
+				e.checkInLog(&f, s, g)
+				e.checkNotGoneEarly(&f, s, g)
 			}
 		}
 		for _, h := range s.holds {
-			if v, lost := e.handleLost(s, h); lost {
-				f.violations = append(f.violations, v)
-			}
+			e.checkHandleKept(&f, s, h)
 		}
 	}
 	return f
 }
 
-// missingInLog reports an acknowledged lock that the log did not grant to its owner.
-func (e *evidence) missingInLog(s *semaphore, g *grant) (Violation, bool) {
+// checkInLog reports an acknowledged lock that the log did not grant to its owner.
+func (e *evidence) checkInLog(f *finding, s *semaphore, g *grant) {
 	if e.log == nil {
-		return Violation{}, false
+		return
 	}
 	if logged, ok := e.log.grants[g.token]; ok && logged.requester == (requester{s.name, g.owner}) {
-		return Violation{}, false
+		return
 	}
-	return newViolation(fmt.Sprintf("%s was granted %q, token %d, but the grant is not in the log", g.by.Client, s.name, g.token),
-		[]*Op{g.by}, e.log.describe(g.token)...), true
+	f.add(newViolation(fmt.Sprintf("%s was granted %q, token %d, but the grant is not in the log", g.by.Client, s.name, g.token),
+		[]*Op{g.by}, e.log.describe(g.token)...))
 }
 
-// goneEarly reports the first response that shows an acknowledged lock to be gone while it had to be
+// checkNotGoneEarly reports the first response that shows an acknowledged lock to be gone while it had to be
 // held.
-func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
+func (e *evidence) checkNotGoneEarly(f *finding, s *semaphore, g *grant) {
 	for _, op := range s.ops {
 		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.mustBeHeld(op) || endsEarly(op, g)) {
-			return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was gone by %s without a release",
+			f.add(newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was gone by %s without a release",
 				g.by.Client, s.name, g.token, clock(g.expiry), clock(op.End)), []*Op{g.by, g.extendedBy, op},
-				e.log.describe(g.token)...), true
+				e.log.describe(g.token)...))
+			return
 		}
 	}
-	return Violation{}, false
 }
 
 // endsEarly reports whether op reclaimed the lock before it could have expired.
@@ -100,20 +93,20 @@ func (s *semaphore) shownTerms(op *Op) sema.Terms {
 	return op.Info.Sharing().Terms
 }
 
-// handleLost reports a lock handle that was lost before its deadline without a release. Only a response
+// checkHandleKept reports a lock handle that was lost before its deadline without a release. Only a response
 // from the service cancels a handle that early.
-func (e *evidence) handleLost(s *semaphore, h *Hold) (Violation, bool) {
+func (e *evidence) checkHandleKept(f *finding, s *semaphore, h *Hold) {
 	if !h.Lost || h.Deadline == 0 || h.Until >= h.Deadline-h.WindDown {
-		return Violation{}, false
+		return
 	}
 	for _, op := range s.byToken[h.Token].releases {
 		// The client's own release comes after the end of its handle.
 		if op.Start < h.Until || op.Start == h.Until && op.Client != h.Client {
-			return Violation{}, false
+			return
 		}
 	}
-	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; "+
+	f.add(newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; "+
 		"it learned at %s that the lock was gone without a release",
 		cmp.Or(h.Client, h.Owner), s.name, h.Token, clock(h.Deadline), clock(h.Until)),
-		[]*Op{e.ops[h.Op]}, append([]string{h.String()}, e.log.describe(h.Token)...)...), true
+		[]*Op{e.ops[h.Op]}, append([]string{h.String()}, e.log.describe(h.Token)...)...))
 }

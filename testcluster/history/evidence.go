@@ -81,9 +81,7 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 	}
 	e.semaphores = slices.SortedFunc(maps.Values(byName), func(a, b *semaphore) int { return cmp.Compare(a.name, b.name) })
 	for _, s := range e.semaphores {
-		slices.SortStableFunc(s.ops, func(a, b *Op) int {
-			return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start))
-		})
+		slices.SortStableFunc(s.ops, byStart)
 		e.findGrants(s)
 	}
 	if e.log != nil {

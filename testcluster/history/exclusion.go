@@ -27,18 +27,22 @@ type possession struct {
 func exclusion(e *evidence) (f finding) {
 	for _, s := range e.semaphores {
 		for b, concurrent := range e.overlaps(s) {
-			if fit(append(termsOf(grantsOf(concurrent)), b.terms())...) {
+			all := []sema.Terms{b.terms()}
+			for _, a := range concurrent {
+				all = append(all, a.terms())
+			}
+			if fit(all...) {
 				continue
 			}
 			together := true // no single holder conflicts with b, only all of them together
 			for _, a := range concurrent {
 				if !fit(a.terms(), b.terms()) {
 					together = false
-					f.violations = append(f.violations, e.atOnce(s, a, b))
+					f.add(e.atOnce(s, a, b))
 				}
 			}
 			if together {
-				f.violations = append(f.violations, e.atOnce(s, append(concurrent, b)...))
+				f.add(e.atOnce(s, append(concurrent, b)...))
 			}
 		}
 	}
@@ -61,13 +65,6 @@ func (e *evidence) overlaps(s *semaphore) iter.Seq2[possession, []possession] {
 			concurrent = append(concurrent, b)
 		}
 	}
-}
-
-func grantsOf(all []possession) (grants []*grant) {
-	for _, p := range all {
-		grants = append(grants, p.grant)
-	}
-	return grants
 }
 
 // atOnce reports holders that must not hold the semaphore concurrently. The last argument is the one
@@ -161,7 +158,7 @@ func toldInTime(e *evidence) (f finding) {
 			}
 			own := e.ops[h.Op]
 			if h.Deadline != 0 && h.Until > h.Deadline {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, "+
+				f.add(newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, "+
 					"token %d, was lost; its deadline was %s",
 					h.Client, clock(h.Until), s.name, h.Token, clock(h.Deadline)), []*Op{own}, h.String()))
 			}
@@ -170,7 +167,7 @@ func toldInTime(e *evidence) (f finding) {
 				return op.acquired() > h.Token && op.End < h.Until && !fit(op.Terms, g.terms()) && !g.releasedBy(op.End)
 			})
 			if next >= 0 {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, "+
+				f.add(newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, "+
 					"token %d, was lost; another client had already received token %d at %s",
 					h.Client, clock(h.Until), s.name, h.Token, s.ops[next].Info.Token, clock(s.ops[next].End)), []*Op{own, s.ops[next]},
 					append([]string{h.String()}, e.log.describe(h.Token)...)...))

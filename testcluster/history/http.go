@@ -116,8 +116,7 @@ func (e *evidence) httpCalls() (calls []*httpCall) {
 func eachRequest(check func(*httpCall, *Request) string) func(*evidence) finding {
 	return func(e *evidence) (f finding) {
 		if e.log == nil {
-			f.skipped = append(f.skipped, "a journal is needed to check HTTP responses")
-			return f
+			return finding{skipped: "a journal is needed to check HTTP responses"}
 		}
 		for _, c := range e.overHTTP {
 			for _, r := range c.requests {

@@ -16,7 +16,7 @@ func linearizable(e *evidence) (f finding) {
 			conflict = p.chain.conflict(p.absences)
 		}
 		if conflict != nil {
-			f.violations = append(f.violations, p.violation(e, conflict))
+			f.add(p.violation(e, conflict))
 		}
 	}
 	return f
@@ -66,10 +66,8 @@ func (p *constraints) bindGrant(i int) {
 		p.chain.events[i].end.notAfter(by.to, because(own, "token %d had ended by %s, when call %d returned without it",
 			g.token, clock(g.by.End), g.by.ID))
 	}
-	at, why := p.finishedFrom(g)
-	p.chain.events[i].finish.notBefore(at, why)
-	at, why = p.endsFrom(g)
-	p.chain.events[i].end.notBefore(at, why)
+	p.chain.events[i].finish.notBefore(p.finishedFrom(g))
+	p.chain.events[i].end.notBefore(p.endsFrom(g))
 }
 
 // endsFrom returns the earliest position at which a lock may free its permits, and why. That is when it
@@ -238,15 +236,13 @@ func (p *constraints) violation(e *evidence, conflict []reason) Violation {
 		ops = append(ops, r.ops...)
 	}
 	var more []string
-	if e.log != nil {
-		var tokens []uint64
-		for _, op := range ops {
-			tokens = append(tokens, tokensOf(op)...)
-		}
-		slices.Sort(tokens)
-		for _, token := range slices.Compact(tokens) {
-			more = append(more, e.log.describe(token)...)
-		}
+	var tokens []uint64
+	for _, op := range ops {
+		tokens = append(tokens, tokensOf(op)...)
+	}
+	slices.Sort(tokens)
+	for _, token := range slices.Compact(tokens) {
+		more = append(more, e.log.describe(token)...)
 	}
 	v := newViolation(wrong+"\nThe calls:", ops, more...)
 	if e.limits.Drawings != "" {

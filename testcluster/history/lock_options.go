@@ -31,13 +31,6 @@ func (g *grant) terms() sema.Terms {
 	return g.by.Terms
 }
 
-func termsOf(grants []*grant) (all []sema.Terms) {
-	for _, g := range grants {
-		all = append(all, g.terms())
-	}
-	return all
-}
-
 // setKept sets the earliest end of the lock's minimum hold time. That time counts from the grant, which
 // cannot precede the start of the acquire. An unacknowledged lock may end sooner, because no work was
 // done under it.

@@ -89,7 +89,7 @@ func (a *logCheck) running(since fsm.Time) time.Duration {
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	report := func(format string, args ...any) {
 		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ",
-			e.Index, e.Term, atText(e.At))+fmt.Sprintf(format, args...))
+			e.Index, e.Term, clock(e.At))+fmt.Sprintf(format, args...))
 	}
 	a.storedAt = e.At
 	if c.Kind == fsm.Acquire && c.Terms != nil {
@@ -227,29 +227,18 @@ func (a *logCheck) noteDeparture(name string) {
 	}
 }
 
-// atText calls clock, for methods in which clock is a variable.
-func atText(d time.Duration) string { return clock(d) }
-
 // byTheLog implements [ByTheLog].
 func byTheLog(e *evidence) (f finding) {
 	if e.log == nil {
-		f.skipped = append(f.skipped, "a journal is needed to check the log")
-		return f
+		return finding{skipped: "a journal is needed to check the log"}
 	}
-	for _, text := range e.log.violations {
-		f.violations = append(f.violations, Violation{Text: text})
-	}
-	for _, text := range e.log.unserved() {
-		f.violations = append(f.violations, Violation{Text: text})
+	for _, text := range slices.Concat(e.log.violations, e.log.unserved()) {
+		f.add(Violation{Text: text})
 	}
 	for _, s := range e.semaphores {
 		for _, g := range s.tokens {
-			if v, early := e.expiredEarly(s, g); early {
-				f.violations = append(f.violations, v)
-			}
-			if v, lied := e.denied(s, g); lied {
-				f.violations = append(f.violations, v)
-			}
+			e.checkExpiry(&f, s, g)
+			e.checkRelease(&f, s, g)
 		}
 	}
 	return f
@@ -272,28 +261,28 @@ func (l *replayedLog) unserved() (texts []string) {
 	return texts
 }
 
-// expiredEarly reports an acknowledged lock that the log reclaimed before its holder's deadline.
-func (e *evidence) expiredEarly(s *semaphore, g *grant) (Violation, bool) {
+// checkExpiry reports an acknowledged lock that the log reclaimed before its holder's deadline.
+func (e *evidence) checkExpiry(f *finding, s *semaphore, g *grant) {
 	end, ended := e.log.ended[g.token]
 	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire ||
 		g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.expiry {
-		return Violation{}, false
+		return
 	}
-	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was reclaimed as expired at %s",
-		g.by.Client, s.name, g.token, clock(g.expiry), clock(end.entry.At)), []*Op{g.by, g.extendedBy}, e.log.describe(g.token)...), true
+	f.add(newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was reclaimed as expired at %s",
+		g.by.Client, s.name, g.token, clock(g.expiry), clock(end.entry.At)), []*Op{g.by, g.extendedBy}, e.log.describe(g.token)...))
 }
 
-// denied reports a release that took effect in the log but returned "not held".
-func (e *evidence) denied(s *semaphore, g *grant) (Violation, bool) {
+// checkRelease reports a release that took effect in the log but returned "not held".
+func (e *evidence) checkRelease(f *finding, s *semaphore, g *grant) {
 	end, ended := e.log.ended[g.token]
 	if !ended || end.finished || end.by != fsm.Release || len(g.releases) != 1 {
-		return Violation{}, false
+		return
 	}
 	op := g.releases[0]
 	if op.Kind != Release || op.Token != g.token || op.Outcome != Failed || op.Class != NotHeld ||
 		end.entry.At < op.Start || end.entry.At > op.End {
-		return Violation{}, false
+		return
 	}
-	return newViolation(fmt.Sprintf("%s released %q, token %d, but the response was \"not held\"", op.Client, s.name, g.token),
-		[]*Op{g.by, op}, e.log.describe(g.token)...), true
+	f.add(newViolation(fmt.Sprintf("%s released %q, token %d, but the response was \"not held\"", op.Client, s.name, g.token),
+		[]*Op{g.by, op}, e.log.describe(g.token)...))
 }

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -135,13 +136,10 @@ func (o *Op) acquired() uint64 {
 
 // touched returns the token of the lock that the op renewed, or zero.
 func (o *Op) touched() uint64 {
-	switch {
-	case o.Kind != Touch || o.Outcome != OK:
+	if o.Kind != Touch || o.Outcome != OK {
 		return 0
-	case o.Info.Token != 0:
-		return o.Info.Token
 	}
-	return o.Token
+	return cmp.Or(o.Info.Token, o.Token)
 }
 
 // mayEnd reports whether the op is a release that may have ended this lock. A release that returned
@@ -150,7 +148,7 @@ func (o *Op) mayEnd(g *grant) bool {
 	switch {
 	case o.Kind != Release && o.Kind != Force || o.Outcome == Failed && o.Class != NotHeld && o.Class != NotFound:
 		return false
-	case o.Kind == Release && o.Token == 0: // any hold of the client
+	case o.Kind == Release && o.Token == 0: // any lock of the client
 		return g.by != nil && g.by.Client == o.Client
 	}
 	return o.Token == g.token
@@ -165,6 +163,11 @@ func (o *Op) shownToken() uint64 {
 		return 0
 	}
 	return o.Info.Token
+}
+
+// byStart orders ops by when they began.
+func byStart(a, b *Op) int {
+	return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start))
 }
 
 // precedes reports whether a had certainly ended when b began.

@@ -23,7 +23,7 @@ func genuine(e *evidence) (f finding) {
 			}
 			if v, wrong := e.invented(op); wrong {
 				reported[key] = true
-				f.violations = append(f.violations, v)
+				f.add(v)
 			}
 		}
 	}
@@ -78,7 +78,7 @@ func tokensRise(e *evidence) (f finding) {
 			}
 			acquired = append(acquired, op)
 			if other := given[token]; other != nil {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to two acquires",
+				f.add(newViolation(fmt.Sprintf("token %d was granted to two acquires",
 					token), []*Op{other, op}))
 			}
 			given[token] = op
@@ -88,15 +88,13 @@ func tokensRise(e *evidence) (f finding) {
 	for token, op := range e.seen {
 		seen = append(seen, op)
 		if answers := e.described[token]; len(answers) > 1 {
-			f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was reported for different locks", token), answers))
+			f.add(newViolation(fmt.Sprintf("token %d was reported for different locks", token), answers))
 		}
 	}
 	slices.SortFunc(seen, func(a, b *Op) int {
 		return cmp.Or(cmp.Compare(a.EndSeq, b.EndSeq), cmp.Compare(a.End, b.End), cmp.Compare(a.Info.Token, b.Info.Token))
 	})
-	slices.SortStableFunc(acquired, func(a, b *Op) int {
-		return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start))
-	})
+	slices.SortStableFunc(acquired, byStart)
 	slices.SortStableFunc(f.violations, func(a, b Violation) int { return cmp.Compare(a.Text, b.Text) })
 	var highest *Op // the op with the highest token observed before this acquire began
 	for _, op := range acquired {
@@ -107,7 +105,7 @@ func tokensRise(e *evidence) (f finding) {
 			seen = seen[1:]
 		}
 		if highest != nil && highest.Info.Token >= op.Info.Token {
-			f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to an acquire that "+
+			f.add(newViolation(fmt.Sprintf("token %d was granted to an acquire that "+
 				"began after token %d had been seen",
 				op.Info.Token, highest.Info.Token), []*Op{highest, op}))
 		}
@@ -118,8 +116,8 @@ func tokensRise(e *evidence) (f finding) {
 // firstComeFirstServed implements [FIFO].
 func firstComeFirstServed(e *evidence) (f finding) {
 	if e.log == nil {
-		f.skipped = append(f.skipped, "a journal is needed to determine which waiters left the queue: "+
-			"waiters whose position ever increased are ignored")
+		f.skipped = "a journal is needed to determine which waiters left the queue: " +
+			"waiters whose position ever increased are ignored"
 	}
 	for _, s := range e.semaphores {
 		var placed, served []*Op
@@ -144,7 +142,7 @@ func firstComeFirstServed(e *evidence) (f finding) {
 				placed = placed[1:]
 			}
 			if last != nil && last.Info.Token > op.Info.Token {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s was waiting for %q before %s "+
+				f.add(newViolation(fmt.Sprintf("%s was waiting for %q before %s "+
 					"requested it, but was served later: tokens %d and %d",
 					last.Client, s.name, op.Client, last.Info.Token, op.Info.Token), []*Op{last, op}))
 			}

@@ -15,7 +15,7 @@ type Recorder struct {
 	began time.Time
 
 	mu    sync.Mutex
-	seq   uint64 // the last number given out
+	seq   uint64 // the last sequence number
 	ops   []Op
 	holds []Hold
 	held  []bool // by hold: whether it has not ended yet
@@ -29,7 +29,7 @@ func NewRecorder() *Recorder { return &Recorder{began: time.Now()} }
 // At converts t to an offset from the start of the history, for use with [Held.End].
 func (r *Recorder) At(t time.Time) time.Duration { return t.Sub(r.began) }
 
-// moment returns the current time and the next number. The caller holds r.mu, so that both rise
+// moment returns the current time and the next sequence number. The caller holds r.mu, so that both rise
 // together.
 func (r *Recorder) moment() (time.Duration, uint64) {
 	r.seq++

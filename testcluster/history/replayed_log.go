@@ -44,7 +44,6 @@ type replayedLog struct {
 // granted is a hold, and the entry that granted it.
 type granted struct {
 	requester
-	token uint64
 	entry Entry
 }
 
@@ -159,7 +158,7 @@ func effects(r fsm.Result) []fsm.Effect {
 func (l *replayedLog) grant(e Entry, info sema.Info) {
 	if _, again := l.grants[info.Token]; !again {
 		by := requester{info.Name, info.Owner}
-		l.grants[info.Token] = granted{requester: by, token: info.Token, entry: e}
+		l.grants[info.Token] = granted{requester: by, entry: e}
 		l.tokens[info.Name] = append(l.tokens[info.Name], info.Token)
 		l.queue(by).grants++
 	}

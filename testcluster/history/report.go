@@ -77,8 +77,20 @@ type verdict struct {
 
 // finding is the result of one check.
 type finding struct {
-	violations         []Violation
-	undecided, skipped []string
+	violations []Violation
+	skipped    string // why the check, or a part of it, was skipped
+}
+
+func (f *finding) add(v Violation) { f.violations = append(f.violations, v) }
+
+// summarized keeps the first few violations, because one bug can affect thousands of locks.
+func (f finding) summarized() finding {
+	const keep = 5
+	if more := len(f.violations) - keep; more > 0 {
+		f.violations = f.violations[:keep]
+		f.violations[keep-1].Text += fmt.Sprintf("\n(and %d more violations of this check)", more)
+	}
+	return f
 }
 
 // verdicts are the checks in the order of the report: simple ones first.
@@ -164,11 +176,8 @@ func judge(h History, j Journal, l Limits, by ...verdict) Report {
 			found.Ops = slices.Compact(found.Ops)
 			r.Violations = append(r.Violations, found)
 		}
-		for _, text := range f.undecided {
-			r.Undecided = append(r.Undecided, Note{v.name, text})
-		}
-		for _, text := range f.skipped {
-			r.Skipped = append(r.Skipped, Note{v.name, text})
+		if f.skipped != "" {
+			r.Skipped = append(r.Skipped, Note{v.name, f.skipped})
 		}
 	}
 	return r
@@ -176,7 +185,7 @@ func judge(h History, j Journal, l Limits, by ...verdict) Report {
 
 func enoughCalls(e *evidence) (f finding) {
 	if e.answered < e.limits.MinOps {
-		f.violations = append(f.violations, Violation{Text: fmt.Sprintf(
+		f.add(Violation{Text: fmt.Sprintf(
 			"inconclusive run: %d calls succeeded, want at least %d", e.answered, e.limits.MinOps)})
 	}
 	return f

@@ -46,11 +46,7 @@ func Serves(s Serving, limit time.Duration) (violations []Violation) {
 	for _, gap := range reported {
 		lines := []string{fmt.Sprintf("nothing was granted for %s, from %s to %s, while %s were healthy and connected; the limit is %v",
 			clock(gap.To-gap.From), clock(gap.From), clock(gap.To), gap.What, limit)}
-		for _, f := range s.Faults {
-			if gap.overlaps(f) {
-				lines = append(lines, fmt.Sprintf("%s to %s: %s", clock(f.From), clock(f.To), f.What))
-			}
-		}
+		lines = append(lines, gap.describeOverlapping(s.Faults)...)
 		violations = append(violations, Violation{Verdict: "serves", Text: strings.Join(lines, "\n")})
 	}
 	return violations
@@ -83,3 +79,13 @@ func (s Serving) gaps() (gaps []Period) {
 }
 
 func (p Period) overlaps(other Period) bool { return p.From < other.To && other.From < p.To }
+
+// describeOverlapping returns a line for each of the faults that overlaps p.
+func (p Period) describeOverlapping(faults []Period) (lines []string) {
+	for _, f := range faults {
+		if p.overlaps(f) {
+			lines = append(lines, fmt.Sprintf("%s to %s: %s", clock(f.From), clock(f.To), f.What))
+		}
+	}
+	return lines
+}

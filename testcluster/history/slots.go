@@ -13,12 +13,12 @@ func slotsUnique(e *evidence) (f finding) {
 				continue
 			}
 			if wrong := b.wrongSlots(); wrong != "" {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s holds %q, token %d, and %s",
+				f.add(newViolation(fmt.Sprintf("%s holds %q, token %d, and %s",
 					b.by.Client, s.name, b.token, wrong), []*Op{b.by}))
 			}
 			for _, a := range concurrent {
 				if intersect(a.slots(), b.slots()) && fit(a.terms(), b.terms()) { // otherwise the exclusion check reports it
-					f.violations = append(f.violations, newViolation(fmt.Sprintf("two clients held the same slot of "+
+					f.add(newViolation(fmt.Sprintf("two clients held the same slot of "+
 						"%q at once: token %d has %v, and token %d has %v",
 						s.name, a.token, a.slots(), b.token, b.slots()), []*Op{a.by, b.by}, a.text, b.text))
 				}
@@ -30,8 +30,7 @@ func slotsUnique(e *evidence) (f finding) {
 
 // intersect reports whether two lists of slots have one in common. A list may have thousands.
 func intersect(a, b []int) bool {
-	b = slices.Clone(b)
-	slices.Sort(b)
+	b = slices.Sorted(slices.Values(b))
 	return slices.ContainsFunc(a, func(slot int) bool {
 		_, found := slices.BinarySearch(b, slot)
 		return found

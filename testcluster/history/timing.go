@@ -98,8 +98,7 @@ func (l leaderTime) between(from, to time.Duration) (sum time.Duration) {
 // expiresInTime reports each lock that blocked an acquire after it had to be available.
 func expiresInTime(e *evidence) (f finding) {
 	if e.log == nil {
-		f.skipped = append(f.skipped, "a journal is needed to determine when locks were last renewed")
-		return f
+		return finding{skipped: "a journal is needed to determine when locks were last renewed"}
 	}
 	timing := e.limits.Timing
 	counted := timing.countedTime()
@@ -131,7 +130,7 @@ func expiresInTime(e *evidence) (f finding) {
 		last := h.lastLease(op.End)
 		if led := counted.between(last.from, at); led > last.length+timing.Slack {
 			reported[token] = true
-			f.violations = append(f.violations, newViolation(fmt.Sprintf(
+			f.add(newViolation(fmt.Sprintf(
 				"token %d of %q was valid for %v from %s, but still blocked %s at %s, after leaders had worked for %v; the slack is %v",
 				token, op.Name, last.length, clock(last.from), op.Client, clock(at), led, timing.Slack),
 				[]*Op{op}, e.log.describe(token)...))
@@ -234,23 +233,6 @@ func renewedInTime(e *evidence) (f finding) {
 }
 
 // faultsNear describes the faults during an interval and in the 10 s before it.
-func (t *Timing) faultsNear(from, to time.Duration) (lines []string) {
-	for _, f := range t.Faults {
-		if f.overlaps(Period{From: from - 10*time.Second, To: to}) {
-			lines = append(lines, fmt.Sprintf("%s to %s: %s", clock(f.From), clock(f.To), f.What))
-		}
-	}
-	return lines
-}
-
-func (f *finding) add(v Violation) { f.violations = append(f.violations, v) }
-
-// summarized keeps the first few violations, because one bug can affect thousands of locks.
-func (f finding) summarized() finding {
-	const keep = 5
-	if more := len(f.violations) - keep; more > 0 {
-		f.violations = f.violations[:keep]
-		f.violations[keep-1].Text += fmt.Sprintf("\n(and %d more violations of this check)", more)
-	}
-	return f
+func (t *Timing) faultsNear(from, to time.Duration) []string {
+	return Period{From: from - 10*time.Second, To: to}.describeOverlapping(t.Faults)
 }
