@@ -41,8 +41,8 @@ func (e *evidence) checkInLog(f *finding, s *semaphore, g *grant) {
 		[]*Op{g.by}, e.log.describe(g.token)...))
 }
 
-// checkNotGoneEarly reports the first response that shows an acknowledged lock to be gone while it had to be
-// held.
+// checkNotGoneEarly reports the first response that shows an acknowledged lock to be gone while it had
+// to be held.
 func (e *evidence) checkNotGoneEarly(f *finding, s *semaphore, g *grant) {
 	for _, op := range s.ops {
 		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.mustBeHeld(op) || endsEarly(op, g)) {
@@ -93,8 +93,8 @@ func (s *semaphore) shownTerms(op *Op) sema.Terms {
 	return op.Info.Sharing().Terms
 }
 
-// checkHandleKept reports a lock handle that was lost before its deadline without a release. Only a response
-// from the service cancels a handle that early.
+// checkHandleKept reports a lock handle that was lost before its deadline without a release. Only a
+// response from the service cancels a handle that early.
 func (e *evidence) checkHandleKept(f *finding, s *semaphore, h *Hold) {
 	if !h.Lost || h.Deadline == 0 || h.Until >= h.Deadline-h.WindDown {
 		return

@@ -29,8 +29,8 @@ func NewRecorder() *Recorder { return &Recorder{began: time.Now()} }
 // At converts t to an offset from the start of the history, for use with [Held.End].
 func (r *Recorder) At(t time.Time) time.Duration { return t.Sub(r.began) }
 
-// moment returns the current time and the next sequence number. The caller holds r.mu, so that both rise
-// together.
+// moment returns the current time and the next sequence number. The caller holds r.mu, so that both
+// rise together.
 func (r *Recorder) moment() (time.Duration, uint64) {
 	r.seq++
 	return time.Since(r.began), r.seq

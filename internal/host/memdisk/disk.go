@@ -80,9 +80,9 @@ func (d *Disk) Wrap(inner host.Disk) host.Disk {
 
 // Cut ends the live handle immediately, as SIGKILL or a power failure does. All its operations return
 // ErrCut, including slow, stalled and paused ones. With keepUnsynced, unsynced writes become durable.
-// Otherwise they are discarded, and Cut returns how many log entries were lost. Without a live handle, Cut does the same
-// to the writes of earlier handles. The disk can then be opened again. An operation that had just
-// synced may still return nil, and its write is durable.
+// Otherwise they are discarded, and Cut returns how many log entries were lost. Without a live handle,
+// Cut does the same to the writes of earlier handles. The disk can then be opened again. An operation
+// that had just synced may still return nil, and its write is durable.
 func (d *Disk) Cut(keepUnsynced bool) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -114,9 +114,9 @@ func (d *Disk) Wipe() {
 	d.mem = memory{}
 }
 
-// CutAtNextWrite arms a cut that happens at the next StoreLogs or StoreLog, between its write and
-// its sync. The channel then yields the count of lost entries, and is closed; it is closed without a value if
-// the cut was disarmed. A StoreLogs that fails before it has written leaves the cut armed, and so
+// CutAtNextWrite arms a cut that happens at the next StoreLogs or StoreLog, between its write and its
+// sync. The channel then yields the count of lost entries, and is closed; it is closed without a value
+// if the cut was disarmed. A StoreLogs that fails before it has written leaves the cut armed, and so
 // does any other cut. Arming a cut disarms the one before it.
 func (d *Disk) CutAtNextWrite(keepUnsynced bool) <-chan int {
 	d.mu.Lock()
