@@ -4,6 +4,7 @@ package bubble
 import (
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,25 +16,19 @@ import (
 func Run(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	var beats atomic.Int64
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	done := make(chan struct{})
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		watchStandstill(t.Name(), &beats, done)
-	}()
-	defer func() {
-		close(done)
-		<-watched
-	}()
+	defer close(done)
+	watcher.Go(func() { watchStandstill(t.Name(), &beats, done) })
 	synctest.Test(t, func(t *testing.T) {
 		beat := make(chan struct{})
-		beating := make(chan struct{})
+		var beating sync.WaitGroup
 		t.Cleanup(func() { // registered first, so it runs last
 			close(beat)
-			<-beating
+			beating.Wait()
 		})
-		go func() {
-			defer close(beating)
+		beating.Go(func() {
 			for {
 				select {
 				case <-time.After(time.Second):
@@ -42,7 +37,7 @@ func Run(t *testing.T, test func(t *testing.T)) {
 					return
 				}
 			}
-		}()
+		})
 		test(t)
 	})
 }

@@ -151,8 +151,7 @@ func (e *faultyExchange) RecvMsg(m any) error {
 		}
 	}
 	if cut {
-		e.calls.reset()
-		return e.calls.lostResponseError()
+		return e.calls.dropResponse()
 	}
 	return nil
 }

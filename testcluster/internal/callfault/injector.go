@@ -5,6 +5,7 @@ package callfault
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,11 +82,7 @@ func (c *Injector) Add(f *Fault) (remove func()) {
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		for i, other := range c.active {
-			if other == f {
-				c.active = append(c.active[:i:i], c.active[i+1:]...)
-			}
-		}
+		c.active = slices.DeleteFunc(c.active, func(other *Fault) bool { return other == f })
 	})
 }
 
@@ -120,10 +117,11 @@ func (c *Injector) MaybeDelay(ctx context.Context) error {
 	}
 }
 
-// lostResponseError returns the error for a dropped response. A real client sees different codes depending on
-// whether the connection broke, a proxy responded or the stream was reset, so it cycles through all
-// three.
-func (c *Injector) lostResponseError() error {
+// dropResponse resets the connections and returns the call's error. A real client sees different codes
+// depending on whether the connection broke, a proxy responded or the stream was reset, so it cycles
+// through all three.
+func (c *Injector) dropResponse() error {
+	c.reset()
 	errorCodes := []codes.Code{codes.Unavailable, codes.PermissionDenied, codes.ResourceExhausted}
 	return status.Error(errorCodes[int(c.lost.Add(1))%len(errorCodes)], "the connection was cut before the response arrived")
 }
@@ -148,8 +146,7 @@ func (c *Injector) Unary(ctx context.Context, method string, req, reply any, cc 
 	}
 	if modifiesState(method) {
 		if _, yes := c.Draw(DropResponse); yes {
-			c.reset()
-			return c.lostResponseError()
+			return c.dropResponse()
 		}
 	}
 	return nil
@@ -179,17 +176,7 @@ const CopyTimeout = 5 * time.Second
 // sendCopy sends a copy of a call after a delay, with the metadata of the original.
 func (c *Injector) sendCopy(ctx context.Context, delay time.Duration, call func(context.Context)) {
 	md, _ := metadata.FromOutgoingContext(ctx)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ctx.Err() != nil {
-		return // Close is waiting, so no goroutine may start
-	}
-	c.wg.Go(func() {
-		select {
-		case <-time.After(delay):
-		case <-c.ctx.Done():
-			return
-		}
+	c.after(c.ctx, delay, func() {
 		ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(c.ctx, md), CopyTimeout)
 		defer cancel()
 		call(ctx)
@@ -201,7 +188,7 @@ func (c *Injector) after(ctx context.Context, delay time.Duration, do func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
-		return
+		return // Close is waiting, so no goroutine may start
 	}
 	c.wg.Go(func() {
 		select {
@@ -271,8 +258,7 @@ func (s *waitStream) RecvMsg(m any) error {
 		s.calls.sendCopy(s.Context(), delay, func(ctx context.Context) { s.repeat(ctx, s.req) })
 	}
 	if _, yes := s.calls.Draw(DropResponse); yes {
-		s.calls.reset()
-		return s.calls.lostResponseError()
+		return s.calls.dropResponse()
 	}
 	return nil
 }

@@ -109,9 +109,7 @@ func acquireConcurrently(s *fixture, all []*user, name string) []hold {
 	results, errs := make([]hold, len(all)), make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, u := range all {
-		wg.Add(1)
-		s.start(func() {
-			defer wg.Done()
+		wg.Go(func() {
 			results[i].Info, errs[i] = u.Acquire(s.ctx, s.fullName(name), u.owner, longTTL)
 			u.trackGrant(results[i].Info)
 		})

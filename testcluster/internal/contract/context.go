@@ -55,7 +55,7 @@ var contextChecks = []Check{
 	{"a wait with a done context leaves no waiter", func(s *fixture) {
 		h := s.alice.mustAcquire("a", longTTL)
 		for _, ctx := range s.doneContexts() {
-			w := s.bob.startWait(ctx, "a", longTTL, nil)
+			w := s.bob.startWait(ctx, "a", nil)
 			await(s, "bob's wait to return", w.done)
 			s.checkDoneError("wait", ctx, w.err)
 		}

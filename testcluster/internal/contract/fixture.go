@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// fixture is the fixture of one check: a private prefix for lock names, and two users.
+// fixture is the environment of one check: a private prefix for lock names, and two users.
 type fixture struct {
 	testing.TB
 	ctx        context.Context // done when the check returns or times out
@@ -90,7 +90,7 @@ func (s *fixture) fullName(name string) string { return s.prefix + name }
 // FailNow.
 func (s *fixture) start(part func()) { s.running.Go(part) }
 
-// sleep sleeps for d.
+// sleep waits for d, and fails the test if the check times out first.
 func (s *fixture) sleep(d time.Duration) {
 	s.Helper()
 	select {

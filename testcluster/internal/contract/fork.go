@@ -76,7 +76,9 @@ func concurrentIsolates(s *fixture) {
 				if n := working.Add(1); n != 1 {
 					s.Errorf("%d workers ran concurrently", n)
 				}
-				s.bob.mustBeHeld("a")
+				if _, err := s.bob.Get(s.ctx, s.fullName("a")); err != nil {
+					s.Errorf(`bob: Get("a") of a held lock: %v`, err)
+				}
 				working.Add(-1)
 				worked.Add(1)
 				return 0, context.Cause(ctx)
@@ -93,11 +95,4 @@ func concurrentIsolates(s *fixture) {
 		s.Errorf("only %d of %d workers ran", n, workers)
 	}
 	s.checkFree("a")
-}
-
-// mustBeHeld checks that Get succeeds for a held lock.
-func (u *user) mustBeHeld(name string) {
-	if _, err := u.Get(u.s.ctx, u.s.fullName(name)); err != nil {
-		u.s.Errorf("%s: Get(%q) of a held lock: %v", u.owner, name, err)
-	}
 }

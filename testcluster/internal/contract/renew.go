@@ -78,9 +78,7 @@ func concurrentRenewals(s *fixture) {
 	var mu sync.Mutex
 	latest := time.Time{}
 	for range 8 {
-		touching.Add(1)
-		s.start(func() {
-			defer touching.Done()
+		touching.Go(func() {
 			info, err := s.alice.Touch(s.ctx, s.fullName("a"))
 			if err != nil || info.Status != sema.Acquired || info.Token != h.Token {
 				s.Errorf("alice: concurrent Touch = %v, error %v", formatInfo(info), err)

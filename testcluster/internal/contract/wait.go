@@ -14,8 +14,8 @@ import (
 
 var waitChecks = []Check{
 	{"a free semaphore is acquired immediately", func(s *fixture) {
-		w := s.bob.startWait(s.ctx, "a", longTTL, nil)
-		h := w.mustBeGranted("a", longTTL)
+		w := s.bob.startWait(s.ctx, "a", nil)
+		h := w.mustBeGranted("a")
 		s.checkUnchanged("a", h)
 		s.bob.mustRenew("a", h)
 		s.bob.mustRelease("a")
@@ -24,14 +24,14 @@ var waitChecks = []Check{
 	{"waiters are served in FIFO order", fifoOrder},
 	{"a release hands the lock directly to the next waiter", func(s *fixture) {
 		a := s.alice.mustAcquire("a", longTTL)
-		w := s.bob.enqueue("a", longTTL, 1, nil)
+		w := s.bob.enqueue("a", 1, nil)
 		s.alice.mustRelease("a")
 		h := s.user("carol").tryAcquire("a", longTTL)
 		if h.Status != sema.OwnedBySomeoneElse || h.Owner != "bob" || h.Token <= a.Token {
 			s.Errorf("alice released and bob was next, but carol's acquire returned %v", formatInfo(h.Info))
 		}
 		s.alice.mustFailRenew("a")
-		b := w.mustBeGranted("a", longTTL)
+		b := w.mustBeGranted("a")
 		if b.Token != h.Token {
 			s.Errorf("bob has token %d, but carol's acquire reported %d", b.Token, h.Token)
 		}
@@ -40,8 +40,8 @@ var waitChecks = []Check{
 	{"a waiter is notified of its position and the holder", positionUpdates},
 	{"every client sees the number of waiters", func(s *fixture) {
 		h := s.alice.mustAcquire("a", longTTL)
-		s.bob.enqueue("a", longTTL, 1, nil)
-		w := s.user("carol").enqueue("a", longTTL, 2, nil)
+		s.bob.enqueue("a", 1, nil)
+		w := s.user("carol").enqueue("a", 2, nil)
 		for _, u := range []*user{s.alice, s.user("dave")} {
 			info, err := u.Get(s.ctx, h.Name)
 			if err != nil || info.Waiting != 2 {
@@ -54,13 +54,13 @@ var waitChecks = []Check{
 	}},
 	{"a canceled waiter leaves the queue", func(s *fixture) {
 		s.alice.mustAcquire("a", longTTL)
-		b := s.bob.enqueue("a", longTTL, 1, nil)
-		c := s.user("carol").enqueue("a", longTTL, 2, nil)
+		b := s.bob.enqueue("a", 1, nil)
+		c := s.user("carol").enqueue("a", 2, nil)
 		b.leave()
 		b.mustFail("a", context.Canceled)
 		s.awaitQueueLength("a", 1)
 		s.alice.mustRelease("a")
-		h := c.mustBeGranted("a", longTTL)
+		h := c.mustBeGranted("a")
 		s.checkUnchanged("a", h)
 		s.bob.mustFailRenew("a")
 		c.mustRelease("a")
@@ -70,7 +70,7 @@ var waitChecks = []Check{
 		h := s.alice.mustAcquire("a", longTTL)
 		ctx, cancel := context.WithTimeout(s.ctx, shortTTL)
 		defer cancel()
-		w := s.bob.startWait(ctx, "a", longTTL, nil)
+		w := s.bob.startWait(ctx, "a", nil)
 		w.mustFail("a", context.DeadlineExceeded)
 		s.awaitQueueLength("a", 0)
 		s.checkUnchanged("a", h)
@@ -80,10 +80,10 @@ var waitChecks = []Check{
 	{"a waiter canceled during a handover gets a definite outcome", cancelDuringHandover},
 	{"an expired lock goes to the next waiter, but not before its deadline", func(s *fixture) {
 		h := s.alice.mustAcquire("a", 2*shortTTL)
-		w := s.bob.enqueue("a", longTTL, 1, nil)
+		w := s.bob.enqueue("a", 1, nil)
 		s.sleep(shortTTL)
 		h = s.alice.mustRenew("a", h)
-		b := w.mustBeGranted("a", longTTL)
+		b := w.mustBeGranted("a")
 		h.checkLastedTTL(s, w.ended)
 		s.checkUnchanged("a", b)
 		s.alice.mustFailRenew("a")
@@ -91,7 +91,7 @@ var waitChecks = []Check{
 	}},
 	{"waiting for one's own lock leaves nothing behind", func(s *fixture) {
 		h := s.alice.mustAcquire("a", longTTL)
-		w := s.alice.enqueue("a", longTTL, 1, nil)
+		w := s.alice.enqueue("a", 1, nil)
 		w.leave()
 		w.mustFail("a", context.Canceled)
 		s.checkUnchanged("a", h)
@@ -103,11 +103,11 @@ func fifoOrder(s *fixture) {
 	last := s.alice.mustAcquire("a", longTTL)
 	var queue []*waiter
 	for i, u := range s.users(4) {
-		queue = append(queue, u.enqueue("a", longTTL, i+1, nil))
+		queue = append(queue, u.enqueue("a", i+1, nil))
 	}
 	s.alice.mustRelease("a")
 	for i, w := range queue {
-		h := w.mustBeGranted("a", longTTL)
+		h := w.mustBeGranted("a")
 		if h.Token <= last.Token {
 			s.Errorf("%s has token %d, which is not higher than the previous token %d", w.owner, h.Token, last.Token)
 		}
@@ -130,9 +130,9 @@ func positionUpdates(s *fixture) {
 	h := s.alice.mustAcquire("a", longTTL)
 	var mu sync.Mutex
 	var places []sema.Place
-	next := s.bob.enqueue("a", longTTL, 1, nil)
+	next := s.bob.enqueue("a", 1, nil)
 	c := s.user("carol")
-	w := c.enqueue("a", longTTL, 2, func(p sema.Place) {
+	w := c.enqueue("a", 2, func(p sema.Place) {
 		mu.Lock()
 		defer mu.Unlock()
 		places = append(places, p)
@@ -158,9 +158,9 @@ func positionUpdates(s *fixture) {
 	s.checkSameLock("the position update", first, h)
 	s.alice.mustRelease("a")
 	awaitUpdate(1, "bob")
-	next.mustBeGranted("a", longTTL) // carol may be notified before bob's wait returns
+	next.mustBeGranted("a") // carol may be notified before bob's wait returns
 	s.bob.mustRelease("a")
-	w.mustBeGranted("a", longTTL)
+	w.mustBeGranted("a")
 	c.mustRelease("a")
 	for _, p := range places {
 		if p.Position < 1 || p.Position > 2 {
@@ -177,7 +177,7 @@ func cancelDuringHandover(s *fixture) {
 	for i := range rounds {
 		name := fmt.Sprint(i)
 		s.alice.mustAcquire(name, longTTL)
-		w := s.bob.enqueue(name, longTTL, 1, nil)
+		w := s.bob.enqueue(name, 1, nil)
 		s.start(func() {
 			<-time.After(time.Duration(i) * time.Millisecond / 4)
 			w.leave()
@@ -186,7 +186,7 @@ func cancelDuringHandover(s *fixture) {
 		await(s, "bob's wait to return", w.done)
 		tally[w.err == nil]++
 		if w.err == nil {
-			s.checkUnchanged(name, w.mustBeGranted(name, longTTL))
+			s.checkUnchanged(name, w.mustBeGranted(name))
 			s.bob.mustRelease(name)
 		} else {
 			w.mustFail(name, context.Canceled)

@@ -21,10 +21,10 @@ type waiter struct {
 }
 
 // enqueue starts a wait, and returns once it is the nth in the queue.
-func (u *user) enqueue(name string, timeout time.Duration, nth int, notify func(sema.Place)) *waiter {
+func (u *user) enqueue(name string, nth int, notify func(sema.Place)) *waiter {
 	u.s.Helper()
 	ctx, cancel := context.WithCancel(u.s.ctx)
-	w := u.startWait(ctx, name, timeout, notify)
+	w := u.startWait(ctx, name, notify)
 	w.leave = cancel
 	u.s.eventually(fmt.Sprintf("%s to reach queue position %d", u.owner, nth), func() error {
 		select {
@@ -37,7 +37,7 @@ func (u *user) enqueue(name string, timeout time.Duration, nth int, notify func(
 	return w
 }
 
-func (u *user) startWait(ctx context.Context, name string, timeout time.Duration, notify func(sema.Place)) *waiter {
+func (u *user) startWait(ctx context.Context, name string, notify func(sema.Place)) *waiter {
 	u.s.Helper()
 	svc, ok := u.Service.(sema.Waiter)
 	if !ok {
@@ -47,7 +47,7 @@ func (u *user) startWait(ctx context.Context, name string, timeout time.Duration
 	u.s.start(func() {
 		defer close(w.done)
 		sent := time.Now()
-		info, err := svc.AcquireWait(ctx, u.s.fullName(name), u.owner, timeout, notify)
+		info, err := svc.AcquireWait(ctx, u.s.fullName(name), u.owner, longTTL, notify)
 		w.h, w.err, w.ended = hold{info, sent}, err, time.Now()
 		if err == nil {
 			u.trackGrant(info)
@@ -57,13 +57,13 @@ func (u *user) startWait(ctx context.Context, name string, timeout time.Duration
 }
 
 // mustBeGranted waits for the grant and checks it.
-func (w *waiter) mustBeGranted(name string, timeout time.Duration) hold {
+func (w *waiter) mustBeGranted(name string) hold {
 	w.s.Helper()
 	await(w.s, w.owner+" to acquire "+name, w.done)
 	if w.err != nil || w.h.Status != sema.Acquired {
 		w.s.Fatalf("%s: AcquireWait(%.40q) = %v, error %v; want ACQUIRED", w.owner, name, formatInfo(w.h.Info), w.err)
 	}
-	w.s.checkGrant(w.user, name, timeout, w.h.Info)
+	w.s.checkGrant(w.user, name, longTTL, w.h.Info)
 	return w.h
 }
 

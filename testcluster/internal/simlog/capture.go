@@ -2,6 +2,7 @@
 package simlog
 
 import (
+	"bytes"
 	"fmt"
 	"sync"
 )
@@ -22,7 +23,7 @@ const CaptureSize = 1 << 20
 func (b *Capture) Write(line []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.lines = append(b.lines, append([]byte(nil), line...))
+	b.lines = append(b.lines, bytes.Clone(line))
 	b.size += len(line)
 	for b.size > CaptureSize {
 		b.size -= len(b.lines[0])
@@ -37,12 +38,9 @@ func (b *Capture) Write(line []byte) (int, error) {
 func (b *Capture) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var text []byte
+	text := string(bytes.Join(b.lines, nil))
 	if b.dropped > 0 {
-		text = fmt.Appendf(text, "(%d earlier lines were dropped)\n", b.dropped)
+		return fmt.Sprintf("(%d earlier lines were dropped)\n%s", b.dropped, text)
 	}
-	for _, line := range b.lines {
-		text = append(text, line...)
-	}
-	return string(text)
+	return text
 }

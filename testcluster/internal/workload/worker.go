@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,21 +43,21 @@ func (w *Worker) service(t sema.Terms) sema.Service {
 	return w.svcs[t]
 }
 
-// Run works until w.stop is done or stopped returns true.
-func (w *Worker) Run(stopped func() bool) {
-	for w.pause(w.Think) && !stopped() {
-		w.cycle()
+// Run works until w.stop is done or exited is closed. exited may be nil.
+func (w *Worker) Run(exited <-chan struct{}) {
+	for w.pause(w.Think) {
+		select {
+		case <-exited:
+			return
+		default:
+			w.cycle()
+		}
 	}
 }
 
 // pause sleeps for a random time with the given mean, and reports whether to continue.
 func (w *Worker) pause(mean time.Duration) bool {
-	select {
-	case <-time.After(time.Duration(w.chance.ExpFloat64() * float64(mean))):
-		return w.stop.Err() == nil
-	case <-w.stop.Done():
-		return false
-	}
+	return sleep(w.stop, time.Duration(w.chance.ExpFloat64()*float64(mean)))
 }
 
 // cycle performs one randomly chosen operation.
@@ -188,8 +189,7 @@ func (w *Worker) lock(name string, timeout time.Duration) {
 		RecordResult(call, sema.Info{}, err)
 		return
 	}
-	info := lock.Info()
-	RecordResult(call, info, nil)
+	RecordResult(call, lock.Info(), nil)
 	op.Token = lock.Token()
 	w.remember(op)
 	held := w.rec.Hold(history.Hold{Op: call.ID(), Client: w.id, Name: name, Owner: op.Owner, Token: op.Token, WindDown: opts.WindDown})
@@ -214,11 +214,11 @@ func unlock(ctx context.Context, call *history.Call, lock *client.Lock) {
 	RecordResult(call, sema.Info{}, err)
 }
 
-func (w *Worker) get(name string) {
+func (w *Worker) get(name string) (sema.Info, history.Outcome) {
 	ctx, cancel, call := w.begin(history.Op{Kind: history.Get, Name: name})
 	defer cancel()
 	info, err := w.client.Get(ctx, name)
-	RecordResult(call, info, err)
+	return info, RecordResult(call, info, err)
 }
 
 // list reads all semaphores, page by page.
@@ -262,11 +262,7 @@ func (w *Worker) readAll(kind history.Kind, read func(context.Context) ([]sema.I
 		}
 	}
 	for _, call := range calls {
-		if err == nil {
-			RecordResult(call, sema.Info{}, sema.ErrNotFound)
-		} else {
-			RecordResult(call, sema.Info{}, err)
-		}
+		RecordResult(call, sema.Info{}, cmp.Or(err, sema.ErrNotFound))
 	}
 }
 
@@ -300,15 +296,13 @@ func (w *Worker) late() {
 
 // force force-releases the current holder's lock, as an administrator would.
 func (w *Worker) force(name string) {
-	ctx, cancel, call := w.begin(history.Op{Kind: history.Get, Name: name})
-	defer cancel()
-	info, err := w.client.Get(ctx, name)
-	if RecordResult(call, info, err) != history.OK {
+	info, outcome := w.get(name)
+	if outcome != history.OK {
 		return
 	}
-	ctx, cancelForce, call := w.begin(history.Op{Kind: history.Force, Name: name, Token: info.Token})
-	defer cancelForce()
-	info, err = w.client.ForceRelease(ctx, name, info.Token)
+	ctx, cancel, call := w.begin(history.Op{Kind: history.Force, Name: name, Token: info.Token})
+	defer cancel()
+	info, err := w.client.ForceRelease(ctx, name, info.Token)
 	if info.Owner == "" { // a retry found the lock already released, and so has no details
 		info = sema.Info{}
 	}
