@@ -141,7 +141,7 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 		}
 	}
 	r := &chaosRun{opts: opts}
-	if err := newNemesis(nil, opts.Faults, opts.Seed, nil).check(opts.Schedule); err != nil {
+	if err := checkFaults(opts.Faults, opts.Schedule); err != nil {
 		t.Fatal(err)
 	}
 	bubble.Run(t, func(t *testing.T) { report = r.run(t) })

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -29,14 +29,6 @@ type Client struct {
 
 // errNoDNS is the result of every DNS lookup. The simulated network dials machine names directly.
 var errNoDNS = errors.New("testcluster: DNS lookups are not supported")
-
-func (cl *Client) dialOptions() []grpc.DialOption {
-	return []grpc.DialOption{
-		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return cl.net.Dial(ctx, addr) }),
-		grpc.WithUnaryInterceptor(cl.calls.Unary),
-		grpc.WithStreamInterceptor(cl.calls.Stream),
-	}
-}
 
 // Client returns a new client that runs on its own machine and has all nodes as endpoints. It is
 // closed with the cluster.
@@ -65,14 +57,16 @@ func (c *Cluster) ClientOf(ids ...string) *Client {
 func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *Client, err error) {
 	cl = &Client{Name: name}
 	cl.net = c.net.Host(name, &cl.gate)
-	cl.calls = callfault.New(seed, func() {
-		c.net.Reset(func(a, _ string) bool { return a == name })
-	})
+	cl.calls = callfault.New(seed, func() { c.net.ResetDialled(involving(name)) })
 	cl.Client, err = client.New(client.Config{
-		Endpoints:   endpoints,
-		LookupHost:  func(context.Context, string) ([]string, error) { return nil, errNoDNS },
-		Logger:      simlog.Gated(c.logger.Named(cl.Name), &cl.gate, nil),
-		DialOptions: cl.dialOptions(),
+		Endpoints:  endpoints,
+		LookupHost: func(context.Context, string) ([]string, error) { return nil, errNoDNS },
+		Logger:     simlog.Gated(c.logger.Named(cl.Name), &cl.gate, nil),
+		DialOptions: []grpc.DialOption{
+			grpc.WithContextDialer(cl.net.Dial),
+			grpc.WithUnaryInterceptor(cl.calls.Unary),
+			grpc.WithStreamInterceptor(cl.calls.Stream),
+		},
 	})
 	return cl, err
 }
@@ -88,7 +82,7 @@ func (c *Cluster) closeClient(cl *Client) {
 func (c *Cluster) allClients() []*Client {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]*Client(nil), c.clients...)
+	return slices.Clone(c.clients)
 }
 
 // client returns the client on the named machine, and fails the test if there is none.

@@ -42,10 +42,9 @@ type Cluster struct {
 	// transferring is true while the transfer-series fault waits for a leadership transfer.
 	transferring atomic.Bool
 
-	mu             sync.Mutex
-	clients        []*Client
-	removers       map[int]func() // each removes one partition
-	partitionCount int
+	mu         sync.Mutex
+	clients    []*Client
+	partitions []func() // each lifts one partition
 	// The simulated operator replaces machines that lost their disk. See replacement.go.
 	operatorClient *Client
 	operatorCtx    context.Context
@@ -75,14 +74,13 @@ func New(tb testing.TB, opts Options) *Cluster {
 		tb.Fatal(err)
 	}
 	c := &Cluster{
-		timeout:  patience,
-		tb:       tb,
-		opts:     opts,
-		began:    time.Now(),
-		net:      memnet.New(memnet.Latency{Min: opts.MinLatency, Max: opts.MaxLatency}, opts.Seed),
-		logs:     new(simlog.Capture),
-		journal:  journal.New(),
-		removers: map[int]func(){},
+		timeout: patience,
+		tb:      tb,
+		opts:    opts,
+		began:   time.Now(),
+		net:     memnet.New(memnet.Latency{Min: opts.MinLatency, Max: opts.MaxLatency}, opts.Seed),
+		logs:    new(simlog.Capture),
+		journal: journal.New(),
 	}
 	c.operatorCtx, c.stopOperators = context.WithCancel(context.Background())
 	c.logger = hclog.New(&hclog.LoggerOptions{Output: c.logs, Level: opts.LogLevel})
@@ -191,14 +189,21 @@ func (c *Cluster) machine(id string) *machine {
 // Leader waits until a running node is the leader, and returns it.
 func (c *Cluster) Leader() *cluster.Node {
 	c.tb.Helper()
-	var leader *cluster.Node
-	c.Eventually("a leader is elected", func() error {
+	leader, err := c.awaitLeader()
+	if err != nil {
+		c.tb.Fatal(err)
+	}
+	return leader
+}
+
+func (c *Cluster) awaitLeader() (leader *cluster.Node, err error) {
+	err = c.await("a leader is elected", func() error {
 		if leader = c.currentLeader(); leader == nil {
 			return errors.New("no leader")
 		}
 		return nil
 	})
-	return leader
+	return leader, err
 }
 
 // nodeStatus returns a node's own status.
@@ -210,14 +215,9 @@ func nodeStatus(n *cluster.Node) transport.NodeStatus {
 // gate returns the gate that pauses a node or client machine.
 func (c *Cluster) gate(name string) *gate.Gate {
 	c.tb.Helper()
-	c.mu.Lock()
-	for _, cl := range c.clients {
-		if cl.Name == name {
-			c.mu.Unlock()
-			return &cl.gate
-		}
+	if cl := c.clientNamed(name); cl != nil {
+		return &cl.gate
 	}
-	c.mu.Unlock()
 	return &c.machine(name).gate
 }
 
@@ -305,10 +305,5 @@ func (c *Cluster) others(ids ...string) []string {
 }
 
 func (c *Cluster) isNode(name string) bool {
-	for _, m := range c.machines {
-		if m.id == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.machines, func(m *machine) bool { return m.id == name })
 }

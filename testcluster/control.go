@@ -23,7 +23,7 @@ func (c *Cluster) Partition(groups ...[]string) {
 func (c *Cluster) Isolate(name string) {
 	c.tb.Helper()
 	c.checkNames(name)
-	c.cut(func(from, to string) bool { return from == name || to == name })
+	c.cut(involving(name))
 }
 
 // Silence blocks everything that one machine sends to another. The other direction still works.
@@ -36,10 +36,10 @@ func (c *Cluster) Silence(from, to string) {
 // Heal undoes Partition, Isolate and Silence.
 func (c *Cluster) Heal() {
 	c.mu.Lock()
-	removers := c.removers
-	c.removers = map[int]func(){}
+	partitions := c.partitions
+	c.partitions = nil
 	c.mu.Unlock()
-	for _, lift := range removers {
+	for _, lift := range partitions {
 		lift()
 	}
 }
@@ -57,8 +57,12 @@ func (c *Cluster) cut(match func(from, to string) bool) {
 	lift := c.net.Impose(&memnet.Rule{Match: match, Block: true})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.partitionCount++
-	c.removers[c.partitionCount] = lift
+	c.partitions = append(c.partitions, lift)
+}
+
+// involving returns a filter that matches the messages from and to a machine.
+func involving(name string) func(from, to string) bool {
+	return func(from, to string) bool { return from == name || to == name }
 }
 
 // partitioned returns a filter that matches the messages between machines of different groups.

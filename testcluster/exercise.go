@@ -148,7 +148,7 @@ func Examine(t *testing.T, opts ExerciseOptions, section Section) (report Exerci
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := newNemesis(nil, opts.Faults, opts.Seed, nil).check(nil); err != nil {
+	if err := checkFaults(opts.Faults, nil); err != nil {
 		t.Fatal(err)
 	}
 	e := &exercise{opts: opts, section: section}
@@ -171,7 +171,7 @@ type exercise struct {
 func (e *exercise) run(t *testing.T) ExerciseReport {
 	e.c = New(t, e.opts.Options)
 	e.c.Leader()
-	e.checker = newChecker(e.c.Elapsed, e.opts.Terms)
+	e.checker = &checker{elapsed: e.c.Elapsed, terms: e.opts.Terms}
 	e.effectLock = make(chan struct{}, 1)
 	work, stopWork := context.WithCancel(context.Background())
 	defer stopWork()
@@ -255,12 +255,7 @@ func (w *sectionWorker) draw(n int64) int64 {
 }
 
 func (w *sectionWorker) run(work context.Context) {
-	for {
-		select {
-		case <-time.After(time.Duration(w.draw(int64(w.opts.Timeout / 2)))):
-		case <-work.Done():
-			return
-		}
+	for sleep(work, time.Duration(w.draw(int64(w.opts.Timeout/2)))) {
 		w.runOnce()
 	}
 }

@@ -70,10 +70,6 @@ type sectionRun struct {
 // label names the worker and its token in reports.
 func (s *sectionRun) label() string { return fmt.Sprintf("%s (token %d)", s.worker, s.token) }
 
-func newChecker(elapsed func() time.Duration, terms sema.Terms) *checker {
-	return &checker{elapsed: elapsed, terms: terms}
-}
-
 // addEvent appends an event and returns its index. The caller must hold c.mu.
 func (c *checker) addEvent(s *sectionRun, format string, args ...any) int {
 	c.events = append(c.events, event{c.elapsed(), s, fmt.Sprintf(format, args...)})
@@ -142,8 +138,7 @@ func (c *checker) beforeEffect(s *sectionRun) conditions {
 		c.markLost(s)
 	}
 	// A section that checked its context at the instant of cancellation may have seen no error yet.
-	a := conditions{cancelled: s.lost && c.elapsed() > s.lostAt}
-	a.all = 1
+	a := conditions{cancelled: s.lost && c.elapsed() > s.lostAt, all: 1}
 	limit := maxHolders(c.terms)
 	var newer *sectionRun
 	for _, other := range c.running {

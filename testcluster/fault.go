@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -138,13 +139,11 @@ func leavesMajority(c *Cluster, on string) bool {
 
 // allHealthy reports whether every node is a healthy voter.
 func allHealthy(c *Cluster, _ string) bool {
-	for _, m := range c.machines {
-		if !m.isVoter() {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(c.machines, func(m *machine) bool { return !m.isVoter() })
 }
+
+// replicated reports whether the cluster has at least three nodes, and all are healthy voters.
+func replicated(c *Cluster, on string) bool { return len(c.machines) >= 3 && allHealthy(c, on) }
 
 // countProof returns a Proof that reports a count, or "" while the count is 0.
 func countProof(what string, count func() int64) func() string {
@@ -160,21 +159,36 @@ func countProof(what string, count func() int64) func() string {
 func fixedProof(what string) func() string { return func() string { return what } }
 
 // undoWith returns an Undo that calls the given function and never fails.
-func undoWith(lifts ...func()) func() error {
+func undoWith(lift func()) func() error {
 	return func() error {
-		for _, lift := range lifts {
-			lift()
-		}
+		lift()
 		return nil
 	}
 }
 
 func undone() error { return nil }
 
-// sleep waits for d, or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
+// sleep waits for d, and reports whether ctx is still not done.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
 	}
+	return ctx.Err() == nil
 }
+
+// background runs each task in a goroutine. stop cancels the tasks and waits for them.
+func background(tasks ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for _, task := range tasks {
+		wg.Go(func() { task(ctx) })
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// pick returns a random element of names, which must not be empty.
+func pick(chance *rand.Rand, names []string) string { return names[chance.IntN(len(names))] }

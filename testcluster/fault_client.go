@@ -36,9 +36,7 @@ func clientFaults() []Fault {
 		{
 			Name: "client-isolated", About: "a client is cut off from all nodes",
 			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				return c.blockTraffic(func(from, to string) bool { return from == on || to == on })
-			},
+			Inject: isolate,
 		},
 		{
 			Name: "client-one-node", About: "a client and the leader cannot reach each other; all other links work",
@@ -58,11 +56,8 @@ func clientFaults() []Fault {
 		},
 		{
 			Name: "client-reset", About: "all connections of a client are reset",
-			On: OnClient,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: countProof("connections reset:", func() int64 { return int64(broken) })}
-			},
+			On:     OnClient,
+			Inject: resetConnections,
 		},
 	}
 }

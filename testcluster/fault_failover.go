@@ -22,7 +22,6 @@ const (
 
 // failoverFaults returns the faults that run a scenario on a healthy cluster.
 func failoverFaults() []Fault {
-	replicated := func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allHealthy(c, on) }
 	return []Fault{
 		{
 			Name: faultTransferSeries, About: "leadership is transferred every few seconds while all nodes are healthy",
@@ -49,12 +48,10 @@ func failoverFaults() []Fault {
 // repeatStep calls step until the fault is undone or step fails. Its proof counts the steps that had
 // an effect.
 func repeatStep(what string, chance *rand.Rand, step func(context.Context, *rand.Rand) (effect bool, err error)) Injury {
-	ctx, cancel := context.WithCancel(context.Background())
 	own := rand.New(rand.NewPCG(chance.Uint64(), 8))
-	var wg sync.WaitGroup
 	var effects atomic.Int64
 	var err error
-	wg.Go(func() {
+	stop := background(func(ctx context.Context) {
 		for ctx.Err() == nil && err == nil {
 			var effect bool
 			if effect, err = step(ctx, own); effect {
@@ -64,8 +61,7 @@ func repeatStep(what string, chance *rand.Rand, step func(context.Context, *rand
 	})
 	return Injury{
 		Undo: func() error {
-			cancel()
-			wg.Wait()
+			stop()
 			return err
 		},
 		Proof: countProof(what, effects.Load),
@@ -83,8 +79,8 @@ func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transfer
 	defer c.transferring.Store(false)
 	call, cancel := context.WithTimeout(context.Background(), 10*c.opts.ElectionTimeout)
 	defer cancel()
-	cl, others := leader.Client(), c.others(leader.ID())
-	_, err := cl.TransferLeadership(call, others[chance.IntN(len(others))])
+	cl := leader.Client()
+	_, err := cl.TransferLeadership(call, pick(chance, c.others(leader.ID())))
 	return err == nil, cl.Close()
 }
 
@@ -120,8 +116,8 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 	if leader == nil {
 		return Injury{Undo: undone}
 	}
-	term, others := nodeStatus(leader).Term, c.others(leader.ID())
-	follower := c.machine(others[chance.IntN(len(others))])
+	term := nodeStatus(leader).Term
+	follower := c.machine(pick(chance, c.others(leader.ID())))
 	node := follower.running()
 	if node == nil {
 		return Injury{Undo: undone}
@@ -184,17 +180,13 @@ func handoverFaults() []Fault {
 		Name: "handover", About: "leadership is transferred repeatedly, to any node, while follower disks stall for seconds",
 		On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: 60 * time.Second, Applies: allHealthy,
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
-			ctx, cancel := context.WithCancel(context.Background())
-			var wg sync.WaitGroup
 			var done atomic.Int64
 			own, disks := rand.New(rand.NewPCG(chance.Uint64(), 6)), rand.New(rand.NewPCG(chance.Uint64(), 7))
-			ids := c.IDs()
-			wg.Go(func() { c.stallFollowers(ctx, disks) })
-			wg.Go(func() {
+			stop := background(func(ctx context.Context) { c.stallFollowers(ctx, disks) }, func(ctx context.Context) {
 				for ctx.Err() == nil {
 					if n := c.currentLeader(); n != nil {
 						call, cancel := context.WithTimeout(ctx, 3*time.Second)
-						if _, err := n.Client().TransferLeadership(call, ids[own.IntN(len(ids))]); err == nil {
+						if _, err := n.Client().TransferLeadership(call, pick(own, c.IDs())); err == nil {
 							done.Add(1)
 						}
 						cancel()
@@ -204,8 +196,7 @@ func handoverFaults() []Fault {
 			})
 			return Injury{
 				Undo: func() error {
-					cancel()
-					wg.Wait()
+					stop()
 					return c.ensureRunning(c.machines...)
 				},
 				Proof: countProof("transfers completed or unnecessary:", done.Load),
@@ -218,8 +209,7 @@ func handoverFaults() []Fault {
 func (c *Cluster) stallFollowers(ctx context.Context, chance *rand.Rand) {
 	for ctx.Err() == nil {
 		if n := c.currentLeader(); n != nil {
-			others := c.others(n.ID())
-			m := c.machine(others[chance.IntN(len(others))])
+			m := c.machine(pick(chance, c.others(n.ID())))
 			m.diskFaults.Add(1)
 			m.disk.Stall()
 			sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(8*time.Second))))

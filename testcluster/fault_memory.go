@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,18 +22,14 @@ func fullFaults() []Fault {
 		Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 			m := c.machine(on)
 			m.memory.Store(tinyMemoryLimit)
-			ctx, cancel := context.WithCancel(context.Background())
 			var refused atomic.Int64
-			var wg sync.WaitGroup
-			wg.Go(func() { c.countFullRejections(ctx, &refused) })
+			stop := background(func(ctx context.Context) { c.countFullRejections(ctx, &refused) })
 			return Injury{
-				Undo: func() error {
-					cancel()
-					wg.Wait()
+				Undo: undoWith(func() {
+					stop()
 					m.memory.Store(0)
 					c.awaitCapacity()
-					return nil
-				},
+				}),
 				Proof: countProof("rejected for lack of memory:", refused.Load),
 			}
 		},

@@ -13,9 +13,7 @@ func networkFaults() []Fault {
 		{
 			Name: "isolate", About: "one node is cut off from all other nodes and clients",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				return c.blockTraffic(func(from, to string) bool { return from == on || to == on })
-			},
+			Inject: isolate,
 		},
 		{
 			Name: "halves", About: "the nodes are partitioned in two, with the target in the minority; each client reaches one side",
@@ -51,9 +49,7 @@ func networkFaults() []Fault {
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Applies: func(c *Cluster, _ string) bool { return len(c.machines) >= 3 },
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				others := c.others(on)
-				other := others[chance.IntN(len(others))]
-				return c.blockBetween(on, other)
+				return c.blockBetween(on, pick(chance, c.others(on)))
 			},
 		},
 	}
@@ -94,8 +90,7 @@ func firewallFaults() []Fault {
 			MinFor: 5 * time.Second, MaxFor: time.Minute,
 			Applies: func(c *Cluster, _ string) bool { return len(c.machines) > 1 },
 			Inject: refusing(func(c *Cluster, on string, chance *rand.Rand) func(string) bool {
-				others := c.others(on)
-				other := others[chance.IntN(len(others))]
+				other := pick(chance, c.others(on))
 				return func(machine string) bool { return machine == other }
 			}),
 		},
@@ -110,26 +105,28 @@ func linkFaults() []Fault {
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				base := 20*time.Millisecond + time.Duration(chance.Int64N(int64(100*time.Millisecond)))
-				return c.imposeRule("delayed packets:", &memnet.Rule{Delay: base, Jitter: 180 * time.Millisecond,
-					Match: func(from, to string) bool { return from == on || to == on }})
+				return c.imposeRule("delayed packets:", &memnet.Rule{Delay: base, Jitter: 180 * time.Millisecond, Match: involving(on)})
 			},
 		},
 		{
 			Name: "loss", About: "a tenth to a third of one machine's packets are lost and retransmitted",
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				return c.imposeRule("lost packets:", &memnet.Rule{Loss: 0.1 + 0.2*chance.Float64(),
-					Match: func(from, to string) bool { return from == on || to == on }})
+				return c.imposeRule("lost packets:", &memnet.Rule{Loss: 0.1 + 0.2*chance.Float64(), Match: involving(on)})
 			},
 		},
 		{
 			Name: "reset", About: "all connections of one machine are reset",
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: countProof("connections reset:", func() int64 { return int64(broken) })}
-			},
+			Inject: resetConnections,
 		},
 	}
+}
+
+func isolate(c *Cluster, on string, _ *rand.Rand) Injury { return c.blockTraffic(involving(on)) }
+
+func resetConnections(c *Cluster, on string, _ *rand.Rand) Injury {
+	broken := c.net.ResetDialled(involving(on))
+	return Injury{Undo: undone, Proof: countProof("connections reset:", func() int64 { return int64(broken) })}
 }
 
 func (c *Cluster) blockTraffic(match func(from, to string) bool) Injury {

@@ -69,7 +69,7 @@ func processFaults() []Fault {
 				reader := &c.machine(on).logReader
 				before := reader.Waited()
 				reader.Shut()
-				c.net.Reset(func(a, _ string) bool { return a == on })
+				c.net.ResetDialled(involving(on))
 				return Injury{Undo: undoWith(reader.Open), Proof: countProof("blocked log lines:", func() int64 { return reader.Waited() - before })}
 			},
 		},
@@ -115,29 +115,16 @@ func (c *Cluster) cutPowerMidWrite(id string, keep bool) Injury {
 	m := c.machine(id)
 	m.disk.SetLatency(0, time.Millisecond) // so that the power cut comes before the sync completes
 	fired := m.disk.CutAtNextWrite(keep)
-	stop := make(chan struct{})
 	var wasCut atomic.Bool
-	cut := func() {
-		wasCut.Store(true)
-		m.kill(true)
-	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		select {
-		case <-fired:
-			cut()
-		case <-stop:
-			select {
-			case <-fired: // both channels may be ready
-				cut()
-			default:
-			}
-		}
+		<-fired // Disarm closes it too, so the machine loses power in Undo at the latest
+		wasCut.Store(true)
+		m.kill(true)
 	})
 	return Injury{
 		Undo: func() error {
 			m.disk.Disarm()
-			close(stop)
 			wg.Wait()
 			m.disk.SetLatency(0, 0)
 			return c.ensureRunning(m)

@@ -21,7 +21,7 @@ func senderFaults() []Fault {
 		Name:  "sender-stalled",
 		About: "a leader's replication goroutines are paused between two log reads, until the node follows another leader",
 		On:    OnCluster, MinFor: time.Second, MaxFor: 10 * time.Second,
-		Applies: func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allHealthy(c, on) },
+		Applies: replicated,
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
 			ids := c.IDs()
 			chance.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
@@ -103,13 +103,8 @@ type senderStall struct {
 	heal    func()   // removes the current partition
 }
 
-func (s *senderStall) chooseNodes(ids []string) error {
-	if err := s.c.await("a leader is elected", func() error {
-		if s.leader = s.c.currentLeader(); s.leader == nil {
-			return errors.New("no leader")
-		}
-		return nil
-	}); err != nil {
+func (s *senderStall) chooseNodes(ids []string) (err error) {
+	if s.leader, err = s.c.awaitLeader(); err != nil {
 		return err
 	}
 	s.old = s.c.machine(s.leader.ID())

@@ -18,8 +18,6 @@ type nemesis struct {
 	chance *rand.Rand // used only by run's goroutine
 	log    func(text string)
 
-	invalid error // the validation errors of the faults passed to newNemesis
-
 	mu         sync.Mutex
 	activeKeys map[string]bool // exclusionKeys of the active faults
 	injections []*injection
@@ -50,23 +48,27 @@ func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *neme
 		activeKeys: map[string]bool{}, disabledBy: map[string]int{}, healed: map[string]time.Time{}, tallies: map[string]*Tally{},
 		active: map[string]int{}, ended: map[string]time.Time{}}
 	for _, f := range faults {
-		n.invalid = errors.Join(n.invalid, f.validate())
-		if _, again := n.faults[f.Name]; again {
-			n.invalid = errors.Join(n.invalid, fmt.Errorf("duplicate fault name %q", f.Name))
-		}
 		n.faults[f.Name] = f
 		n.tallies[f.Name] = new(Tally)
 	}
 	return n
 }
 
-// check returns an error if a fault or a step is invalid.
-func (n *nemesis) check(s Schedule) error {
-	if n.invalid != nil {
-		return n.invalid
+// checkFaults returns an error if a fault or a step is invalid.
+func checkFaults(faults []Fault, s Schedule) (invalid error) {
+	byName := map[string]Fault{}
+	for _, f := range faults {
+		invalid = errors.Join(invalid, f.validate())
+		if _, again := byName[f.Name]; again {
+			invalid = errors.Join(invalid, fmt.Errorf("duplicate fault name %q", f.Name))
+		}
+		byName[f.Name] = f
+	}
+	if invalid != nil {
+		return invalid
 	}
 	for _, step := range s {
-		f, ok := n.faults[step.Fault]
+		f, ok := byName[step.Fault]
 		if !ok {
 			return fmt.Errorf("schedule: %q: unknown fault %q", step, step.Fault)
 		}
@@ -256,11 +258,11 @@ func exclusionKey(f Fault, on string) string {
 
 // target resolves a role such as "leader" to a machine. It returns false if no machine has the role.
 func (n *nemesis) target(on string) (string, bool) {
-	pick := func(names []string) (string, bool) {
+	pickAny := func(names []string) (string, bool) {
 		if len(names) == 0 {
 			return "", false
 		}
-		return names[n.chance.IntN(len(names))], true
+		return pick(n.chance, names), true
 	}
 	leader := ""
 	if l := n.c.currentLeader(); l != nil {
@@ -270,15 +272,15 @@ func (n *nemesis) target(on string) (string, bool) {
 	case roleLeader:
 		return leader, leader != ""
 	case roleFollower:
-		return pick(n.c.others(leader))
+		return pickAny(n.c.others(leader))
 	case roleNode:
-		return pick(n.c.IDs())
+		return pickAny(n.c.IDs())
 	case roleClient:
 		var names []string
 		for _, cl := range n.c.allClients() {
 			names = append(names, cl.Name)
 		}
-		return pick(names)
+		return pickAny(names)
 	}
 	return on, true
 }

@@ -59,7 +59,7 @@ func runSchedule(t *testing.T, schedule string, stop time.Duration, faults func(
 		c.Client()
 		w := &faultRecorder{t: t, on: map[string]string{}}
 		n := newNemesis(c, faults(w), 1, func(string) {})
-		if err := n.check(steps); err != nil {
+		if err := checkFaults(faults(w), steps); err != nil {
 			t.Fatal(err)
 		}
 		over := make(chan struct{})
@@ -234,7 +234,7 @@ func TestNemesisRejectsInvalidSchedules(t *testing.T) {
 			if c.faults == nil {
 				c.faults = good
 			}
-			err = newNemesis(nil, c.faults, 1, nil).check(steps)
+			err = checkFaults(c.faults, steps)
 			if (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want %s", err, c.want)
 			}

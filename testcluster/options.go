@@ -70,11 +70,7 @@ func (o Options) withDefaults() (Options, error) {
 		return o, fmt.Errorf("testcluster: MinLatency is %v and MaxLatency is %v: want 0 <= MinLatency <= MaxLatency", o.MinLatency, o.MaxLatency)
 	}
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, cluster.ElectionTimeout)
-	o.Seed = cmp.Or(o.Seed, drawSeed())
-	if o.LogLevel == hclog.NoLevel {
-		o.LogLevel = hclog.Info
-	}
+	o.Seed = cmp.Or(o.Seed, rand.Uint64N(1<<32)+1)
+	o.LogLevel = cmp.Or(o.LogLevel, hclog.Info)
 	return o, nil
 }
-
-func drawSeed() uint64 { return rand.Uint64N(1<<32) + 1 }

@@ -162,12 +162,8 @@ func (c *Cluster) waitToRetry(m *machine, tryErr error) error {
 	m.mu.Lock()
 	m.lastErr = tryErr
 	m.mu.Unlock()
-	select {
-	case <-time.After(retryPeriod):
-		return nil
-	case <-c.operatorCtx.Done():
-		return c.operatorCtx.Err()
-	}
+	sleep(c.operatorCtx, retryPeriod)
+	return c.operatorCtx.Err()
 }
 
 // checkVoter returns nil if a committed configuration lists the machine's node as a voter. The leader's

@@ -134,5 +134,5 @@ func drawTarget(chance *rand.Rand, on Target) string {
 	case OnCluster:
 		return allNodes
 	}
-	return []string{roleLeader, roleLeader, roleFollower, roleNode}[chance.IntN(4)]
+	return pick(chance, []string{roleLeader, roleLeader, roleFollower, roleNode})
 }

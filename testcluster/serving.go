@@ -65,7 +65,7 @@ func (a *servingMonitor) probe(work context.Context, prober *Client, name string
 	defer cancel()
 	info, err := prober.Acquire(ctx, name, "prober", sema.MinTimeout)
 	// The leader keeps the last capacity of a member that it cannot reach, even if that member has recovered since.
-	stillFull := errors.Is(err, sema.ErrFull) && a.partitioned()
+	stillFull := errors.Is(err, sema.ErrFull) && a.partitioned(a.c.IDs())
 	if err != nil && !stillFull || info.Status == sema.OwnedBySomeoneElse {
 		return
 	}
@@ -74,9 +74,8 @@ func (a *servingMonitor) probe(work context.Context, prober *Client, name string
 	a.granted = append(a.granted, a.at(time.Now()))
 }
 
-// partitioned reports whether any two nodes cannot reach each other.
-func (a *servingMonitor) partitioned() bool {
-	ids := a.c.IDs()
+// partitioned reports whether any two of the nodes cannot reach each other.
+func (a *servingMonitor) partitioned(ids []string) bool {
 	for i, id := range ids {
 		if slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
 			return true
@@ -113,17 +112,16 @@ func (a *servingMonitor) checkMajorities() {
 // last fault ended.
 func (a *servingMonitor) healthy(set uint) (healed time.Time, healthy bool) {
 	ids := a.names(set)
-	for i, id := range ids {
+	for _, id := range ids {
 		disabled, ended := a.nemesis.disabled(id)
-		if disabled || !a.c.machine(id).isVoter() ||
-			slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
+		if disabled || !a.c.machine(id).isVoter() {
 			return healed, false
 		}
 		if ended.After(healed) {
 			healed = ended
 		}
 	}
-	return healed, true
+	return healed, !a.partitioned(ids)
 }
 
 func (a *servingMonitor) names(set uint) (ids []string) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,20 +47,11 @@ type Workload struct {
 }
 
 func (w Workload) withDefaults() Workload {
-	or := func(n *int, def int) {
-		if *n == 0 {
-			*n = def
-		}
-	}
-	or(&w.Clients, 4)
-	or(&w.Workers, 2)
-	or(&w.Semaphores, 4)
-	if w.Think == 0 {
-		w.Think = 3 * time.Second
-	}
-	if w.Timeout == 0 {
-		w.Timeout = 3 * time.Second
-	}
+	w.Clients = cmp.Or(w.Clients, 4)
+	w.Workers = cmp.Or(w.Workers, 2)
+	w.Semaphores = cmp.Or(w.Semaphores, 4)
+	w.Think = cmp.Or(w.Think, 3*time.Second)
+	w.Timeout = cmp.Or(w.Timeout, 3*time.Second)
 	w.LockTimeout = cmp.Or(w.LockTimeout, sema.DefaultTimeout)
 	return w
 }
@@ -81,13 +73,10 @@ func (w Workload) validate() error {
 }
 
 // idleFaults returns the faults that write no commands to the log.
-func idleFaults() (faults []Fault) {
-	for _, f := range Faults() {
-		if f.On != OnClient && f.Name != "full" && f.Name != faultRollingKill && f.Name != "silent-follower" {
-			faults = append(faults, f)
-		}
-	}
-	return faults
+func idleFaults() []Fault {
+	return slices.DeleteFunc(Faults(), func(f Fault) bool {
+		return f.On == OnClient || f.Name == "full" || f.Name == faultRollingKill || f.Name == "silent-follower"
+	})
 }
 
 // preload acquires the locks that exist for the whole run.
@@ -126,7 +115,7 @@ func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 		for range w.Workers {
 			seed++
 			worker := workload.NewWorker(w, fmt.Sprintf("%s-w%d", cl.Name, seed-r.opts.Seed), cl.Client, r.rec, seed, work)
-			wg.Go(func() { worker.Run(func() bool { return false }) })
+			wg.Go(func() { worker.Run(nil) })
 		}
 		if w.HTTPWorkers > 0 {
 			own := seed << 20
@@ -148,10 +137,7 @@ func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
 	for life := 1; work.Err() == nil; life++ {
 		node := m.running()
 		if node == nil {
-			select {
-			case <-time.After(time.Second):
-			case <-work.Done():
-			}
+			sleep(work, time.Second)
 			continue
 		}
 		r.runUntilExit(node, fmt.Sprintf("%s-life%d", m.id, life), work, seed+uint64(life)<<32)
@@ -162,12 +148,5 @@ func (r *chaosRun) runUntilExit(node *cluster.Node, id string, work context.Cont
 	cl := node.Client()
 	defer func() { _ = cl.Close() }() // the node may have stopped
 	w := workload.NewWorker(workload.Config(r.opts.Workload), id, cl, r.rec, seed, work)
-	w.Run(func() bool {
-		select {
-		case <-node.Done():
-			return true
-		default:
-			return false
-		}
-	})
+	w.Run(node.Done())
 }
