@@ -260,11 +260,7 @@ func canonicalTerms(t *sema.Terms) *sema.Terms {
 	if t == nil {
 		return nil
 	}
-	c := t.Canonical()
-	if c == (sema.Terms{}) {
-		return nil
-	}
-	return &c
+	return t.Pointer()
 }
 
 func permitsOf(t sema.Terms) int64 {
@@ -361,10 +357,7 @@ func (s slotSet) clear(slots []uint16) {
 
 // any reports whether any of the slots is in use or out of range.
 func (s slotSet) any(slots []uint16) bool {
-	for _, slot := range slots {
-		if slot >= sema.MaxPermits || int(slot)/64 < len(s) && s[slot/64]&(1<<(slot%64)) != 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slots, func(slot uint16) bool {
+		return slot >= sema.MaxPermits || int(slot)/64 < len(s) && s[slot/64]&(1<<(slot%64)) != 0
+	})
 }

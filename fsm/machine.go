@@ -120,7 +120,7 @@ func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) err
 	size := m.state.bytes()
 	m.bytes.Store(size)
 	m.unserved.Store(m.state.endEntry())
-	if err := m.checkMemory(size); err != nil {
+	if err := checkMemory(size, m.memoryLimit.Load()); err != nil {
 		return m.fail(fmt.Errorf("at log entry %d (term %d), which may not be the last: %w", entry.Index, entry.Term, err))
 	}
 	return nil

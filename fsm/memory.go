@@ -114,9 +114,7 @@ func (e *MemoryLimitError) Error() string {
 	return fmt.Sprintf("the state uses %.1f MB of memory (limit %.1f MB)", float64(e.Needed)/1e6, float64(e.Allowed)/1e6)
 }
 
-// checkMemory returns an error if size exceeds the machine's memory limit.
-func (m *Machine) checkMemory(size uint64) error { return checkMemory(size, m.memoryLimit.Load()) }
-
+// checkMemory returns an error if size exceeds the allowed bytes. Zero means no limit.
 func checkMemory(size, allowed uint64) error {
 	if allowed == 0 || size <= allowed {
 		return nil

@@ -171,13 +171,8 @@ func (sel *selection) infos() []sema.Info {
 
 // Show returns a consistent view of a semaphore's holder and its first limit waiters.
 func (m *Machine) Show(name string, limit int) (info sema.Info, waiters []sema.Ticket, held bool) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	s, ok := m.state.semaphores.get(name)
-	if !ok {
-		return sema.Info{}, nil, false
-	}
-	return m.state.info(sema.OwnedBySomeoneElse, s, s.first()), s.queue.show(limit), true
+	d, held := m.Describe(name, Wanted{Line: limit})
+	return d.Info, d.Line, held
 }
 
 // show describes the first limit waiters.

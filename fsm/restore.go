@@ -336,11 +336,8 @@ func (m *member) decode(body []byte) error {
 			f.unknown("sharing")
 		}
 	}
-	if f.err != nil {
-		return f.err
-	}
 	m.terms = termsOf(terms)
-	return nil
+	return f.err
 }
 
 // check returns an error if a member read from a snapshot is invalid or cannot be added to g.
@@ -541,7 +538,8 @@ func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error 
 	if want := appendTrailer(nil, length, sum); !bytes.Equal(body, want) {
 		return malformed("checksum mismatch: read %d bytes with checksum %08x, but the trailer is %x, want %x", length, sum, body, want)
 	}
-	if d.done = d.countOnly; d.done {
+	d.done = true
+	if d.countOnly {
 		return nil
 	}
 	semaphores, clients := d.state.semaphores.len(), d.state.clients.young.len()+d.state.clients.old.len()
@@ -555,6 +553,5 @@ func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error 
 			d.state.unserved = append(d.state.unserved, s)
 		}
 	}
-	d.done = true
 	return nil
 }

@@ -62,7 +62,7 @@ func (st *state) trackWallClock(s Stamp) {
 // wall converts cluster time to wall-clock time.
 func (st *state) wall(t Time) int64 { return int64(t) + st.wallOffset }
 
-// grant creates a hold with the next token and charges it to the account on, which may be nil. It returns the hold and,
+// grant creates a hold with the next token and charges it to chargeTo, which may be nil. It returns the hold and,
 // if terms is not nil, its member. The caller must have saved the semaphore for copyOnWrite, and checked that enough
 // permits are free and that no waiter comes first.
 func (st *state) grant(
