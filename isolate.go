@@ -1,6 +1,7 @@
 package sema
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,12 +57,8 @@ func (o IsolateOptions) terms() Terms {
 }
 
 func (o IsolateOptions) withDefaults() IsolateOptions {
-	if o.Timeout == 0 {
-		o.Timeout = DefaultTimeout
-	}
-	if o.SleepBetweenAttempts == 0 {
-		o.SleepBetweenAttempts = DefaultSleepBetweenAttempts
-	}
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
+	o.SleepBetweenAttempts = cmp.Or(o.SleepBetweenAttempts, DefaultSleepBetweenAttempts)
 	if o.Notify == nil {
 		o.Notify = func(string) {}
 	}
@@ -247,7 +244,10 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 		case OwnedBySomeoneElse:
 			opts.Notify(fmt.Sprintf("%q is held by %s since %s until at least %s; retrying in %v",
 				name, info.Owner, formatTime(info.CreatedAt), formatTime(info.ExpiresAt), opts.SleepBetweenAttempts))
-			sleep(ctx, opts.SleepBetweenAttempts)
+			select {
+			case <-time.After(opts.SleepBetweenAttempts):
+			case <-ctx.Done():
+			}
 		default:
 			return Info{}, sent, fmt.Errorf("acquire %q: the service returned unknown status %v", name, info.Status)
 		}
@@ -350,16 +350,6 @@ func end(ctx context.Context, svc Service, name string, timeout time.Duration) (
 		return e.End(ctx, name)
 	}
 	return true, svc.Release(ctx, name)
-}
-
-// sleep waits for d or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("15:04:05Z") }

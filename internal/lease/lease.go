@@ -109,8 +109,8 @@ func (l *Lease) ExtendAt(now, sent boottime.Time) bool {
 	return true
 }
 
-// Check ends the lease if it has expired.
-func (l *Lease) Check() { l.check() }
+// Check ends the lease if it has expired, and reports whether it has ended.
+func (l *Lease) Check() (ended bool) { return l.checkAt(boottime.Now()) }
 
 // ValidFor returns how long the lease lasts, counted from Sent.
 func (l *Lease) ValidFor() time.Duration { return l.validFor }
@@ -127,14 +127,14 @@ func (l *Lease) Lose() { l.end(true) }
 
 // Drop ends a lease that is no longer needed, and reports whether it had already been lost.
 func (l *Lease) Drop() (lost bool) {
-	l.check()
+	l.Check()
 	l.end(false)
 	return l.Lost()
 }
 
 // Lost reports whether the lease ended with its cause.
 func (l *Lease) Lost() bool {
-	l.check()
+	l.Check()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lost
@@ -162,9 +162,6 @@ func (l *Lease) end(lost bool) {
 	}
 }
 
-// check ends the lease if it has expired, and reports whether it has ended.
-func (l *Lease) check() (ended bool) { return l.checkAt(boottime.Now()) }
-
 func (l *Lease) checkAt(now boottime.Time) (ended bool) {
 	l.mu.Lock()
 	ended = l.ended
@@ -178,7 +175,7 @@ func (l *Lease) checkAt(now boottime.Time) (ended bool) {
 
 // wake runs when the timer fires, which is usually before the lease expires.
 func (l *Lease) wake() {
-	if l.check() {
+	if l.Check() {
 		return
 	}
 	l.mu.Lock()
@@ -196,12 +193,12 @@ type leaseContext struct {
 
 // Err implements [context.Context].
 func (c leaseContext) Err() error {
-	c.lease.check()
+	c.lease.Check()
 	return c.Context.Err()
 }
 
 // Done implements [context.Context].
 func (c leaseContext) Done() <-chan struct{} {
-	c.lease.check()
+	c.lease.Check()
 	return c.Context.Done()
 }
