@@ -3,6 +3,7 @@
 package fakenode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,6 +98,16 @@ func (n *Node) serve(ctx context.Context, req any, do func() error) error {
 	return intercept(ctx, req, apply)
 }
 
+// serveCommand serves a request that only applies c.
+func (n *Node) serveCommand(ctx context.Context, req any, c fsm.Command) (info sema.Info, err error) {
+	err = n.serve(ctx, req, func() error {
+		r := n.command(c)
+		info = r.Info
+		return r.Err
+	})
+	return info, err
+}
+
 // state returns the state machine, creating it on first use. n.mu must be held.
 func (n *Node) state() *fsm.Machine {
 	if n.machine == nil {
@@ -167,13 +178,8 @@ func (n *Node) trackRenewal(r fsm.Result, by *autorenew.Mark) {
 }
 
 // Touch implements [transport.Backend].
-func (n *Node) Touch(ctx context.Context, req transport.TouchRequest) (info sema.Info, err error) {
-	err = n.serve(ctx, req, func() error {
-		r := n.command(fsm.Command{Kind: fsm.Touch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
-		info, err = r.Info, r.Err
-		return err
-	})
-	return info, err
+func (n *Node) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.Touch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 }
 
 // TouchAll implements [transport.Backend].
@@ -202,13 +208,8 @@ func (n *Node) Release(ctx context.Context, req transport.ReleaseRequest) (relea
 }
 
 // ForceRelease implements [transport.Backend].
-func (n *Node) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (info sema.Info, err error) {
-	err = n.serve(ctx, req, func() error {
-		r := n.command(fsm.Command{Kind: fsm.ForceRelease, Name: req.Name, Token: req.Token})
-		info, err = r.Info, r.Err
-		return err
-	})
-	return info, err
+func (n *Node) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
+	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.ForceRelease, Name: req.Name, Token: req.Token})
 }
 
 // Get implements [transport.Backend].
@@ -233,10 +234,7 @@ func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport
 func (n *Node) List(ctx context.Context, req transport.ListRequest) (page transport.ListResult, err error) {
 	err = n.serve(ctx, req, func() error {
 		var names []string
-		limit := req.Limit
-		if limit == 0 {
-			limit = transport.DefaultPageSize
-		}
+		limit := cmp.Or(req.Limit, transport.DefaultPageSize)
 		n.state().Deadlines("", math.MaxInt, func(d fsm.Deadline) { names = append(names, d.Name) })
 		for _, name := range names {
 			n.sweep(name)

@@ -117,10 +117,7 @@ func (n *Node) notifyWaiters(name string) {
 		if w == nil {
 			return
 		}
-		select {
-		case w.changed <- struct{}{}:
-		default:
-		}
+		signal(w.changed)
 		if w.moved == nil {
 			return
 		}

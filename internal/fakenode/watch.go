@@ -64,7 +64,7 @@ func (n *Node) RestartWatches() {
 	defer n.mu.Unlock()
 	for w := range n.watchers {
 		w.restart = true
-		w.signal()
+		signal(w.wake)
 	}
 }
 
@@ -75,9 +75,10 @@ func (n *Node) Watching() int {
 	return len(n.watchers)
 }
 
-func (w *watcher) signal() {
+// signal sends on c, which has capacity 1, unless a signal is already pending.
+func signal(c chan struct{}) {
 	select {
-	case w.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -144,7 +145,7 @@ func (n *Node) trackChange(c fsm.Command) (done func(fsm.Result)) {
 			}
 			w.changed[c.Name] = true
 			w.ended = append(w.ended, ended...)
-			w.signal()
+			signal(w.wake)
 		}
 	}
 }
