@@ -38,7 +38,7 @@ func (n *remote) outgoing(ctx context.Context) context.Context {
 	if n.account != nil {
 		md.Set(wire.AccountKey, wire.EncodeAccount(n.account))
 	}
-	ctx = metadata.NewOutgoingContext(rpcclient.WithForwardedTo(ctx, n.leader), md)
+	ctx = metadata.NewOutgoingContext(rpcclient.MarkForwarded(ctx), md)
 	if n.d.traces(ctx) {
 		ctx = wire.WithTraceparent(ctx)
 	}

@@ -27,13 +27,7 @@ type Conn struct{ *nodeconn.Conn }
 
 // NewConn prepares a connection, as [grpc.NewClient] does.
 func NewConn(target string, creds credentials.TransportCredentials, options ...grpc.DialOption) (*Conn, error) {
-	return newConn(target, creds, nil, options...)
-}
-
-// newConn is like NewConn, with the maxWait argument of [nodeconn.New].
-func newConn(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration,
-	options ...grpc.DialOption) (*Conn, error) {
-	conn, err := nodeconn.New(target, creds, maxWait, options...)
+	conn, err := nodeconn.New(target, creds, nil, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +59,7 @@ func NewPeers(dial func(ctx context.Context, addr string) (net.Conn, error)) *Pe
 // Client returns a client for the node at the given Raft address. It does not wait for a
 // connection.
 func (p *Peers) Client(addr string) (semav1.SemaClient, error) {
-	conn, err := p.conn(addr)
+	conn, err := PeerConn(p, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +68,7 @@ func (p *Peers) Client(addr string) (semav1.SemaClient, error) {
 
 // Backup is like Client, for the Backup service.
 func (p *Peers) Backup(addr string) (semav1.BackupClient, error) {
-	conn, err := p.conn(addr)
+	conn, err := PeerConn(p, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -83,15 +77,12 @@ func (p *Peers) Backup(addr string) (semav1.BackupClient, error) {
 
 // Force is like Client, for the Force service.
 func (p *Peers) Force(addr string) (semav1.ForceClient, error) {
-	conn, err := p.conn(addr)
+	conn, err := PeerConn(p, addr)
 	if err != nil {
 		return nil, err
 	}
 	return semav1.NewForceClient(conn), nil
 }
-
-// PeerConn returns the connection to the node at the given Raft address.
-func PeerConn(p *Peers, addr string) (*Conn, error) { return p.conn(addr) }
 
 // Exchange returns the stream on which the node with the ID by forwards calls to the leader. The
 // stream marks them as forwarded, so that two nodes that each take the other for the leader do not
@@ -99,7 +90,7 @@ func PeerConn(p *Peers, addr string) (*Conn, error) { return p.conn(addr) }
 // [MaxLeaderWait].
 func Exchange(ctx context.Context, p *Peers, leader sema.Leader, by string) (*Stream, error) {
 	addr := leader.RaftAddr
-	conn, err := p.conn(addr)
+	conn, err := PeerConn(p, addr)
 	if err == nil {
 		err = nodeconn.Connect(ctx, conn.Conn, MaxLeaderWait(ctx))
 	}
@@ -114,44 +105,45 @@ func Exchange(ctx context.Context, p *Peers, leader sema.Leader, by string) (*St
 	s := p.streams[addr]
 	if s == nil {
 		ctx := metadata.AppendToOutgoingContext(context.Background(), wire.ForwardedKey, by)
-		s = newStream(WithForwardedTo(ctx, sema.Leader{RaftAddr: addr}), conn)
+		s = newStream(MarkForwarded(ctx), conn)
 		p.streams[addr] = s
 	}
 	return s, nil
 }
 
-func (p *Peers) conn(addr string) (*Conn, error) {
+// PeerConn returns the connection to the node at the given Raft address. It is not a method, because the methods of
+// Peers are public API.
+func PeerConn(p *Peers, addr string) (*Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, sema.ErrClosed
 	}
-	conn := p.conns[addr]
-	if conn == nil {
-		dialer := nodeconn.NewRedialer(p.dial)
-		var err error
-		conn, err = newConn("passthrough:///"+addr, insecure.NewCredentials(), maxConnectWait,
-			grpc.WithContextDialer(dialer.Dial),
-			grpc.WithConnectParams(ReconnectParams),
-			// Otherwise gRPC would keep dialing a removed node for half an hour.
-			grpc.WithIdleTimeout(peerIdleTimeout),
-			// Detect a vanished node within 15 s even if no call is pending.
-			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
-			grpc.WithStaticStreamWindowSize(1<<20),
-			grpc.WithStaticConnWindowSize(1<<20),
-			SentOption())
-		if err != nil {
-			return nil, err
-		}
-		p.conns[addr], p.dialers[addr] = conn, dialer
+	if conn := p.conns[addr]; conn != nil {
+		return conn, nil
 	}
-	return conn, nil
+	dialer := nodeconn.NewRedialer(p.dial)
+	conn, err := nodeconn.New("passthrough:///"+addr, insecure.NewCredentials(), maxConnectWait,
+		grpc.WithContextDialer(dialer.Dial),
+		grpc.WithConnectParams(ReconnectParams),
+		// Otherwise gRPC would keep dialing a removed node for half an hour.
+		grpc.WithIdleTimeout(peerIdleTimeout),
+		// Detect a vanished node within 15 s even if no call is pending.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		grpc.WithStaticStreamWindowSize(1<<20),
+		grpc.WithStaticConnWindowSize(1<<20),
+		SentOption())
+	if err != nil {
+		return nil, err
+	}
+	p.conns[addr], p.dialers[addr] = &Conn{conn}, dialer
+	return p.conns[addr], nil
 }
 
 // maxConnectWait returns how long a forwarded call may wait for a connection to the leader. It waits as
 // long as it would for an election, because no other node can serve the call until Doubt is called.
 func maxConnectWait(ctx context.Context) time.Duration {
-	if _, forwarded := forwardedTo(ctx); forwarded {
+	if ctx.Value(forwardedKey{}) != nil {
 		return MaxLeaderWait(ctx)
 	}
 	return 0
@@ -190,7 +182,7 @@ func (p *Peers) AwaitRecovery(ctx context.Context, addr string) {
 // AwaitReady waits until the node at the given Raft address is connected. It returns false if ctx is
 // done or p is closed first.
 func AwaitReady(ctx context.Context, p *Peers, addr string) bool {
-	conn, err := p.conn(addr)
+	conn, err := PeerConn(p, addr)
 	return err == nil && nodeconn.AwaitReady(ctx, conn.Conn)
 }
 
@@ -244,14 +236,9 @@ func MaxLeaderWait(ctx context.Context) time.Duration {
 	return min(leaderWait, time.Until(deadline)*3/4)
 }
 
-type forwardedToKey struct{}
+type forwardedKey struct{}
 
-// WithForwardedTo returns a context that records the leader to which a call is forwarded.
-func WithForwardedTo(ctx context.Context, leader sema.Leader) context.Context {
-	return context.WithValue(ctx, forwardedToKey{}, leader)
-}
-
-func forwardedTo(ctx context.Context) (sema.Leader, bool) {
-	leader, ok := ctx.Value(forwardedToKey{}).(sema.Leader)
-	return leader, ok
+// MarkForwarded returns a context for calls that are forwarded to the leader. See maxConnectWait.
+func MarkForwarded(ctx context.Context) context.Context {
+	return context.WithValue(ctx, forwardedKey{}, true)
 }

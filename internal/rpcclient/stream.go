@@ -112,7 +112,7 @@ type pendingCall struct {
 
 // Do makes a call and stores the response in c. c.Err is a gRPC status. If sent is false, the call
 // never left this process and had no effect. If within is not zero, it limits the time until the
-// response. For a Wait, Do calls onPosition on the calling goroutine, as [Backend.Wait] does.
+// response. For a Wait, Do calls onPosition on the calling goroutine, as [wire.Backend.Wait] does.
 func (s *Stream) Do(ctx context.Context, c *wire.Call, within time.Duration, onPosition func(sema.Place)) (sent bool) {
 	var deadline time.Time
 	if within > 0 {
@@ -182,7 +182,8 @@ func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err err
 		return nil, false, status.Error(codes.Canceled, "the connection is closing")
 	}
 	if s.current == nil {
-		s.current = s.newClientStream()
+		s.current = &clientStream{stream: s, wake: make(chan struct{}, 1), open: map[uint64]*pendingCall{}}
+		s.current.ctx, s.current.cancel = context.WithCancel(s.life)
 		s.wg.Go(s.current.run)
 	}
 	cs = s.current
@@ -201,12 +202,6 @@ func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err err
 	}
 	signal(cs.wake)
 	return cs, false, nil
-}
-
-func (s *Stream) newClientStream() *clientStream {
-	cs := &clientStream{stream: s, wake: make(chan struct{}, 1), open: map[uint64]*pendingCall{}}
-	cs.ctx, cs.cancel = context.WithCancel(s.life)
-	return cs
 }
 
 // abandon records that the caller of p has stopped waiting. done is true if the response had already

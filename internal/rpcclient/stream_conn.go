@@ -1,7 +1,6 @@
 package rpcclient
 
 import (
-	"fmt"
 	"runtime"
 	"slices"
 	"time"
@@ -31,8 +30,7 @@ func (cs *clientStream) run() {
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
-		err := cs.receive(st)
-		cs.fail(err)
+		cs.fail(cs.receive(st))
 		cs.cancel() // stops send
 	}()
 	cs.send()
@@ -170,20 +168,14 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 		if answers, draining, err = wire.ReadAnswers(answers[:0], message); err != nil {
 			return status.Errorf(codes.Internal, "cannot decode ExchangeResponse: %v", err)
 		}
-		woken = cs.deliver(answers, draining, woken[:0])
+		woken = cs.assign(answers, draining, woken[:0])
+		// Wake the callers only after assign has released the mutex, which the first would need for its next call.
+		for _, p := range woken {
+			signal(p.changed)
+		}
 		clear(answers)
 		clear(woken)
 	}
-}
-
-// deliver hands responses to their callers. It wakes them only after releasing the mutex, which the
-// first of them would immediately need for its next call.
-func (cs *clientStream) deliver(answers []wire.AnswerMessage, draining bool, woken []*pendingCall) []*pendingCall {
-	woken = cs.assign(answers, draining, woken)
-	for _, p := range woken {
-		signal(p.changed)
-	}
-	return woken
 }
 
 // assign stores each response in its call, and appends the calls to woken.
@@ -245,7 +237,7 @@ func (cs *clientStream) fail(err error) {
 	case code == codes.Unavailable, code == codes.Canceled:
 	case wire.Refuses(code) && !cs.responded:
 	default: // includes io.EOF, if the node closed the stream
-		err = status.Error(codes.Unavailable, fmt.Sprintf("multiplexed stream closed: %v", err))
+		err = status.Errorf(codes.Unavailable, "multiplexed stream closed: %v", err)
 	}
 	cs.retire()
 	if cs.sweeper != nil {
