@@ -87,7 +87,7 @@ func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method stri
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(g.aborted, cancel)
-	s := &gatewayStream{inProcessStream: newInProcessStream(ctx), request: make(chan proto.Message, 1), responses: make(chan proto.Message)}
+	s := &gatewayStream{localStream: newLocalStream[proto.Message](ctx), request: make(chan proto.Message, 1)}
 	g.guard.handlers.Go(func() { // exits when ctx is done, at the latest
 		defer cancel()
 		defer stop()
@@ -111,9 +111,8 @@ func share(to, from any) {
 // gatewayStream is the client side of an in-process stream. As with any gRPC stream, the caller must
 // read it to its end or cancel ctx.
 type gatewayStream struct {
-	inProcessStream
-	request   chan proto.Message
-	responses chan proto.Message
+	*localStream[proto.Message]
+	request chan proto.Message
 }
 
 // SendMsg implements [grpc.ClientStream]. It must be called only once.
@@ -124,11 +123,10 @@ func (s *gatewayStream) SendMsg(m any) error {
 
 // RecvMsg implements [grpc.ClientStream].
 func (s *gatewayStream) RecvMsg(m any) error {
-	select {
-	case response := <-s.responses:
+	response, err := s.Recv()
+	if err == nil {
 		share(m, response)
 		return nil
-	case <-s.ended:
 	}
 	if s.err == nil {
 		return io.EOF
@@ -162,7 +160,7 @@ func (s gatewayServerStream) RecvMsg(m any) error {
 // SendMsg implements [grpc.ServerStream].
 func (s gatewayServerStream) SendMsg(m any) error {
 	select {
-	case s.responses <- m.(proto.Message):
+	case s.messages <- m.(proto.Message):
 		return nil
 	case <-s.ctx.Done():
 		return status.FromContextError(s.ctx.Err()).Err()

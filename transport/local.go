@@ -115,7 +115,7 @@ func (l *Local) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest, _ ...gr
 // Wait implements semav1.SemaClient. The caller must read the stream to its end or cancel ctx.
 func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest,
 	_ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WaitResponse], error) {
-	s := newLocalStream[semav1.WaitResponse](ctx)
+	s := newLocalStream[*semav1.WaitResponse](ctx)
 	go func() { // exits when ctx is done, at the latest
 		defer close(s.ended)
 		s.err = l.handler.wait(ctx, m, s.send)
@@ -133,7 +133,7 @@ func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(stopping, cancel) // also ends a send that the caller does not receive
-	s := newLocalStream[semav1.WatchResponse](ctx)
+	s := newLocalStream[*semav1.WatchResponse](ctx)
 	go func() { // exits when ctx is done, at the latest
 		defer close(s.ended)
 		defer cancel()
@@ -156,17 +156,20 @@ func (l *Local) Exchange(context.Context,
 	return nil, status.Error(codes.Unimplemented, "Exchange is not supported in process")
 }
 
-// localStream is an in-process stream of responses.
+// localStream is an in-process stream of responses, for a Local or a Gateway. It implements [grpc.ClientStream].
+// Without a connection, it has no metadata and nothing to close.
 type localStream[M any] struct {
-	inProcessStream
-	messages chan *M
+	ctx      context.Context
+	messages chan M
+	ended    chan struct{} // closed after err is set
+	err      error
 }
 
 func newLocalStream[M any](ctx context.Context) *localStream[M] {
-	return &localStream[M]{inProcessStream: newInProcessStream(ctx), messages: make(chan *M)}
+	return &localStream[M]{ctx: ctx, messages: make(chan M), ended: make(chan struct{})}
 }
 
-func (s *localStream[M]) send(m *M) error {
+func (s *localStream[M]) send(m M) error {
 	select {
 	case s.messages <- m:
 		return nil
@@ -176,16 +179,16 @@ func (s *localStream[M]) send(m *M) error {
 }
 
 // Recv implements grpc.ServerStreamingClient.
-func (s *localStream[M]) Recv() (*M, error) {
+func (s *localStream[M]) Recv() (none M, err error) {
 	select {
 	case m := <-s.messages:
 		return m, nil
 	case <-s.ended:
 	}
 	if s.err == nil {
-		return nil, io.EOF
+		return none, io.EOF
 	}
-	return nil, s.err
+	return none, s.err
 }
 
 // SendMsg implements grpc.ClientStream.
@@ -194,26 +197,14 @@ func (s *localStream[M]) SendMsg(any) error { return errors.ErrUnsupported }
 // RecvMsg implements grpc.ClientStream.
 func (s *localStream[M]) RecvMsg(any) error { return errors.ErrUnsupported }
 
-// inProcessStream holds what the streams of a Local and a Gateway have in common. Without a connection,
-// they have no metadata and nothing to close.
-type inProcessStream struct {
-	ctx   context.Context
-	ended chan struct{} // closed after err is set
-	err   error
-}
-
-func newInProcessStream(ctx context.Context) inProcessStream {
-	return inProcessStream{ctx: ctx, ended: make(chan struct{})}
-}
-
 // Header implements [grpc.ClientStream].
-func (s *inProcessStream) Header() (metadata.MD, error) { return nil, nil }
+func (s *localStream[M]) Header() (metadata.MD, error) { return nil, nil }
 
 // Trailer implements [grpc.ClientStream].
-func (s *inProcessStream) Trailer() metadata.MD { return nil }
+func (s *localStream[M]) Trailer() metadata.MD { return nil }
 
 // CloseSend implements [grpc.ClientStream].
-func (s *inProcessStream) CloseSend() error { return nil }
+func (s *localStream[M]) CloseSend() error { return nil }
 
 // Context implements [grpc.ClientStream].
-func (s *inProcessStream) Context() context.Context { return s.ctx }
+func (s *localStream[M]) Context() context.Context { return s.ctx }
