@@ -127,7 +127,7 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cause))
 	}
 	l := &Lock{
-		client: c, info: granted.Info, attempt: granted.Attempt(), renewedAt: granted.Sent, marked: mark,
+		client: c, info: granted.Info, attempt: granted.By, renewedAt: granted.Sent, marked: mark,
 		unlocking: make(chan struct{}, 1),
 	}
 	l.validFor = opts.Timeout - sema.DriftMargin(opts.Timeout)

@@ -27,28 +27,28 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 	}
 	for finished := 1; ; finished++ {
 		if !resumed {
-			a = acquire{attempt: s.attempts.begin(), request: req}
+			a = acquire{Attempt: s.attempts.begin(), request: req}
 		}
 		info, err := s.try(ctx, a, resumed)
 		switch {
 		case err == nil:
-			s.attempts.end(a.attempt)
-			s.recordResult(name, info, a.attempt)
+			a.end()
+			s.recordResult(name, info, a.Attempt)
 			return info, nil
 		case errors.Is(err, sema.ErrAttemptFinished):
-			s.attempts.end(a.attempt)
+			a.end()
 			if finished == maxFinished {
 				return sema.Info{}, err
 			}
 			resumed = false
 		case errors.Is(err, sema.ErrFull): // the rejection is in the log, so the attempt cannot be granted later
-			s.attempts.end(a.attempt)
+			a.end()
 			return sema.Info{}, err
 		case resumed || errors.Is(err, sema.ErrOutcomeUnknown):
 			s.keepUnknown(name, a)
 			return sema.Info{}, unknown(err)
 		default:
-			s.attempts.end(a.attempt)
+			a.end()
 			return sema.Info{}, err
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 // TTL counts from this call. If the lock is gone by then, try returns [sema.ErrAttemptFinished].
 func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, error) {
 	req := a.request
-	req.Attempt, req.Retry = s.attempts.toRequest(a.attempt), resumed
+	req.Attempt, req.Retry = a.toRequest(), resumed
 	info, err := s.backend.Acquire(ctx, req)
 	if err == nil {
 		err = checkResponse(info, false)
@@ -84,16 +84,14 @@ func checkResponse(info sema.Info, waits bool) error {
 }
 
 // recordResult updates the session with the response to an acquire.
-func (s *Session) recordResult(name string, info sema.Info, by attempt) {
+func (s *Session) recordResult(name string, info sema.Info, by Attempt) {
 	switch info.Status {
 	case sema.Acquired:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		m := s.names[name]
-		if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
-			m.held = hold{token: info.Token, by: by}
-			s.names[name] = m
-		}
+		s.update(name, func(m *nameState) {
+			if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
+				m.held = hold{token: info.Token, by: by}
+			}
+		})
 	case sema.ForcedReleased:
 		s.forget(name, info.Token) // the reclaimed lock may have been this session's own
 	}
@@ -109,7 +107,7 @@ func (s *Session) resume(ctx context.Context, name string, same *transport.Acqui
 			a, found = old, true
 			continue
 		}
-		if err := s.undo(ctx, name, old.attempt); err != nil {
+		if err := s.UndoAttempt(ctx, name, old.Attempt); err != nil {
 			if found {
 				s.keepUnknown(name, a)
 			}
@@ -121,14 +119,15 @@ func (s *Session) resume(ctx context.Context, name string, same *transport.Acqui
 	return a, found, nil
 }
 
-// undo releases any lock that the attempt was granted, prevents a later grant, and closes the attempt.
-// A release by token would not be enough, because the lock would remain for its minimum hold time.
-func (s *Session) undo(ctx context.Context, name string, a attempt) error {
-	_, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Attempt: s.attempts.toRequest(a)})
+// UndoAttempt releases any lock that the attempt was granted, prevents a later grant, and closes the attempt. It
+// succeeds if the lock is already gone. A release by token would not be enough, because the lock would remain for
+// its minimum hold time.
+func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error {
+	_, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Attempt: a.toRequest()})
 	if err != nil && !errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrAttemptFinished) {
 		return err
 	}
-	s.attempts.end(a)
+	a.end()
 	return nil
 }
 

@@ -34,8 +34,8 @@ type identity struct {
 	open [sema.MaxOpenAttempts / 64]uint64
 }
 
-// attempt identifies one acquire. It is the idempotency key of all its retries.
-type attempt struct {
+// Attempt identifies one acquire. It is the idempotency key of all its retries.
+type Attempt struct {
 	from *identity
 	seq  uint64
 }
@@ -57,7 +57,7 @@ func bit(seq uint64) (word int, mask uint64) {
 }
 
 // begin opens a new attempt.
-func (as *attempts) begin() attempt {
+func (as *attempts) begin() Attempt {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	id := as.current
@@ -69,16 +69,15 @@ func (as *attempts) begin() attempt {
 		}
 		as.current = id
 	}
-	a := attempt{from: id, seq: id.next}
+	a := Attempt{from: id, seq: id.next}
 	word, mask := bit(a.seq)
 	id.open[word] |= mask
 	id.next++
 	return a
 }
 
-// end closes an attempt whose outcome is known or no longer needed. The attempt may already be closed,
-// and it may belong to another attempts value, such as the one for waits.
-func (as *attempts) end(a attempt) {
+// end closes an attempt whose outcome is known or no longer needed. The attempt may already be closed.
+func (a Attempt) end() {
 	id := a.from
 	id.owner.mu.Lock()
 	defer id.owner.mu.Unlock()
@@ -100,8 +99,8 @@ func (as *attempts) end(a attempt) {
 
 // toRequest returns the attempt in the form that requests carry. A closed attempt can only be used in
 // an undo.
-func (as *attempts) toRequest(a attempt) sema.Attempt {
-	ack := as.ack(a.from)
+func (a Attempt) toRequest() sema.Attempt {
+	ack := a.from.owner.ack(a.from)
 	ack.Seq, ack.LowestOpen = a.seq, min(ack.LowestOpen, a.seq)
 	return ack
 }

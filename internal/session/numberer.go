@@ -12,14 +12,14 @@ func NewNumberer() Numberer { return Numberer{newAttempts(NewClientID())} }
 // Begin opens an attempt. The caller must call [OpenAttempt.End].
 func (n Numberer) Begin() OpenAttempt {
 	a := n.attempts.begin()
-	return OpenAttempt{n.attempts.toRequest(a), a}
+	return OpenAttempt{a.toRequest(), a}
 }
 
 // OpenAttempt is an attempt whose outcome the cluster must remember.
 type OpenAttempt struct {
 	sema.Attempt
-	open attempt
+	open Attempt
 }
 
 // End allows the cluster to forget the outcome. A release can still cancel the attempt.
-func (a OpenAttempt) End() { a.open.from.owner.end(a.open) }
+func (a OpenAttempt) End() { a.open.end() }

@@ -37,19 +37,7 @@ type Granted struct {
 	// Sent is the time just before the last request that confirmed the lock was sent. The cluster
 	// cannot have started the TTL any earlier.
 	Sent boottime.Time
-	by   attempt
-}
-
-// Attempt identifies the acquire that a lock was granted to.
-type Attempt struct{ by attempt }
-
-// Attempt returns the acquire for [Session.UndoAttempt].
-func (g Granted) Attempt() Attempt { return Attempt{g.by} }
-
-// UndoAttempt ends a lock that was never used, regardless of its minimum hold time. It succeeds if the lock is
-// already gone.
-func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error {
-	return s.undo(ctx, name, a.by)
+	By   Attempt // the acquire that was granted the lock
 }
 
 // AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of name with an unknown
@@ -67,7 +55,7 @@ func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout t
 	if err != nil {
 		return sema.Info{}, err
 	}
-	s.recordResult(name, granted.Info, granted.by)
+	s.recordResult(name, granted.Info, granted.By)
 	return granted.Info, nil
 }
 
@@ -101,9 +89,9 @@ func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 	sent := boottime.Now()
 	ctx, cancel := context.WithTimeout(ctx, hold.Info.Timeout)
 	defer cancel()
-	req := transport.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.by.from)}
+	req := transport.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.By.from)}
 	info, err := s.backend.Touch(ctx, req)
-	return Granted{info, sent, hold.by}, err
+	return Granted{info, sent, hold.By}, err
 }
 
 // Abandon undoes the acquire of a lock that will not be used, and returns the error for the acquire's
@@ -111,7 +99,7 @@ func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 func (s *Session) Abandon(ctx context.Context, hold Granted, cause error) error {
 	undoCtx, cancel := undoContext(ctx)
 	defer cancel()
-	if err := s.undo(undoCtx, hold.Info.Name, hold.by); err != nil {
+	if err := s.UndoAttempt(undoCtx, hold.Info.Name, hold.By); err != nil {
 		return unknown(fmt.Errorf("%q was acquired but cannot be used (%w), and releasing it failed: %w", hold.Info.Name, cause, err))
 	}
 	if errors.Is(cause, sema.ErrOutcomeUnknown) {
@@ -148,15 +136,15 @@ func (s *Session) obtain(ctx context.Context, req ObtainRequest) (Granted, error
 
 // attempt makes one attempt, and undoes it if its outcome is unknown. Waits use separate client IDs,
 // because they can stay open for a long time.
-func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, attempt, error) {
+func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, Attempt, error) {
 	pool := s.attempts
 	if want.Wait {
 		pool = s.waits
 	}
 	a := pool.begin()
-	defer pool.end(a)
+	defer a.end()
 	req := want.AcquireRequest
-	req.Attempt = pool.toRequest(a)
+	req.Attempt = a.toRequest()
 	var info sema.Info
 	var err error
 	var last sema.Place
@@ -177,10 +165,10 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, a
 	}
 	undoCtx, cancel := undoContext(ctx)
 	defer cancel()
-	if undo := s.undo(undoCtx, want.Name, a); undo != nil {
-		return sema.Info{}, attempt{}, fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo)
+	if undo := s.UndoAttempt(undoCtx, want.Name, a); undo != nil {
+		return sema.Info{}, Attempt{}, fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo)
 	}
-	return sema.Info{}, attempt{}, s.giveUpError(ctx, undoCtx, req, last, definiteFailure(ctx, err))
+	return sema.Info{}, Attempt{}, s.giveUpError(ctx, undoCtx, req, last, definiteFailure(ctx, err))
 }
 
 // giveUpError returns the error for a caller that did not get the lock. If ctx is done, the error names

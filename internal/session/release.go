@@ -46,7 +46,7 @@ func (s *Session) end(ctx context.Context, name string,
 	var errs []error
 	done := false // at least one step succeeded
 	for _, a := range open {
-		if err := s.undo(ctx, name, a.attempt); err != nil {
+		if err := s.UndoAttempt(ctx, name, a.Attempt); err != nil {
 			s.keepUnknown(name, a)
 			errs = append(errs, err)
 		} else {
@@ -96,7 +96,7 @@ func (s *Session) undoHold(ctx context.Context, name string, held hold) (wasHeld
 	if held.token == 0 {
 		return false, nil
 	}
-	if err := s.undo(ctx, name, held.by); err != nil {
+	if err := s.UndoAttempt(ctx, name, held.by); err != nil {
 		if errors.Is(err, sema.ErrOutcomeUnknown) {
 			s.markReleasing(name, held.token)
 		}

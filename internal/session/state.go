@@ -13,7 +13,7 @@ type nameState struct {
 // hold is a granted lock. The zero value means that no lock is held.
 type hold struct {
 	token uint64
-	by    attempt // the attempt that acquired it
+	by    Attempt // the attempt that acquired it
 	// releasing is set if a release may have taken effect. If the lock then turns out to be gone, that
 	// release counts as successful.
 	releasing bool
@@ -22,7 +22,7 @@ type hold struct {
 // acquire is an attempt together with its request. It is stored in a nameState while its outcome is
 // unknown and no call is using it.
 type acquire struct {
-	attempt
+	Attempt
 	request transport.AcquireRequest // without Attempt and Retry
 }
 
