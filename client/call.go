@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -133,11 +134,7 @@ func (c *caller) ForceRelease(ctx context.Context, req transport.ForceReleaseReq
 
 func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	if req.Holders > 0 {
-		m := &semav1.GetRequest{
-			Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token,
-			Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter,
-		}
-		resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.Get)
+		resp, _, err := unary(ctx, c, readCall, wire.GetRequestToWire(req), semav1.SemaClient.Get)
 		return transport.GetResultFromWire(resp), err
 	}
 	call := &transport.Call{Method: transport.MethodGet, Name: req.Name, Stale: req.Stale, Line: req.Line, Token: req.Token}
@@ -147,22 +144,15 @@ func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.G
 
 // List retries with smaller pages if a response is too large, which only older nodes send.
 func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
-	m := &semav1.ListRequest{
-		Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit),
-		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders),
-	}
+	m := wire.ListRequestToWire(req)
+	m.Within = nil // the Client does not support Within
 	resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {
 		m = proto.CloneOf(m) // gRPC may still refer to the last request
 		m.PageSize = max(1, cmp.Or(m.GetPageSize(), transport.DefaultPageSize)/10)
 		resp, _, err = unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	}
-	return transport.ListResult{
-		Infos:   transport.InfosFromWire(resp.GetInfos()),
-		Next:    resp.GetNextPageToken(),
-		Lines:   transport.LinesFromWire(resp.GetLines()),
-		Holders: transport.HoldersFromWire(resp.GetHolders()),
-	}, err
+	return wire.ListResultFromWire(resp), err
 }
 
 func (c *caller) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
@@ -215,7 +205,7 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosi
 	ctx, span := c.startSpan(ctx, call.Method.FullName())
 	if span != nil {
 		call.Trace = transport.TraceOf(ctx)
-		defer func() { endSpan(span, err) }()
+		defer func() { transport.EndCall(span, err) }()
 	}
 	return c.invoke(ctx, kind, func(ctx context.Context, n *node, maybeApplied bool) (leader string, sent bool, err error) {
 		call.Retry = isRetry || maybeApplied
@@ -275,8 +265,9 @@ func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 
 	if c.tracer != nil {
 		var span trace.Span
-		ctx, span = c.startSpan(ctx, transport.MethodOf(m))
-		defer func() { endSpan(span, err) }()
+		if ctx, span = c.startSpan(ctx, transport.MethodOf(m)); span != nil {
+			defer func() { transport.EndCall(span, err) }()
+		}
 	}
 	maybeApplied, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		return c.call(ctx, n, kind, func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) (err error) {

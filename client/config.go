@@ -1,12 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Default values for [Config].
@@ -84,7 +85,7 @@ func (c Config) Validate() error {
 	seen := map[string]int{}
 	for i, addr := range c.Endpoints {
 		field := fmt.Sprintf("Endpoints[%d]", i)
-		if !validAddr(addr) {
+		if !wire.ValidAddr(addr) {
 			errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "host:port, with a port from 1 to 65535"})
 		} else if first, again := seen[addr]; again {
 			errs = append(errs, &sema.InvalidError{Field: field, Value: addr,
@@ -118,32 +119,16 @@ func (c Config) Validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	if c.TryTimeout == 0 {
-		c.TryTimeout = DefaultTryTimeout
-	}
+	c.TryTimeout = cmp.Or(c.TryTimeout, DefaultTryTimeout)
+	c.BackoffBase = cmp.Or(c.BackoffBase, DefaultBackoffBase)
+	c.BackoffMax = cmp.Or(c.BackoffMax, max(DefaultBackoffMax, c.BackoffBase))
 	if c.LookupHost == nil {
 		c.LookupHost = net.DefaultResolver.LookupHost
-	}
-	if c.BackoffBase == 0 {
-		c.BackoffBase = DefaultBackoffBase
-	}
-	if c.BackoffMax == 0 {
-		c.BackoffMax = max(DefaultBackoffMax, c.BackoffBase)
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
 	return c
-}
-
-// validAddr reports whether addr is a valid host and port to connect to.
-func validAddr(addr string) bool {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil || host == "" {
-		return false
-	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	return err == nil && n != 0
 }
 
 func invalidDuration(field string, d time.Duration, limit string) error {

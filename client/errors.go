@@ -62,7 +62,12 @@ func (e EndpointError) reason() string {
 	case transport.Refuses(st.Code()):
 		return st.Code().String() + ": " + st.Message()
 	}
-	return withHint(st.Message())
+	for _, hint := range connectionHints {
+		if strings.Contains(st.Message(), hint.substring) {
+			return st.Message() + ": " + hint.advice
+		}
+	}
+	return st.Message()
 }
 
 // queuedError wraps the error of a Wait whose context expired after the node had reported a queue
@@ -94,15 +99,6 @@ var connectionHints = []struct{ substring, advice string }{
 // varies with what it was doing at that moment.
 const hungUp = "the node closed the connection: if it requires TLS, set --tls-ca; " +
 	"if it requires a client certificate, set --tls-cert and --tls-key; also check that this is not its Raft port"
-
-func withHint(message string) string {
-	for _, m := range connectionHints {
-		if strings.Contains(message, m.substring) {
-			return message + ": " + m.advice
-		}
-	}
-	return message
-}
 
 // describeEndpoints lists the nodes that were tried, with their errors.
 func describeEndpoints(endpoints []EndpointError) string {

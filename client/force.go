@@ -81,16 +81,11 @@ func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 	rpc func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, maybeApplied bool, err error) {
 
 	maybeApplied, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
-		leader, sent, err = c.call(ctx, n, kind, func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) (err error) {
-			fc, ok := sc.(semav1.ForceClient) // an in-process node
-			switch {
-			case ok:
-			case n.conn == nil:
-				return status.Error(codes.Unimplemented, "not supported by this in-process client")
-			default:
-				fc = semav1.NewForceClient(n.conn)
+		leader, sent, err = c.call(ctx, n, kind, func(ctx context.Context, _ semav1.SemaClient, opts ...grpc.CallOption) error {
+			fc, err := serviceOf(n, semav1.NewForceClient)
+			if err == nil {
+				resp, err = rpc(fc, ctx, m, opts...)
 			}
-			resp, err = rpc(fc, ctx, m, opts...)
 			return err
 		})
 		if status.Code(err) == codes.Unimplemented { // the node runs an older version and changed nothing

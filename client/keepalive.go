@@ -119,14 +119,11 @@ func (k *keepAlive) run(ctx context.Context, done chan struct{}) {
 	watching.Go(func() { k.watchSuspensions(ctx) })
 	woke := boottime.Now()
 	for {
-		timer := time.NewTimer(min(k.untilHeartbeat(), maxSleep))
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
-		case <-timer.C:
+		case <-time.After(min(k.untilHeartbeat(), maxSleep)):
 		case <-k.changed:
-			timer.Stop()
 		}
 		now := boottime.Now()
 		slept := now.SuspendedSince(woke) > 0 // if so, the surviving locks have little time left

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,9 +72,7 @@ func (o LockOptions) withDefaults() LockOptions {
 		}
 		o.Owner = fmt.Sprintf("%s:%d", host, os.Getpid())
 	}
-	if o.Timeout == 0 {
-		o.Timeout = sema.DefaultTimeout
-	}
+	o.Timeout = cmp.Or(o.Timeout, sema.DefaultTimeout)
 	return o
 }
 

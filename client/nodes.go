@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
@@ -41,6 +43,18 @@ type node struct {
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }
 func (n *node) silent() bool    { return n.conn != nil && n.conn.Silent() }
+
+// serviceOf returns a client for another gRPC service of n. An in-process node implements the client itself.
+func serviceOf[C any](n *node, newClient func(grpc.ClientConnInterface) C) (C, error) {
+	local, ok := n.client.(C)
+	switch {
+	case ok:
+		return local, nil
+	case n.conn == nil:
+		return local, status.Error(codes.Unimplemented, "not supported by this in-process client")
+	}
+	return newClient(n.conn), nil
+}
 
 // close closes the connection, which ends all calls on it.
 func (n *node) close() error {
@@ -117,7 +131,7 @@ func localNodes(svc semav1.SemaClient) *nodes {
 // newNode prepares a connection to an endpoint at the address addr. If addr is empty, gRPC selects one
 // of the endpoint's addresses.
 func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
-	n, target, options := &node{addr: endpoint}, "passthrough:///", ns.options[:len(ns.options):len(ns.options)]
+	n, target, options := &node{addr: endpoint}, "passthrough:///", slices.Clip(ns.options)
 	if addr == "" && strings.Contains(endpoint, "%") { // the zone must not be part of the authority
 		addr = endpoint
 	}
@@ -277,7 +291,7 @@ func (ns *nodes) find(addr string) *node {
 			return n
 		}
 	}
-	if ns.closed || ns.local || !validAddr(addr) {
+	if ns.closed || ns.local || !wire.ValidAddr(addr) {
 		return nil
 	}
 	if len(ns.hinted) == maxHinted {

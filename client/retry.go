@@ -120,10 +120,8 @@ func (t *retryState) record(ctx context.Context, addr string, err error) {
 // backOff sleeps before the next try. The delay is random, so that clients that failed together do not
 // retry together. It returns early if ctx is done or the client is closed.
 func (t *retryState) backOff(ctx context.Context) {
-	timer := time.NewTimer(rand.N(t.backoff + 1))
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(rand.N(t.backoff + 1)):
 	case <-ctx.Done():
 	case <-t.life.Done():
 	}

@@ -23,12 +23,6 @@ func (c *caller) startSpan(ctx context.Context, fullMethod string) (context.Cont
 	return ctx, span
 }
 
-func endSpan(span trace.Span, err error) {
-	if span != nil {
-		transport.EndCall(span, err)
-	}
-}
-
 // traceFailedTry adds a failed try to the call's span.
 func traceFailedTry(ctx context.Context, n *node, err error) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {

@@ -140,7 +140,7 @@ func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (sy
 		}
 		return synced, left.Maybe() || n.conn == nil, transport.ErrorFromStatus(err)
 	}
-	client, err := watcherOf(n)
+	client, err := serviceOf(n, semav1.NewWatcherClient)
 	if err != nil {
 		return failed(err)
 	}
@@ -165,15 +165,4 @@ func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (sy
 			silence.Reset(limit)
 		}
 	}
-}
-
-// watcherOf returns a client for the Watcher service of n.
-func watcherOf(n *node) (semav1.WatcherClient, error) {
-	if local, ok := n.client.(semav1.WatcherClient); ok { // an in-process node
-		return local, nil
-	}
-	if n.conn == nil {
-		return nil, status.Error(codes.Unimplemented, "not supported by this in-process client")
-	}
-	return semav1.NewWatcherClient(n.conn), nil
 }

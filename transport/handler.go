@@ -142,8 +142,7 @@ func (h *handler) List(ctx context.Context, m *semav1.ListRequest) (*semav1.List
 	ctx, c := h.caller(ctx)
 	page, err := c.List(ctx, ListRequest{Prefix: m.GetPrefix(), After: m.GetPageToken(), Limit: int(m.GetPageSize()), Stale: m.GetStale(),
 		Line: int(m.GetLine()), Within: m.GetWithin(), Holders: int(m.GetHolders())})
-	resp := &semav1.ListResponse{Infos: wire.InfosToWire(page.Infos), NextPageToken: page.Next, Lines: wire.LinesToWire(page.Lines),
-		Holders: wire.HoldersToWire(page.Holders)}
+	resp := wire.ListResultToWire(page)
 	wire.FitList(resp)
 	return respond(ctx, h, c, resp, err)
 }

@@ -157,7 +157,7 @@ type partlyDenied struct {
 const shownPrefixes = 5
 
 func (e *partlyDenied) Error() string {
-	within := make([]string, 0, shownPrefixes+1)
+	var within []string
 	for i, prefix := range e.within {
 		if i == shownPrefixes {
 			within = append(within, fmt.Sprintf("and %d more", len(e.within)-i))

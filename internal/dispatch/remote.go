@@ -124,16 +124,13 @@ func (n *remote) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest)
 }
 
 func (n *remote) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
-	m, err := n.client().Get(ctx, &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token,
-		Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter})
+	m, err := n.client().Get(ctx, wire.GetRequestToWire(req))
 	return wire.GetResultFromWire(m), err
 }
 
 func (n *remote) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
-	m, err := n.client().List(ctx, &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit),
-		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within})
-	return wire.ListResult{Infos: wire.InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: wire.LinesFromWire(m.GetLines()),
-		Holders: wire.HoldersFromWire(m.GetHolders())}, err
+	m, err := n.client().List(ctx, wire.ListRequestToWire(req))
+	return wire.ListResultFromWire(m), err
 }
 
 func (n *remote) Status(ctx context.Context, req wire.StatusRequest) (wire.ClusterStatus, error) {

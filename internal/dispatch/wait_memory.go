@@ -29,7 +29,7 @@ const (
 	forwardedStreamBytes = 24 << 10 // on its own stream
 )
 
-// NewWaits returns a Waits for the given node ID, with a limit of most bytes.
+// NewWaits returns a Waits for the given node ID, with a limit in bytes.
 func NewWaits(node string, limit uint64) *Waits { return &Waits{node: node, limit: limit} }
 
 // Bound changes the limit. Calls that are already waiting are not affected.

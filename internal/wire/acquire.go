@@ -131,16 +131,12 @@ func (m *CallMessage) readAcquire(f *fields) {
 				m.Timeout = timeout
 			}
 		case f.is(4, bytesType):
-			in := f.embedded()
-			m.readAttempt(&in)
-			f.leave(&in)
+			m.readAttempt(f)
 		case f.is(5, varintType) && m.Method == MethodWait:
 			m.Positions = f.bits != 0
 		case f.is(6, bytesType):
 			m.Terms = new(sema.Terms)
-			in := f.embedded()
-			m.Timeout = readTerms(&in, m.Terms)
-			f.leave(&in)
+			m.Timeout = readTerms(f, m.Terms)
 		}
 	}
 	if outside && m.Terms != nil && m.Err == nil {

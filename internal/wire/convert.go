@@ -93,8 +93,7 @@ func AttemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
 	return a, nil
 }
 
-// InfosToWire converts a list of Infos to protobuf messages.
-func InfosToWire(infos []sema.Info) []*semav1.Info {
+func infosToWire(infos []sema.Info) []*semav1.Info {
 	out := make([]*semav1.Info, len(infos))
 	for i, info := range infos {
 		out[i] = InfoToWire(info)
@@ -132,9 +131,15 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	return out
 }
 
+// GetRequestToWire converts a request to its protobuf message.
+func GetRequestToWire(req GetRequest) *semav1.GetRequest {
+	return &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token,
+		Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter}
+}
+
 // GetResultToWire is the inverse of GetResultFromWire.
 func GetResultToWire(got GetResult) *semav1.GetResponse {
-	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: InfosToWire(got.Holders),
+	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders),
 		Truncated: got.Truncated}
 	if got.ExpiresIn != nil {
 		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
@@ -153,13 +158,28 @@ func GetResultFromWire(m *semav1.GetResponse) GetResult {
 	return got
 }
 
-// LinesToWire converts the queues of a List response, sorted by name.
-func LinesToWire(lines map[string][]sema.Ticket) []*semav1.Line {
-	var out []*semav1.Line
-	for _, name := range slices.Sorted(maps.Keys(lines)) {
-		out = append(out, &semav1.Line{Name: name, Tickets: lineToWire(lines[name])})
+// ListRequestToWire converts a request to its protobuf message.
+func ListRequestToWire(req ListRequest) *semav1.ListRequest {
+	return &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit),
+		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within}
+}
+
+// ListResultToWire is the inverse of ListResultFromWire. It sorts the queues and holders by name.
+func ListResultToWire(page ListResult) *semav1.ListResponse {
+	m := &semav1.ListResponse{Infos: infosToWire(page.Infos), NextPageToken: page.Next}
+	for _, name := range slices.Sorted(maps.Keys(page.Lines)) {
+		m.Lines = append(m.Lines, &semav1.Line{Name: name, Tickets: lineToWire(page.Lines[name])})
 	}
-	return out
+	for _, name := range slices.Sorted(maps.Keys(page.Holders)) {
+		m.Holders = append(m.Holders, &semav1.Holders{Name: name, Infos: infosToWire(page.Holders[name])})
+	}
+	return m
+}
+
+// ListResultFromWire converts a List response.
+func ListResultFromWire(m *semav1.ListResponse) ListResult {
+	return ListResult{Infos: InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: LinesFromWire(m.GetLines()),
+		Holders: HoldersFromWire(m.GetHolders())}
 }
 
 // LinesFromWire converts the queues in a List response.
@@ -170,15 +190,6 @@ func LinesFromWire(ms []*semav1.Line) map[string][]sema.Ticket {
 			out = map[string][]sema.Ticket{}
 		}
 		out[m.GetName()] = LineFromWire(m.GetTickets())
-	}
-	return out
-}
-
-// HoldersToWire converts the holders of a List response, sorted by name.
-func HoldersToWire(holders map[string][]sema.Info) []*semav1.Holders {
-	var out []*semav1.Holders
-	for _, name := range slices.Sorted(maps.Keys(holders)) {
-		out = append(out, &semav1.Holders{Name: name, Infos: InfosToWire(holders[name])})
 	}
 	return out
 }

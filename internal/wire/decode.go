@@ -122,14 +122,13 @@ func (m *CallMessage) readRequest(f *fields) {
 		case f.is(2, varintType):
 			m.Token = f.bits
 		case f.is(3, bytesType):
-			in := f.embedded()
-			m.readAttempt(&in)
-			f.leave(&in)
+			m.readAttempt(f)
 		}
 	}
 }
 
-func (m *CallMessage) readAttempt(f *fields) {
+func (m *CallMessage) readAttempt(outer *fields) {
+	f := outer.embedded()
 	for f.next() {
 		switch {
 		case f.is(1, bytesType) && len(f.data) == len(m.Attempt.Client):
@@ -144,6 +143,7 @@ func (m *CallMessage) readAttempt(f *fields) {
 			m.Retry = f.bits != 0
 		}
 	}
+	outer.leave(&f)
 }
 
 // AnswerMessage is a decoded sema.v1.Answer. It shares no memory with the message.
@@ -203,18 +203,12 @@ func (m *AnswerMessage) readResponse(f *fields) {
 		case m.Method == MethodWait && f.is(1, varintType):
 			m.Place.Position = int(uint32(f.bits))
 		case m.Method == MethodWait && f.is(2, bytesType):
-			in := f.embedded()
-			readInfo(&in, &m.Info)
-			f.leave(&in)
+			readInfo(f, &m.Info)
 			m.Queued = false
 		case m.Method == MethodWait && f.is(3, bytesType):
-			in := f.embedded()
-			readInfo(&in, &m.Place.Holder)
-			f.leave(&in)
+			readInfo(f, &m.Place.Holder)
 		case m.Method != MethodWait && f.is(1, bytesType):
-			in := f.embedded()
-			readInfo(&in, &m.Info)
-			f.leave(&in)
+			readInfo(f, &m.Info)
 		case m.Method == MethodGet && f.is(2, bytesType):
 			var t sema.Ticket
 			in := f.embedded()
@@ -238,7 +232,8 @@ func readError(data []byte) error {
 	return status.FromProto(&st).Err()
 }
 
-func readInfo(f *fields, info *sema.Info) {
+func readInfo(outer *fields, info *sema.Info) {
+	f := outer.embedded()
 	for f.next() {
 		switch {
 		case f.is(1, varintType):
@@ -260,11 +255,12 @@ func readInfo(f *fields, info *sema.Info) {
 		case f.is(9, varintType):
 			info.Waiting = int(uint32(f.bits))
 		case f.is(10, bytesType):
-			readSharing(f, info)
+			readSharing(&f, info)
 		case f.is(11, varintType):
 			info.Expired = f.bits != 0
 		}
 	}
+	outer.leave(&f)
 }
 
 func readTicket(f *fields, t *sema.Ticket) {
@@ -277,9 +273,7 @@ func readTicket(f *fields, t *sema.Ticket) {
 		case f.is(3, bytesType):
 			t.Since = f.time()
 		case f.is(4, bytesType):
-			in := f.embedded()
-			readTerms(&in, &t.Terms)
-			f.leave(&in)
+			readTerms(f, &t.Terms)
 		}
 	}
 }

@@ -73,9 +73,15 @@ func appendInfo(b []byte, num protowire.Number, info *sema.Info, requested strin
 	return protoenc.End(b, at)
 }
 
-// methodField plus a [Method] is the field number of that method, in both sema.v1.Call and
-// sema.v1.Answer.
-const methodField = 2
+// Field numbers of the multiplexed stream.
+const (
+	methodField   = 2  // plus a [Method]: that method's field, in both sema.v1.Call and sema.v1.Answer
+	cancelField   = 8  // sema.v1.Call: cancels the call with the same ID
+	traceField    = 9  // sema.v1.Call: the caller's span
+	chargedField  = 10 // sema.v1.Call: a ChargedCall
+	errorField    = 8  // sema.v1.Answer: the error
+	drainingField = 2  // sema.v1.ExchangeResponse: the node is shutting down
+)
 
 // AppendCall appends a sema.v1.Call to an ExchangeRequest.
 func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
@@ -92,9 +98,6 @@ func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 	b = protoenc.String(b, 1, EncodeAccount(c.Account))
 	return protoenc.End(protoenc.End(appendRequest(b, c), at), outer)
 }
-
-// chargedField is the field of a sema.v1.Call for a ChargedCall.
-const chargedField = 10
 
 // appendRequest encodes the request of a sema.v1.Call or ChargedCall, which use the same fields.
 func appendRequest(b []byte, c *Call) []byte {
@@ -115,12 +118,6 @@ func appendRequest(b []byte, c *Call) []byte {
 	return protoenc.End(b, at)
 }
 
-// traceField is the field of a sema.v1.Call for its caller's span.
-const traceField = 9
-
-// cancelField is the field of a sema.v1.Call that cancels the call with the same ID.
-const cancelField = 8
-
 // AppendCancel appends the cancellation of a call to an ExchangeRequest.
 func AppendCancel(b []byte, id uint64) []byte {
 	b, outer := protoenc.Begin(b, 1)
@@ -128,9 +125,6 @@ func AppendCancel(b []byte, id uint64) []byte {
 	b, at := protoenc.Begin(b, cancelField)
 	return protoenc.End(protoenc.End(b, at), outer)
 }
-
-// errorField is the field of a sema.v1.Answer for its error.
-const errorField = 8
 
 // AppendAnswer appends the response of a call to an ExchangeResponse.
 func AppendAnswer(b []byte, id uint64, c *Call) []byte {
@@ -181,9 +175,6 @@ func appendTicket(b []byte, num protowire.Number, t sema.Ticket) []byte {
 	b = appendTerms(b, 4, t.Terms.Pointer(), 0)
 	return protoenc.End(b, at)
 }
-
-// drainingField is the field of a sema.v1.ExchangeResponse that announces the node's shutdown.
-const drainingField = 2
 
 // AppendDraining notifies the client, in an ExchangeResponse, that the node is shutting down.
 func AppendDraining(b []byte) []byte { return protoenc.Bool(b, drainingField, true) }

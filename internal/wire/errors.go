@@ -81,11 +81,15 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	}
 	var limit *sema.LimitError
 	if errors.As(err, &limit) {
-		detail.Limit = limitToWire(limit)
+		detail.Limit = &semav1.Limit{Of: limit.Of, Most: limit.Most}
+		if limit.RetryAfter > 0 {
+			detail.Limit.RetryAfter = durationpb.New(limit.RetryAfter)
+		}
 	}
 	var full *sema.FullError
 	if errors.As(err, &full) {
-		detail.Full = fullToWire(full)
+		detail.Full = &semav1.Full{Of: full.Of, Used: full.Used, Most: full.Most, By: full.By, Share: uint32(full.Share),
+			Advice: full.Advice}
 	}
 	return detail
 }
@@ -156,31 +160,30 @@ func ErrorFromStatus(err error) error {
 				GRPCAddr: leader.GetGrpcAddr()}}
 		case semav1.ErrorCode_OUTCOME_UNKNOWN:
 			return &sema.OutcomeUnknownError{Cause: errors.New(st.Message())}
-		}
-		if limit := detail.GetLimit(); detail.GetCode() == semav1.ErrorCode_LIMIT && limit != nil {
-			return limitFromWire(limit)
-		}
-		if full := detail.GetFull(); detail.GetCode() == semav1.ErrorCode_LIMIT && full != nil {
-			return fullFromWire(full)
+		case semav1.ErrorCode_LIMIT:
+			if m := detail.GetLimit(); m != nil {
+				return &sema.LimitError{Of: m.GetOf(), Most: m.GetMost(), RetryAfter: max(0, m.GetRetryAfter().AsDuration())}
+			}
+			if m := detail.GetFull(); m != nil {
+				return &sema.FullError{Of: m.GetOf(), Used: m.GetUsed(), Most: m.GetMost(), By: m.GetBy(), Share: int(m.GetShare()),
+					Advice: m.GetAdvice()}
+			}
 		}
 		for _, row := range errorTable {
-			if row.code == detail.GetCode() {
-				return wireError(row.sentinel, st.Message())
+			if row.code != detail.GetCode() {
+				continue
 			}
+			if st.Message() == row.sentinel.Error() {
+				return row.sentinel
+			}
+			return &remoteError{row.sentinel, st.Message()}
 		}
 		return fmt.Errorf("sema: unknown error code %d: %s", detail.GetCode(), st.Message())
 	}
 	return err
 }
 
-// wireError returns an error that has the received text and matches the sentinel.
-func wireError(sentinel error, message string) error {
-	if message == sentinel.Error() {
-		return sentinel
-	}
-	return &remoteError{sentinel, message}
-}
-
+// remoteError has the received text and matches the sentinel.
 type remoteError struct {
 	sentinel error
 	message  string
@@ -210,27 +213,6 @@ func Refuses(code codes.Code) bool {
 		return true
 	}
 	return false
-}
-
-func limitToWire(e *sema.LimitError) *semav1.Limit {
-	m := &semav1.Limit{Of: e.Of, Most: e.Most}
-	if e.RetryAfter > 0 {
-		m.RetryAfter = durationpb.New(e.RetryAfter)
-	}
-	return m
-}
-
-func limitFromWire(m *semav1.Limit) *sema.LimitError {
-	return &sema.LimitError{Of: m.GetOf(), Most: m.GetMost(), RetryAfter: max(0, m.GetRetryAfter().AsDuration())}
-}
-
-func fullToWire(e *sema.FullError) *semav1.Full {
-	return &semav1.Full{Of: e.Of, Used: e.Used, Most: e.Most, By: e.By, Share: uint32(e.Share), Advice: e.Advice}
-}
-
-func fullFromWire(m *semav1.Full) *sema.FullError {
-	return &sema.FullError{Of: m.GetOf(), Used: m.GetUsed(), Most: m.GetMost(), By: m.GetBy(), Share: int(m.GetShare()),
-		Advice: m.GetAdvice()}
 }
 
 // WithStatus returns an error that wraps err, and that [ErrorToStatus] converts to the given status.

@@ -3,8 +3,6 @@ package wire
 import (
 	"context"
 	"errors"
-	"net"
-	"strconv"
 
 	"github.com/semanode/sema"
 )
@@ -40,7 +38,11 @@ type JoinRequest struct {
 
 // Validate checks the request and returns all errors, joined.
 func (r JoinRequest) Validate() error {
-	return errors.Join(ValidateNodeID(r.ID), validateNodeAddr(r.RaftAddr))
+	var addr error
+	if !ValidAddr(r.RaftAddr) || len(r.RaftAddr) > 300 {
+		addr = &sema.InvalidError{Field: "raft-addr", Value: r.RaftAddr[:min(len(r.RaftAddr), 300)], Limit: "HOST:PORT"}
+	}
+	return errors.Join(ValidateNodeID(r.ID), addr)
 }
 
 // RemoveRequest removes a member.
@@ -57,31 +59,20 @@ type RemoveRequest struct {
 
 // Validate checks the request and returns all errors, joined.
 func (r RemoveRequest) Validate() error {
-	return errors.Join(ValidateNodeID(r.ID), validateMember(r.Member))
+	var member error
+	if len(r.Member) > maxMemberBytes {
+		member = &sema.InvalidError{Field: "member", Value: r.Member[:maxMemberBytes], Limit: "a member name of at most 128 bytes"}
+	}
+	return errors.Join(ValidateNodeID(r.ID), member)
 }
 
 // maxMemberBytes is enough for a node ID and its incarnation.
 const maxMemberBytes = 128
 
-func validateMember(name string) error {
-	if len(name) > maxMemberBytes {
-		return &sema.InvalidError{Field: "member", Value: name[:maxMemberBytes], Limit: "a member name of at most 128 bytes"}
-	}
-	return nil
-}
-
 // ValidateNodeID checks the length of a node ID.
 func ValidateNodeID(id string) error {
 	if len(id) < 1 || len(id) > 64 {
 		return &sema.InvalidError{Field: "id", Value: id[:min(len(id), 64)], Limit: "a node ID of 1 to 64 bytes"}
-	}
-	return nil
-}
-
-func validateNodeAddr(addr string) error {
-	host, port, err := net.SplitHostPort(addr)
-	if n, parseErr := strconv.ParseUint(port, 10, 16); err != nil || parseErr != nil || n == 0 || host == "" || len(addr) > 300 {
-		return &sema.InvalidError{Field: "raft-addr", Value: addr[:min(len(addr), 300)], Limit: "HOST:PORT"}
 	}
 	return nil
 }

@@ -68,7 +68,8 @@ func appendTerms(b []byte, num protowire.Number, t *sema.Terms, timeout time.Dur
 	return protoenc.End(b, at)
 }
 
-func readTerms(f *fields, t *sema.Terms) (timeout time.Duration) {
+func readTerms(outer *fields, t *sema.Terms) (timeout time.Duration) {
+	f := outer.embedded()
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):
@@ -83,6 +84,7 @@ func readTerms(f *fields, t *sema.Terms) (timeout time.Duration) {
 			t.AtLeast = f.duration()
 		}
 	}
+	outer.leave(&f)
 	return timeout
 }
 
@@ -124,9 +126,7 @@ func readSharing(f *fields, info *sema.Info) {
 	for in.next() {
 		switch {
 		case in.is(1, bytesType):
-			terms := in.embedded()
-			readTerms(&terms, &s.Terms)
-			in.leave(&terms)
+			readTerms(&in, &s.Terms)
 		case in.is(2, varintType):
 			s.Holders = countFromWire(in.bits)
 		case in.is(3, varintType):

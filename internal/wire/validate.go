@@ -2,6 +2,7 @@ package wire
 
 import (
 	"errors"
+	"net"
 	"strconv"
 	"unicode/utf8"
 
@@ -66,4 +67,14 @@ func CheckEncodable(c *Call) error {
 		return sema.ValidateName(c.Name)
 	}
 	return nil
+}
+
+// ValidAddr reports whether addr is a valid host and port to connect to.
+func ValidAddr(addr string) bool {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil || host == "" {
+		return false
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	return err == nil && n != 0
 }

@@ -73,7 +73,7 @@ func ChangeFromWire(m *semav1.WatchResponse) sema.Change {
 func ChangeToWire(c sema.Change) *semav1.WatchResponse {
 	m := &semav1.WatchResponse{Restart: c.Restart, Synced: c.Synced}
 	for _, s := range c.Semaphores {
-		m.Semaphores = append(m.Semaphores, &semav1.Semaphore{Name: s.Name, Holders: InfosToWire(s.Holders), Holding: uint32(s.Holding),
+		m.Semaphores = append(m.Semaphores, &semav1.Semaphore{Name: s.Name, Holders: infosToWire(s.Holders), Holding: uint32(s.Holding),
 			Line: lineToWire(s.Line), Waiting: uint32(s.Waiting)})
 	}
 	for _, e := range c.Ended {
