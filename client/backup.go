@@ -91,7 +91,6 @@ type countingWriter struct {
 	failed                  error
 }
 
-// Write implements [io.Writer].
 func (w *countingWriter) Write(p []byte) (int, error) {
 	w.beforeWrite()
 	defer w.afterWrite()

@@ -81,7 +81,6 @@ func (c *caller) Wait(ctx context.Context, req transport.AcquireRequest, onPosit
 	return call.Info, err
 }
 
-// TouchAll implements [transport.Backend].
 func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
 	resp, _, err := unary(ctx, c, writeCall, transport.TouchAllToWire(req), semav1.SemaClient.TouchAll)
 	if err != nil {

@@ -175,7 +175,6 @@ func (ns *nodes) resolved(all []address) {
 // verifies certificates against the name.
 type addressOf string
 
-// Scheme implements [resolver.Builder].
 func (addressOf) Scheme() string { return "address" }
 
 // OverrideAuthority implements [resolver.AuthorityOverrider]. It removes the zone of an IPv6 address,
@@ -189,13 +188,10 @@ func (addressOf) OverrideAuthority(target resolver.Target) string {
 	return net.JoinHostPort(host, port)
 }
 
-// Build implements [resolver.Builder].
 func (a addressOf) Build(_ resolver.Target, conn resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
 	return a, conn.UpdateState(resolver.State{Addresses: []resolver.Address{{Addr: string(a)}}})
 }
 
-// ResolveNow implements [resolver.Resolver].
 func (addressOf) ResolveNow(resolver.ResolveNowOptions) {}
 
-// Close implements [resolver.Resolver].
 func (addressOf) Close() {}

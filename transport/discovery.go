@@ -83,7 +83,6 @@ type doorHandler struct {
 	door Door
 }
 
-// Identify implements semav1.DoorServer.
 func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*semav1.IdentifyResponse, error) {
 	in := Introduction{ID: m.GetId(), Incarnation: idFromWire(m.GetIncarnation()), Member: m.GetMember()}
 	if err := wire.ValidateNodeID(in.ID); err != nil {

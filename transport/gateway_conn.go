@@ -121,7 +121,6 @@ func (s *gatewayStream) SendMsg(m any) error {
 	return nil
 }
 
-// RecvMsg implements [grpc.ClientStream].
 func (s *gatewayStream) RecvMsg(m any) error {
 	response, err := s.Recv()
 	if err == nil {
@@ -137,16 +136,12 @@ func (s *gatewayStream) RecvMsg(m any) error {
 // gatewayServerStream is the server side of a gatewayStream.
 type gatewayServerStream struct{ *gatewayStream }
 
-// SetHeader implements [grpc.ServerStream].
 func (s gatewayServerStream) SetHeader(metadata.MD) error { return nil }
 
-// SendHeader implements [grpc.ServerStream].
 func (s gatewayServerStream) SendHeader(metadata.MD) error { return nil }
 
-// SetTrailer implements [grpc.ServerStream].
 func (s gatewayServerStream) SetTrailer(metadata.MD) {}
 
-// RecvMsg implements [grpc.ServerStream].
 func (s gatewayServerStream) RecvMsg(m any) error {
 	select {
 	case request := <-s.request:
@@ -157,7 +152,6 @@ func (s gatewayServerStream) RecvMsg(m any) error {
 	}
 }
 
-// SendMsg implements [grpc.ServerStream].
 func (s gatewayServerStream) SendMsg(m any) error {
 	select {
 	case s.messages <- m.(proto.Message):

@@ -43,7 +43,6 @@ type saveWriter struct {
 	stall  *time.Timer // runs while a chunk is being sent
 }
 
-// Write implements [io.Writer].
 func (w *saveWriter) Write(p []byte) (n int, err error) {
 	defer w.stall.Stop()
 	for chunk := range slices.Chunk(p, saveChunkBytes) {

@@ -125,7 +125,6 @@ func (s *httpServer) stop(ctx context.Context) {
 // message.
 type httpLog struct{ log hclog.Logger }
 
-// Write implements [io.Writer].
 func (l httpLog) Write(line []byte) (int, error) {
 	l.log.Debug(strings.TrimSpace(string(line)))
 	return len(line), nil

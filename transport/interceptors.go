@@ -88,5 +88,4 @@ type contextStream struct {
 	ctx context.Context
 }
 
-// Context implements [grpc.ServerStream].
 func (s contextStream) Context() context.Context { return s.ctx }

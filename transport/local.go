@@ -178,7 +178,6 @@ func (s *localStream[M]) send(m M) error {
 	}
 }
 
-// Recv implements grpc.ServerStreamingClient.
 func (s *localStream[M]) Recv() (none M, err error) {
 	select {
 	case m := <-s.messages:
@@ -191,20 +190,14 @@ func (s *localStream[M]) Recv() (none M, err error) {
 	return none, s.err
 }
 
-// SendMsg implements grpc.ClientStream.
 func (s *localStream[M]) SendMsg(any) error { return errors.ErrUnsupported }
 
-// RecvMsg implements grpc.ClientStream.
 func (s *localStream[M]) RecvMsg(any) error { return errors.ErrUnsupported }
 
-// Header implements [grpc.ClientStream].
 func (s *localStream[M]) Header() (metadata.MD, error) { return nil, nil }
 
-// Trailer implements [grpc.ClientStream].
 func (s *localStream[M]) Trailer() metadata.MD { return nil }
 
-// CloseSend implements [grpc.ClientStream].
 func (s *localStream[M]) CloseSend() error { return nil }
 
-// Context implements [grpc.ClientStream].
 func (s *localStream[M]) Context() context.Context { return s.ctx }

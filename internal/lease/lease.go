@@ -191,13 +191,11 @@ type leaseContext struct {
 	lease *Lease
 }
 
-// Err implements [context.Context].
 func (c leaseContext) Err() error {
 	c.lease.Check()
 	return c.Context.Err()
 }
 
-// Done implements [context.Context].
 func (c leaseContext) Done() <-chan struct{} {
 	c.lease.Check()
 	return c.Context.Done()

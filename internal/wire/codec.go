@@ -28,7 +28,6 @@ type Encoded []byte
 // Undecoded receives an Exchange message without decoding it. It shares no memory with gRPC.
 type Undecoded []byte
 
-// Marshal implements [encoding.CodecV2].
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case Encoded:
@@ -41,7 +40,6 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return c.CodecV2.Marshal(v)
 }
 
-// Unmarshal implements [encoding.CodecV2].
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if m, ok := v.(*Undecoded); ok {
 		if n := data.Len(); n > MaxMessageBytes {
