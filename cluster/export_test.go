@@ -144,7 +144,7 @@ func (n *Node) Heap() int {
 	if l == nil {
 		return -1
 	}
-	return l.Gauges().Deadlines
+	return l.TrackedDeadlines()
 }
 
 // Waiters returns the number of waiting attempts that the leader tracks, connected or not.

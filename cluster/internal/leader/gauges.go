@@ -10,7 +10,6 @@ import (
 // Gauges is a leader's current state, for metrics.
 type Gauges struct {
 	Queued      int64 // commands in the proposal queue
-	Deadlines   int   // locks in the deadline heap
 	Expired     int64 // expired locks that are not reclaimed yet; -1 until they are first counted
 	ClusterTime fsm.Time
 	LeaseAge    time.Duration // since a quorum last confirmed this leader
@@ -23,13 +22,15 @@ type Gauges struct {
 func (l *Leader) Gauges() Gauges {
 	return Gauges{
 		Queued:      l.queued.Load(),
-		Deadlines:   l.deadlines.len(),
 		Expired:     l.expired.Load(),
 		ClusterTime: l.clock.now(),
 		LeaseAge:    l.env.Clock.Monotonic() - time.Duration(l.lease.confirmed.Load()),
 		ClockLag:    monotonicZero(l.env.Clock).Sub(l.startedAt),
 	}
 }
+
+// TrackedDeadlines returns the number of locks in the deadline heap.
+func (l *Leader) TrackedDeadlines() int { return l.deadlines.len() }
 
 // monotonicZero returns the wall time at which the monotonic clock was zero.
 func monotonicZero(c host.Clock) time.Time { return c.Wall().Add(-c.Monotonic()) }

@@ -111,8 +111,8 @@ func (l *Leader) Submit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	return results[0], results[0].Err
 }
 
-// SubmitAll is like Submit for up to [MaxProposalCommands] commands, which go into the same entry. The
-// errors of individual commands are in their results.
+// SubmitAll queues up to [MaxProposalCommands] commands for the same entry and waits for their results,
+// which hold their errors. Unlike Submit, it records no span and queues even if ctx is already done.
 func (l *Leader) SubmitAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	p := newProposal(commands...)
 	if err := l.enqueue(p); err != nil {

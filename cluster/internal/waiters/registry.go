@@ -171,7 +171,7 @@ func (ws *Registry) AcquireDecided(call *Call, r *fsm.Result, err, rejection err
 	case r.Ticket != 0 && ws.isCurrent(call):
 		call.enterQueue(&r.Info, ws.tracer)
 		return
-	case r.Info.Status == sema.Acquired && call.blocking: // its goroutine calls finish
+	case r.Info.Status == sema.Acquired && call.blocking: // its goroutine calls Finish
 	default:
 		if err = ws.finishLocked(call); err == nil {
 			err = rejection
@@ -221,7 +221,7 @@ func (ws *Registry) Granted(g *fsm.Grant) {
 	}
 }
 
-// Finish stops tracking an attempt before its call returns a result. If finish returns an error, the call must return
+// Finish stops tracking an attempt before its call returns a result. If Finish returns an error, the call must return
 // that error instead, because its client may be gone: another call has taken over the attempt, or the forwarding member
 // is silent.
 func (ws *Registry) Finish(call *Call) error {
