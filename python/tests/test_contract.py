@@ -421,6 +421,7 @@ async def test_watch_reports_holders_waiters_and_forced_releases(backend: Backen
         ("lowest", lambda c: c.acquire(attempt=Attempt("random", 1, 2))),
         ("lowest", lambda c: c.acquire(attempt=Attempt("random", 2000, 2))),
     ],
+    ids=lambda _: "",  # the lock's name includes the ID, and the message must not match through it
 )
 async def test_invalid_request_is_rejected(
     anna: Caller, field: str, invalid_call: Callable[[Caller], Coroutine[Any, Any, object]]
