@@ -70,19 +70,13 @@ func (a *audit) logDenial(now time.Time, identity, from, method string, err erro
 		host = from
 	}
 	key := denialKey{identity, host, rightOf(err)}
+	if a.denied[key] == nil && len(a.denied) >= maxDenied {
+		key = denialKey{}
+	}
 	d := a.denied[key]
 	if d == nil {
-		if len(a.denied) >= maxDenied {
-			key = denialKey{}
-			d = a.denied[key]
-		}
-		if d == nil {
-			d = new(denialCount)
-			if a.denied == nil {
-				a.denied = map[denialKey]*denialCount{}
-			}
-			a.denied[key] = d
-		}
+		d = new(denialCount)
+		a.denied[key] = d
 	}
 	if !d.since.IsZero() && now.Sub(d.since) < deniedEvery {
 		d.suppressed++

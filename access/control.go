@@ -46,7 +46,6 @@ type Config struct {
 type Control struct {
 	cfg     Config
 	policy  atomic.Pointer[Policy]
-	log     hclog.Logger
 	audit   audit
 	buckets perIdentity[tokenBucket]
 	clients perIdentity[clientSet]
@@ -78,7 +77,7 @@ func Open(cfg Config) (*Control, error) {
 	if cfg.AuditLogger == nil {
 		cfg.AuditLogger = cfg.Logger.Named("audit")
 	}
-	c := &Control{cfg: cfg, log: cfg.Logger, closing: make(chan struct{}), changes: map[*func()]struct{}{}}
+	c := &Control{cfg: cfg, closing: make(chan struct{}), changes: map[*func()]struct{}{}}
 	data, err := c.readSettled()
 	if err != nil {
 		return nil, err
@@ -88,7 +87,7 @@ func Open(cfg Config) (*Control, error) {
 		return nil, err
 	}
 	c.seen = sha256.Sum256(data)
-	c.audit.log = cfg.AuditLogger
+	c.audit = audit{log: cfg.AuditLogger, denied: map[denialKey]*denialCount{}}
 	c.policy.Store(policy)
 	c.wg.Go(c.watch)
 	return c, nil
@@ -182,7 +181,8 @@ func (c *Control) reload() (changed bool, err error) {
 	c.buckets.retain(func(name string) bool { return policy.identities[name] != nil })
 	c.policy.Store(policy)
 	c.clients.retain(policy.countsClients) // after Store, as calls that use the previous policy could add them again
-	c.log.Info("access file loaded", "file", c.cfg.File, "identities", len(policy.identities), "sha256", fmt.Sprintf("%x", sum[:8]))
+	c.cfg.Logger.Info("access file loaded", "file", c.cfg.File, "identities", len(policy.identities),
+		"sha256", fmt.Sprintf("%x", sum[:8]))
 	return true, nil
 }
 
@@ -190,7 +190,8 @@ func (c *Control) reload() (changed bool, err error) {
 func (c *Control) keepRules(err error) {
 	if text := err.Error(); text != c.lastError {
 		c.lastError = text
-		c.log.Error("access file rejected, keeping the previous rules: correct the file", "error", strings.ReplaceAll(text, "\n", "; "))
+		c.cfg.Logger.Error("access file rejected, keeping the previous rules: correct the file",
+			"error", strings.ReplaceAll(text, "\n", "; "))
 	}
 }
 
@@ -213,11 +214,9 @@ func (c *Control) readSettled() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		timer := time.NewTimer(c.cfg.Settle)
 		select {
-		case <-timer.C:
+		case <-time.After(c.cfg.Settle):
 		case <-c.closing:
-			timer.Stop()
 			return nil, errClosed
 		}
 		closed := !hasWriter(c.cfg.File) // check first, because a writer may finish after the read
@@ -266,9 +265,9 @@ func read(path string) ([]byte, error) {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}
 	defer f.Close()
-	var data bytes.Buffer
-	if _, err := io.Copy(&data, io.LimitReader(f, MaxFileBytes+1)); err != nil {
+	data, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
+	if err != nil {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}
-	return data.Bytes(), nil
+	return data, nil
 }

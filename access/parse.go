@@ -40,14 +40,13 @@ func Parse(data []byte) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &parser{groups: map[string]group{}, names: map[string]string{}, certNames: map[certName]string{}, hashes: map[Hash]string{},
+	p := &parser{groups: map[string]group{}, names: map[string]string{}, hashes: map[Hash]string{},
 		policy: &Policy{identities: map[string]*Identity{}, byToken: map[uint64][]credential{},
 			byName: map[certName]*Identity{}, sum: sha256.Sum256(data)}}
 	p.file(root)
-	if p.errs != nil {
-		return nil, errors.Join(p.errs...)
+	if p.errs == nil {
+		p.build()
 	}
-	p.build()
 	if p.errs != nil {
 		return nil, errors.Join(p.errs...)
 	}
@@ -85,10 +84,9 @@ type parser struct {
 	errs   []error
 	groups map[string]group
 	rules  []rule
-	// These maps detect duplicates among identity and group names, certificate names and token hashes.
-	// The values describe the first occurrence.
+	// These maps detect duplicate identity and group names and duplicate token hashes. The values
+	// describe the first occurrence.
 	names      map[string]string
-	certNames  map[certName]string
 	hashes     map[Hash]string
 	identities []*Identity // in file order
 	limits     Limits      // defaults for identities without their own limits

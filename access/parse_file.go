@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -112,11 +113,10 @@ func (p *parser) certificate(n *yaml.Node, path, kind string, id *Identity) {
 		return
 	}
 	key := certName{kind, value}
-	if _, taken := p.certNames[key]; taken || value == "" {
+	if p.policy.byName[key] != nil || value == "" {
 		p.reject(n.Line, path, value, "a non-empty certificate name that no other identity uses")
 		return
 	}
-	p.certNames[key] = path
 	p.policy.byName[key] = id
 }
 
@@ -283,20 +283,13 @@ func (p *parser) identitiesOf(r rule) []*Identity {
 
 // or fills in unset limits from defaults.
 func (l Limits) or(defaults Limits) Limits {
-	pick := func(own *uint32, other uint32) {
-		if *own == 0 {
-			*own = other
-		}
-	}
 	if l.Requests == 0 && l.Burst == 0 {
 		l.Burst = defaults.Burst
 	}
-	pick(&l.Holds, defaults.Holds)
-	pick(&l.Tickets, defaults.Tickets)
-	pick(&l.Requests, defaults.Requests)
-	pick(&l.Clients, defaults.Clients)
-	if l.Burst == 0 { // default to one second's worth of requests
-		l.Burst = l.Requests
-	}
+	l.Holds = cmp.Or(l.Holds, defaults.Holds)
+	l.Tickets = cmp.Or(l.Tickets, defaults.Tickets)
+	l.Requests = cmp.Or(l.Requests, defaults.Requests)
+	l.Clients = cmp.Or(l.Clients, defaults.Clients)
+	l.Burst = cmp.Or(l.Burst, l.Requests) // default to one second's worth of requests
 	return l
 }

@@ -1,6 +1,9 @@
 package access
 
-import "sync"
+import (
+	"maps"
+	"sync"
+)
 
 // perIdentity stores a value for each identity, such as its recent use of a limit. The values survive
 // reloads of the access file.
@@ -32,9 +35,5 @@ func (p *perIdentity[T]) get(name string, create func() *T) *T {
 func (p *perIdentity[T]) retain(needed func(name string) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for name := range p.byName {
-		if !needed(name) {
-			delete(p.byName, name)
-		}
-	}
+	maps.DeleteFunc(p.byName, func(name string, _ *T) bool { return !needed(name) })
 }

@@ -24,7 +24,14 @@ func (c *Control) Spend(id *Identity, cost int) (pause time.Duration, err error)
 	if id.limits.Requests == 0 {
 		return 0, nil
 	}
-	return c.buckets.get(id.name, newTokenBucket).spend(id, cost, time.Now())
+	b, now := c.buckets.get(id.name, newTokenBucket), time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if rate := b.refill(id, now); b.tokens < 1 {
+		return b.rejectionDelay(rate, now), tooManyRequests(id, time.Duration((1-b.tokens)/rate*float64(time.Second)))
+	}
+	b.tokens -= float64(cost)
+	return 0, nil
 }
 
 // Charge is like [Control.Spend] but never rejects. It is for renewals and releases, which must not
@@ -36,29 +43,7 @@ func (c *Control) Charge(id *Identity, cost int) (pause time.Duration) {
 	if id.limits.Requests == 0 {
 		return 0
 	}
-	return c.buckets.get(id.name, newTokenBucket).charge(id, cost, time.Now())
-}
-
-// maxPause limits the pause that Spend and Charge return. maxDebt limits how long it takes to repay a
-// debt.
-const (
-	maxPause = time.Second
-	maxDebt  = 10 * time.Second
-)
-
-func newTokenBucket() *tokenBucket { return new(tokenBucket) }
-
-func (b *tokenBucket) spend(id *Identity, cost int, now time.Time) (pause time.Duration, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if rate := b.refill(id, now); b.tokens < 1 {
-		return b.rejectionDelay(rate, now), tooManyRequests(id, time.Duration((1-b.tokens)/rate*float64(time.Second)))
-	}
-	b.tokens -= float64(cost)
-	return 0, nil
-}
-
-func (b *tokenBucket) charge(id *Identity, cost int, now time.Time) (pause time.Duration) {
+	b, now := c.buckets.get(id.name, newTokenBucket), time.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	rate := b.refill(id, now)
@@ -69,6 +54,15 @@ func (b *tokenBucket) charge(id *Identity, cost int, now time.Time) (pause time.
 	}
 	return pause
 }
+
+// maxPause limits the pause that Spend and Charge return. maxDebt limits how long it takes to repay a
+// debt.
+const (
+	maxPause = time.Second
+	maxDebt  = 10 * time.Second
+)
+
+func newTokenBucket() *tokenBucket { return new(tokenBucket) }
 
 // refill adds the tokens that have accrued since the last call, and returns the rate. The caller holds
 // mu.

@@ -72,7 +72,10 @@ func (g *Gate) Wrap(next http.Handler) http.Handler {
 
 // serve returns an error if, and only if, next has not run.
 func (g *Gate) serve(w http.ResponseWriter, r *http.Request, next http.Handler) error {
-	resource := g.resource(r)
+	resource := "all"
+	if g.Resource != nil {
+		resource = g.Resource(r)
+	}
 	if err := checkResource(resource); err != nil {
 		return err
 	}
@@ -119,11 +122,4 @@ func (g *Gate) advance(ctx context.Context, resource string, fence list) error {
 		return cause
 	}
 	return err
-}
-
-func (g *Gate) resource(r *http.Request) string {
-	if g.Resource == nil {
-		return "all"
-	}
-	return g.Resource(r)
 }

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -74,19 +75,12 @@ func (m *Memory) advance(resource string, incoming list) error {
 	if !ok {
 		return staleError(resource, incoming, kept)
 	}
-	if !known && len(m.kept) >= m.max() {
-		return fmt.Errorf("fence: the in-memory store is full (%d resources): raise Memory.Max or use a durable Store", m.max())
+	if limit := cmp.Or(m.Max, DefaultMaxResources); !known && len(m.kept) >= limit {
+		return fmt.Errorf("fence: the in-memory store is full (%d resources): raise Memory.Max or use a durable Store", limit)
 	}
 	if m.kept == nil {
 		m.kept = make(map[string]list)
 	}
 	m.kept[resource] = keep
 	return nil
-}
-
-func (m *Memory) max() int {
-	if m.Max == 0 {
-		return DefaultMaxResources
-	}
-	return m.Max
 }
