@@ -75,7 +75,7 @@ func (op *operation) acquireNumbered(ctx context.Context, req transport.AcquireR
 // checkQueued returns the current holder after a wait has ended, or the attempt's grant if that was in flight at the
 // time. The leader considers such a grant delivered, and would not revoke it.
 func (op *operation) checkQueued(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
-	got, err := op.get(ctx, transport.GetRequest{Name: req.Name, Holders: maxHolders})
+	got, err := invoke(ctx, op, op.backend.Get, transport.GetRequest{Name: req.Name, Holders: maxHolders})
 	if transient(err) {
 		return sema.Info{}, err
 	}

@@ -100,10 +100,7 @@ func (op *operation) waitAndRenew(ctx context.Context, req transport.AcquireRequ
 func (op *operation) undo(ctx context.Context, name string, attempt sema.Attempt) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTime)
 	defer cancel()
-	err := op.call(ctx, func(ctx context.Context) error {
-		_, err := op.backend.Release(ctx, transport.ReleaseRequest{Name: name, Attempt: attempt})
-		return err
-	})
+	_, err := invoke(ctx, op, op.backend.Release, transport.ReleaseRequest{Name: name, Attempt: attempt})
 	if errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrAttemptFinished) {
 		return nil
 	}

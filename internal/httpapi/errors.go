@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"time"
@@ -74,19 +75,14 @@ func errorResponse(err error) response {
 		for _, row := range errorCodes {
 			if errors.Is(err, row.sentinel) {
 				reply.status, details.Code = row.status, row.code
-				if row.message != "" {
-					details.Message = row.message
-				}
+				details.Message = cmp.Or(row.message, details.Message)
 				break
 			}
 		}
 	}
 	var invalid *sema.InvalidError
 	if details.Code == "INVALID" && errors.As(err, &invalid) {
-		details.Field = invalid.Field
-		if name, ok := fieldNames[invalid.Field]; ok {
-			details.Field = name
-		}
+		details.Field = cmp.Or(fieldNames[invalid.Field], invalid.Field)
 	}
 	var limit *sema.LimitError
 	switch {

@@ -46,9 +46,7 @@ var (
 )
 
 // bodyHandler serves a request whose body has already been read.
-type bodyHandler interface {
-	serve(w http.ResponseWriter, r *http.Request, body []byte)
-}
+type bodyHandler func(w http.ResponseWriter, r *http.Request, body []byte)
 
 // guard prevents web sites from reaching a node through a visitor's browser, by cross-origin requests or by DNS
 // rebinding. It also reads the request body, within limits on its size and duration.
@@ -93,7 +91,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !strings.HasPrefix(r.URL.Path, "/v1/") { // API routes set the deadline when their response is ready
 		_ = conn.SetWriteDeadline(time.Now().Add(pageTime))
 	}
-	g.next.serve(w, r, body)
+	g.next(w, r, body)
 }
 
 // check returns an error if a foreign web site may have caused the request. With TLS, the certificate already

@@ -17,13 +17,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// bodyHandlerFunc adapts a function to [bodyHandler].
-type bodyHandlerFunc func(http.ResponseWriter, *http.Request, []byte)
-
-func (f bodyHandlerFunc) serve(w http.ResponseWriter, r *http.Request, body []byte) { f(w, r, body) }
-
 // echo responds with the request body.
-var echo = bodyHandlerFunc(func(w http.ResponseWriter, _ *http.Request, body []byte) { _, _ = w.Write(body) })
+var echo = bodyHandler(func(w http.ResponseWriter, _ *http.Request, body []byte) { _, _ = w.Write(body) })
 
 // parseError returns the status and the error of a response. It fails the test if the error is not
 // JSON.
@@ -179,7 +174,7 @@ func TestGuardLimitsBodyTime(t *testing.T) {
 	for _, refused := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			lis := pipeListener{make(chan net.Conn, 1), make(chan struct{})}
-			long := bodyHandlerFunc(func(w http.ResponseWriter, r *http.Request, body []byte) {
+			long := bodyHandler(func(w http.ResponseWriter, r *http.Request, body []byte) {
 				select {
 				case <-time.After(time.Hour):
 				case <-r.Context().Done():

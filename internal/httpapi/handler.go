@@ -48,7 +48,8 @@ func New(cfg Config) http.Handler {
 	if cfg.Stopping == nil {
 		cfg.Stopping = context.Background()
 	}
-	return newGuard(cfg.Names, cfg.Logger, &api{Config: cfg})
+	a := &api{Config: cfg}
+	return newGuard(cfg.Names, cfg.Logger, a.serve)
 }
 
 // api serves the routes.

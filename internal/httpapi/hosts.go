@@ -39,10 +39,8 @@ func (h allowedHosts) contains(host string) bool {
 	if !strings.Contains(name, ".") || slices.Contains(h.names, name) {
 		return true
 	}
-	for _, suffix := range h.suffixes {
-		if strings.HasSuffix(name, suffix) {
-			return true
-		}
+	if slices.ContainsFunc(h.suffixes, func(suffix string) bool { return strings.HasSuffix(name, suffix) }) {
+		return true
 	}
 	_, err := netip.ParseAddr(name)
 	return err == nil

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"net/http"
 
@@ -31,7 +30,7 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 		return response{}, err
 	}
 	op := a.newOperation(a.Backend(r))
-	got, err := op.get(r.Context(), in)
+	got, err := invoke(r.Context(), &op, op.backend.Get, in)
 	if errors.Is(err, sema.ErrNotFound) {
 		free := true
 		return response{status: http.StatusOK,
@@ -46,15 +45,6 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 		body.Free, body.ExpiresIn = &free, (*duration)(got.ExpiresIn)
 	}
 	return response{status: http.StatusOK, body: body}, nil
-}
-
-// get reads a semaphore.
-func (op *operation) get(ctx context.Context, req transport.GetRequest) (got transport.GetResult, err error) {
-	err = op.call(ctx, func(ctx context.Context) (err error) {
-		got, err = op.backend.Get(ctx, req)
-		return err
-	})
-	return got, err
 }
 
 type listRequest struct {
@@ -74,12 +64,8 @@ func (a *api) list(r *http.Request, req *listRequest) (response, error) {
 	if err := in.Validate(); err != nil {
 		return response{}, err
 	}
-	var got transport.ListResult
 	op := a.newOperation(a.Backend(r))
-	err := op.call(r.Context(), func(ctx context.Context) (err error) {
-		got, err = op.backend.List(ctx, in)
-		return err
-	})
+	got, err := invoke(r.Context(), &op, op.backend.List, in)
 	if err != nil {
 		return response{}, err
 	}

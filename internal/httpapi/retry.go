@@ -78,6 +78,16 @@ func (op *operation) call(ctx context.Context, try func(context.Context) error) 
 	})
 }
 
+// invoke is [operation.call] for a backend method whose request is the same in every try.
+func invoke[Request, Result any](ctx context.Context, op *operation, method func(context.Context, Request) (Result, error),
+	req Request) (result Result, err error) {
+	err = op.call(ctx, func(ctx context.Context) (err error) {
+		result, err = method(ctx, req)
+		return err
+	})
+	return result, err
+}
+
 // tryLimit returns the time limit of the next try. The backend uses most of it to wait for a leader, so it must not
 // extend far beyond leaderlessTime.
 func (op *operation) tryLimit() time.Duration {
@@ -131,10 +141,8 @@ func (op *operation) noResponse(err error) error {
 
 // sleep returns false as soon as ctx is done or the node stops.
 func (op *operation) sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	case <-op.stopping.Done():
 	}
@@ -169,20 +177,11 @@ func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, unt
 	return info, transient(err) && errors.Is(context.Cause(ctx), errWaitOver), err
 }
 
-// touch renews a lock.
-func (op *operation) touch(ctx context.Context, req transport.TouchRequest) (info sema.Info, err error) {
-	err = op.call(ctx, func(ctx context.Context) (err error) {
-		info, err = op.backend.Touch(ctx, req)
-		return err
-	})
-	return info, err
-}
-
 // renewGrant restarts the TTL of a lock that was granted some time ago. If the lock is gone, it returns
 // [sema.ErrAttemptFinished].
 func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
 	op.submitted = true // if the renewal fails, the lock is still held
-	info, err := op.touch(ctx, transport.TouchRequest{Name: grant.Name, Token: grant.Token})
+	info, err := invoke(ctx, op, op.backend.Touch, transport.TouchRequest{Name: grant.Name, Token: grant.Token})
 	if errors.Is(err, sema.ErrNotHeld) {
 		err = sema.ErrAttemptFinished
 	}

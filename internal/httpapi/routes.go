@@ -51,7 +51,7 @@ func call[Request any](method, path string, do func(*api, *http.Request, *Reques
 	})
 }
 
-// serve implements [bodyHandler].
+// serve routes a request that has passed the guard.
 func (a *api) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	for i := range routes {
 		route := &routes[i]

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"slices"
 	"time"
 
 	"github.com/semanode/sema"
@@ -54,7 +53,9 @@ type ticketJSON struct {
 	Since    time.Time `json:"since"`
 }
 
-// semaphoreToJSON converts a semaphore to its JSON form.
+// SemaphoreToJSON converts a semaphore to the value that the HTTP API encodes as JSON.
+func SemaphoreToJSON(s sema.Semaphore) any { return semaphoreToJSON(s) }
+
 func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 	out := semaphoreJSON{Name: s.Name, Holders: []holderJSON{}, Holding: s.Holding, Waiting: s.Waiting}
 	if len(s.Holders) > 0 {
@@ -75,6 +76,5 @@ func semaphoreOf(info sema.Info, holders []sema.Info, line []sema.Ticket) sema.S
 	if len(holders) == 0 {
 		holders = []sema.Info{info}
 	}
-	holders = slices.Clone(holders)
 	return sema.Semaphore{Name: info.Name, Holders: holders, Holding: max(1, info.Sharing().Holders), Line: line, Waiting: info.Waiting}
 }

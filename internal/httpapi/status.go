@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"net/http"
 
 	"github.com/semanode/sema/transport"
@@ -44,19 +43,16 @@ type roomJSON struct {
 type statusRequest struct{}
 
 func (a *api) status(r *http.Request, _ *statusRequest) (response, error) {
-	var st transport.ClusterStatus
 	op := a.newOperation(a.Backend(r))
-	err := op.call(r.Context(), func(ctx context.Context) (err error) {
-		st, err = op.backend.Status(ctx, transport.StatusRequest{})
-		return err
-	})
+	st, err := invoke(r.Context(), &op, op.backend.Status, transport.StatusRequest{})
 	if err != nil {
 		return response{}, err
 	}
-	return response{status: http.StatusOK, body: statusToJSON(st)}, nil
+	return response{status: http.StatusOK, body: StatusToJSON(st)}, nil
 }
 
-func statusToJSON(st transport.ClusterStatus) statusJSON {
+// StatusToJSON converts a cluster's status to the value that the HTTP API encodes as JSON.
+func StatusToJSON(st transport.ClusterStatus) any {
 	out := statusJSON{ClusterID: st.ClusterID, Nodes: []nodeJSON{}, Warnings: st.AccessWarnings()}
 	for _, n := range st.Nodes {
 		if n.Leader && n.Term >= out.Term { // a deposed node may still believe that it leads, in an earlier term

@@ -45,7 +45,8 @@ type endedWatchJSON struct {
 	At          time.Time `json:"at,omitzero"`
 }
 
-func changeToJSON(c sema.Change) changeJSON {
+// ChangeToJSON converts a change to the value that an HTTP watch encodes as JSON.
+func ChangeToJSON(c sema.Change) any {
 	out := changeJSON{Restart: c.Restart, Synced: c.Synced}
 	for _, s := range c.Semaphores {
 		out.Semaphores = append(out.Semaphores, semaphoreToJSON(s))
@@ -132,7 +133,7 @@ func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan
 				_ = s.send("event: error\ndata: ", errorResponse(c.err).body)
 				return
 			}
-			err = s.send("data: ", changeToJSON(c.Change))
+			err = s.send("data: ", ChangeToJSON(c.Change))
 		case <-heartbeat.C:
 			err = s.sendText(":\n\n")
 		}
