@@ -155,10 +155,9 @@ func (c *Conn) throttle() {
 	if c.paidAt = now; c.credit == 0 { // the client was idle long enough to repay its debt
 		return
 	}
-	debt := time.NewTimer(time.Duration(-c.credit / creditPerSecond * float64(time.Second)))
-	defer debt.Stop()
+	debt := time.Duration(-c.credit / creditPerSecond * float64(time.Second))
 	select {
-	case c.paidAt = <-debt.C:
+	case c.paidAt = <-time.After(debt):
 		c.credit = 0
 	case <-c.closed:
 	}
@@ -192,10 +191,8 @@ func (c *Conn) Delay(ctx context.Context, d time.Duration) {
 			c.belowLimit = nil
 		}
 	}()
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	case <-c.closed:
 	}

@@ -93,14 +93,8 @@ var httpsRequiredResponse = func() string {
 // isPlainHTTP reports whether a handshake has failed because the client speaks HTTP/1.1 without TLS.
 func isPlainHTTP(err error) bool {
 	var plain tls.RecordHeaderError
-	if !errors.As(err, &plain) {
-		return false
-	}
-	switch string(plain.RecordHeader[:]) {
-	case "GET /", "HEAD ", "POST ", "PUT /", "PATCH", "DELET", "OPTIO":
-		return true
-	}
-	return false
+	return errors.As(err, &plain) &&
+		slices.Contains([]string{"GET /", "HEAD ", "POST ", "PUT /", "PATCH", "DELET", "OPTIO"}, string(plain.RecordHeader[:]))
 }
 
 func explainHandshakeError(err error) error {

@@ -176,8 +176,7 @@ func withoutBrackets(addr string) (host, port string, err error) {
 		return "", "", fmt.Errorf("an IPv6 address needs brackets and a port: [%s]:PORT", addr)
 	case strings.Count(addr, ":") > 1 && !strings.HasSuffix(addr, "]"):
 		return "", "", errors.New("malformed address")
-	}
-	if isNumber(addr) {
+	case isNumber(addr):
 		return "", "", fmt.Errorf("missing host: use HOST:%s", addr)
 	}
 	return "", "", fmt.Errorf("missing port: use %s:PORT", addr)

@@ -55,11 +55,11 @@ var codeErrors = map[byte]error{
 
 var errNotANode = errors.New("the peer is not a Sema node")
 
-func appendHello(b []byte, kind StreamKind, cluster [16]byte, member string) ([]byte, error) {
+func encodeHello(kind StreamKind, cluster [16]byte, member string) ([]byte, error) {
 	if len(member) > maxMember {
 		return nil, fmt.Errorf("member name %q is too long", member)
 	}
-	b = append(append(b, magic...), helloVersion, byte(kind))
+	b := append([]byte(magic), helloVersion, byte(kind))
 	b = append(append(b, cluster[:]...), byte(len(member)))
 	return append(b, member...), nil
 }

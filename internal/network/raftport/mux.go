@@ -64,9 +64,8 @@ type MuxConfig struct {
 type Mux struct {
 	cfg        MuxConfig
 	streams    map[StreamKind]chan net.Conn // fixed after NewMux
-	closing    chan struct{}
-	dialing    context.Context // canceled by Close
-	stopDials  context.CancelFunc
+	ctx        context.Context              // canceled by Close, with mu held
+	cancel     context.CancelFunc
 	pending    *connlimit.FIFO // connections that have not completed the handshake
 	guests     *connlimit.FIFO
 	handshakes chan struct{} // semaphore that limits the handshake goroutines
@@ -77,7 +76,6 @@ type Mux struct {
 	cluster [16]byte // zero until Found is called
 	member  string   // this node's member name; "" until Admit is called
 	conns   map[*muxConn]struct{}
-	closed  bool
 }
 
 // NewMux returns a Mux that has started to accept connections.
@@ -91,14 +89,13 @@ func NewMux(cfg MuxConfig) *Mux {
 		streams: map[StreamKind]chan net.Conn{
 			RaftStream: make(chan net.Conn), GRPCStream: make(chan net.Conn), GuestStream: make(chan net.Conn),
 		},
-		closing:    make(chan struct{}),
 		pending:    connlimit.NewFIFO(connlimit.MaxPending),
 		guests:     connlimit.NewFIFO(maxGuests),
 		handshakes: make(chan struct{}, maxHandshakes),
 		log:        ratelimit.NewLogger(cfg.Logger),
 		conns:      map[*muxConn]struct{}{},
 	}
-	m.dialing, m.stopDials = context.WithCancel(context.Background())
+	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.wg.Go(m.accept)
 	return m
 }
@@ -128,16 +125,15 @@ func (m *Mux) self() (cluster [16]byte, member string) {
 // Close closes the listener and every connection, and waits. It is idempotent.
 func (m *Mux) Close() error {
 	m.mu.Lock()
-	if m.closed {
+	if m.isClosing() {
 		m.mu.Unlock()
 		return nil
 	}
-	m.closed = true
+	m.cancel()
 	conns := m.conns
 	m.conns = nil
-	close(m.closing)
 	m.mu.Unlock()
-	m.stopDials()
+
 	err := m.cfg.Listener.Close()
 	for c := range conns {
 		_ = c.Conn.Close() // its reads and writes fail, so its user notices
@@ -157,13 +153,13 @@ func (m *Mux) Dial(ctx context.Context, kind StreamKind, addr, member string) (n
 	if kind == GRPCStream && cluster == [16]byte{} { // the peer would reject the stream and log a warning
 		return nil, errors.New("this node has no cluster ID yet")
 	}
-	hello, err := appendHello(nil, kind, cluster, member)
+	hello, err := encodeHello(kind, cluster, member)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(m.dialing, cancel)()
+	defer context.AfterFunc(m.ctx, cancel)()
 	raw, err := m.cfg.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -197,7 +193,7 @@ func (m *Mux) accept() {
 				return
 			}
 			select {
-			case <-m.closing:
+			case <-m.ctx.Done():
 				return
 			case <-time.After(backoff): // the error may be temporary, such as too many open files
 				m.log.Warn("cannot accept connections from other nodes", "error", err)
@@ -243,20 +239,13 @@ func (m *Mux) serve(tracked *muxConn, elem *list.Element) {
 	}
 	select {
 	case m.streams[kind] <- conn:
-	case <-m.closing:
+	case <-m.ctx.Done():
 	case <-time.After(handshakeTimeout): // this kind is not being accepted yet; the peer will retry
 		_ = conn.Close()
 	}
 }
 
-func (m *Mux) isClosing() bool {
-	select {
-	case <-m.closing:
-		return true
-	default:
-		return false
-	}
-}
+func (m *Mux) isClosing() bool { return m.ctx.Err() != nil }
 
 func (m *Mux) logRejection(tracked *muxConn, err error) {
 	if m.isClosing() {
@@ -277,7 +266,7 @@ func (m *Mux) track(raw net.Conn) (*muxConn, error) {
 	conn := &muxConn{Conn: raw, mux: m}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.closed {
+	if m.isClosing() {
 		_ = raw.Close()
 		return nil, net.ErrClosed
 	}
@@ -316,7 +305,7 @@ func (l *muxListener) Accept() (net.Conn, error) {
 		return conn, nil
 	case <-l.closed:
 		return nil, net.ErrClosed
-	case <-l.mux.closing:
+	case <-l.mux.ctx.Done():
 		return nil, net.ErrClosed
 	}
 }
