@@ -4,6 +4,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -82,12 +83,8 @@ var memory systemMemory
 // WithDefaults returns h with missing fields set to the operating system's.
 func (h Host) WithDefaults() Host {
 	system := System()
-	if h.Network == nil {
-		h.Network = system.Network
-	}
-	if h.Clock == nil {
-		h.Clock = system.Clock
-	}
+	h.Network = cmp.Or(h.Network, system.Network)
+	h.Clock = cmp.Or(h.Clock, system.Clock)
 	if h.Memory == nil {
 		h.Memory = system.Memory
 	}

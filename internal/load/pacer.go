@@ -32,10 +32,6 @@ type sleeper interface {
 	close() error
 }
 
-func newPacer(r *run) *pacer {
-	return &pacer{run: r, rate: r.cfg.Rate, due: make(chan time.Duration)}
-}
-
 // dueAt returns when a unit is due.
 func (p *pacer) dueAt(unit int64) time.Duration {
 	return p.run.loadStart + time.Duration(float64(unit)/p.rate*float64(time.Second))
@@ -47,30 +43,28 @@ func (p *pacer) dueBy(t time.Duration) int64 {
 }
 
 // pace starts units until the run stops.
-func (p *pacer) pace() error {
+func (p *pacer) pace() (err error) {
 	precise, err := newSleeper()
 	if err != nil {
 		return fmt.Errorf("load: create timer: %w", err)
 	}
+	defer func() { err = errors.Join(err, precise.close()) }()
+	defer p.countBacklog()
 	timer := time.NewTimer(maxLatency)
 	defer timer.Stop()
-	for err == nil {
+	for {
 		p.skipWarmup()
 		at := p.dueAt(p.next.Load())
-		var over bool
-		if over, err = p.sleepUntil(at, timer, precise); over || err != nil {
-			break
+		if over, err := p.sleepUntil(at, timer, precise); over || err != nil {
+			return err
 		}
 		select {
 		case p.due <- at:
 			p.next.Add(1)
-			continue
 		case <-p.run.stop:
+			return nil
 		}
-		break
 	}
-	p.countBacklog()
-	return errors.Join(err, precise.close())
 }
 
 // skipWarmup drops the units that are late when the window begins: they belong to the warm-up.

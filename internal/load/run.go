@@ -64,7 +64,7 @@ func Run(ctx context.Context, cfg Config, dial func(worker int) (Locker, error))
 func newRun(cfg Config) *run {
 	r := &run{cfg: cfg, epoch: time.Now(), stop: make(chan struct{}), failed: make(chan error, 1)}
 	if cfg.Rate > 0 {
-		r.pacer = newPacer(r)
+		r.pacer = &pacer{run: r, rate: cfg.Rate, due: make(chan time.Duration)}
 	}
 	for range min(cfg.Workers, maxRecorders) {
 		r.recorders = append(r.recorders, newRecorder())
@@ -132,7 +132,7 @@ const maxConcurrent = 256
 func (r *run) each(do func(*worker) error) error {
 	workers := r.workers
 	if r.holder != nil {
-		workers = append(workers[:len(workers):len(workers)], r.holder)
+		workers = append(slices.Clip(workers), r.holder)
 	}
 	errs := make([]error, len(workers))
 	var next atomic.Int64
@@ -160,10 +160,13 @@ func (r *run) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Patience)
 	defer cancel()
 	err := r.each(func(w *worker) error {
-		if w == r.holder {
+		switch {
+		case w == r.holder:
 			return w.holdShared(ctx)
+		case r.cfg.Mode.holdsOwn():
+			return w.acquire(ctx, &w.kept)
 		}
-		return w.prepare(ctx)
+		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("setup: %w", err)

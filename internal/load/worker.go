@@ -51,10 +51,8 @@ func (w *worker) acquire(ctx context.Context, h *hold) error {
 	h.mayHold = true
 	ok, err := w.locker.TryAcquire(ctx, h.name)
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		h.mayHold = false
-		return fmt.Errorf("acquire: %w", err)
 	case err != nil:
+		h.mayHold = !errors.Is(err, errors.ErrUnsupported)
 		return fmt.Errorf("acquire: %w", err)
 	case !ok:
 		h.mayHold = false
@@ -88,14 +86,6 @@ func (w *worker) release(ctx context.Context, h *hold) error {
 	}
 	h.mayHold = false
 	return nil
-}
-
-// prepare acquires the semaphore that the worker holds during the whole run, if the mode has one.
-func (w *worker) prepare(ctx context.Context) error {
-	if !w.run.cfg.Mode.holdsOwn() {
-		return nil
-	}
-	return w.acquire(ctx, &w.kept)
 }
 
 // holdShared acquires the shared semaphore for the whole run.
@@ -132,7 +122,10 @@ func (w *worker) work() {
 		case w.doUnit(began):
 			pause = firstPause
 		case w.run.pacer == nil:
-			w.pause(pause)
+			select {
+			case <-time.After(pause):
+			case <-w.run.stop:
+			}
 			pause = min(2*pause, longestPause)
 		}
 	}
@@ -173,14 +166,5 @@ func (w *worker) next() (time.Duration, bool) {
 		return 0, false
 	default:
 		return w.run.now(), true
-	}
-}
-
-func (w *worker) pause(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-w.run.stop:
 	}
 }

@@ -54,9 +54,6 @@ func (t Time) Sub(before Time) time.Duration {
 	return t.elapsed - before.elapsed + t.suspended - before.suspended
 }
 
-// Suspended returns how long the machine has been suspended since t.
-func (t Time) Suspended() time.Duration { return Now().SuspendedSince(t) }
-
 // SuspendedSince returns how long the machine was suspended between before and t.
 func (t Time) SuspendedSince(before Time) time.Duration {
 	if d := t.suspended - before.suspended; d > 2*maxReading {

@@ -35,7 +35,7 @@ func TestElapsedIncludesSuspension(t *testing.T) {
 	if d := Now().SuspendedSince(start); d < time.Hour-time.Second {
 		t.Fatalf("SuspendedSince = %v, want 1h", d)
 	}
-	if now := Now(); now.SuspendedSince(now) != 0 || now.Suspended() != 0 {
+	if now := Now(); now.SuspendedSince(now) != 0 {
 		t.Fatal("got a suspension where there was none")
 	}
 }

@@ -122,10 +122,7 @@ func formatArgs(args []any) (now []any, size int) {
 	for i, arg := range args {
 		size += 32
 		switch v := arg.(type) {
-		case nil, error:
-			now[i] = v
-			continue
-		case time.Time:
+		case nil, error, time.Time:
 			now[i] = v
 			continue
 		case hclog.Format:

@@ -64,11 +64,7 @@ func (q *queue) push(l line) {
 
 func (q *queue) run(idle chan struct{}) {
 	defer close(idle)
-	for l := (line{}); ; {
-		var more bool
-		if l, more = q.next(l); !more {
-			return
-		}
+	for l, more := q.next(line{}); more; l, more = q.next(l) {
 		l.write()
 	}
 }
@@ -112,10 +108,8 @@ func (q *queue) flush(limit time.Duration) {
 	if idle == nil {
 		return
 	}
-	late := time.NewTimer(limit)
-	defer late.Stop()
 	select {
 	case <-idle:
-	case <-late.C:
+	case <-time.After(limit):
 	}
 }

@@ -7,7 +7,10 @@
 // one must not print the value.
 package secret
 
-import "strings"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 // Hidden replaces a secret.
 const Hidden = "(not shown)"
@@ -15,17 +18,13 @@ const Hidden = "(not shown)"
 // Find returns the kind of secret that text certainly contains, "an access token" or "a private key",
 // or "" if there is none.
 func Find(text string) string {
-	token := replaceWords(text, isTokenChar, func(word string) string {
-		if hasTokenBody(word) {
-			return Hidden
-		}
-		return word
-	})
-	switch {
-	case hideKeys(text) != text:
+	if hideKeys(text) != text {
 		return "a private key"
-	case token != text:
-		return "an access token"
+	}
+	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r >= utf8.RuneSelf || !isTokenChar(byte(r)) }) {
+		if hasTokenBody(word) {
+			return "an access token"
+		}
 	}
 	return ""
 }
