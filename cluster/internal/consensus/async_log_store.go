@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -115,13 +116,8 @@ func (l *asyncLogStore) write() {
 // membersIfFollowerNeeded returns the members if this node is the leader and every quorum for the
 // entries includes a follower. Otherwise it returns nil.
 func membersIfFollowerNeeded(r *raft.Raft, entries []*raft.Log) []raft.Server {
-	if r.State() != raft.Leader {
+	if r.State() != raft.Leader || slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
 		return nil
-	}
-	for _, e := range entries {
-		if e.Type == raft.LogConfiguration {
-			return nil
-		}
 	}
 	members, voters := r.GetConfiguration().Configuration().Servers, 0
 	for _, s := range members {

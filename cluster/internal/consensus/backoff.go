@@ -48,11 +48,9 @@ func (b *backoff) wait(id raft.ServerID) {
 	if answered == nil {
 		return
 	}
-	limit := time.NewTimer(maxBackoff)
-	defer limit.Stop()
 	select {
 	case <-answered:
-	case <-limit.C:
+	case <-time.After(maxBackoff):
 	case <-b.ended:
 	}
 }

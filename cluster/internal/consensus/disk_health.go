@@ -30,9 +30,7 @@ func (s *Store) timed(h *histogram.Histogram, write func() error) error {
 	began := time.Now()
 	err := write()
 	took := time.Since(began)
-	if h != nil {
-		h.Observe(int64(took))
-	}
+	h.Observe(int64(took))
 	if took > s.cfg.SlowWrite {
 		s.health.slow.Store(true) // set here so that it is visible before the write returns
 		select {

@@ -37,18 +37,15 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 			pause = shortest
 			delay = max(pause, time.Until(r.lastHeard().Add(r.electionTimeout())))
 		}
-		timer := time.NewTimer(delay)
 		leaderless := false // true if there was no leader for long enough to elect one
 		select {
 		case <-ctx.Done():
 		case <-ending:
-			timer.Stop()
 			return
 		case <-r.trans.disconnects.signal:
-		case <-timer.C:
+		case <-time.After(delay):
 			leaderless = before == ""
 		}
-		timer.Stop()
 		if now := r.hasStaleLeader(); now != stale {
 			stale = now
 			r.trans.cfg.OnLeader()

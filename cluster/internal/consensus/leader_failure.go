@@ -84,9 +84,7 @@ func (r *Raft) isLeaderGone(ctx context.Context, leader raft.ServerAddress) bool
 		r.silent.Store(silent >= almost)
 		disconnected := r.trans.disconnects.since(last.Add(-silence))
 		switch {
-		case leader == "":
-			return true
-		case silent >= timeout:
+		case leader == "" || silent >= timeout:
 			return true
 		case disconnected && silent >= silence:
 			if r.refusesConnections(ctx, leader) {
@@ -137,12 +135,10 @@ func (r *Raft) lostLeader(ctx context.Context, candidate raft.ServerID) []byte {
 
 // wait sleeps for d. It returns false if ctx is canceled first.
 func wait(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	}
 }

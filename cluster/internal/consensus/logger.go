@@ -75,8 +75,7 @@ func levelOf(given hclog.Level, msg string, args []any) hclog.Level {
 // isConnectionLost reports whether err only means that the peer is gone or that this node is stopping.
 // It also compares text, because the msgpack decoder does not wrap errors.
 func isConnectionLost(err error) bool {
-	if errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, net.ErrClosed) {
+	if errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, net.ErrClosed) {
 		return true
 	}
 	text := err.Error()

@@ -46,7 +46,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		return nil, errors.Join(errClosing, inner.Close())
+		return nil, errors.Join(errShuttingDown, inner.Close())
 	}
 	t.pipelines[p] = struct{}{}
 	delete(t.progress, id)

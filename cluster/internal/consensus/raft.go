@@ -103,7 +103,7 @@ func New(c Config) (*Raft, error) {
 	}
 	r := &Raft{cfg: c, trans: c.Transport, log: log, machine: &machine{ConfigurationStore: c.Machine,
 		log: log, ownSnapshots: &c.Transport.filter.ownSnapshots, backoff: c.Transport.backoff}}
-	stable, snapshots := &stableStore{StableStore: c.Store}, newSnapshotStore(c.Snapshots, trans)
+	stable, snapshots := &stableStore{StableStore: c.Store}, &snapshotStore{SnapshotStore: c.Snapshots, trans: trans}
 	if r.Raft, err = raft.NewRaft(c.options(), r.machine, log, stable, snapshots, trans); err != nil {
 		return nil, err
 	}

@@ -234,12 +234,10 @@ const maxLoopWait = 5 * time.Millisecond
 func (f *rpcFilter) sendDuringTerm(ctx context.Context, term uint64, rpc raft.RPC) (taken bool) {
 	rpc.RespChan = make(chan raft.RPCResponse, 1)
 	f.node.Load().stable.duringTerm(term, func() {
-		timer := time.NewTimer(maxLoopWait)
-		defer timer.Stop()
 		select {
 		case f.toRaft <- rpc:
 			taken = true
-		case <-timer.C: // the loop is busy, perhaps with a vote for another candidate
+		case <-time.After(maxLoopWait): // the loop is busy, perhaps with a vote for another candidate
 		case <-ctx.Done():
 		case <-f.ctx.Done():
 		}

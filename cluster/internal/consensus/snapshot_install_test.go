@@ -78,7 +78,7 @@ func newFollower(t *testing.T) *follower {
 	f.machine.ownSnapshots, f.filter = &in.ownSnapshots, in
 	_, inner := raft.NewInmemTransport("n1")
 	trans := filteredTransport{inner, in}
-	store, snapshots := raft.NewInmemStore(), newSnapshotStore(raft.NewInmemSnapshotStore(), trans)
+	store, snapshots := raft.NewInmemStore(), &snapshotStore{SnapshotStore: raft.NewInmemSnapshotStore(), trans: trans}
 	f.log = newAsyncLogStore(store)
 	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}, {ID: "n2", Address: "n2"}, {ID: "n3", Address: "n3"}}}
 	err := raft.BootstrapCluster(conf, f.log, store, snapshots, trans, members) // entry 1, of term 1

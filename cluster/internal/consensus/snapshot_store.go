@@ -29,10 +29,6 @@ type incomingSnapshot struct {
 	req *raft.InstallSnapshotRequest
 }
 
-func newSnapshotStore(inner raft.SnapshotStore, trans raft.Transport) *snapshotStore {
-	return &snapshotStore{SnapshotStore: inner, trans: trans}
-}
-
 // maxReceiving limits the number of snapshots that a node receives at once: the newest one, and
 // abandoned ones that are still blocked on the disk.
 const maxReceiving = 3

@@ -29,14 +29,12 @@ type stableStore struct {
 
 // duringTerm calls do if term is the current term, and prevents raft from changing the term until do
 // returns.
-func (s *stableStore) duringTerm(term uint64, do func()) bool {
+func (s *stableStore) duringTerm(term uint64, do func()) {
 	s.termMu.Lock()
 	defer s.termMu.Unlock()
-	if s.term.Load() != term {
-		return false
+	if s.term.Load() == term {
+		do()
 	}
-	do()
-	return true
 }
 
 // SetUint64 implements [raft.StableStore].

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"strings"
@@ -213,18 +212,19 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		*resp = raft.AppendEntriesResponse{Term: newer}
 		return nil
 	}
-	if err == nil {
-		t.contacts.responded(id)
-		t.answered(id, args, resp)
+	if err != nil {
+		return err
 	}
-	if err == nil && !t.awaitQuorum(id, args, resp) {
-		return errClosing
+	t.contacts.responded(id)
+	t.answered(id, args, resp)
+	if !t.awaitQuorum(id, args, resp) {
+		return errShuttingDown
 	}
-	if err == nil && resp.Success {
+	if resp.Success {
 		t.contacts.answered(id, args.Term, sent)
 		t.noteProgress(id, args)
 	}
-	return err
+	return nil
 }
 
 // send calls attempt, which sends a request to a member. Entries and snapshots first wait until the
@@ -280,9 +280,6 @@ func (t *Transport) awaitQuorum(id raft.ServerID, args *raft.AppendEntriesReques
 	n := len(args.Entries)
 	return n == 0 || !resp.Success || t.log.await(id, args.Term, args.Entries[n-1].Index)
 }
-
-// errClosing replaces a member's response while the node is shutting down.
-var errClosing = errors.New("the node is shutting down")
 
 // Close implements [raft.WithClose]. Use [Transport.Wait] to wait for the goroutines to exit.
 func (t *Transport) Close() error {
