@@ -34,7 +34,6 @@ var order = binary.NativeEndian
 
 type file struct {
 	io.ReaderAt
-	size     int64
 	pageSize int64
 	limit    uint64 // page ids must be lower
 	seen     map[uint64]bool
@@ -55,7 +54,7 @@ func Check(path string) error {
 }
 
 func check(r io.ReaderAt, size int64) error {
-	f := &file{ReaderAt: r, size: size, seen: map[uint64]bool{0: true, 1: true}}
+	f := &file{ReaderAt: r, seen: map[uint64]bool{0: true, 1: true}}
 	first, err := f.meta(0, 0)
 	if err != nil {
 		return err

@@ -125,11 +125,7 @@ func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
 
 // checkLeftoverEntries reads the entries that an interrupted conversion left in bolt, to detect damage.
 func checkLeftoverEntries(bolt *raftboltdb.BoltStore) error {
-	first, err := bolt.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := bolt.LastIndex()
+	first, last, err := indexRange(bolt)
 	for i := max(first, 1); i <= last && err == nil; i++ {
 		var entry raft.Log
 		if err = bolt.GetLog(i, &entry); errors.Is(err, raft.ErrLogNotFound) {
@@ -143,11 +139,7 @@ func checkLeftoverEntries(bolt *raftboltdb.BoltStore) error {
 // must be no gaps after the snapshot. Earlier gaps are allowed: raft leaves old entries behind if the
 // node crashes while it installs a snapshot from the leader.
 func checkEntries(log storedLog, votes raft.StableStore, snapshot uint64, level int) error {
-	first, err := log.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := log.LastIndex()
+	first, last, err := indexRange(log)
 	if err != nil {
 		return err
 	}

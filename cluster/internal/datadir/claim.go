@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/network/nodesocket"
 )
@@ -154,18 +155,10 @@ func publish(dir string, f Founding, put func(from, to string) error) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("data directory: %w", err), os.Remove(file.Name()))
 	}
-	return syncDirectory(dir)
+	return disklog.SyncDir(dir)
 }
 
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
-}
-
-func syncDirectory(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

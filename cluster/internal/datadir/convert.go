@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -15,7 +14,6 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/disklog"
-	"github.com/semanode/sema/fsm"
 )
 
 // convertBatch is how many entries are copied at a time.
@@ -30,7 +28,7 @@ const convertBatch = 512
 // far, and the total.
 func Convert(ctx context.Context, dir string, to LogStore, progress func(done, all uint64)) (err error) {
 	c := conversion{dir: dir, to: to, progress: progress}
-	if c.founding, err = c.open(); err != nil {
+	if c.founding, c.bolt, err = openStopped(dir, false, "start its node with --log-store "+string(to)); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.bolt.Close()) }()
@@ -49,30 +47,6 @@ type conversion struct {
 	progress func(done, all uint64)
 	founding Founding
 	bolt     *raftboltdb.BoltStore
-}
-
-// open checks the directory and locks it.
-func (c *conversion) open() (Founding, error) {
-	f, err := ReadFounding(c.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return f, fmt.Errorf("%s is not a node's data directory: it has no %s", c.dir, FoundingFile)
-	}
-	if err != nil {
-		return f, err
-	}
-	if !f.Bootstrapped {
-		return f, fmt.Errorf("data directory %s was never used: start its node with --log-store %s", c.dir, c.to)
-	}
-	if err := check(c.dir, f.Store(), fsm.Level, 0); err != nil {
-		return f, err
-	}
-	if c.bolt, err = openBolt(c.dir, false); err != nil {
-		return f, err
-	}
-	if err := checkFoundingUnchanged(c.dir, f); err != nil {
-		return f, errors.Join(err, c.bolt.Close())
-	}
-	return f, nil
 }
 
 // move writes and verifies the new log, and then switches to it.
@@ -111,11 +85,7 @@ func (c *conversion) copy(ctx context.Context, from raft.LogStore) error {
 	if err := removeStaleLog(from, snapshots); err != nil {
 		return err
 	}
-	first, err := from.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := from.LastIndex()
+	first, last, err := indexRange(from)
 	if err != nil {
 		return err
 	}
@@ -160,9 +130,8 @@ func (c *conversion) verify(ctx context.Context, from raft.LogStore, first, last
 	if err != nil {
 		return err
 	}
-	gotFirst, err := written.FirstIndex()
-	gotLast, err2 := written.LastIndex()
-	if err = errors.Join(err, err2); err != nil {
+	gotFirst, gotLast, err := indexRange(written)
+	if err != nil {
 		return err
 	}
 	if gotFirst != first || gotLast != last {
@@ -213,7 +182,7 @@ func removeLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) error {
 		if err := os.RemoveAll(filepath.Join(dir, walDir)); err != nil {
 			return err
 		}
-		return syncDirectory(dir)
+		return disklog.SyncDir(dir)
 	}
 	for {
 		first, err := bolt.FirstIndex()

@@ -84,6 +84,15 @@ type storedLog interface {
 	GetLog(index uint64, entry *raft.Log) error
 }
 
+// indexRange returns the first and last index of a log, or zeros if it is empty.
+func indexRange(log storedLog) (first, last uint64, err error) {
+	if first, err = log.FirstIndex(); err != nil {
+		return 0, 0, err
+	}
+	last, err = log.LastIndex()
+	return first, last, err
+}
+
 // readLog opens the log in either store, for reading only.
 func readLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) (storedLog, error) {
 	if store == BoltDB {

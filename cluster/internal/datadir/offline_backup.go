@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/member"
@@ -51,12 +49,15 @@ func BackupMembers(c raft.Configuration) []backup.Member {
 // If progress is not nil, it is called periodically with the number of log entries applied so far, and
 // the total.
 func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, all uint64)) (err error) {
-	b := offlineBackup{dir: dir, machine: fsm.New(), progress: progress}
-	bolt, err := b.open()
+	founding, bolt, err := openStopped(dir, true, "there is nothing to back up")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, bolt.Close()) }()
+	b := offlineBackup{dir: dir, machine: fsm.New(), progress: progress}
+	if b.log, err = readLog(dir, bolt, founding.Store()); err != nil {
+		return err
+	}
 	if err := b.replay(ctx); err != nil {
 		return fmt.Errorf("data directory %s: %w", dir, err)
 	}
@@ -65,11 +66,11 @@ func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, a
 		return err
 	}
 	defer state.Release()
-	h := backup.Header{ClusterName: b.founding.ClusterName, NodeID: b.founding.NodeID, Source: backup.Directory,
+	h := backup.Header{ClusterName: founding.ClusterName, NodeID: founding.NodeID, Source: backup.Directory,
 		Members: BackupMembers(b.members), Taken: time.Now(), Facts: state.Facts()}
 	h.Facts.Index, h.Facts.Term = b.index, b.term
 	founded := false
-	if h.ClusterID, founded = b.founding.Cluster(); !founded {
+	if h.ClusterID, founded = founding.Cluster(); !founded {
 		return fmt.Errorf("data directory %s was never used: its cluster was not bootstrapped", dir)
 	}
 	return backup.Write(to, h, state.WriteSnapshot)
@@ -78,40 +79,12 @@ func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, a
 // offlineBackup is a backup of a stopped node's directory in progress.
 type offlineBackup struct {
 	dir      string
-	founding Founding
 	log      storedLog
 	machine  *fsm.Machine
 	progress func(done, all uint64)
 
 	index, term uint64 // of the last entry
 	members     raft.Configuration
-}
-
-// open checks the directory and opens its log. No node can start there until the returned file is closed.
-func (b *offlineBackup) open() (lock *raftboltdb.BoltStore, err error) {
-	if b.founding, err = ReadFounding(b.dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", b.dir, FoundingFile)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if !b.founding.Bootstrapped {
-		return nil, fmt.Errorf("data directory %s was never used: there is nothing to back up", b.dir)
-	}
-	if err := check(b.dir, b.founding.Store(), fsm.Level, 0); err != nil {
-		return nil, err
-	}
-	bolt, err := openBolt(b.dir, true)
-	if err != nil {
-		return nil, err
-	}
-	if err = checkFoundingUnchanged(b.dir, b.founding); err == nil {
-		b.log, err = readLog(b.dir, bolt, b.founding.Store())
-	}
-	if err != nil {
-		return nil, errors.Join(err, bolt.Close())
-	}
-	return bolt, nil
 }
 
 // replay rebuilds the state from the newest snapshot and all entries after it.

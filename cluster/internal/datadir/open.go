@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -11,6 +12,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host"
 )
 
@@ -98,6 +100,32 @@ func (d *Disk) open(o Options) error {
 		return fmt.Errorf("the log in %s: %w", o.Dir, err)
 	}
 	return nil
+}
+
+// openStopped checks the directory of a stopped node and opens its raft.db. No node can start there
+// until that is closed. ifUnused ends the error for a directory that was never used.
+func openStopped(dir string, readOnly bool, ifUnused string) (Founding, *raftboltdb.BoltStore, error) {
+	f, err := ReadFounding(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return f, nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dir, FoundingFile)
+	}
+	if err != nil {
+		return f, nil, err
+	}
+	if !f.Bootstrapped {
+		return f, nil, fmt.Errorf("data directory %s was never used: %s", dir, ifUnused)
+	}
+	if err := check(dir, f.Store(), fsm.Level, 0); err != nil {
+		return f, nil, err
+	}
+	bolt, err := openBolt(dir, readOnly)
+	if err != nil {
+		return f, nil, err
+	}
+	if err := checkFoundingUnchanged(dir, f); err != nil {
+		return f, nil, errors.Join(err, bolt.Close())
+	}
+	return f, bolt, nil
 }
 
 // checkFoundingUnchanged verifies that node.json has not changed since it was read, which happened

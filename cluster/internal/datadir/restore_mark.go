@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/network/nodesocket"
 )
@@ -49,7 +51,7 @@ func lockForRestore(dir string) (l *restoreLock, err error) {
 			err = errors.Join(err, l.removeMark())
 		}
 	}()
-	if err := errors.Join(l.file.Sync(), syncDirectory(dir)); err != nil {
+	if err := errors.Join(l.file.Sync(), disklog.SyncDir(dir)); err != nil {
 		return nil, err
 	}
 	if found && !exists(filepath.Join(dir, FoundingFile)) {
@@ -82,7 +84,7 @@ func (l *restoreLock) release() error {
 		return err
 	}
 	l.markRemoved = true
-	return errors.Join(syncDirectory(l.dir), l.file.Close())
+	return errors.Join(disklog.SyncDir(l.dir), l.file.Close())
 }
 
 // abandon removes what the restore created, and nothing else.
@@ -114,7 +116,7 @@ func (l *restoreLock) clear() error {
 
 // removeMark removes the marker, and the directory if this restore created it.
 func (l *restoreLock) removeMark() error {
-	err := errors.Join(os.Remove(filepath.Join(l.dir, restoreMark)), syncDirectory(l.dir), l.file.Close())
+	err := errors.Join(os.Remove(filepath.Join(l.dir, restoreMark)), disklog.SyncDir(l.dir), l.file.Close())
 	if l.createdDirectory {
 		_ = os.Remove(l.dir) // fails if the directory is not empty
 	}
@@ -141,9 +143,9 @@ func checkContainsOnly(dir string, files ...string) error {
 	if err != nil {
 		return err
 	}
-	known := " lost+found " + nodesocket.Name + " " + strings.Join(files, " ") + " "
+	known := append([]string{"lost+found", nodesocket.Name}, files...)
 	for _, e := range entries {
-		if name := e.Name(); !strings.Contains(known, " "+name+" ") {
+		if name := e.Name(); !slices.Contains(known, name) {
 			return fmt.Errorf("data directory %s is not empty (it contains %s): restore into an empty directory", dir, name)
 		}
 	}
@@ -171,7 +173,7 @@ func endRestore(dir string, founding Founding) (err error) {
 	case !isSameFile(mark, path):
 		return nil // the restore has just ended and removed the mark
 	}
-	return errors.Join(os.Remove(path), syncDirectory(dir))
+	return errors.Join(os.Remove(path), disklog.SyncDir(dir))
 }
 
 func incompleteRestoreError(dir string) error {

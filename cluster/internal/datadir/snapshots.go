@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
 // Where raft keeps snapshots, each in a directory of its own.
@@ -62,7 +64,7 @@ func KeepNewestSnapshot(dir string, snapshots raft.SnapshotStore) error {
 			errs = append(errs, err)
 		}
 	}
-	return errors.Join(errors.Join(errs...), syncDirectory(filepath.Join(dir, snapshotDir)))
+	return errors.Join(errors.Join(errs...), disklog.SyncDir(filepath.Join(dir, snapshotDir)))
 }
 
 // restrictPermissions makes the data directory and its snapshots accessible only to their owner,
@@ -94,5 +96,5 @@ func removeUnfinished(dir string, snapshots *raft.FileSnapshotStore) error {
 			err = errors.Join(err, os.RemoveAll(path))
 		}
 	}
-	return errors.Join(err, snapshots.ReapSnapshots(), syncDirectory(filepath.Join(dir, snapshotDir)))
+	return errors.Join(err, snapshots.ReapSnapshots(), disklog.SyncDir(filepath.Join(dir, snapshotDir)))
 }

@@ -76,7 +76,7 @@ func (files) ListDir(dir string) ([]string, error) {
 // Create opens a segment that is new to raft-wal. The file already exists; see [table.CommitState].
 // raft-wal also calls Create for a missing segment, which then fails.
 func (fs files) Create(dir, name string, _ uint64) (types.WritableFile, error) {
-	return fs.open(filepath.Join(dir, name))
+	return fs.OpenWriter(dir, name)
 }
 
 // Delete implements [types.VFS].
@@ -84,17 +84,12 @@ func (files) Delete(dir, name string) error {
 	if err := os.Remove(filepath.Join(dir, name)); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return SyncDir(dir)
 }
 
 // OpenReader implements [types.VFS].
 func (files) OpenReader(dir, name string) (types.ReadableFile, error) {
 	return os.Open(filepath.Join(dir, name))
-}
-
-// OpenWriter implements [types.VFS].
-func (fs files) OpenWriter(dir, name string) (types.WritableFile, error) {
-	return fs.open(filepath.Join(dir, name))
 }
 
 // file is a segment. Its length and name were synced when it was created, so that an append only
@@ -105,8 +100,8 @@ type file struct {
 	prepare func() // called once, when the file is half full
 }
 
-func (fs files) open(path string) (types.WritableFile, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+func (fs files) OpenWriter(dir, name string) (types.WritableFile, error) {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +141,8 @@ func (f *file) Sync() error {
 	return syncData(f.File)
 }
 
-func syncDir(dir string) error {
+// SyncDir syncs a directory, which makes the creation, renaming and removal of its files durable.
+func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -95,7 +95,7 @@ func makeDir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(dir))
+	return SyncDir(filepath.Dir(dir))
 }
 
 // filer supplies the codec and size of each segment. raft-wal does not store the codec, and assumes

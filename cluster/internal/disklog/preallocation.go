@@ -39,10 +39,8 @@ func preallocate(dir string, limit uint32) *preallocation {
 var errPreallocationCanceled = errors.New("preallocation of the next segment was canceled")
 
 func (s *preallocation) pause() error {
-	timer := time.NewTimer(preallocationPause)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(preallocationPause):
 	case <-s.hurry:
 	case <-s.stop:
 		return errPreallocationCanceled

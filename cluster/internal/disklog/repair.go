@@ -3,6 +3,7 @@ package disklog
 import (
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft-wal/segment"
@@ -80,7 +81,7 @@ func (s *scan) makeDurable() error {
 // would have written it without the crash.
 func sealAndExtend(have contents, full *scan, limit uint32) types.PersistentState {
 	now := time.Now()
-	segments := append([]types.SegmentInfo(nil), have.Segments...)
+	segments := slices.Clone(have.Segments)
 	tail := &segments[len(segments)-1]
 	tail.SealTime, tail.MaxIndex, tail.IndexStart = now, full.last(), full.index
 	return types.PersistentState{NextSegmentID: have.NextSegmentID + 1, Segments: append(segments, types.SegmentInfo{

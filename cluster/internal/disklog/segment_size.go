@@ -77,7 +77,7 @@ func (t *table) makeSegment(name string, limit uint32) (uint32, error) {
 	if err != nil {
 		return 0, fmt.Errorf("cannot create segment %s: %w", path, err)
 	}
-	return limit, syncDir(t.dir)
+	return limit, SyncDir(t.dir)
 }
 
 // The reserve is a small segment that is created in advance. It lets a log that failed on a full disk
@@ -100,7 +100,7 @@ func (t *table) keepReserve() error {
 	if err == nil {
 		err = os.Rename(path+unfinished, path)
 	}
-	return errors.Join(err, syncDir(t.dir))
+	return errors.Join(err, SyncDir(t.dir))
 }
 
 const unfinished = ".tmp"
