@@ -92,7 +92,6 @@ type parser struct {
 	limits     Limits      // defaults for identities without their own limits
 }
 
-// group is a named set of identities.
 type group struct {
 	line    int
 	members []string
@@ -190,7 +189,6 @@ func (p *parser) text(n *yaml.Node, path string) (string, bool) {
 	return n.Value, true
 }
 
-// texts reads a list of strings.
 func (p *parser) texts(n *yaml.Node, path string, limit int, to *[]string) {
 	p.each(n, path, limit, func(n *yaml.Node, path string) {
 		if s, ok := p.text(n, path); ok {

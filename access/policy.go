@@ -27,7 +27,6 @@ func (p *Policy) Required() bool { return p.required }
 // Sum returns the SHA-256 of the access file.
 func (p *Policy) Sum() [sha256.Size]byte { return p.sum }
 
-// certName is a name in a certificate.
 type certName struct{ kind, value string }
 
 // The kinds of certificate names, as spelled in the access file.

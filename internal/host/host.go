@@ -93,11 +93,8 @@ func (h Host) WithDefaults() Host {
 
 type systemClock struct{ start time.Time }
 
-// Raw implements [Clock].
 func (*systemClock) Raw() time.Duration { return boottime.Raw() }
 
-// Monotonic implements [Clock].
 func (c *systemClock) Monotonic() time.Duration { return time.Since(c.start) }
 
-// Wall implements [Clock].
 func (c *systemClock) Wall() time.Time { return time.Now().Round(0) }

@@ -18,7 +18,7 @@ const memoryPeriod = 5 * time.Second
 // systemMemory caches how much memory this process may use.
 type systemMemory struct {
 	mu        sync.Mutex
-	nextQuery time.Time // time of the next query
+	nextQuery time.Time
 	bytes     uint64
 }
 

@@ -32,13 +32,11 @@ func newTCP() *tcp {
 	return &tcp{lookup: net.DefaultResolver.LookupHost, dial: new(net.Dialer).DialContext, known: map[string][]string{}}
 }
 
-// Listen implements [Network].
 func (t *tcp) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	var lc net.ListenConfig
 	return lc.Listen(ctx, "tcp", addr)
 }
 
-// Dial implements [Network].
 func (t *tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -54,7 +52,6 @@ func (t *tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return t.dialFirst(ctx, hosts, port)
 }
 
-// resolve returns the addresses of a name.
 func (t *tcp) resolve(ctx context.Context, name string) ([]string, error) {
 	t.mu.Lock()
 	known := t.known[name]

@@ -13,7 +13,6 @@ type duration time.Duration
 // MarshalText implements [encoding.TextMarshaler].
 func (d duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
-// UnmarshalText implements [encoding.TextUnmarshaler].
 func (d *duration) UnmarshalText(data []byte) error {
 	text, parse := string(data), time.ParseDuration
 	if unsigned := strings.TrimLeft(text, "+-"); strings.HasPrefix(unsigned, "P") || strings.HasPrefix(unsigned, "p") {
@@ -24,7 +23,6 @@ func (d *duration) UnmarshalText(data []byte) error {
 	return err
 }
 
-// isoDurationError is the error for an invalid ISO 8601 duration.
 type isoDurationError struct{ want string }
 
 func (e isoDurationError) Error() string { return "want " + e.want }

@@ -60,7 +60,6 @@ type requestError struct {
 
 func (e *requestError) Error() string { return e.message }
 
-// errorResponse returns the response for an error.
 func errorResponse(err error) response {
 	details := errorDetails{Code: "INTERNAL", Message: err.Error()}
 	reply := response{status: http.StatusInternalServerError}

@@ -60,7 +60,6 @@ func newGuard(hosts []string, logger hclog.Logger, next bodyHandler) *guard {
 	return &guard{next: next, hosts: newAllowedHosts(hosts), log: ratelimit.NewLogger(logger)}
 }
 
-// ServeHTTP implements [http.Handler].
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h["Cache-Control"] = noStore

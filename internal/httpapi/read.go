@@ -53,7 +53,6 @@ type listRequest struct {
 	Line   int    `json:"line"`
 }
 
-// pageJSON is a page of a list.
 type pageJSON struct {
 	Semaphores []semaphoreJSON `json:"semaphores"`
 	Next       string          `json:"next,omitempty"` // value of "after" for the next page; omitted on the last page

@@ -11,7 +11,6 @@ import (
 	"github.com/semanode/sema"
 )
 
-// response is a JSON response.
 type response struct {
 	status int
 	body   any // encoded as JSON

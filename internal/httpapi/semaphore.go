@@ -18,7 +18,6 @@ type semaphoreJSON struct {
 	PermitLimit  int `json:"permitLimit,omitempty"`
 }
 
-// holderJSON describes one holder.
 type holderJSON struct {
 	Owner       string    `json:"owner"`
 	HolderToken token     `json:"holderToken"`

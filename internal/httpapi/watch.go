@@ -143,7 +143,6 @@ func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan
 	}
 }
 
-// eventStream is a stream of server-sent events.
 type eventStream struct {
 	w       http.ResponseWriter
 	control *http.ResponseController

@@ -32,7 +32,6 @@ type sleeper interface {
 	close() error
 }
 
-// dueAt returns when a unit is due.
 func (p *pacer) dueAt(unit int64) time.Duration {
 	return p.run.loadStart + time.Duration(float64(unit)/p.rate*float64(time.Second))
 }
@@ -99,7 +98,7 @@ func (p *pacer) sleepUntil(at time.Duration, timer *time.Timer, precise sleeper)
 // overdue returns the number of units that are due but have not started.
 func (p *pacer) overdue() int64 { return max(0, p.dueBy(p.run.now())-p.next.Load()) }
 
-// countBacklog counts the units that were due within the window and have not begun.
+// countBacklog counts the units that were due within the window but never started.
 func (p *pacer) countBacklog() {
 	end := p.run.windowEndsAt()
 	oldest := max(p.next.Load(), p.dueBy(p.run.windowStart))

@@ -75,7 +75,6 @@ func newRun(cfg Config) *run {
 // now returns the time since the start of the run.
 func (r *run) now() time.Duration { return time.Since(r.epoch) }
 
-// windowEndsAt returns the end of the measurement window.
 func (r *run) windowEndsAt() time.Duration { return time.Duration(r.windowEnd.Load()) }
 
 // fail aborts the run with an error that invalidates the measurement.
@@ -94,7 +93,6 @@ func (r *run) explain(err error) error {
 	return err
 }
 
-// open dials for all workers.
 func (r *run) open(ctx context.Context, dial func(worker int) (Locker, error)) error {
 	n := r.cfg.Workers
 	if r.cfg.Mode.holdsShared() {

@@ -131,10 +131,8 @@ func membersIfFollowerNeeded(r *raft.Raft, entries []*raft.Log) []raft.Server {
 	return members
 }
 
-// StoreLog implements [raft.LogStore].
 func (l *asyncLogStore) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].
 func (l *asyncLogStore) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 1 && l.isSnapshotTail(entries[0].Index) {
 		return nil
@@ -248,7 +246,6 @@ func (l *asyncLogStore) close() {
 	l.wg.Wait()
 }
 
-// GetLog implements [raft.LogStore].
 func (l *asyncLogStore) GetLog(index uint64, entry *raft.Log) error {
 	if l.onRead != nil {
 		l.onRead(index)
@@ -288,7 +285,6 @@ func (l *asyncLogStore) isSnapshotTail(index uint64) bool {
 	return l.snapshotTail != 0 && l.snapshotTail == index
 }
 
-// FirstIndex implements [raft.LogStore].
 func (l *asyncLogStore) FirstIndex() (uint64, error) {
 	first, err := l.inner.FirstIndex()
 	if err != nil || first != 0 {
@@ -300,7 +296,6 @@ func (l *asyncLogStore) FirstIndex() (uint64, error) {
 	return l.inner.FirstIndex()
 }
 
-// LastIndex implements [raft.LogStore].
 func (l *asyncLogStore) LastIndex() (uint64, error) {
 	l.mu.Lock()
 	if n := len(l.pending); n > 0 {
@@ -311,7 +306,6 @@ func (l *asyncLogStore) LastIndex() (uint64, error) {
 	return l.inner.LastIndex()
 }
 
-// DeleteRange implements [raft.LogStore].
 func (l *asyncLogStore) DeleteRange(from, to uint64) error {
 	if l.isSnapshotTail(from) {
 		return nil
@@ -322,5 +316,4 @@ func (l *asyncLogStore) DeleteRange(from, to uint64) error {
 	return l.inner.DeleteRange(from, to)
 }
 
-// IsMonotonic implements [raft.MonotonicLogStore].
 func (l *asyncLogStore) IsMonotonic() bool { return true }

@@ -35,6 +35,6 @@
 //	asyncLogStore.write          writes the leader's entries    stops before the disk closes
 //	pipeline.forward             relays a follower's responses  until raft or its pipeline stops
 //
-// [Raft.Await] starts a goroutine for each raft future. A future that is pending when raft stops
-// may never complete. Its goroutine then outlives the node, but retains only the future.
+// [Raft.Await] starts a goroutine for each raft future. It exits when the future completes or
+// [Config.Aborted] is closed; see [EndWith].
 package consensus

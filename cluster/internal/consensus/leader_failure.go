@@ -123,8 +123,8 @@ func isRefusal(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// lostLeader returns the leader of this node, as raft encodes it, if that is gone and the candidate is another
-// member. Otherwise it returns nil.
+// lostLeader returns this node's leader, as raft encodes it, if the leader has failed and the candidate
+// is another member. Otherwise it returns nil.
 func (r *Raft) lostLeader(ctx context.Context, candidate raft.ServerID) []byte {
 	addr, id := r.LeaderWithID()
 	if addr == "" || id == candidate || !r.isLeaderGone(ctx, addr) {

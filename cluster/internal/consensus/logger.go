@@ -147,8 +147,6 @@ func (l *dedupLogger) log(given hclog.Level, msg string, args []any) {
 // Info implements [hclog.Logger], as do the methods below.
 func (l *dedupLogger) Info(msg string, args ...any) { l.log(hclog.Info, msg, args) }
 
-// Warn implements [hclog.Logger].
 func (l *dedupLogger) Warn(msg string, args ...any) { l.log(hclog.Warn, msg, args) }
 
-// Error implements [hclog.Logger].
 func (l *dedupLogger) Error(msg string, args ...any) { l.log(hclog.Error, msg, args) }

@@ -77,7 +77,6 @@ func (o *ownSnapshots) areSuspended() bool {
 	return o.suspended
 }
 
-// Persist implements [raft.FSMSnapshot].
 func (s *ownSnapshot) Persist(to raft.SnapshotSink) error {
 	return s.FSMSnapshot.Persist(cancelableSink{to, s.canceled})
 }
@@ -98,7 +97,6 @@ type cancelableSink struct {
 	canceled <-chan struct{}
 }
 
-// Write implements [io.Writer].
 func (s cancelableSink) Write(p []byte) (int, error) {
 	select {
 	case <-s.canceled:

@@ -134,7 +134,6 @@ func (rejectedAppend) Start() time.Time                      { return time.Now()
 func (rejectedAppend) Request() *raft.AppendEntriesRequest   { return new(raft.AppendEntriesRequest) }
 func (rejectedAppend) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
 
-// AppendEntries implements [raft.AppendPipeline].
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.trans.newerTerm(args.Term) != 0 {
 		return nil, errDeposed
@@ -144,7 +143,6 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
-// Consumer implements [raft.AppendPipeline].
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // disconnect breaks the connection. Raft then sends one request at a time.

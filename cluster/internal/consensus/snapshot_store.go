@@ -70,7 +70,6 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// Create implements [raft.SnapshotStore].
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if in := s.ready.Load(); in != nil && in.req.LastLogIndex == index && in.req.LastLogTerm == term && s.ready.CompareAndSwap(in, nil) {

@@ -37,7 +37,6 @@ func (s *stableStore) duringTerm(term uint64, do func()) {
 	}
 }
 
-// SetUint64 implements [raft.StableStore].
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	switch string(key) {
 	case voteTermKey:
@@ -54,7 +53,6 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// Set implements [raft.StableStore].
 func (s *stableStore) Set(key, value []byte) error {
 	err := s.StableStore.Set(key, value)
 	if err != nil || string(key) != voteCandidateKey {

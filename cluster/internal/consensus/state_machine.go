@@ -15,19 +15,16 @@ type machine struct {
 	applied      atomic.Uint64 // number of entries applied since startup
 }
 
-// Apply implements [raft.FSM].
 func (m *machine) Apply(entry *raft.Log) any {
 	m.applied.Add(1)
 	return m.ConfigurationStore.Apply(entry)
 }
 
-// StoreConfiguration implements [raft.ConfigurationStore].
 func (m *machine) StoreConfiguration(index uint64, members raft.Configuration) {
 	m.ConfigurationStore.StoreConfiguration(index, members)
 	m.backoff.retainMembers(members)
 }
 
-// Snapshot implements [raft.FSM].
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	s, err := m.ConfigurationStore.Snapshot()
 	if err != nil {
@@ -42,7 +39,6 @@ type flushedSnapshot struct {
 	log *asyncLogStore
 }
 
-// Persist implements [raft.FSMSnapshot].
 func (s flushedSnapshot) Persist(to raft.SnapshotSink) error {
 	if err := s.log.flush(); err != nil {
 		return err

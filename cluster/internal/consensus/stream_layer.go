@@ -21,7 +21,6 @@ type streamLayer struct {
 	disconnects *disconnects
 }
 
-// Accept implements [net.Listener].
 func (s streamLayer) Accept() (net.Conn, error) {
 	conn, err := s.Listener.Accept()
 	if err != nil {
@@ -43,7 +42,6 @@ func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.C
 	return s.cfg.DialMember(ctx, hostPort, member)
 }
 
-// Addr implements [net.Listener].
 func (s streamLayer) Addr() net.Addr { return configuredAddr(s.cfg.Address) }
 
 // configuredAddr is an address exactly as it was configured. A host name is not resolved.

@@ -99,7 +99,6 @@ type contextReader struct {
 	from io.Reader
 }
 
-// Read implements [io.Reader].
 func (r contextReader) Read(p []byte) (int, error) {
 	if r.ctx.Err() != nil {
 		return 0, context.Cause(r.ctx)
@@ -107,7 +106,6 @@ func (r contextReader) Read(p []byte) (int, error) {
 	return r.from.Read(p)
 }
 
-// restoration is a restore in progress.
 type restoration struct {
 	options  RestoreOptions
 	summary  backup.Summary

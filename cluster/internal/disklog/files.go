@@ -63,7 +63,6 @@ type files struct{ prepare func() }
 
 var _ types.VFS = files{}
 
-// ListDir implements [types.VFS].
 func (files) ListDir(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	var names []string
@@ -79,7 +78,6 @@ func (fs files) Create(dir, name string, _ uint64) (types.WritableFile, error) {
 	return fs.OpenWriter(dir, name)
 }
 
-// Delete implements [types.VFS].
 func (files) Delete(dir, name string) error {
 	if err := os.Remove(filepath.Join(dir, name)); err != nil {
 		return err
@@ -87,7 +85,6 @@ func (files) Delete(dir, name string) error {
 	return SyncDir(dir)
 }
 
-// OpenReader implements [types.VFS].
 func (files) OpenReader(dir, name string) (types.ReadableFile, error) {
 	return os.Open(filepath.Join(dir, name))
 }

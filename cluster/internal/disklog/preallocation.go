@@ -61,7 +61,6 @@ func (s *preallocation) renameTo(path string) (bool, error) {
 	return true, os.Rename(s.path, path)
 }
 
-// discard removes the file.
 func (s *preallocation) discard() error {
 	if s == nil {
 		return nil

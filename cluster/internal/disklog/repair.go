@@ -43,7 +43,7 @@ func (t *table) repair(o Options) error {
 	return t.CommitState(sealAndExtend(t.have, s, o.SegmentSize))
 }
 
-// removeCovered removes the segments that have no entries after this one. It keeps the last
+// removeCovered removes the segments whose entries all have an index of at most upto. It keeps the last
 // segment.
 func (t *table) removeCovered(upto uint64) error {
 	rest := t.have.Segments

@@ -66,7 +66,6 @@ func readSegment(dir string, info types.SegmentInfo) (*scan, error) {
 	return s, nil
 }
 
-// readFrames reads all frames.
 func (s *scan) readFrames() {
 	begin, at := 0, headerLen // the first append includes the header
 	var offsets []uint32

@@ -4,7 +4,6 @@ package disklog
 
 import "os"
 
-// syncData syncs a file.
 func syncData(f *os.File) error { return f.Sync() }
 
 func beginSync(*os.File, int64, int64) {}

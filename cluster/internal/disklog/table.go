@@ -29,7 +29,7 @@ var (
 	errDamaged = errors.New("the log is damaged")
 )
 
-// contents is the table.
+// contents is the segment table as it is stored.
 type contents struct {
 	Format        int
 	NextSegmentID uint64
@@ -92,7 +92,6 @@ type table struct {
 
 var _ types.MetaStore = (*table)(nil)
 
-// Load implements [types.MetaStore].
 func (t *table) Load(string) (types.PersistentState, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -176,10 +175,8 @@ func (t *table) failure() error {
 // stored elsewhere.
 var errNotHere = errors.New("term and vote are not stored in the WAL")
 
-// GetStable implements [types.MetaStore].
 func (*table) GetStable([]byte) ([]byte, error) { return nil, errNotHere }
 
-// SetStable implements [types.MetaStore].
 func (*table) SetStable(_, _ []byte) error { return errNotHere }
 
 // Close implements [types.MetaStore]. It does nothing, as the store belongs to the caller.

@@ -21,9 +21,9 @@ type clockOffset struct{ at, ahead time.Duration }
 
 var lastOffset atomic.Pointer[clockOffset]
 
-// slewed returns how far Go's clock is ahead of CLOCK_MONOTONIC_RAW. ran is the time since the process
-// started. To save system calls, it compares the clocks at most once per maxReading, during which they
-// can drift apart by only a tenth of that.
+// slewed returns how far Go's clock is ahead of CLOCK_MONOTONIC_RAW. elapsed is the time since the
+// process started. To save system calls, it compares the clocks at most once per maxReading, during
+// which they can drift apart by only a tenth of that.
 func slewed(elapsed time.Duration) time.Duration {
 	if c := lastOffset.Load(); c != nil && elapsed-c.at < maxReading {
 		return c.ahead

@@ -263,7 +263,6 @@ type connInfo struct {
 	conn *Conn
 }
 
-// ServerHandshake implements [credentials.TransportCredentials].
 func (c connCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, info, err := c.TransportCredentials.ServerHandshake(raw)
 	if err != nil {
@@ -289,7 +288,6 @@ func (c connCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 	return conn, connInfo{info, conn}, nil
 }
 
-// Clone implements [credentials.TransportCredentials].
 func (c connCreds) Clone() credentials.TransportCredentials {
 	return connCreds{c.TransportCredentials.Clone(), c.port}
 }

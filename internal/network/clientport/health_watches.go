@@ -40,7 +40,6 @@ func (p *Port) LimitWatches(srv any, stream grpc.ServerStream, info *grpc.Stream
 // that was ever watched, so clients could otherwise exhaust its memory.
 type watchStream struct{ grpc.ServerStream }
 
-// RecvMsg implements [grpc.ServerStream].
 func (s watchStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
 	if req, ok := m.(*healthv1.HealthCheckRequest); ok && req.Service != "" && req.Service != semav1.Sema_ServiceDesc.ServiceName {
@@ -49,7 +48,6 @@ func (s watchStream) RecvMsg(m any) error {
 	return err
 }
 
-// counter counts open watches.
 type counter struct {
 	mu   sync.Mutex
 	open int

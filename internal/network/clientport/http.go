@@ -50,7 +50,6 @@ func (p *Port) HTTP() net.Listener {
 	return p.http
 }
 
-// Accept implements [net.Listener].
 func (l *httpListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-l.conns:
@@ -60,7 +59,6 @@ func (l *httpListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements [net.Listener].
 func (l *httpListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil

@@ -45,7 +45,6 @@ func (l *listener) Close() error {
 	return err
 }
 
-// Accept implements [net.Listener].
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
@@ -123,7 +122,6 @@ func (c *listenedConn) identify() {
 	}
 }
 
-// Close implements [net.Conn].
 func (c *listenedConn) Close() error {
 	c.listener.pending.Remove(c.pending)
 	c.listener.identified.Remove(&c.identified)

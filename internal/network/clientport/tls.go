@@ -24,7 +24,6 @@ type tlsCreds struct {
 	http bool // HTTP/1.1 clients are allowed
 }
 
-// ServerHandshake implements [credentials.TransportCredentials].
 func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	handshake := &handshakeConn{Conn: raw}
 	conn, info, err := c.TransportCredentials.ServerHandshake(handshake)
@@ -44,7 +43,6 @@ func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	return nil, nil, err
 }
 
-// Clone implements [credentials.TransportCredentials].
 func (c tlsCreds) Clone() credentials.TransportCredentials {
 	return tlsCreds{c.TransportCredentials.Clone(), c.log, c.http}
 }
@@ -55,7 +53,6 @@ type handshakeConn struct {
 	done bool // set before any other goroutine uses the connection
 }
 
-// Close implements [net.Conn].
 func (c *handshakeConn) Close() error {
 	if !c.done {
 		return nil
@@ -167,7 +164,6 @@ func (c tlsWithHTTP) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}, nil
 }
 
-// Clone implements [credentials.TransportCredentials].
 func (c tlsWithHTTP) Clone() credentials.TransportCredentials {
 	return tlsWithHTTP{c.TransportCredentials.Clone(), c.config.Clone()}
 }

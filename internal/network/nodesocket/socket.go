@@ -69,7 +69,6 @@ func Listen(dir string) (_ net.Listener, err error) {
 	return l, nil
 }
 
-// Close implements [io.Closer].
 func (l *listener) Close() error {
 	err := l.Listener.Close()
 	if errors.Is(err, net.ErrClosed) {

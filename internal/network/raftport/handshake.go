@@ -153,7 +153,6 @@ func (m *Mux) serveHello(conn io.ReadWriter) (StreamKind, error) {
 	return kind, err
 }
 
-// checkHello returns the response code for a hello.
 func (m *Mux) checkHello(version byte, kind StreamKind, cluster [16]byte, member []byte) (code byte) {
 	ours, self := m.self()
 	notMember := byte(codeNoMember)

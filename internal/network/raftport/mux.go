@@ -280,7 +280,6 @@ type muxConn struct {
 	guest atomic.Pointer[list.Element] // element in Mux.guests; nil for other stream kinds
 }
 
-// Close implements [net.Conn].
 func (c *muxConn) Close() error {
 	c.mux.mu.Lock()
 	delete(c.mux.conns, c)
@@ -298,7 +297,6 @@ type muxListener struct {
 	closed chan struct{}
 }
 
-// Accept implements [net.Listener].
 func (l *muxListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-l.conns:
@@ -310,11 +308,9 @@ func (l *muxListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements [net.Listener].
 func (l *muxListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
-// Addr implements [net.Listener].
 func (l *muxListener) Addr() net.Addr { return l.mux.Addr() }

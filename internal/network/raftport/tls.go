@@ -129,7 +129,6 @@ type limitedConn struct {
 	left int // -1 means unlimited
 }
 
-// Read implements [net.Conn].
 func (c *limitedConn) Read(p []byte) (int, error) {
 	switch {
 	case c.left < 0:

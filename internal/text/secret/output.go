@@ -13,7 +13,6 @@ func Writer(to io.Writer) io.Writer { return &writer{to} }
 
 type writer struct{ to io.Writer }
 
-// Write implements [io.Writer].
 func (w *writer) Write(p []byte) (int, error) {
 	text := string(p)
 	hidden := Hide(text)
