@@ -112,6 +112,7 @@ func (b *benchCmd) run(cmd *cobra.Command) (err error) {
 	b.config.Patience = b.conn.Timeout
 	tuning.Processors(b.processors)
 	tuning.HeapFloor()
+	terms := b.terms.Terms()
 	clients, err := b.connectAll(cmd)
 	defer func() {
 		for _, c := range clients {
@@ -128,12 +129,11 @@ func (b *benchCmd) run(cmd *cobra.Command) (err error) {
 	}
 	result, err := load.Run(cmd.Context(), b.config, func(worker int) (load.Locker, error) {
 		return newBenchLocker(clients[worker%len(clients)].Client,
-			fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.ttl, b.terms.Terms()), nil
+			fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.ttl, terms), nil
 	})
 	if result.Workers == 0 { // nothing was measured
 		return err
 	}
-	terms := b.terms.Terms()
 	printed := printBench(b.conn.Printer(), benchJSON{Result: result, Clients: b.clients, Permits: terms.Permits, Shared: terms.Shared})
 	return errors.Join(err, printed, b.checkResult(cmd.Context(), result))
 }

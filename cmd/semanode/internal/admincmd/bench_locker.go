@@ -21,10 +21,10 @@ type benchLocker struct {
 	ttl     time.Duration
 	terms   sema.Terms
 
-	held       map[string]bool // names held through service
-	waited     string          // name in the last call to Lock
-	lock       *client.Lock    // result of that call, or nil
-	cancelLock func()          // cancels the context of lock
+	held       map[string]bool         // names held through service
+	waited     string                  // name in the last call to Lock
+	lock       *client.Lock            // result of that call, or nil
+	cancelLock context.CancelCauseFunc // cancels the context of lock
 }
 
 var _ load.Locker = (*benchLocker)(nil)
@@ -83,7 +83,7 @@ func (l *benchLocker) Lock(ctx context.Context, name string) error {
 		cancelLock(nil)
 		return err
 	}
-	l.lock, l.cancelLock = lock, func() { cancelLock(nil) }
+	l.lock, l.cancelLock = lock, cancelLock
 	return nil
 }
 
@@ -93,7 +93,7 @@ func (l *benchLocker) unlock(ctx context.Context) error {
 	}
 	err := l.lock.Unlock(ctx)
 	if err == nil || errors.Is(err, sema.ErrLost) {
-		l.cancelLock()
+		l.cancelLock(nil)
 		l.lock = nil
 	}
 	return err
@@ -110,7 +110,7 @@ func (l *benchLocker) Get(ctx context.Context, name string) error {
 // client.
 func (l *benchLocker) Close() error {
 	if l.lock != nil {
-		l.cancelLock()
+		l.cancelLock(nil)
 		return fmt.Errorf("%q was not unlocked", l.waited)
 	}
 	return nil

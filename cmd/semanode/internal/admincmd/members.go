@@ -63,7 +63,7 @@ a quorum, because it would become unavailable. --force skips this check.` + outp
 			if err := c.RemoveNode(ctx, args[0], *force); err != nil {
 				return notMemberError(args[0], err)
 			}
-			return printRemoved(r.Printer(), args[0])
+			return r.Printer().Result(map[string]string{"removed": args[0]}, "node %s was removed\n", args[0])
 		})
 	}
 	return cmd
@@ -94,7 +94,7 @@ Requests are delayed by a few milliseconds during the transfer.` + output.DocsLi
 			if err != nil {
 				return notMemberError(id, err)
 			}
-			return printLeader(r.Printer(), leader)
+			return r.Printer().Result(map[string]string{"leader": leader}, "node %s is the leader\n", leader)
 		})
 	}
 	return cmd
@@ -141,18 +141,4 @@ func printMembers(p output.Printer, st transport.ClusterStatus) error {
 		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error))
 	}
 	return t.Flush()
-}
-
-func printRemoved(p output.Printer, id string) error {
-	if p.JSON {
-		return p.Encode(map[string]string{"removed": id})
-	}
-	return p.Printf("node %s was removed\n", id)
-}
-
-func printLeader(p output.Printer, id string) error {
-	if p.JSON {
-		return p.Encode(map[string]string{"leader": id})
-	}
-	return p.Printf("node %s is the leader\n", id)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
@@ -32,10 +31,15 @@ needs as much memory as a node that stores the same locks.` + output.DocsLink + 
 	holds := cmd.Flags().Bool("holds", false, "also list the locks in the backup")
 	printer := settings.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		machine := fsm.New()
-		summary, err := readBackup(args[0], machine)
+		f, err := os.Open(args[0])
 		if err != nil {
 			return err
+		}
+		defer f.Close()
+		machine := fsm.New()
+		summary, err := cluster.ReadBackup(f, machine)
+		if err != nil {
+			return fmt.Errorf("%s: %w", args[0], err)
 		}
 		b := backupToJSON(args[0], summary)
 		if *holds {
@@ -45,19 +49,6 @@ needs as much memory as a node that stores the same locks.` + output.DocsLink + 
 		return printBackup(printer(), b)
 	}
 	return cmd
-}
-
-// readBackup verifies a backup file and loads it into machine.
-func readBackup(path string, machine *fsm.Machine) (summary backup.Summary, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return summary, err
-	}
-	defer f.Close()
-	if summary, err = cluster.ReadBackup(f, machine); err != nil {
-		return summary, fmt.Errorf("%s: %w", path, err)
-	}
-	return summary, nil
 }
 
 // savedHolds returns all locks in a state machine that was loaded from a backup.

@@ -1,6 +1,7 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -126,19 +128,15 @@ func writeVerified(to io.Writer, write func(io.Writer) error) (backup.Summary, e
 	read, written := io.Pipe()
 	var summary backup.Summary
 	var verifyErr error
-	done := make(chan struct{})
-	go func() { // exits when written is closed
-		defer close(done)
+	var verifying sync.WaitGroup
+	verifying.Go(func() { // exits when written is closed
 		summary, verifyErr = backup.Read(read, nil)
 		read.CloseWithError(verifyErr)
-	}()
+	})
 	err := write(io.MultiWriter(to, written))
 	written.CloseWithError(err)
-	<-done
-	if err != nil {
-		return summary, err
-	}
-	return summary, verifyErr
+	verifying.Wait()
+	return summary, cmp.Or(err, verifyErr)
 }
 
 // writeBackupFile writes to a temporary file, and names it path once it is complete and synced. An

@@ -45,14 +45,13 @@ To use it from another machine, choose a port and forward it with ssh:
   semanode ui --endpoints 10.0.0.1:7362 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem`,
 		Args: cobra.NoArgs,
 	}
-	u := uiCmd{}
-	cmd.Flags().IntVar(&u.port, "port", 0, "listen on port `N` of 127.0.0.1; 0 picks a free port")
+	port := cmd.Flags().Int("port", 0, "listen on port `N` of 127.0.0.1; 0 picks a free port")
 	noBrowser := cmd.Flags().Bool("no-browser", false, "print the URL without opening a browser")
 	r := &connect.Flags{Timeout: 10 * time.Second}
 	r.AddEndpoints(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if u.port < 0 || u.port > 65535 {
-			return settings.Invalid("port", u.port, "0 to 65535")
+		if *port < 0 || *port > 65535 {
+			return settings.Invalid("port", *port, "0 to 65535")
 		}
 		if err := r.Do(cmd, checkReachable); err != nil {
 			return exit.UnlessInterrupted(cmd.Context(), err)
@@ -62,11 +61,7 @@ To use it from another machine, choose a port and forward it with ssh:
 			return err
 		}
 		defer c.Close()
-		if !*noBrowser {
-			u.opener = browserOpener(runtime.GOOS, os.Getenv)
-		}
-		u.out = cmd.OutOrStdout()
-		return u.run(cmd.Context(), c.Client)
+		return serveUI(cmd.Context(), c.Client, *port, !*noBrowser, cmd.OutOrStdout())
 	}
 	return cmd
 }
@@ -80,16 +75,9 @@ func checkReachable(ctx context.Context, c *client.Client) error {
 	return nil
 }
 
-// uiCmd holds the flags of ui.
-type uiCmd struct {
-	port   int
-	opener []string // command that opens a URL, or nil
-	out    io.Writer
-}
-
-// run serves the web UI until ctx is done.
-func (u *uiCmd) run(ctx context.Context, c *client.Client) error {
-	lis, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(u.port)))
+// serveUI serves the web UI until ctx is done.
+func serveUI(ctx context.Context, c *client.Client, port int, browse bool, out io.Writer) error {
+	lis, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
 		return err
 	}
@@ -103,9 +91,11 @@ func (u *uiCmd) run(ctx context.Context, c *client.Client) error {
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(lis) }()
 
-	_, err = fmt.Fprintf(u.out, "Serving the web UI. Press Ctrl-C to stop.\n\n  %s\n\n", printed)
+	_, err = fmt.Fprintf(out, "Serving the web UI. Press Ctrl-C to stop.\n\n  %s\n\n", printed)
 	if err == nil {
-		u.open(opened)
+		if browse {
+			openBrowser(opened)
+		}
 		select {
 		case <-ctx.Done():
 		case err = <-served:
@@ -122,12 +112,13 @@ func (u *uiCmd) run(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// open opens a URL in the browser. It ignores failures, because the URL is also printed.
-func (u *uiCmd) open(address string) {
-	if u.opener == nil {
+// openBrowser opens a URL in the browser. It ignores failures, because the URL is also printed.
+func openBrowser(address string) {
+	opener := browserOpener(runtime.GOOS, os.Getenv)
+	if opener == nil {
 		return
 	}
-	cmd := exec.Command(u.opener[0], append(u.opener[1:], address)...)
+	cmd := exec.Command(opener[0], append(opener[1:], address)...)
 	detach(cmd) // Ctrl-C in this terminal must not terminate the browser
 	if cmd.Start() == nil {
 		_ = cmd.Process.Release() // it may be the browser itself, which keeps running

@@ -46,7 +46,7 @@ func (d *uiAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// redeemCode reports whether code is the one-time code, and if so invalidates it.
+// redeemCode reports whether presented is the one-time code, and if so invalidates it.
 func (d *uiAuth) redeemCode(presented string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

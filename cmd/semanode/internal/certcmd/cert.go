@@ -2,18 +2,16 @@
 package certcmd
 
 import (
+	"cmp"
 	"fmt"
 	"net"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
@@ -81,7 +79,7 @@ func (f *certFlags) addAuthority(cmd *cobra.Command) {
 
 func (f *certFlags) validate() error {
 	if f.validity < time.Minute {
-		return &sema.InvalidError{Field: "validity", Value: f.validity.String(), Limit: "1m or more"}
+		return settings.Invalid("validity", f.validity, "1m or more")
 	}
 	return nil
 }
@@ -139,7 +137,7 @@ The certificate always includes localhost and node.sema. The CA is read from
 		for _, text := range append(*hosts, "localhost", "127.0.0.1", "::1") {
 			host := hostport.Host(settings.Unquote(text)) // certificates have hosts without ports
 			if net.ParseIP(host) == nil && (len(host) > 253 || !dnsName.MatchString(host)) {
-				return &sema.InvalidError{Field: "host", Value: text, Limit: "an IP address or a DNS name"}
+				return settings.Invalid("host", text, "an IP address or a DNS name")
 			}
 			if !slices.Contains(names, host) {
 				names = append(names, host)
@@ -175,16 +173,11 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if !fileName.MatchString(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
-		return &sema.InvalidError{Field: "name", Value: r.Name,
-			Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) +
-				", and not ending in -key, which is reserved for key files"}
+		return settings.Invalid("name", r.Name,
+			"1 to 64 of a-z A-Z 0-9 . _ - @, not %q, and not ending in -key, which is reserved for key files", caName)
 	}
-	if f.ca == "" {
-		f.ca = filepath.Join(f.dir, caName+".pem")
-	}
-	if f.caKey == "" {
-		f.caKey = filepath.Join(f.dir, caName+"-key.pem")
-	}
+	ca, caKey := f.paths(caName)
+	f.ca, f.caKey = cmp.Or(f.ca, ca), cmp.Or(f.caKey, caKey)
 	if f.withCA {
 		if err := f.copyCA(cmd); err != nil {
 			return err
@@ -213,7 +206,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if end := authority.Cert.NotAfter; r.To.After(end) {
-		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n", end.UTC().Format(time.RFC3339))
+		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n", output.Time(end))
 	}
 	return nil
 }

@@ -11,11 +11,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/textfile"
 )
@@ -90,7 +92,7 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	}
 	if _, err := readAuthority(f.ca, f.caKey); err != nil && left > 0 && !lacks {
 		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n",
-			path, cert.NotAfter.UTC().Format(time.RFC3339), err)
+			path, output.Time(cert.NotAfter), err)
 		return true, nil
 	}
 	return false, nil
@@ -99,8 +101,7 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 // print prints the paths of a certificate and its key.
 func (f *certFlags) print(cmd *cobra.Command, name string) error {
 	cert, key := f.paths(name)
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\n%s\n", cert, key)
-	return err
+	return printPaths(cmd, cert, key)
 }
 
 func (f *certFlags) paths(name string) (cert, key string) {
@@ -114,7 +115,7 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	old, err := os.ReadFile(path)
 	switch {
 	case err == nil && f.keep && !f.force:
-		return printPath(cmd, path)
+		return printPaths(cmd, path)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -123,7 +124,7 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	case readErr != nil:
 		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", readErr)
 	case err == nil && bytes.Equal(old, ca): // includes the case that both are the same file
-		return printPath(cmd, path)
+		return printPaths(cmd, path)
 	case err == nil && !f.force:
 		return exit.Usagef("%s already exists and differs from the CA in %s: use --force to overwrite it", path, f.ca)
 	}
@@ -133,11 +134,11 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	if err := writeAtomic(path, ca, 0o644); err != nil {
 		return err
 	}
-	return printPath(cmd, path)
+	return printPaths(cmd, path)
 }
 
-func printPath(cmd *cobra.Command, path string) error {
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), path)
+func printPaths(cmd *cobra.Command, paths ...string) error {
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Join(paths, "\n"))
 	return err
 }
 

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -42,15 +41,11 @@ a PEM file, and whether the cluster would accept it as a node certificate.`,
 }
 
 func readCertificates(path string) (certs []*x509.Certificate, err error) {
-	rest, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	for rest = textfile.Plain(rest); ; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			break
-		}
+	for block, rest := pem.Decode(textfile.Plain(data)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}
@@ -61,7 +56,7 @@ func readCertificates(path string) (certs []*x509.Certificate, err error) {
 		certs = append(certs, c)
 	}
 	if len(certs) == 0 {
-		return nil, fmt.Errorf("%s: %w", path, errors.New("no PEM certificate found"))
+		return nil, fmt.Errorf("%s: no PEM certificate found", path)
 	}
 	return certs, nil
 }
@@ -120,9 +115,7 @@ func printCertificates(p output.Printer, certs []*x509.Certificate) error {
 		all[i] = certToJSON(c)
 	}
 	if p.JSON {
-		return p.Encode(struct {
-			Certificates []certJSON `json:"certificates"`
-		}{all})
+		return p.Encode(map[string]any{"certificates": all})
 	}
 	for i, c := range all {
 		if i > 0 {

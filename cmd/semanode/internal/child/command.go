@@ -53,16 +53,13 @@ type Outcome struct {
 // the wind-down. The last quarter is for the kernel to terminate them and for this process to notice.
 // That must be over by the deadline, so processes that get SIGTERM late have less time, or none.
 func (c *Command) KillAt(began, deadline time.Time) time.Time {
-	return earlier(began.Add(c.WindDown*3/4), deadline.Add(-c.WindDown/4))
+	return slices.MinFunc([]time.Time{began.Add(c.WindDown * 3 / 4), deadline.Add(-c.WindDown / 4)}, time.Time.Compare)
 }
 
 // giveUpAt returns when to stop waiting for killed processes. SIGKILL takes effect only when a process
 // returns from the kernel, where it may be stuck on an unresponsive disk or network.
 func (c *Command) giveUpAt(began, deadline time.Time) time.Time {
-	killed := c.KillAt(began, deadline)
-	if killed.Before(began) {
-		killed = began
-	}
+	killed := slices.MaxFunc([]time.Time{c.KillAt(began, deadline), began}, time.Time.Compare)
 	return killed.Add(max(c.WindDown/4, time.Second))
 }
 
@@ -73,13 +70,6 @@ func (c *Command) grace() time.Duration { return min(c.WindDown/4, time.Second) 
 // pollInterval returns how often to check whether a stopping group has exited.
 func (c *Command) pollInterval() time.Duration {
 	return min(max(c.WindDown/100, time.Millisecond), 20*time.Millisecond)
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }
 
 // LookPath finds a program as a shell does. Its error carries the exit code that a shell would use.

@@ -154,15 +154,14 @@ func suspendProcess(target int, sig syscall.Signal) bool {
 	defer signal.Stop(resumed)
 	var byDefault, was action
 	sigaction(sig, &byDefault, &was)
+	defer sigaction(sig, &was, nil)
 	_ = unix.Kill(target, sig)
 	for range 2 { // the first timer may expire during the suspension and be selected before the signal
 		select {
 		case <-resumed:
-			sigaction(sig, &was, nil)
 			return true
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	sigaction(sig, &was, nil)
 	return false
 }

@@ -82,20 +82,16 @@ one listed in its help.` + output.DocsLink + "docs/cli.md",
 // rejectUnknownTopics makes help for an unknown command an error.
 func rejectUnknownTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
-	for _, help := range root.Commands() {
-		if help.Name() != "help" {
-			continue
+	help, _, _ := root.Find([]string{"help"}) // was just added
+	help.Args = func(_ *cobra.Command, args []string) error {
+		cmd, rest, err := root.Find(args)
+		if err == nil && len(rest) > 0 && cmd.HasSubCommands() {
+			err = fmt.Errorf("unknown command %q for %q", rest[0], cmd.CommandPath())
 		}
-		help.Args = func(_ *cobra.Command, args []string) error {
-			cmd, rest, err := root.Find(args)
-			if err == nil && len(rest) > 0 && cmd.HasSubCommands() {
-				err = fmt.Errorf("unknown command %q for %q", rest[0], cmd.CommandPath())
-			}
-			if err != nil {
-				return fmt.Errorf("%w%s", err, suggestion(cmd, err))
-			}
-			return nil
+		if err != nil {
+			return fmt.Errorf("%w%s", err, suggestion(cmd, err))
 		}
+		return nil
 	}
 }
 

@@ -111,7 +111,8 @@ func flagSuggestion(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 	if slices.Contains([]string{"version", "V", "v"}, word) && cmd.Flags().Lookup("log-level") == nil {
 		return fmt.Sprintf("; did you mean %s version?", cmd.Root().Name())
 	}
-	names := flagNames(cmd)
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	if slices.Contains(names, word) {
 		return fmt.Sprintf("; did you mean --%s?", word)
 	}
@@ -135,9 +136,4 @@ func flagSuggestion(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 		return ""
 	}
 	return fmt.Sprintf("; did you mean %s?", strings.Join(found, " or "))
-}
-
-func flagNames(cmd *cobra.Command) (names []string) {
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	return names
 }

@@ -90,8 +90,13 @@ func (r *Flags) Do(cmd *cobra.Command, f func(ctx context.Context, c *client.Cli
 		return err
 	}
 	defer c.Close()
+	return r.Request(cmd, func(ctx context.Context) error { return f(ctx, c.Client) })
+}
+
+// Request calls f with a context that expires after --rpc-timeout, or earlier if nothing listens at the endpoints.
+func (r *Flags) Request(cmd *cobra.Command, f func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), r.Timeout)
 	defer cancel()
 	ctx, finish := r.WatchListeners(ctx, cmd)
-	return finish(f(ctx, c.Client))
+	return finish(f(ctx))
 }

@@ -68,8 +68,8 @@ func (h holds) tokenOf(name string) uint64 {
 
 // variables returns the environment entries for a command that runs under h and also under mine.
 func (h holds) variables(mine enclosingHold) []string {
-	entries := []string{}
-	for _, held := range append(h[:len(h):len(h)], mine) {
+	var entries []string
+	for _, held := range append(slices.Clip(h), mine) {
 		entries = append(entries, fmt.Sprintf("%s/%d/%s", url.PathEscape(held.name), held.token, url.PathEscape(held.owner)))
 	}
 	return []string{"SEMA_NAME=" + mine.name, fmt.Sprintf("SEMA_TOKEN=%d", mine.token), "SEMA_OWNER=" + mine.owner,
@@ -121,7 +121,7 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 // [sema.Terms].
 func compatible(holds []sema.Terms, other sema.Terms) bool {
 	weights, permits := 0, sema.MaxPermits*(len(holds)+1)
-	for _, t := range append(holds[:len(holds):len(holds)], other) {
+	for _, t := range append(slices.Clip(holds), other) {
 		weights += max(1, t.Weight)
 		if !t.Shared {
 			permits = min(permits, max(1, t.Permits))

@@ -39,7 +39,7 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	stale := cmd.Flags().Bool("stale", false, "read one node's local state, which may be out of date")
-	token := addTokenFlag(cmd, "show the holder with this token `number`")
+	token := cmd.Flags().Uint64("token", 0, "show the holder with this token `number`")
 	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
 	after := cmd.Flags().Uint64("holders-after", 0, "list the holders after this `token`")
 	r := connect.AddFlags(cmd)

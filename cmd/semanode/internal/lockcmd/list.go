@@ -77,16 +77,13 @@ func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (t
 		return all, err
 	}
 	defer c.Close()
-	page := func() (transport.ListResult, error) {
-		ctx, cancel := context.WithTimeout(cmd.Context(), r.Timeout)
-		defer cancel()
-		ctx, finish := r.WatchListeners(ctx, cmd)
-		page, err := c.List(ctx, req)
-		return page, finish(err)
-	}
 	req.Limit = transport.MaxPageSize
 	for {
-		next, err := page()
+		var next transport.ListResult
+		err := r.Request(cmd, func(ctx context.Context) (err error) {
+			next, err = c.List(ctx, req)
+			return err
+		})
 		if err != nil {
 			return all, err
 		}

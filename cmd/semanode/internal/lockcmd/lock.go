@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -242,14 +243,12 @@ func (l *lockCmd) report(line string) {
 // once.
 func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.CancelCauseFunc,
 	c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
-	done, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		cancelAtSignal(signals, done, cancel)
-	}()
+	done := make(chan struct{})
+	var watching sync.WaitGroup
+	watching.Go(func() { cancelAtSignal(signals, done, cancel) })
 	hold, err := l.acquire(ctx, cancel, c)
 	close(done)
-	<-ended
+	watching.Wait()
 	if cause := context.Cause(ctx); cause != nil && err == nil { // the signal arrived together with the grant
 		l.undo(ctx, hold)
 		err = cause
@@ -308,9 +307,9 @@ func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c
 	}
 	opts.Wait = l.wait
 	if !l.quiet {
-		p := l.reportProgress()
-		defer p.end()
-		opts.Notify = p.update
+		notify, stop := l.reportProgress()
+		defer stop()
+		opts.Notify = notify
 	}
 	return c.Lock(ctx, l.name, opts)
 }

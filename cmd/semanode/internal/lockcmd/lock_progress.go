@@ -13,53 +13,31 @@ import (
 // noResponseAfter is how long to wait for the first response before reporting that there is none.
 const noResponseAfter = 5 * time.Second
 
-// progress reports queue positions from its own goroutine, so that the wait never depends on a reader.
-type progress struct {
-	lockCmd *lockCmd
-	places  chan sema.Place // holds only the latest position
-	stop    chan struct{}
-	running sync.WaitGroup
-}
-
-// reportProgress starts reporting. Call end to stop.
-func (l *lockCmd) reportProgress() *progress {
-	p := &progress{lockCmd: l, places: make(chan sema.Place, 1), stop: make(chan struct{})}
-	p.running.Go(p.run)
-	return p
-}
-
-func (p *progress) end() {
-	close(p.stop)
-	p.running.Wait()
-}
-
-// update reports a new queue position. It must not be called concurrently.
-func (p *progress) update(place sema.Place) {
-	select {
-	case <-p.places: // discard an older position that was not reported yet
-	default:
-	}
-	p.places <- place
-}
-
-func (p *progress) run() {
-	noResponse := time.NewTimer(noResponseAfter)
-	defer noResponse.Stop()
-	last := ""
-	for {
-		select {
-		case <-p.stop:
-			return
-		case <-noResponse.C:
-			p.lockCmd.report(fmt.Sprintf("no response for %q yet; still trying", p.lockCmd.name))
-		case place := <-p.places:
-			noResponse.Stop()
-			line := queueMessage(place)
-			if line != last { // after a failover, another node may report the same position
-				p.lockCmd.report(line)
-			}
-			last = line
+// reportProgress returns a function that reports a queue position. If there is none after noResponseAfter, it reports
+// that instead. Nothing is reported after stop returns.
+func (l *lockCmd) reportProgress() (notify func(sema.Place), stop func()) {
+	var mu sync.Mutex
+	last, stopped := "", false
+	noResponse := time.AfterFunc(noResponseAfter, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if last == "" && !stopped {
+			l.report(fmt.Sprintf("no response for %q yet; still trying", l.name))
 		}
+	})
+	notify = func(place sema.Place) {
+		mu.Lock()
+		defer mu.Unlock()
+		if line := queueMessage(place); line != last && !stopped { // after a failover, another node may report the same position
+			last = line
+			l.report(line)
+		}
+	}
+	return notify, func() {
+		noResponse.Stop()
+		mu.Lock()
+		defer mu.Unlock()
+		stopped = true
 	}
 }
 

@@ -175,18 +175,14 @@ func printDescription(p output.Printer, s description) error {
 			t.Row("fence:", info.Fence())
 		}
 	}
-	for _, at := range []struct {
-		label string
-		time  time.Time
-		text  string
-	}{
-		{"expires:", info.ExpiresAt, expiry(info)},
-		{"created:", info.CreatedAt, output.Time(info.CreatedAt)},
-		{"updated:", info.UpdatedAt, output.Time(info.UpdatedAt)},
-	} {
-		if !at.time.IsZero() {
-			t.Row(at.label, at.text)
-		}
+	if !info.ExpiresAt.IsZero() {
+		t.Row("expires:", expiry(info))
+	}
+	if !info.CreatedAt.IsZero() {
+		t.Row("created:", output.Time(info.CreatedAt))
+	}
+	if !info.UpdatedAt.IsZero() {
+		t.Row("updated:", output.Time(info.UpdatedAt))
 	}
 	if info.Expired && s.holding() > 0 {
 		t.Row("state:", "expired, not yet reclaimed")
@@ -242,9 +238,7 @@ func printList(p output.Printer, semaphores []description) error {
 		for i, s := range semaphores {
 			all[i] = s.toJSON()
 		}
-		return p.Encode(struct {
-			Semaphores []infoJSON `json:"semaphores"`
-		}{all})
+		return p.Encode(map[string]any{"semaphores": all})
 	}
 	// The optional columns come last, and only if some row needs them, so that the others keep their positions.
 	full := slices.ContainsFunc(semaphores, description.full)

@@ -44,7 +44,7 @@ run it again to release the rest.` + output.DocsLink + "docs/cli.md",
 		Args:              releaseArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	token := addTokenFlag(cmd, "token `number` that acquire printed")
+	token := cmd.Flags().Uint64("token", 0, "token `number` that acquire printed")
 	force := cmd.Flags().Bool("force", false, "release the lock regardless of its holder")
 	var byPrefix prefixRelease
 	byPrefix.addFlags(cmd)

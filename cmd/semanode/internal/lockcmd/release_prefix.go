@@ -77,28 +77,26 @@ func (m *prefixRelease) confirm(cmd *cobra.Command, holds client.Holds) error {
 		return unconfirmed
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s. Force-release them? [y/N] ", describeHolds(holds))
-	type line struct {
-		text string
-		err  error
-	}
-	input := make(chan line, 1)
+	var text string
+	read := make(chan error, 1)
 	go func() { // runs until the process exits if the user never responds
-		text, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-		input <- line{text, err}
+		var err error
+		text, err = bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+		read <- err
 	}()
 	select {
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr())
 		return fmt.Errorf("%w: nothing was released", context.Cause(cmd.Context()))
-	case got := <-input:
-		if errors.Is(got.err, io.EOF) && got.text == "" { // stdin was closed without a response
+	case err := <-read:
+		if errors.Is(err, io.EOF) && text == "" { // stdin was closed without a response
 			fmt.Fprintln(cmd.ErrOrStderr())
 			return unconfirmed
 		}
-		if text := strings.ToLower(strings.TrimSpace(got.text)); text != "y" && text != "yes" {
+		if text := strings.ToLower(strings.TrimSpace(text)); text != "y" && text != "yes" {
 			return errors.New("nothing was released")
 		}
-		return got.err
+		return err
 	}
 }
 

@@ -28,7 +28,7 @@ that the lock protects.` + output.DocsLink + "docs/cli.md",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	token := addTokenFlag(cmd, "token `number` that acquire printed")
+	token := cmd.Flags().Uint64("token", 0, "token `number` that acquire printed")
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *token == 0 {
@@ -47,7 +47,3 @@ that the lock protects.` + output.DocsLink + "docs/cli.md",
 }
 
 var errNoToken = exit.Usagef("missing token: set --token to the number that acquire printed")
-
-func addTokenFlag(cmd *cobra.Command, usage string) *uint64 {
-	return cmd.Flags().Uint64("token", 0, usage)
-}

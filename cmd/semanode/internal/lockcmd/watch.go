@@ -128,7 +128,7 @@ func awaitFree(r *connect.Flags, cmd *cobra.Command, name string, wait time.Dura
 	case err != nil:
 		return err
 	case free:
-		return printFree(r.Printer(), name)
+		return r.Printer().Result(httpapi.SemaphoreToJSON(sema.Semaphore{Name: name}), "%q is free\n", name)
 	}
 	return reject(r.Printer(), name, fmt.Sprintf("%q is still held after %v", name, wait))
 }
@@ -164,12 +164,4 @@ func changePrinter(p output.Printer) func(sema.Change) error {
 		return func(c sema.Change) error { return p.Encode(httpapi.ChangeToJSON(c)) }
 	}
 	return (&changeText{Printer: p, ended: map[string][]sema.EndedHold{}}).print
-}
-
-// printFree prints that a lock is free.
-func printFree(p output.Printer, name string) error {
-	if p.JSON {
-		return p.Encode(httpapi.SemaphoreToJSON(sema.Semaphore{Name: name}))
-	}
-	return p.Printf("%q is free\n", name)
 }

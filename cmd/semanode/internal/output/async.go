@@ -8,10 +8,8 @@ import (
 	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
-const (
-	// flushTimeout is how long Flush waits for the last lines to be written.
-	flushTimeout = time.Second
-)
+// flushTimeout is how long Flush waits for the last lines to be written.
+const flushTimeout = time.Second
 
 // MakeAsync makes writes to the stdout and stderr of cmd return at once. A node must keep running, and
 // be able to exit, even if the reader of its output stops reading but keeps the pipe open. Call [Flush]

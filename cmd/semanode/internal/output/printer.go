@@ -31,3 +31,11 @@ func (p Printer) Encode(v any) error {
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
 }
+
+// Result prints v if the format is JSON, and otherwise the formatted text.
+func (p Printer) Result(v any, format string, args ...any) error {
+	if p.JSON {
+		return p.Encode(v)
+	}
+	return p.Printf(format, args...)
+}

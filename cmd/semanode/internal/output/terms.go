@@ -2,6 +2,7 @@ package output
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/semanode/sema"
@@ -22,10 +23,9 @@ func Terms(t sema.Terms) string {
 
 // Slots returns a holder's slot numbers, such as "0,3", or "" if it has none.
 func Slots(info sema.Info) string {
-	slots := info.Slots()
-	texts := make([]string, len(slots))
-	for i, slot := range slots {
-		texts[i] = fmt.Sprint(slot)
+	var texts []string
+	for _, slot := range info.Slots() {
+		texts = append(texts, strconv.Itoa(slot))
 	}
 	return strings.Join(texts, ",")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/text/shellquote"
 	"github.com/semanode/sema/transport"
 )
 
@@ -43,7 +44,7 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 	}
 	names, flags := hostsOf(leaf), " --host "+hostport.Host(host)
 	for _, name := range names {
-		flags += " --host " + quoteStar(name)
+		flags += " --host " + shellquote.Quote(name)
 	}
 	fix := fmt.Sprintf("reissue it with \"semanode cert node %s%s --force\"", cfg.ID, flags)
 	if at := slices.IndexFunc(names, func(name string) bool { return !strings.HasPrefix(name, "*") }); at >= 0 {
@@ -70,12 +71,4 @@ func hostsOf(leaf *x509.Certificate) (hosts []string) {
 		}
 	}
 	return hosts
-}
-
-// quoteStar protects a wildcard from shell expansion.
-func quoteStar(name string) string {
-	if strings.Contains(name, "*") {
-		return "'" + name + "'"
-	}
-	return name
 }

@@ -41,13 +41,11 @@ ports that allow broad access, with a fix for each, and about unknown SEMANODE_
 variables.` + output.DocsLink + "docs/reference.md",
 		Example: `  semanode config check /etc/semanode/semanode.yaml
   semanode config check -o json | jq -r '.settings[] | select(.source != "default").key'`,
-		Args: cobra.MaximumNArgs(1),
 	}
 	printer := settings.AddOutput(cmd)
 	s := addServeFlags(cmd)
-	checkArgs := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if err := checkArgs(cmd, args); err != nil || len(args) == 0 {
+		if err := cobra.MaximumNArgs(1)(cmd, args); err != nil || len(args) == 0 {
 			return err
 		}
 		if cmd.Flags().Changed(settings.ConfigFlag) {

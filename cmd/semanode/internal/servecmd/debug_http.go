@@ -18,7 +18,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
@@ -52,9 +51,8 @@ func (o *debugAddrs) validate() error {
 		errs = append(errs, settings.Invalid("metrics-addr", o.metricsAddr, "HOST:PORT"))
 	}
 	if o.pprofAddr != "" && (!settings.HasPort(o.pprofAddr) || !onLoopback(o.pprofAddr)) {
-		errs = append(errs, &sema.InvalidError{Field: "pprof-addr", Value: o.pprofAddr,
-			Limit: "a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; " +
-				"use port forwarding for remote access"})
+		errs = append(errs, settings.Invalid("pprof-addr", o.pprofAddr,
+			"a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; use port forwarding for remote access"))
 	}
 	return errors.Join(errs...)
 }

@@ -163,35 +163,30 @@ func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
 	slot := hold.Slots()[0]
 	counter := d.check.enter(slot, hold.Token)
 	seen := counter.Load()
-	pause := time.NewTimer(rand.N(maxSection))
-	defer pause.Stop()
 	select {
-	case <-pause.C:
+	case <-time.After(rand.N(maxSection)):
 		counter.Store(seen + 1)
-		d.check.exitTimer(slot, true)
+		d.check.leave(slot, true)
 		return struct{}{}, nil
 	case <-ctx.Done():
-		d.check.exitTimer(slot, false)
+		d.check.leave(slot, false)
 		return struct{}{}, context.Cause(ctx)
 	}
 }
 
 // narrate prints the progress until ctx is done, and kills the leader halfway through.
 func (d *demo) narrate(ctx context.Context) {
-	second := time.NewTicker(time.Second)
-	defer second.Stop()
-	half := time.NewTimer(d.duration / 2)
-	defer half.Stop()
+	second, half := time.Tick(time.Second), time.After(d.duration/2)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-second.C:
+		case <-second:
 			d.printf("%d critical sections so far, %s", d.check.sections(), d.leading())
-		case <-half.C:
+		case <-half:
 			leader := d.local.Leader()
 			if leader == nil {
-				half.Reset(10 * time.Millisecond)
+				half = time.After(10 * time.Millisecond)
 				continue
 			}
 			d.printf("killing the leader %s without a leadership transfer", leader.ID())

@@ -68,8 +68,8 @@ func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 	return &in.counter
 }
 
-// exitTimer records that a section ended, and whether it completed.
-func (l *demoCheck) exitTimer(slot int, done bool) {
+// leave records that a section ended, and whether it completed.
+func (l *demoCheck) leave(slot int, done bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.slots[slot].running--

@@ -12,7 +12,7 @@ func TestDemoCheckDetectsViolations(t *testing.T) {
 	t.Parallel()
 	section := func(l *demoCheck, token uint64) {
 		l.enter(0, token).Add(1)
-		l.exitTimer(0, true)
+		l.leave(0, true)
 	}
 	for _, tc := range []struct {
 		name string
@@ -24,7 +24,7 @@ func TestDemoCheckDetectsViolations(t *testing.T) {
 			counter := l.enter(0, 7)
 			section(l, 8)
 			counter.Add(1)
-			l.exitTimer(0, true)
+			l.leave(0, true)
 		}, "FAIL  mutual exclusion: 1 critical sections overlapped"},
 		{"lost update", func(l *demoCheck) {
 			section(l, 7)
@@ -72,7 +72,7 @@ func TestDemoCheckAllowsOneSectionPerSlot(t *testing.T) {
 		l.enter(slot, token).Add(1)
 	}
 	for slot := range l.slots {
-		l.exitTimer(slot, true)
+		l.leave(slot, true)
 	}
 	var out strings.Builder
 	if err := l.summary(&out); err != nil {

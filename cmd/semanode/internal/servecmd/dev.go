@@ -50,7 +50,7 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		logger, _ := log.loggers(cmd.ErrOrStderr())
 		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(),
-			logger: logger, out: cmd.OutOrStdout(), name: invocation(name), env: os.Getenv}
+			logger: logger, out: cmd.OutOrStdout(), name: invocation(name)}
 		if *nodes < 1 || *nodes > maxLocalNodes {
 			return settings.Invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
 		}
@@ -73,7 +73,6 @@ type dev struct {
 	logger  hclog.Logger
 	out     io.Writer
 	name    string // program name, for the suggested commands
-	env     func(string) string
 
 	container string // name of the enclosing Docker container, or empty
 }
@@ -137,7 +136,7 @@ func (d dev) welcome(dir string, local *localCluster) string {
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
-	if conflicting := d.conflictingVariables(); len(conflicting) > 0 {
+	if conflicting := conflictingVariables(); len(conflicting) > 0 {
 		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n",
 			strings.Join(conflicting, " "))
 	}
@@ -195,9 +194,9 @@ Try in another terminal:
 }
 
 // conflictingVariables returns the variables that are set and would direct commands to another cluster.
-func (d dev) conflictingVariables() (names []string) {
+func conflictingVariables() (names []string) {
 	for _, flag := range []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file"} {
-		if name := settings.EnvName(flag); d.env(name) != "" && d.env(name) != connect.DefaultEndpoint {
+		if name := settings.EnvName(flag); os.Getenv(name) != "" && os.Getenv(name) != connect.DefaultEndpoint {
 			names = append(names, name)
 		}
 	}

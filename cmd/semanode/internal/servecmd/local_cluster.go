@@ -1,6 +1,7 @@
 package servecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,10 +107,7 @@ func localPeers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, e
 		}
 		return founding.Peers, nil
 	}
-	if nodes == 0 {
-		nodes = 3
-	}
-	peers := make([]cluster.Peer, nodes)
+	peers := make([]cluster.Peer, cmp.Or(nodes, 3))
 	for i := range peers {
 		peers[i] = cluster.Peer{ID: localID(i), Addr: newAddr()}
 	}

@@ -60,13 +60,11 @@ func openStatusSocket(dir string, node func() *cluster.Node, logger hclog.Logger
 	s := &statusSocket{dir: dir, log: logger, cancel: cancel, server: newHTTPServer(mux, 2*statusTimeout, maxStatusConns)}
 	_ = s.listen() // nodeOpened reports a persistent failure
 	s.wg.Go(func() {
-		again := time.NewTicker(statusSocketRetry)
-		defer again.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-again.C:
+			case <-time.After(statusSocketRetry):
 			}
 			if s.listen() == nil {
 				return

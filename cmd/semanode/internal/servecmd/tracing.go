@@ -64,8 +64,6 @@ func openTracing(ctx context.Context, env func(string) string, id string,
 // values, because $OTEL_EXPORTER_OTLP_HEADERS contains passwords.
 type tracingLog struct{ log hclog.Logger }
 
-var _ logr.LogSink = tracingLog{}
-
 // Error implements [logr.LogSink], as do the methods below.
 func (l tracingLog) Error(err error, msg string, _ ...any) {
 	l.log.Error("invalid OpenTelemetry variable ($OTEL_...)", "at", msg, "error", err)

@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -90,7 +91,7 @@ func Variables(root *cobra.Command) []string {
 }
 
 // Commands iterates over the runnable commands, in the order of the help.
-func Commands(root *cobra.Command) func(yield func(*cobra.Command) bool) {
+func Commands(root *cobra.Command) iter.Seq[*cobra.Command] {
 	return func(yield func(*cobra.Command) bool) { yieldCommands(root, yield) }
 }
 

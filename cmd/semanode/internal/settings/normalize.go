@@ -1,14 +1,12 @@
 package settings
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/text/secret"
@@ -119,12 +117,4 @@ func (s *Sources) checkTLSScheme(flags *pflag.FlagSet) error {
 		return nil
 	}
 	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", output.Clip(s.tlsAddr))
-}
-
-// explain adds the saved reason to an error about an address.
-func (s *Sources) explain(err error, field string) error {
-	if why := s.addressErrs[field]; why != nil && errors.Is(err, sema.ErrInvalid) {
-		return fmt.Errorf("%w (%w)", err, why)
-	}
-	return err
 }

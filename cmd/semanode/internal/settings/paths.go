@@ -118,10 +118,9 @@ func resolveRelative(path, base string) string {
 	if _, err := os.Lstat(path); err == nil {
 		return path
 	}
-	if joined := filepath.Join(base, path); joined != path {
-		if _, err := os.Lstat(joined); err == nil {
-			return joined
-		}
+	joined := filepath.Join(base, path)
+	if _, err := os.Lstat(joined); err == nil {
+		return joined
 	}
 	return path
 }

@@ -6,6 +6,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func Load(cmd *cobra.Command, env func(string) string) error {
 	cmd.SetContext(context.WithValue(cmd.Context(), settingsKey{}, s))
 	flags := cmd.Flags()
 	var errs []error
-	hasTTL := ttlGiven(flags)
+	hasTTL := flags.Changed(ttlFlag) || flags.Changed(timeoutFlag)
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
 			errs = append(errs, s.normalizeFlag(f))
@@ -134,10 +135,7 @@ func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, source string) 
 
 // Source returns where the value of a flag came from.
 func (s *Sources) Source(flag string) string {
-	if source := s.byFlag[flag]; source != "" {
-		return source
-	}
-	return FromDefault
+	return cmp.Or(s.byFlag[flag], FromDefault)
 }
 
 // Locate prefixes each validation error in err with the source of the value, if that is a variable or a
@@ -162,11 +160,11 @@ func (s *Sources) Locate(err error) error {
 		invalid.Field = ttlFlag // report the name that the user wrote
 	}
 	field, _, _ := strings.Cut(strings.ToLower(invalid.Field), "[") // Endpoints[0] in the client's configuration comes from --endpoints
-	err = s.explain(err, field)
-	switch source := s.Source(field); source {
-	case FromFlag, FromDefault:
-		return err
-	default:
+	if why := s.addressErrs[field]; why != nil {
+		err = fmt.Errorf("%w (%w)", err, why)
+	}
+	if source := s.Source(field); source != FromFlag && source != FromDefault {
 		return fmt.Errorf("%s: %w", source, err)
 	}
+	return err
 }

@@ -23,9 +23,6 @@ func AddTTL(cmd *cobra.Command, ttl *time.Duration) {
 	cmd.Flags().DurationVar(ttl, timeoutFlag, sema.DefaultTimeout, "same as --ttl; if both are set, they must be equal")
 }
 
-// ttlGiven reports whether either name of the TTL has been set.
-func ttlGiven(flags *pflag.FlagSet) bool { return flags.Changed(ttlFlag) || flags.Changed(timeoutFlag) }
-
 // mergeTTL copies the value of --ttl to --timeout. It returns an error if both are set and differ.
 func mergeTTL(flags *pflag.FlagSet) error {
 	if !flags.Changed(ttlFlag) {

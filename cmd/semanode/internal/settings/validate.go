@@ -11,7 +11,7 @@ import (
 // ValidateProcessors validates --processors.
 func ValidateProcessors(n int) error {
 	if n < 0 {
-		return &sema.InvalidError{Field: "processors", Value: strconv.Itoa(n), Limit: "0 or more"}
+		return Invalid("processors", n, "0 or more")
 	}
 	return nil
 }
