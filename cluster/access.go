@@ -36,13 +36,6 @@ func (n *Node) openAccess() (err error) {
 	return err
 }
 
-// closeAccess must be called after all servers have stopped. It is idempotent.
-func (n *Node) closeAccess() {
-	if n.access != nil {
-		n.access.Close()
-	}
-}
-
 // ownAccess returns this node's access mode; see [transport.NodeStatus.Access].
 func (n *Node) ownAccess() string {
 	if n.grpcLis == nil || n.access == nil {

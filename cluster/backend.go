@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -180,10 +181,7 @@ func (b backend) List(ctx context.Context, req transport.ListRequest) (transport
 			return transport.ListResult{}, err
 		}
 	}
-	limit := req.Limit
-	if limit == 0 {
-		limit = transport.DefaultPageSize
-	}
+	limit := cmp.Or(req.Limit, transport.DefaultPageSize)
 	if len(req.Within) > 0 {
 		return b.listWithin(req, limit), nil
 	}

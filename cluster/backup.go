@@ -36,17 +36,18 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 			return err
 		}
 	}
-	header := b.backupHeader(source)
+	record := b.record.get()
+	header := backup.Header{ClusterName: record.ClusterName, NodeID: b.cfg.ID, Source: source, Taken: b.cfg.Host.Clock.Wall()}
+	header.ClusterID, _ = record.Cluster()
+	header.Members = datadir.BackupMembers(b.latestMembership())
+	index, term := b.raft.AppliedIndex(), b.raft.CurrentTerm()
 	state, err := b.machine.Backup()
 	if err != nil {
 		return err
 	}
 	defer state.Release()
-	if facts := state.Facts(); facts.Index > 0 {
-		header.Facts = facts
-	} else { // nothing was applied since startup, and the state machine does not know the index of a restored snapshot
-		index, term := header.Facts.Index, header.Facts.Term
-		header.Facts = facts
+	header.Facts = state.Facts()
+	if header.Facts.Index == 0 { // nothing was applied since startup, and the state machine does not know the index of a restored snapshot
 		header.Facts.Index, header.Facts.Term = index, term
 	}
 	begun := time.Now()
@@ -56,15 +57,4 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	b.log.Info("backup taken", "source", source, "index", header.Facts.Index, "holds", header.Facts.Holds,
 		"took", time.Since(begun).Round(time.Millisecond).String())
 	return nil
-}
-
-// backupHeader describes this node and its cluster. The index and term are those of the last entry that
-// Raft applied.
-func (n *Node) backupHeader(source backup.Source) backup.Header {
-	record := n.record.get()
-	h := backup.Header{ClusterName: record.ClusterName, NodeID: n.cfg.ID, Source: source, Taken: n.cfg.Host.Clock.Wall()}
-	h.ClusterID, _ = record.Cluster()
-	h.Members = datadir.BackupMembers(n.latestMembership())
-	h.Facts.Index, h.Facts.Term = n.raft.AppliedIndex(), n.raft.CurrentTerm()
-	return h
 }

@@ -207,9 +207,7 @@ func (c Config) Validate() error {
 		errs = append(errs, member.ValidateAddr("join", addr))
 	}
 	errs = append(errs, c.validateListen())
-	if c.LogStore != "" && c.LogStore != WAL && c.LogStore != BoltDB {
-		errs = append(errs, member.Invalid("log-store", string(c.LogStore), string(WAL)+" or "+string(BoltDB)))
-	}
+	errs = append(errs, cmp.Or(c.LogStore, DefaultLogStore).validate("log-store"))
 	if c.LogSegmentSize != 0 && (c.LogSegmentSize < 64<<10 || c.LogSegmentSize > 1<<30) {
 		errs = append(errs, member.Invalid("log-segment-size", strconv.Itoa(int(c.LogSegmentSize)), "64 KiB to 1 GiB"))
 	}

@@ -48,6 +48,13 @@ const (
 	DefaultLogStore = WAL // used for new data directories
 )
 
+func (s LogStore) validate(field string) error {
+	if s != WAL && s != BoltDB {
+		return member.Invalid(field, string(s), string(WAL)+" or "+string(BoltDB))
+	}
+	return nil
+}
+
 // ConvertLog converts the log in a data directory to another log store. The node must be stopped
 // and its data undamaged. ConvertLog writes the new log next to the old one, compares them entry by
 // entry, and then switches atomically, so it is safe to interrupt at any time, even by a power
@@ -56,8 +63,8 @@ const (
 // If progress is not nil, it is called periodically with the number of entries written or verified
 // so far, and the total.
 func ConvertLog(ctx context.Context, dir string, to LogStore, progress func(done, all uint64)) error {
-	if to != WAL && to != BoltDB {
-		return member.Invalid("to", string(to), string(WAL)+" or "+string(BoltDB))
+	if err := to.validate("to"); err != nil {
+		return err
 	}
 	return datadir.Convert(ctx, dir, datadir.LogStore(to), progress)
 }

@@ -35,11 +35,9 @@ func (n *Node) Unready() []string { return failures(n.readiness()) }
 
 // WaitReady blocks until the node is ready; see [Node.Unready].
 func (n *Node) WaitReady(ctx context.Context) error {
-	ticker := time.NewTicker(readyPollPeriod)
-	defer ticker.Stop()
 	for len(n.Unready()) > 0 {
 		select {
-		case <-ticker.C:
+		case <-time.After(readyPollPeriod):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-n.done:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -183,14 +184,10 @@ func (n *Node) Identify(in transport.Introduction) transport.Identity {
 	if r.IsMember() {
 		i.Member = string(r.ServerID())
 	}
-	if leader := n.Leader(); leader.ID != "" {
-		i.LeaderRaftAddr = leader.RaftAddr
-	}
+	i.LeaderRaftAddr = n.Leader().RaftAddr
 	index, members := n.members.get()
 	i.MembershipIndex = index
-	for _, s := range members {
-		i.IsMember = i.IsMember || string(s.ID) == in.Member
-	}
+	i.IsMember = slices.ContainsFunc(members, func(s raft.Server) bool { return string(s.ID) == in.Member })
 	return i
 }
 

@@ -34,29 +34,24 @@ func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration
 	m.node.members.set(index, c)
 }
 
-func (m replicatedMachine) restore(snapshot io.ReadCloser) error {
-	err := m.Machine.Restore(snapshot)
-	if err != nil {
-		m.node.fail(m.node.memory.Explain(fmt.Errorf("cannot restore snapshot: %w", err)))
-		return err
-	}
-	metas, err := m.node.disk.List() // the first is the newest, which was just restored
-	if err == nil && len(metas) > 0 {
-		m.node.space.RecordSnapshot(metas[0].Size)
-		m.node.members.set(metas[0].ConfigurationIndex, metas[0].Configuration)
-	}
-	return err
-}
-
 // Restore implements [raft.FSM].
 func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
 	began := time.Now()
-	err := m.restore(snapshot)
-	if err == nil {
-		m.node.counters.Snapshots.Restored.Add(1)
-		m.node.log.Info("snapshot restored", "holds", m.Counts().Holds, "took", time.Since(began).String())
+	if err := m.Machine.Restore(snapshot); err != nil {
+		m.node.fail(m.node.memory.Explain(fmt.Errorf("cannot restore snapshot: %w", err)))
+		return err
 	}
-	return err
+	metas, err := m.node.disk.List()
+	if err != nil {
+		return err
+	}
+	if len(metas) > 0 { // the first is the newest, which was just restored
+		m.node.space.RecordSnapshot(metas[0].Size)
+		m.node.members.set(metas[0].ConfigurationIndex, metas[0].Configuration)
+	}
+	m.node.counters.Snapshots.Restored.Add(1)
+	m.node.log.Info("snapshot restored", "holds", m.Counts().Holds, "took", time.Since(began).String())
+	return nil
 }
 
 // Snapshot implements [raft.FSM].

@@ -113,7 +113,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 			if err := b.awaitCommittedMembership(ctx); err != nil {
 				return err
 			}
-			index, _ = b.members.get()
+			index = b.membershipIndex()
 			return nil
 		}
 		known := slices.ContainsFunc(m.Servers, func(s raft.Server) bool { return s.ID == name })
@@ -184,15 +184,22 @@ func checkJoin(
 // Member implements [transport.Membership].
 func (b backend) Member(ctx context.Context, id string) (name string, err error) {
 	err = b.withMembership(ctx, func(m raft.Configuration) error {
-		for _, s := range m.Servers {
-			if member.NodeID(s.ID) == id {
-				name = string(s.ID)
-				return nil
-			}
+		if name = string(serverIDOf(m, id)); name == "" {
+			return notMemberError(id)
 		}
-		return notMemberError(id)
+		return nil
 	})
 	return name, err
+}
+
+// serverIDOf returns the name of a node in the Raft configuration, or "" if it is not a member.
+func serverIDOf(m raft.Configuration, nodeID string) raft.ServerID {
+	for _, s := range m.Servers {
+		if member.NodeID(s.ID) == nodeID {
+			return s.ID
+		}
+	}
+	return ""
 }
 
 func notMemberError(id string) error {
@@ -285,12 +292,7 @@ func (b backend) TransferLeadership(ctx context.Context, id string) (leader stri
 		if id == b.cfg.ID {
 			return nil // already the leader
 		}
-		to := raft.ServerID("")
-		for _, s := range m.Servers {
-			if member.NodeID(s.ID) == id {
-				to = s.ID
-			}
-		}
+		to := serverIDOf(m, id)
 		if id != "" && to == "" {
 			return notMemberError(id)
 		}
@@ -334,7 +336,7 @@ func (b backend) hasCaughtUp(ctx context.Context, s raft.Server) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
-	since, _ := b.members.get()
+	since := b.membershipIndex()
 	commit := b.raft.CommitIndex() // read before the request, so that later commits do not count against the member
 	st, _, err := b.fetchStatus(ctx, string(s.Address))
 	return err == nil && st.ID == member.NodeID(s.ID) && st.AppliedIndex >= since && st.AppliedIndex+maxVoterLag >= commit

@@ -29,12 +29,6 @@ func (n *Node) registerMetrics() error {
 	return nil
 }
 
-func (n *Node) unregisterMetrics() {
-	if n.collector != nil {
-		n.cfg.Metrics.Unregister(n.collector)
-	}
-}
-
 func (n *Node) sampleMetrics() metrics.Sample {
 	current, _ := n.watcher.get()
 	s := metrics.Sample{

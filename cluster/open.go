@@ -84,23 +84,17 @@ func (n *Node) openWithin(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-n.stopNow:
 	}
-	late := time.NewTimer(abortTimeout)
-	defer late.Stop()
 	select {
 	case err := <-opened:
 		return err
-	case <-late.C:
+	case <-time.After(abortTimeout):
 	}
 	go func() {
 		if <-opened == nil {
 			n.Kill() // Open has already returned an error
 		}
 	}()
-	cause := n.Err()
-	if cause == nil {
-		cause = context.Cause(ctx)
-	}
-	return fmt.Errorf("cannot open the node: its disk is not responding: %w", cause)
+	return fmt.Errorf("cannot open the node: its disk is not responding: %w", cmp.Or(n.Err(), context.Cause(ctx)))
 }
 
 // open acquires the node's resources in order. If it fails, releaseAll releases those acquired so far.
@@ -222,16 +216,10 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.watchDiskSpace(ctx) })
 	n.wg.Go(func() { n.liftStartLimit(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
-	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, n.mainLoopTimeout()) })
+	// A busy machine can also delay Raft's main loop, so its timeout is never below the default.
+	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)) })
 	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {
 		n.wg.Go(func() { n.watchLogSize(ctx) })
 	}
 	go n.supervise() // awaited through n.done
-}
-
-// mainLoopTimeout is how long Raft's main loop may be unresponsive before the node shuts down. It is
-// the disk watchdog's timeout, but at least the default, because a busy machine can also delay the main
-// loop.
-func (n *Node) mainLoopTimeout() time.Duration {
-	return max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/transport"
 )
 
 // Nodes that share one configuration, such as the pods of a StatefulSet, set both [Config.Peers] and
@@ -83,7 +82,8 @@ func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
 	for _, addr := range n.joinAddrs() {
 		wg.Go(func() {
 			i, err := n.fetchIdentity(ctx, addr)
-			if err != nil || !hasBootstrapped(i, r) {
+			// A cluster that was restored from a backup of r's cluster counts as the same one.
+			if err != nil || !i.Founded || i.Founders != r.Peers || i.ClusterName != r.ClusterName {
 				return
 			}
 			if i.Known == r.Incarnation {
@@ -95,12 +95,6 @@ func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
 	}
 	wg.Wait()
 	return lost.Load() && !known.Load()
-}
-
-// hasBootstrapped reports whether a node has participated in the cluster that r describes, or in one
-// that was later restored from its backup.
-func hasBootstrapped(i transport.Identity, r datadir.Founding) bool {
-	return i.Founded && i.Founders == r.Peers && i.ClusterName == r.ClusterName
 }
 
 // joinAddrs returns the Raft addresses at which to look for members: Config.Join and, if that is set,

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,9 +54,7 @@ func (c RestoreConfig) Validate() error {
 	} else {
 		errs = append(errs, member.ValidateFounder(c.ID, toMembers(c.Peers)))
 	}
-	if c.LogStore != "" && c.LogStore != WAL && c.LogStore != BoltDB {
-		errs = append(errs, member.Invalid("log-store", string(c.LogStore), string(WAL)+" or "+string(BoltDB)))
-	}
+	errs = append(errs, cmp.Or(c.LogStore, DefaultLogStore).validate("log-store"))
 	if c.Generation > fsm.MaxGeneration {
 		errs = append(errs, member.Invalid("generation", strconv.FormatUint(c.Generation, 10),
 			fmt.Sprintf("at most %d", fsm.MaxGeneration)))

@@ -123,12 +123,8 @@ func beyondLoopback(addr string) bool {
 // probeTLSConfig calls c.GetConfigForClient without a client, and returns nil if that fails. The
 // callback belongs to the embedding program and may panic without a connection, which must not crash
 // the process.
-func probeTLSConfig(c *tls.Config) (current *tls.Config) {
-	defer func() {
-		if recover() != nil {
-			current = nil
-		}
-	}()
+func probeTLSConfig(c *tls.Config) *tls.Config {
+	defer func() { _ = recover() }()
 	current, err := c.GetConfigForClient(&tls.ClientHelloInfo{})
 	if err != nil {
 		return nil

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,11 +82,14 @@ func (n *Node) listen(ctx context.Context, record datadir.Founding) error {
 	if n.grpcLis, err = network.Listen(ctx, n.cfg.GRPCAddr); err != nil {
 		return fmt.Errorf("grpc address: %w", err)
 	}
-	advertise := n.cfg.GRPCAdvertise
-	if advertise == "" && n.cfg.TLS == nil { // with TLS, the certificate may cover only the IP address
-		advertise = namedAddr(n.cfg.GRPCAddr)
+	n.grpcAddr = n.cfg.GRPCAdvertise
+	if n.grpcAddr == "" && n.cfg.TLS == nil { // with TLS, the certificate may cover only the IP address
+		n.grpcAddr = namedAddr(n.cfg.GRPCAddr)
 	}
-	n.grpcAddr = advertisedGRPC(advertise, n.grpcLis.Addr())
+	// A wildcard address is not advertised, because 0.0.0.0 would direct each client to its own machine.
+	if tcp, ok := n.grpcLis.Addr().(*net.TCPAddr); !ok || !tcp.IP.IsUnspecified() {
+		n.grpcAddr = cmp.Or(n.grpcAddr, n.grpcLis.Addr().String())
+	}
 	return nil
 }
 
@@ -106,18 +110,6 @@ func namedAddr(addr string) string {
 		return ""
 	}
 	return addr
-}
-
-// advertisedGRPC returns the address to advertise to clients. It returns "" if none is configured and
-// the node listens on a wildcard address, because 0.0.0.0 would direct each client to its own machine.
-func advertisedGRPC(configured string, bound net.Addr) string {
-	if configured != "" {
-		return configured
-	}
-	if tcp, ok := bound.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
-		return ""
-	}
-	return bound.String()
 }
 
 // startServers starts serving this process, other nodes, clients and identity requests.
@@ -187,10 +179,6 @@ func (n *Node) stopServers() {
 		n.stopHTTPWaits()
 		n.clientServer.Stop(ctx)
 	}
-	if n.peerServer != nil {
-		n.peerServer.Stop(ctx)
-	}
-	if n.discoveryServer != nil {
-		n.discoveryServer.Stop()
-	}
+	n.peerServer.Stop(ctx)
+	n.discoveryServer.Stop()
 }

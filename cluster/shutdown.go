@@ -29,15 +29,6 @@ type lifecycle struct {
 	cause   error      // the first error passed to fail
 }
 
-// shutdownKind is the reason for a shutdown, which determines what it waits for.
-type shutdownKind int
-
-const (
-	byClose      shutdownKind = iota // transfer leadership and finish the calls in flight
-	byKill                           // stop at once, as if the process had crashed
-	byFatalError                     // stop at once after a fatal error
-)
-
 const (
 	// drainTimeout is how long Close waits for calls in flight.
 	drainTimeout = 5 * time.Second
@@ -54,7 +45,7 @@ const (
 // and stops all goroutines. If the disk or anything else hangs, Close returns after at most 30
 // seconds. It is idempotent, and every call returns the errors of the shutdown.
 func (n *Node) Close() error {
-	n.stop(byClose, nil)
+	n.stopOnce.Do(func() { close(n.stopping) })
 	<-n.done
 	return n.closeErr
 }
@@ -63,7 +54,7 @@ func (n *Node) Close() error {
 // connections break, and requests in flight get no response. Everything that was acknowledged is on
 // disk. Kill is for tests and demonstrations.
 func (n *Node) Kill() {
-	n.stop(byKill, nil)
+	n.stopImmediately()
 	<-n.done
 }
 
@@ -94,17 +85,18 @@ func (n *Node) closedError() error {
 
 // fail shuts the node down because of a fatal error, cutting short any graceful shutdown. It does not
 // block, so it can be called from anywhere.
-func (n *Node) fail(err error) { n.stop(byFatalError, err) }
-
-func (n *Node) stop(how shutdownKind, cause error) {
+func (n *Node) fail(cause error) {
 	first := n.setCause(cause)
-	if how != byClose {
-		n.stopNowOnce.Do(func() { close(n.stopNow) })
-	}
-	n.stopOnce.Do(func() { close(n.stopping) })
+	n.stopImmediately()
 	if first { // logged last, so that a slow logger does not delay the shutdown
 		n.log.Error("fatal error, shutting down", "cause", cause)
 	}
+}
+
+// stopImmediately begins a shutdown that waits neither for calls nor for other nodes, or cuts a graceful one short.
+func (n *Node) stopImmediately() {
+	n.stopNowOnce.Do(func() { close(n.stopNow) })
+	n.stopOnce.Do(func() { close(n.stopping) })
 }
 
 // setCause records the first fatal error, and reports whether cause is the first.
@@ -126,14 +118,12 @@ func (n *Node) supervise() {
 	<-n.stopping
 	finished := make(chan error, 1)
 	go func() { finished <- n.shutdown() }()
-	late := time.NewTimer(closeTimeout)
-	defer late.Stop()
 	select {
 	case n.closeErr = <-finished:
 		return
 	case <-n.stopNow:
-	case <-late.C:
-		n.stopNowOnce.Do(func() { close(n.stopNow) })
+	case <-time.After(closeTimeout):
+		n.stopImmediately()
 	}
 	n.abort()
 	select {
@@ -170,7 +160,9 @@ func (n *Node) shutdown() error {
 // releaseAll releases everything that open acquired, even if open failed partway.
 func (n *Node) releaseAll() error {
 	var errs []error
-	n.unregisterMetrics()
+	if n.collector != nil {
+		n.cfg.Metrics.Unregister(n.collector)
+	}
 	if n.raft != nil {
 		if err := n.raft.Stop(n.mux.Close); err != nil {
 			errs = append(errs, fmt.Errorf("raft: %w", err))
@@ -199,6 +191,8 @@ func (n *Node) releaseAll() error {
 	if n.disk != nil {
 		errs = append(errs, n.disk.Close())
 	}
-	n.closeAccess()
+	if n.access != nil { // only now that all servers have stopped
+		n.access.Close()
+	}
 	return errors.Join(errs...)
 }

@@ -48,14 +48,10 @@ func (b backend) Status(ctx context.Context, req transport.StatusRequest) (trans
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
-	var mu sync.Mutex
+	var mu sync.Mutex // guards st.Nodes
 	var wg sync.WaitGroup
 	servers := b.latestMembership().Servers
-	for _, server := range servers {
-		if server.ID == b.serverID() {
-			st.Nodes[0].Voter = server.Suffrage == raft.Voter
-		}
-	}
+	st.Nodes[0].Voter = slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == b.serverID() && s.Suffrage == raft.Voter })
 	for _, server := range servers {
 		if server.ID == b.serverID() {
 			continue
@@ -88,16 +84,9 @@ func (b backend) nodeStatus() transport.NodeStatus {
 	}
 }
 
-// recoveryTimeout is how long a status request waits for a new connection to a node that was unreachable.
+// recoveryTimeout is how long a status request waits for a failed connection to recover, so that a node that has just
+// come back is not reported as unreachable.
 const recoveryTimeout = 100 * time.Millisecond
-
-// awaitRecovery gives a failed connection a moment to recover, so that a node that has just come back is not reported
-// as unreachable.
-func (n *Node) awaitRecovery(ctx context.Context, raftAddr string) {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
-	defer cancel()
-	n.peers.AwaitRecovery(ctx, raftAddr)
-}
 
 // peerStatus requests the status of another node. If the request fails, the state is "unreachable".
 func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.NodeStatus {
@@ -120,7 +109,9 @@ func (n *Node) fetchStatus(ctx context.Context, raftAddr string) (node transport
 	if err != nil {
 		return node, nil, err
 	}
-	n.awaitRecovery(ctx, raftAddr)
+	recovering, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	n.peers.AwaitRecovery(recovering, raftAddr)
+	cancel()
 	m, err := peer.Status(ctx, &semav1.StatusRequest{NodeOnly: true})
 	if err != nil {
 		return node, nil, errors.New(status.Convert(err).Message()) // without gRPC's prefix, because it is shown in a table column

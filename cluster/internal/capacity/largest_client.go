@@ -84,8 +84,7 @@ func (t *Tracker) WatchClients(ctx context.Context) {
 				break
 			}
 			took = time.Since(measuredAt)
-			client := &largestClient{User: users[0], share: int(100 * users[0].Bytes / max(size, 1))}
-			client.share = min(client.share, 100)
+			client := &largestClient{User: users[0], share: min(int(100*users[0].Bytes/max(size, 1)), 100)}
 			client.capped = client.Bytes >= limit/2 && (client.Identity != "" || !client.Client.IsZero())
 			t.largest.Store(client)
 			if client.capped && (previous == nil || !previous.capped) {

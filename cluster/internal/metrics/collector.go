@@ -69,19 +69,14 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.raft(out, now)
 	c.capacity(out, now)
 	out.counter(descLogLost, asynclog.Lost(c.Loggers...))
-	c.access(out, now)
+	access := transport.AccessControlOf(now.Access)
+	out.gauge(descUnchecked, float64(len(access.Less)))
+	out.gauge(descAccessFiles, float64(access.Files))
 	out.certificateValidity("raft", now.PeerTLS)
 	out.certificateValidity("grpc", now.ClientTLS)
 	if now.Leader != nil {
 		c.leader(out, now.Leader.Gauges())
 	}
-}
-
-// access exports the differences between the nodes' access modes.
-func (c *Collector) access(out writer, now Sample) {
-	all := transport.AccessControlOf(now.Access)
-	out.gauge(descUnchecked, float64(len(all.Less)))
-	out.gauge(descAccessFiles, float64(all.Files))
 }
 
 // work exports the effects of this node's log entries.

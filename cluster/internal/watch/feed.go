@@ -45,9 +45,9 @@ type changeFeed struct {
 	lastToken uint64          // the newest fencing token at the last flush
 	early     map[string]bool // names that were reported as held with a token above lastToken
 
-	mu          sync.Mutex    // guards the fields below
-	subscribers []*subscriber // copied on removal, because wakeAll reads it without the lock
-	first       uint64        // the sequence number of the oldest message
+	mu          sync.Mutex   // guards the fields below
+	subscribers []subscriber // copied on removal, because wakeAll reads it without the lock
+	first       uint64       // the sequence number of the oldest message
 	messages    []*changeMessage
 	bytes       int // total size of messages
 }
@@ -95,7 +95,7 @@ func (f *changeFeed) wakeAll() {
 	for some := range slices.Chunk(subscribers, wakeGroupSize) {
 		for _, w := range some {
 			select {
-			case w.wake <- struct{}{}:
+			case w <- struct{}{}:
 			default:
 			}
 		}
@@ -228,7 +228,7 @@ func (f *changeFeed) message(number uint64) *changeMessage {
 }
 
 // add adds a subscriber. It returns false if there are too many.
-func (f *changeFeed) add(w *subscriber) bool {
+func (f *changeFeed) add(w subscriber) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.subscribers) == MaxWatches {
@@ -239,9 +239,9 @@ func (f *changeFeed) add(w *subscriber) bool {
 }
 
 // remove removes a subscriber and returns the number that remain.
-func (f *changeFeed) remove(w *subscriber) int {
+func (f *changeFeed) remove(w subscriber) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.subscribers = slices.DeleteFunc(slices.Clone(f.subscribers), func(other *subscriber) bool { return other == w })
+	f.subscribers = slices.DeleteFunc(slices.Clone(f.subscribers), func(other subscriber) bool { return other == w })
 	return len(f.subscribers)
 }

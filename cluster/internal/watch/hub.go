@@ -35,10 +35,8 @@ func NewHub(machine *fsm.Machine, stopping <-chan struct{}) *Hub {
 	return &Hub{machine: machine, stopping: stopping}
 }
 
-// A subscriber is one call of [Hub.Watch].
-type subscriber struct {
-	wake chan struct{} // signals that there may be new messages
-}
+// A subscriber signals one call of [Hub.Watch] that there may be new messages.
+type subscriber chan struct{}
 
 // Watch sends the current state and then each change, until ctx is done or send fails. It returns
 // [sema.ErrClosed] when the node stops.
@@ -52,7 +50,7 @@ func (h *Hub) Watch(ctx context.Context, req transport.WatchRequest, send func(t
 	err = r.sendState(ctx, false)
 	for err == nil {
 		select {
-		case <-w.wake:
+		case <-w:
 			err = r.sendChanges(ctx)
 		case <-h.stopping:
 			err = sema.ErrClosed
@@ -64,7 +62,7 @@ func (h *Hub) Watch(ctx context.Context, req transport.WatchRequest, send func(t
 }
 
 // join adds a subscriber, and starts the feed if necessary.
-func (h *Hub) join() (*changeFeed, *subscriber, error) {
+func (h *Hub) join() (*changeFeed, subscriber, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -74,7 +72,7 @@ func (h *Hub) join() (*changeFeed, *subscriber, error) {
 		h.feed = newChangeFeed(h.machine)
 		h.running.Go(h.feed.run)
 	}
-	w := &subscriber{wake: make(chan struct{}, 1)}
+	w := make(subscriber, 1)
 	if !h.feed.add(w) {
 		return nil, nil, &sema.FullError{Of: fmt.Sprintf("this node already serves %d watches", MaxWatches),
 			Advice: "watch another node, or share one watch among several consumers"}
@@ -82,7 +80,7 @@ func (h *Hub) join() (*changeFeed, *subscriber, error) {
 	return h.feed, w, nil
 }
 
-func (h *Hub) leave(feed *changeFeed, w *subscriber) {
+func (h *Hub) leave(feed *changeFeed, w subscriber) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if feed.remove(w) == 0 && h.feed == feed {
