@@ -94,7 +94,6 @@ func (b backend) Acquire(ctx context.Context, req transport.AcquireRequest) (sem
 	return info, err
 }
 
-// Wait implements [transport.Backend].
 func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 	call := req.Call(transport.MethodWait)
 	l, err := b.leadingFor(&call)
@@ -104,7 +103,6 @@ func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace
 	return l.Wait(ctx, &call, onPlace)
 }
 
-// Touch implements [transport.Backend].
 func (b backend) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
 	info, _, err := b.call(ctx, &transport.Call{
 		Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
@@ -124,7 +122,6 @@ func (b backend) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 	return l.TouchAll(ctx, req)
 }
 
-// Release implements [transport.Backend].
 func (b backend) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
 	_, released, err = b.call(ctx, &transport.Call{
 		Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
@@ -132,7 +129,6 @@ func (b backend) Release(ctx context.Context, req transport.ReleaseRequest) (rel
 	return released, err
 }
 
-// ForceRelease implements [transport.Backend].
 func (b backend) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
 	if err := req.Validate(); err != nil {
 		return sema.Info{}, err
@@ -144,7 +140,6 @@ func (b backend) ForceRelease(ctx context.Context, req transport.ForceReleaseReq
 	return info, err
 }
 
-// Get implements [transport.Backend].
 func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	if err := req.Validate(); err != nil {
 		return transport.GetResult{}, err

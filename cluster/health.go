@@ -162,7 +162,6 @@ func healthHandler(node func() *Node) http.Handler {
 	return mux
 }
 
-// writeChecks writes the results of checks as an HTTP response.
 func writeChecks(w http.ResponseWriter, checks []check, verbose bool) {
 	problem := failures(checks)
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -26,15 +26,12 @@ type replicatedMachine struct {
 
 var _ raft.ConfigurationStore = replicatedMachine{}
 
-// Apply implements [raft.FSM].
 func (m replicatedMachine) Apply(log *raft.Log) any { return m.node.leaderEnv.Apply(log) }
 
-// StoreConfiguration implements [raft.ConfigurationStore].
 func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration) {
 	m.node.members.set(index, c)
 }
 
-// Restore implements [raft.FSM].
 func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
 	began := time.Now()
 	if err := m.Machine.Restore(snapshot); err != nil {
@@ -54,7 +51,6 @@ func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
 	return nil
 }
 
-// Snapshot implements [raft.FSM].
 func (m replicatedMachine) Snapshot() (raft.FSMSnapshot, error) {
 	snapshot, err := m.Machine.Snapshot()
 	if err != nil {
@@ -76,7 +72,6 @@ type countedSnapshots struct {
 	counters *metrics.Counters
 }
 
-// Create implements [raft.SnapshotStore].
 func (s countedSnapshots) Create(
 	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
@@ -87,7 +82,6 @@ func (s countedSnapshots) Create(
 	return sink, err
 }
 
-// Persist implements [raft.FSMSnapshot].
 func (s meteredSnapshot) Persist(to raft.SnapshotSink) error {
 	began := time.Now()
 	counted := &countedSink{SnapshotSink: to}
@@ -112,7 +106,6 @@ type countedSink struct {
 	bytes int64
 }
 
-// Write implements [io.Writer].
 func (s *countedSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
 	s.bytes += int64(n)

@@ -92,7 +92,6 @@ func (b backend) awaitChange(ctx context.Context, f raft.IndexFuture) (index uin
 // barrierFuture adapts a barrier, which has no index, to [raft.IndexFuture].
 type barrierFuture struct{ raft.Future }
 
-// Index implements [raft.IndexFuture].
 func (barrierFuture) Index() uint64 { return 0 }
 
 // Join implements [transport.Membership].

@@ -140,7 +140,6 @@ const maxUnpolledChecks = 3
 // peerBackend serves other nodes, and records that they can reach this one.
 type peerBackend struct{ backend }
 
-// Status implements [transport.Backend].
 func (b peerBackend) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
 	b.polledByPeer.Store(true)
 	return b.backend.Status(ctx, req)

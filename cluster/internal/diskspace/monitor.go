@@ -247,13 +247,11 @@ func (m *Monitor) Guard(store raft.SnapshotStore) raft.SnapshotStore {
 	return guardedSnapshots{store, m}
 }
 
-// guardedSnapshots is the store that [Monitor.Guard] returns.
 type guardedSnapshots struct {
 	raft.SnapshotStore
 	monitor *Monitor
 }
 
-// Create implements [raft.SnapshotStore].
 func (s guardedSnapshots) Create(
 	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {

@@ -38,7 +38,6 @@ start with "bench/", and the locks are released at the end. --rpc-timeout limits
 the first request, the requests in flight at the end, and that release. Progress
 goes to stderr. Ctrl-C prints the result so far and exits with 1.` + output.DocsLink + "docs/benchmarks.md"
 
-// NewBench returns the bench command.
 func NewBench() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "bench",
@@ -73,7 +72,6 @@ func NewBench() *cobra.Command {
 // maxBenchClients limits the connections of one command.
 const maxBenchClients = 1000
 
-// benchCmd holds the flags of bench.
 type benchCmd struct {
 	conn    *connect.Flags
 	config  load.Config

@@ -54,7 +54,6 @@ func printBench(p output.Printer, r benchJSON) error {
 // formatFloat formats f with as many decimal places as it needs, and without an exponent.
 func formatFloat(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-// progressLine formats a progress report.
 func (b *benchCmd) progressLine(p load.Progress) string {
 	line := fmt.Sprintf("%5.1fs  %.0f cycles/s, %s", p.Elapsed.Seconds(), p.PerSecond, output.Count(int(p.Errors), "error"))
 	if p.Backlog > int64(b.config.Workers) {

@@ -15,7 +15,6 @@ import (
 // logStores are the values of the flags that select a log store.
 var logStores = []string{string(cluster.WAL), string(cluster.BoltDB)}
 
-// NewLogStore returns the log-store command.
 func NewLogStore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log-store",

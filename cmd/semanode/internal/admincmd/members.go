@@ -15,7 +15,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// NewMembers returns the members command.
 func NewMembers() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "members",
@@ -40,7 +39,6 @@ reachable. A node that has just joined becomes a voter once it has caught up.` +
 	return cmd
 }
 
-// NewRemove returns the remove command.
 func NewRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "remove ID",
@@ -69,7 +67,6 @@ a quorum, because it would become unavailable. --force skips this check.` + outp
 	return cmd
 }
 
-// NewTransferLeadership returns the transfer-leadership command.
 func NewTransferLeadership() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "transfer-leadership [ID]",

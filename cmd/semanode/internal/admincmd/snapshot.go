@@ -17,7 +17,6 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// NewSnapshot returns the snapshot command.
 func NewSnapshot() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "snapshot",

@@ -58,7 +58,6 @@ both.` + output.DocsLink + "docs/backup.md",
 	return cmd
 }
 
-// saveCmd holds the flags of snapshot save.
 type saveCmd struct {
 	conn         *connect.Flags
 	force, stale bool
@@ -120,7 +119,6 @@ func (s *saveCmd) fromDirectory(cmd *cobra.Command, to io.Writer) error {
 
 type writerFunc func([]byte) (int, error)
 
-// Write implements [io.Writer].
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // writeVerified calls write, and verifies the backup while it is being written.

@@ -19,7 +19,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// NewStatus returns the status command.
 func NewStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "status",
@@ -57,7 +56,6 @@ $SEMANODE_ENDPOINTS, so that no other node can respond instead.` + output.DocsLi
 	return cmd
 }
 
-// statusCmd holds the flags of status.
 type statusCmd struct {
 	*connect.Flags
 	dataDir string

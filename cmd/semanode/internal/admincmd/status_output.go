@@ -12,7 +12,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// printStatus prints the status of the cluster, one node per row.
 func printStatus(p output.Printer, st transport.ClusterStatus) error {
 	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
 	if p.JSON {
@@ -51,7 +50,6 @@ func percent(used, limit uint64) string {
 	return fmt.Sprintf("%.0f%%", 100*float64(used)/float64(limit))
 }
 
-// freeDisk formats a node's free disk space.
 func freeDisk(r transport.Room) string {
 	switch {
 	case r.DiskNeeded == 0:

@@ -25,7 +25,6 @@ import (
 	"github.com/semanode/sema/internal/webui"
 )
 
-// NewUI returns the ui command.
 func NewUI() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "ui",

@@ -29,7 +29,6 @@ func newUIAuth(next http.Handler) *uiAuth {
 	return &uiAuth{next: next, secret: rand.Text(), code: uiCodePrefix + rand.Text()}
 }
 
-// ServeHTTP implements [http.Handler].
 func (d *uiAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	presented := r.Header.Get("Sema-Secret")
 	switch {

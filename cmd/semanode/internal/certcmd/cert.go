@@ -26,7 +26,6 @@ const (
 	oneYear  = 365 * 24 * time.Hour
 )
 
-// NewCert returns the cert command.
 func NewCert() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "cert",

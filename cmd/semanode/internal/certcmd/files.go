@@ -98,7 +98,6 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	return false, nil
 }
 
-// print prints the paths of a certificate and its key.
 func (f *certFlags) print(cmd *cobra.Command, name string) error {
 	cert, key := f.paths(name)
 	return printPaths(cmd, cert, key)
@@ -157,7 +156,6 @@ func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error 
 	return f.print(cmd, name)
 }
 
-// writeAtomic replaces a file atomically.
 func writeAtomic(path string, data []byte, mode fs.FileMode) (err error) {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to // replace the file, not the link to it

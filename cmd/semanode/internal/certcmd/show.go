@@ -61,7 +61,6 @@ func readCertificates(path string) (certs []*x509.Certificate, err error) {
 	return certs, nil
 }
 
-// certJSON is the JSON form of a certificate.
 type certJSON struct {
 	Subject     string    `json:"subject"`
 	Issuer      string    `json:"issuer"`

@@ -14,7 +14,6 @@ import (
 	"github.com/semanode/sema/internal/text/shellquote"
 )
 
-// NewToken returns the token command.
 func NewToken() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "token",

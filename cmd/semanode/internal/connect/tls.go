@@ -45,5 +45,4 @@ type Conn struct {
 	files func() error
 }
 
-// Close implements [io.Closer].
 func (c *Conn) Close() error { return errors.Join(c.Client.Close(), c.files()) }

@@ -37,7 +37,6 @@ lock at once, even with --at-least.
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
 enclosing "semanode lock", 1 failure, 2 usage error.` + output.DocsLink + "docs/cli.md"
 
-// NewAcquire returns the acquire command.
 func NewAcquire() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "acquire NAME",
@@ -77,7 +76,6 @@ func NewAcquire() *cobra.Command {
 	return cmd
 }
 
-// acquireCmd holds the flags of acquire.
 type acquireCmd struct {
 	conn      *connect.Flags
 	owner     string

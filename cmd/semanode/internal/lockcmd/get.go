@@ -15,7 +15,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// NewGet returns the get command.
 func NewGet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "get NAME",

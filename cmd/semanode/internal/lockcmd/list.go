@@ -15,7 +15,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// NewList returns the list command.
 func NewList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "list [PREFIX]",

@@ -59,7 +59,6 @@ Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
   2      usage error
   1      any other failure` + output.DocsLink + "docs/cli.md"
 
-// NewLock returns the lock command.
 func NewLock() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "lock NAME [flags] [--] CMD ARGS...",
@@ -99,7 +98,6 @@ func NewLock() *cobra.Command {
 	return cmd
 }
 
-// lockCmd holds the flags and arguments of lock.
 type lockCmd struct {
 	name        string
 	owner       string
@@ -180,7 +178,6 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 	return nil
 }
 
-// environment returns the environment of the command.
 func (l *lockCmd) environment(hold sema.Info) []string {
 	// A shared lock has no slots, and must not inherit those of an enclosing lock.
 	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool {

@@ -41,7 +41,7 @@ func (l *lockCmd) reportProgress() (notify func(sema.Place), stop func()) {
 	}
 }
 
-// watchListeners reports once if nothing listens at the endpoints, while lock keeps trying. Call stop
+// watchListeners reports once if nothing listens at the endpoints, while lock keeps trying. Call stopProbe
 // when the cluster has responded.
 func (l *lockCmd) watchListeners(ctx context.Context, r *connect.Flags) (stopProbe func()) {
 	ctx, cancel := context.WithCancel(ctx)

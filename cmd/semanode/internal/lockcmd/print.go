@@ -37,7 +37,6 @@ type infoJSON struct {
 	PermitLimit  int `json:"permitLimit,omitempty"`
 }
 
-// holderJSON is the JSON form of one holder.
 type holderJSON struct {
 	Owner   string `json:"owner"`
 	Token   string `json:"token"`
@@ -51,7 +50,6 @@ type holderJSON struct {
 	UpdatedAt time.Time `json:"updatedAt"`
 }
 
-// waiterJSON is the JSON form of a waiter.
 type waiterJSON struct {
 	Position int       `json:"position"`
 	Owner    string    `json:"owner"`
@@ -141,7 +139,6 @@ func (s description) toJSON() infoJSON {
 	return out
 }
 
-// printInfo prints the result of an operation on one lock.
 func printInfo(p output.Printer, info sema.Info) error {
 	return printDescription(p, description{info: info})
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// NewRelease returns the release command.
 func NewRelease() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "release {NAME {--token N | --force} | --force --prefix P}",

@@ -13,7 +13,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// NewTouch returns the touch command.
 func NewTouch() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "touch NAME --token N",

@@ -40,7 +40,6 @@ is over, and every holder has released the lock or expired. It exits with 3 if
 the lock is still held after --wait. It does not acquire the lock, so another
 client may acquire it at any time.` + output.DocsLink + "docs/cli.md"
 
-// NewWatch returns the watch command.
 func NewWatch() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "watch [PREFIX]",

@@ -12,7 +12,6 @@ import (
 // a terminal, and must not delay a process that has to stop a command before its lock expires.
 type Notifier struct{ w *asynclog.Writer }
 
-// NewNotifier returns a Notifier that writes to w.
 func NewNotifier(w io.Writer) Notifier { return Notifier{asynclog.NewWriter(w)} }
 
 // Println queues a line. It never blocks.

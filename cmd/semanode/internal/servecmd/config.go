@@ -12,7 +12,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// NewConfig returns the config command.
 func NewConfig() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "config",

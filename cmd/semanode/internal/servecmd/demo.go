@@ -20,7 +20,6 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// NewDemo returns the demo command.
 func NewDemo() *cobra.Command {
 	var d demo
 	cmd := &cobra.Command{
@@ -72,7 +71,6 @@ const (
 	maxSection = 10 * time.Millisecond
 )
 
-// demo holds the flags and state of the demo command.
 type demo struct {
 	duration       time.Duration
 	workers, nodes int

@@ -20,7 +20,6 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// NewDev returns the dev command.
 func NewDev(name string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "dev",
@@ -65,7 +64,6 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	return cmd
 }
 
-// dev holds the flags and environment of the dev command.
 type dev struct {
 	nodes   int    // 0 means as many as dataDir has, or the default
 	dataDir string // empty means a temporary directory

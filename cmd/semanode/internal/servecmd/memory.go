@@ -26,7 +26,6 @@ var sizeUnits = []struct {
 
 var errSize = errors.New("want a size, such as 400MB or 2GiB")
 
-// Set implements [pflag.Value].
 func (s *size) Set(value string) error {
 	for _, unit := range sizeUnits {
 		number, ok := strings.CutSuffix(value, unit.name)
@@ -58,7 +57,6 @@ func (s *size) String() string {
 	return strconv.FormatUint(best, 10) + unit
 }
 
-// Type implements [pflag.Value].
 func (*size) Type() string { return "size" }
 
 // memoryPeriod is how often the cgroup limit is read.

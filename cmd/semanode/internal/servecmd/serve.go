@@ -60,7 +60,6 @@ const pageLocal = "local"
 // regardless.
 const exitTimeout = 10 * time.Second
 
-// serveFlags are the flags of serve.
 type serveFlags struct {
 	cfg         cluster.Config
 	peers, join string
@@ -73,7 +72,6 @@ type serveFlags struct {
 	log         *logFlags
 }
 
-// NewServe returns the serve command.
 func NewServe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "serve --id ID --data-dir DIR --raft-addr HOST:PORT --grpc-addr HOST:PORT --peers LIST",
@@ -205,7 +203,6 @@ func checkFileLimit(cfg cluster.Config) {
 	}
 }
 
-// splitList splits a comma-separated list.
 func splitList(list string) (addrs []string) {
 	if list == "" {
 		return nil

@@ -9,7 +9,6 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// settingJSON is the JSON form of a setting.
 type settingJSON struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`

@@ -8,7 +8,6 @@ import (
 	"github.com/semanode/sema"
 )
 
-// ValidateProcessors validates --processors.
 func ValidateProcessors(n int) error {
 	if n < 0 {
 		return Invalid("processors", n, "0 or more")

@@ -60,7 +60,6 @@ func (b Info) Source() string {
 	return b.Commit
 }
 
-// NewCommand returns the version command.
 func NewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
