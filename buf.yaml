@@ -4,7 +4,7 @@ modules:
 lint:
   use: [STANDARD]
   except:
-    # The service is Sema and its statuses are the contract's own words.
+    # The service name (Sema) and the unprefixed status names are part of the released API.
     - SERVICE_SUFFIX
     - ENUM_VALUE_PREFIX
 breaking:

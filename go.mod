@@ -5,32 +5,32 @@ go 1.25.0
 
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0 // semanode bench and bench/: latencies in bounded memory
-	github.com/KimMachineGun/automemlimit v1.0.2 // how much memory the control group allows, v1, v2 and nested; requires nothing but pbnjay/memory
-	github.com/anishathalye/porcupine v1.3.1 // testcluster/history, which the tests of users import: draws what is not linearizable; tests hold the verdict against its own
-	github.com/go-logr/logr v1.4.4 // what OpenTelemetry logs with: without a logger of ours it would write to stderr, with the values of variables
-	github.com/hashicorp/go-hclog v1.6.3 // the logger that raft speaks to
+	github.com/KimMachineGun/automemlimit v1.0.2 // reads the cgroup memory limit (v1, v2 and nested); depends only on pbnjay/memory
+	github.com/anishathalye/porcupine v1.3.1 // testcluster/history, which users' tests import: visualizes non-linearizable histories; our tests cross-check against its checker
+	github.com/go-logr/logr v1.4.4 // OpenTelemetry's logger interface; its default logger would write the values of environment variables to stderr
+	github.com/hashicorp/go-hclog v1.6.3 // raft's logger interface
 	github.com/hashicorp/raft v1.8.0 // consensus
 	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // log and votes on disk; not v2.3.1, which needs a package that go-metrics v0.7.0 (raft v1.8.0) dropped
-	github.com/hashicorp/raft-wal v0.4.1 // log on disk in segments; not v0.4.2, which needs the same package as raft-boltdb v2.3.1; not v0.4.0, which loses its place when a follower's log is cut
-	github.com/prometheus/client_golang v1.24.1 // metrics, in the format that monitoring reads; newest that works with Go 1.25
-	github.com/prometheus/client_model v0.6.3 // tests: what a registry gathers
+	github.com/hashicorp/raft-wal v0.4.1 // segmented log on disk; not v0.4.2, which needs the same package as raft-boltdb v2.3.1; not v0.4.0, which mishandles the truncation of a follower's log
+	github.com/prometheus/client_golang v1.24.1 // Prometheus metrics; newest that works with Go 1.25
+	github.com/prometheus/client_model v0.6.3 // tests: the types of gathered metrics
 	github.com/spf13/cobra v1.10.2 // command line of semanode
-	github.com/spf13/pflag v1.1.0 // under cobra: variables, config files and docs go by its flags
-	github.com/tidwall/btree v1.8.2 // ordered map that copies on write: lists in pages, snapshots beside writes
-	go.etcd.io/bbolt v1.5.0 // under raft-boltdb, raised above what it asks for; newest that works with Go 1.25
-	go.opentelemetry.io/contrib/exporters/autoexport v0.71.0 // semanode serve: sends spans as the variables say; newest that works with Go 1.25
-	go.opentelemetry.io/otel v1.46.0 // tracing: attributes, and how a trace travels; newest that works with Go 1.25
-	go.opentelemetry.io/otel/sdk v1.46.0 // semanode serve: makes spans; as otel
-	go.opentelemetry.io/otel/trace v1.46.0 // tracing: what spans are; as otel
-	go.uber.org/goleak v1.3.0 // tests: no goroutine is left behind
-	go.yaml.in/yaml/v3 v3.0.6 // config and access files; cobra requires the module anyway, and it requires no other
-	golang.org/x/net v0.58.0 // the wire: finds the frames of HTTP/2 in a stream; tests: bad HTTP/2, and what every net.Conn must do (nettest); newest that works with Go 1.25
-	golang.org/x/sys v0.47.0 // process groups and terminals, fdatasync, and what else the standard library does not ask the system for; newest that works with Go 1.25
-	golang.org/x/term v0.45.0 // how wide the terminal is; newest that works with Go 1.25
-	golang.org/x/text v0.41.0 // how wide letters are, in tables; files in UTF-16; newest that works with Go 1.25
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20260825221802-da73d73af1c5 // the wire: the status of a call, with its details; the newest needs Go 1.26
-	google.golang.org/grpc v1.84.0 // the wire; newest that works with Go 1.25
-	google.golang.org/protobuf v1.36.12 // the wire and the log
+	github.com/spf13/pflag v1.1.0 // cobra's flags, from which environment variables, config files and docs are derived
+	github.com/tidwall/btree v1.8.2 // copy-on-write ordered map, for paginated lists and for snapshots that do not block writes
+	go.etcd.io/bbolt v1.5.0 // used by raft-boltdb, which requires an older version; newest that works with Go 1.25
+	go.opentelemetry.io/contrib/exporters/autoexport v0.71.0 // semanode serve: configures the span exporter from environment variables; newest that works with Go 1.25
+	go.opentelemetry.io/otel v1.46.0 // tracing: attributes and context propagation; newest that works with Go 1.25
+	go.opentelemetry.io/otel/sdk v1.46.0 // semanode serve: records spans; same version as otel
+	go.opentelemetry.io/otel/trace v1.46.0 // tracing: the span API; same version as otel
+	go.uber.org/goleak v1.3.0 // tests: detects goroutine leaks
+	go.yaml.in/yaml/v3 v3.0.6 // config and access files; cobra already requires it, and it has no dependencies
+	golang.org/x/net v0.58.0 // HTTP/2 frame parsing; tests: malformed HTTP/2 and net.Conn conformance (nettest); newest that works with Go 1.25
+	golang.org/x/sys v0.47.0 // process groups, terminals, fdatasync and other system calls that the standard library lacks; newest that works with Go 1.25
+	golang.org/x/term v0.45.0 // terminal width; newest that works with Go 1.25
+	golang.org/x/text v0.41.0 // character widths in tables, and UTF-16 files; newest that works with Go 1.25
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260825221802-da73d73af1c5 // gRPC status details; the newest needs Go 1.26
+	google.golang.org/grpc v1.84.0 // the wire protocol; newest that works with Go 1.25
+	google.golang.org/protobuf v1.36.12 // encoding of the wire protocol and the log
 	pgregory.net/rapid v1.3.0 // tests: random command sequences
 )
 

@@ -1,13 +1,13 @@
-// Tools of this repository, in a module of their own so that embedders do not
+// Development tools. They are a separate module so that programs that embed Sema do not
 // inherit their dependencies. Run one with: go tool -modfile=tools/go.mod NAME
 module github.com/semanode/sema/tools
 
-// Newer ones of buf need Go 1.26.7.
+// Newer versions of buf need Go 1.26.7.
 go 1.26.0
 
 tool (
 	github.com/bufbuild/buf/cmd/buf
-	github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen // a client from openapi.json, to test that document
+	github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen // generates a client from openapi.json, to test that document
 	golang.org/x/vuln/cmd/govulncheck
 	google.golang.org/grpc/cmd/protoc-gen-go-grpc
 	google.golang.org/protobuf/cmd/protoc-gen-go
@@ -15,7 +15,7 @@ tool (
 )
 
 require (
-	github.com/oapi-codegen/runtime v1.10.0 // what that client calls
+	github.com/oapi-codegen/runtime v1.10.0 // used by the generated client
 	golang.org/x/exp v0.0.0-20260709172345-9ea1abe57597 // compat/apidiff.go
 	golang.org/x/tools v0.54.0 // compat/apidiff.go, compat/typecheck.go
 )
