@@ -97,7 +97,7 @@ func TestRetriedUnlockReportsLapsedLease(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		lapsed bool
-		calls  int // of Unlock; 1 means that the client retries by itself
+		calls  int // number of Unlock calls; 1 means that the client retries automatically
 		want   error
 	}{
 		{"valid lease, one call", false, 1, nil},

@@ -215,7 +215,7 @@ func TestStreamTimeoutIsPerCall(t *testing.T) {
 	})
 }
 
-// A call that is too large or cannot be encoded fails by itself. It must not affect the other calls in
+// A call that is too large or cannot be encoded fails individually. It must not affect the other calls in
 // the message.
 func TestStreamRejectsUnencodableCalls(t *testing.T) {
 	virtual(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// recordingListener passes on the connections that it has accepted, so that the test can close them.
+// recordingListener records the connections that it accepts, so that the test can close them.
 type recordingListener struct {
 	net.Listener
 	conns chan net.Conn

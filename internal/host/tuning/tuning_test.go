@@ -45,7 +45,7 @@ func TestProcessors(t *testing.T) {
 	}
 }
 
-// A node with a large heap uses all processors, until the heap is small again.
+// A node with a large heap uses all CPUs until the heap is small again.
 func TestProcessorsByHeap(t *testing.T) { synctest.Test(t, testProcessorsByHeap) }
 
 func testProcessorsByHeap(t *testing.T) {

@@ -45,7 +45,7 @@ func TestUIBackendDoesNotGuessTheOutcomeOfARelease(t *testing.T) {
 	}
 }
 
-// Nothing is opened where nobody would see it.
+// No browser is opened without a desktop, for example over SSH.
 func TestBrowserOpenerRequiresDesktop(t *testing.T) {
 	for _, tc := range []struct{ system, variable, want string }{
 		{"linux", "", ""},

@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Only what cannot hold beside a hold has to wait for it.
+// A request has to wait for the enclosing locks only if it cannot be held concurrently with them.
 func TestCompatibleAppliesSmallestPermitLimit(t *testing.T) {
 	t.Parallel()
 	four, reader := sema.Terms{Permits: 4}, sema.Terms{Shared: true}
