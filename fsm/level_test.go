@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"reflect"
 	"testing"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
@@ -87,5 +89,51 @@ func TestTooNewIsDistinctFromCorrupt(t *testing.T) {
 	}
 	if err := fsm.CheckSnapshot(bytes.NewReader(sealedWithHeader("SEMASNAP\x00\x00\x00\x00", records))); !errors.Is(err, fsm.ErrMalformed) || errors.Is(err, fsm.ErrTooNew) {
 		t.Errorf("version 0: %v", err)
+	}
+}
+
+// A field without a feature level would be proposed while older members, which stop at it, are still in
+// the cluster. A new field fails this test until it has a row here and a case in Command.Level.
+func TestEveryFieldHasAFeatureLevel(t *testing.T) {
+	t.Parallel()
+	want := map[string]int{
+		"Kind": fsm.LevelBase, "Name": fsm.LevelBase, "Owner": fsm.LevelBase, "Timeout": fsm.LevelBase, "Token": fsm.LevelBase,
+		"Deadline": fsm.LevelBase, "Attempt": fsm.LevelBase, "Wait": fsm.LevelBase,
+		"Account": fsm.LevelAccounts,
+		"Terms":   fsm.LevelTerms, "Permits": fsm.LevelTerms, "Weight": fsm.LevelTerms, "Shared": fsm.LevelTerms, "AtLeast": fsm.LevelTerms,
+		"MinLevel": fsm.LevelFences,
+	}
+	var c fsm.Command
+	var terms sema.Terms
+	for _, target := range []any{&c, &terms} {
+		fields := reflect.ValueOf(target).Elem()
+		for i := range fields.NumField() {
+			c, terms = fsm.Command{Kind: fsm.Acquire}, sema.Terms{}
+			setNonZero(fields.Field(i))
+			if terms != (sema.Terms{}) {
+				c.Terms = &terms
+			}
+			if name := fields.Type().Field(i).Name; c.Level() != want[name] {
+				t.Errorf("a command with %s has level %d, want %d", name, c.Level(), want[name])
+			}
+		}
+	}
+}
+
+// setNonZero gives a field a value that is valid for MinLevel and is not the zero value.
+func setNonZero(v reflect.Value) {
+	switch {
+	case v.CanInt():
+		v.SetInt(fsm.LevelFences)
+	case v.CanUint():
+		v.SetUint(fsm.LevelFences)
+	case v.Kind() == reflect.Bool:
+		v.SetBool(true)
+	case v.Kind() == reflect.String:
+		v.SetString("x")
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+	case v.Kind() == reflect.Struct:
+		setNonZero(v.Field(v.NumField() - 1))
 	}
 }

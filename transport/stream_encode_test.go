@@ -196,6 +196,20 @@ func drawTerms(t *rapid.T) sema.Terms {
 		AtLeast: time.Duration(rapid.Int64().Draw(t, "at least"))}
 }
 
+// The encoding tests compare only the fields that drawTerms sets.
+func TestDrawTermsSetsEveryField(t *testing.T) {
+	fields := reflect.TypeFor[sema.Terms]()
+	for i := range fields.NumField() {
+		set := false
+		for seed := 0; seed < 50 && !set; seed++ {
+			set = !reflect.ValueOf(rapid.Custom(drawTerms).Example(seed)).Field(i).IsZero()
+		}
+		if !set {
+			t.Errorf("drawTerms does not set %s", fields.Field(i).Name)
+		}
+	}
+}
+
 func drawInfo(t *rapid.T) sema.Info {
 	info := sema.Info{
 		Status: sema.Status(rapid.Byte().Draw(t, "status")), Name: drawText(t, "info.name"), Owner: drawText(t, "info.owner"),
