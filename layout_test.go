@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Test support is not linked into programs. Examples and the conformance suite are tests themselves.
@@ -32,6 +34,7 @@ func TestProductCodeDoesNotImportTestutil(t *testing.T) {
 // "go test -run" succeeds if no test matches, so a renamed test would silently drop out of a CI step
 // or a documented command.
 func TestNamedTestsExist(t *testing.T) {
+	testutil.Slow(t)
 	declaration := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	var declared []string
 	walk(t, func(path string) {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The programs in the README and the docs are copies of files that the compiler checks.
@@ -39,6 +41,7 @@ var (
 
 // Every relative link points to an existing file and heading.
 func TestLinks(t *testing.T) {
+	testutil.Slow(t)
 	for _, page := range documentation(t) {
 		for _, l := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
 			path, id := page, l[2]

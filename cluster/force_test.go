@@ -143,6 +143,7 @@ func TestForceReleaseAllSurvivesLeaderChange(t *testing.T) {
 // If the caller may force only some of the names, nothing is released and the error lists the permitted
 // prefixes. The audit log records the caller, the prefix and the number of locks.
 func TestForceReleaseAllRequiresPermission(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		operator := access.NewToken()
 		file := writeAccessFile(t, `

@@ -338,6 +338,7 @@ func TestLeaderMetricsFollowLeadership(t *testing.T) {
 }
 
 func TestSnapshotsAreCountedAndLogged(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
 			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16

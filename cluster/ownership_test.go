@@ -156,6 +156,7 @@ func TestOtherIdentityCannotCancelWait(t *testing.T) {
 // Tokens are predictable. Another identity must not be able to release a lock by sending its token in
 // advance, even in the entry that grants it.
 func TestGuessedTokenCannotRelease(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
 		b := h.leader().Backend()

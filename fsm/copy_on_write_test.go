@@ -15,6 +15,7 @@ import (
 
 // Overlapping captures each keep their own state, even if they are written and released out of order.
 func TestOverlappingCapturesAreIndependent(t *testing.T) {
+	testutil.Slow(t)
 	m, _ := withHolds(t, 1000)
 	changes := &changes{tb: t, m: m}
 	var open []raft.FSMSnapshot

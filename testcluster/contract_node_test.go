@@ -9,6 +9,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/transport"
 )
@@ -78,6 +79,7 @@ func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, no
 
 // The fake node that this module's other tests use also conforms to the contract.
 func TestContractOfASession(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // accessRules is a valid access file that matches no client of these tests.
@@ -15,6 +16,7 @@ const accessRules = "identities:\n  - {name: a, certificate: {cn: [a]}}\nrules:\
 // config check warns about insecure settings that serve accepts, and suggests a fix. The warnings do
 // not change the exit code or the last line, which scripts use.
 func TestConfigCheckWarnsAboutInsecureSettings(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }

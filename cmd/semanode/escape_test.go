@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -110,6 +111,7 @@ func (*hiddenStatus) Status(context.Context, transport.StatusRequest) (transport
 }
 
 func TestStatusEscapesInvisibleCharacters(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	endpoint, _ := serveBackend(t, "127.0.0.1:0", new(hiddenStatus))
 	for _, format := range []string{"text", "json"} {

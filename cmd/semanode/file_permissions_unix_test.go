@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // writeMode writes a file with this mode, regardless of the umask.
@@ -24,6 +25,7 @@ func writeMode(t testing.TB, text string, mode fs.FileMode) string {
 
 // Nodes report exposed files together with the other warnings about settings.
 func TestConfigCheckWarnsAboutExposedFiles(t *testing.T) {
+	testutil.Slow(t)
 	file := writeMode(t, "identities: [{name: a, certificate: {cn: [a]}}]\nrules: []\n", 0o666)
 	args := []string{"config", "check", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2",
 		"--peers", "n1=127.0.0.1:1", "--access-file", file}

@@ -4,10 +4,13 @@ import (
 	"bufio"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // On a terminal, the command prompts for confirmation and releases nothing unless the reply is yes.
 func TestReleasePrefixPromptsOnTerminal(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	n, endpoint := serveMany(t)
 	for _, tc := range []struct {

@@ -53,6 +53,7 @@ func serveMany(t *testing.T) (n *manyLocks, endpoint string) {
 
 // Without a terminal, --yes is required. Otherwise the command only prints the number of locks.
 func TestReleasePrefixRequiresYesWithoutTerminal(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	n, endpoint := serveMany(t)
 	release := func(more ...string) result {

@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // checkedSettings runs "config check" and returns its settings by key.
@@ -138,6 +139,7 @@ func TestInvalidVariablesAreNamed(t *testing.T) {
 
 // If variables meant for clients break a valid node configuration, the error names them.
 func TestServeErrorsNameClientVariables(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }

@@ -6,10 +6,12 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Commands and flags from similar tools, and common misspellings, result in a suggestion.
 func TestUnknownCommandsAndFlagsGetSuggestions(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for line, want := range map[string]string{
 		"ls":               "Did you mean this? list;",

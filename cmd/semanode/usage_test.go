@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A usage error is reported in one line with exit code 2, before anything is sent or created.
 func TestUsageErrors(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	long := strings.Repeat("x", 513)
 	serve := []string{"serve", "--id", "n1", "--data-dir", t.TempDir() + "/never-made", "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--log-level", "warn"}
