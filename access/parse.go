@@ -197,7 +197,6 @@ func (p *parser) texts(n *yaml.Node, path string, limit int, to *[]string) {
 	})
 }
 
-// number reads a limit.
 func (p *parser) number(to *uint32) func(*yaml.Node, string) {
 	return func(n *yaml.Node, path string) {
 		v, err := strconv.ParseUint(n.Value, 10, 32)

@@ -195,7 +195,6 @@ func (p *Policy) ByName(name string) *Identity { return p.identities[name] }
 
 func unauthenticated(why string) error { return fmt.Errorf("%w: %s", sema.ErrUnauthenticated, why) }
 
-// tooManyRequests returns the error for a request that exceeds the rate limit.
 func tooManyRequests(id *Identity, wait time.Duration) error {
 	return &sema.LimitError{Of: "requests per second for identity " + id.name, Most: uint64(id.limits.Requests),
 		RetryAfter: wait.Round(time.Millisecond)}

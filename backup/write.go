@@ -58,7 +58,6 @@ func Write(to io.Writer, h Header, state func(io.Writer) error) error {
 // frameWriter splits its input into frames.
 type frameWriter struct{ to io.Writer }
 
-// Write implements [io.Writer].
 func (w frameWriter) Write(p []byte) (int, error) {
 	done := 0
 	for part := range slices.Chunk(p, frameBytes) {

@@ -115,7 +115,6 @@ func parseList[T any](name, list string, parse func(string) (T, error)) (values 
 	return values, nil
 }
 
-// splitList splits a list at its commas.
 func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }

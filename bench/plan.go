@@ -110,7 +110,6 @@ func (b *bench) find(ctx context.Context) error {
 	return nil
 }
 
-// addPeer adds the description of a peer to the report.
 func (b *bench) addPeer(p peer.Peer, about peer.About) availablePeer {
 	f := availablePeer{p, report.About(about)}
 	b.logf("%s %s: %s", about.Name, about.Version, about.Settings)
@@ -149,7 +148,6 @@ func (b *bench) needs(c workload.Case, column string) bool {
 	return len(b.cases) > 0 || slices.ContainsFunc(b.sections, func(s string) bool { return b.data.Settings.Shows(s, c, column) })
 }
 
-// logf reports progress.
 func (b *bench) logf(format string, args ...any) {
 	fmt.Fprintf(b.log, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }

@@ -30,7 +30,6 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// perProcess returns the result of get for each process.
 func perProcess[T any](pids []int, get func(pid int) (T, error)) (values []T, err error) {
 	for _, pid := range pids {
 		v, err := get(pid)

@@ -60,7 +60,6 @@ func (c *Client) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	return fmt.Errorf("backup incomplete after %d bytes: discard it and try again: %w", permanent.wrote, cause)
 }
 
-// saveFrom receives the backup from one node.
 func saveFrom(ctx context.Context, n *node, req transport.SaveRequest, w *countingWriter, life context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -208,7 +208,6 @@ func (ns *nodes) pickFollower(tried []*node) (n *node, newRound bool, err error)
 	return ns.pick(tried)
 }
 
-// markHealthy records that n has responded.
 func (ns *nodes) markHealthy(n *node) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()

@@ -113,7 +113,6 @@ func (c *tokenCredentials) option(addr string) grpc.DialOption {
 	return grpc.WithPerRPCCredentials(&tokenCredentials{source: c.source, insecure: c.insecure || local})
 }
 
-// GetRequestMetadata implements [credentials.PerRPCCredentials].
 func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	info, ok := credentials.RequestInfoFromContext(ctx)
 	if !c.insecure && (!ok || credentials.CheckSecurityLevel(info.AuthInfo, credentials.PrivacyAndIntegrity) != nil) {

@@ -23,7 +23,6 @@ func (c *caller) startSpan(ctx context.Context, fullMethod string) (context.Cont
 	return ctx, span
 }
 
-// traceFailedTry adds a failed try to the call's span.
 func traceFailedTry(ctx context.Context, n *node, err error) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.AddEvent("try failed", trace.WithAttributes(attribute.String("endpoint", n.addr), attribute.String("error", err.Error())))

@@ -127,7 +127,6 @@ func (n *Node) bypassesAccess(access string) bool {
 	return n.access != nil && n.access.Policy().Required() && (access == transport.AccessOpen || access == transport.AccessCertificate)
 }
 
-// logAccess logs changes in the members' access modes.
 func (n *Node) logAccess() {
 	known := n.memberAccess()
 	n.accessByMember.mu.Lock()

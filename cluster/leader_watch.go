@@ -118,7 +118,6 @@ func (n *Node) watchLeader(ctx context.Context) {
 	}
 }
 
-// logLeader logs and counts a change of leader.
 func (n *Node) logLeader(before, now sema.Leader) {
 	if now.ID == before.ID || now.ID == "" {
 		return

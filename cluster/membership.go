@@ -366,7 +366,6 @@ func (n *Node) latestMembership() raft.Configuration {
 	return n.raft.GetConfiguration().Configuration()
 }
 
-// otherMembers returns the latest membership without this node.
 func (n *Node) otherMembers() []raft.Server {
 	return slices.DeleteFunc(slices.Clone(n.latestMembership().Servers), func(s raft.Server) bool { return s.ID == n.serverID() })
 }

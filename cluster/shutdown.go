@@ -75,7 +75,6 @@ func (n *Node) Err() error {
 	}
 }
 
-// closedError returns the error for calls on a stopped node.
 func (n *Node) closedError() error {
 	if err := n.Err(); err != nil {
 		return fmt.Errorf("%w: %w", sema.ErrClosed, err)

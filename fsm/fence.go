@@ -58,7 +58,6 @@ func (f *fences) next(level, token uint64, holders int) (id uint64, fence string
 	return id, f.full
 }
 
-// formatFence returns the fence that consists of first and the lower IDs.
 func formatFence(first uint64, lower []fenceID) string {
 	if len(lower) == 0 {
 		return strconv.FormatUint(first, 10)

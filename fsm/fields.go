@@ -181,7 +181,6 @@ func (f *fieldReader) message(decode func([]byte) error) {
 	f.err = decode(f.data)
 }
 
-// appendClient appends a client ID, unless it is zero.
 func appendClient(dst []byte, num protowire.Number, id sema.ClientID) []byte {
 	if id.IsZero() {
 		return dst

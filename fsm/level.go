@@ -59,7 +59,6 @@ func (m *Machine) Level() int {
 	return max(LevelBase, int(m.state.level))
 }
 
-// checkLevel returns an error if a command is above maxLevel.
 func checkLevel(maxLevel int, commands []Command) error {
 	for i := range commands {
 		if level := commands[i].Level(); level > maxLevel {

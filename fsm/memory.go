@@ -77,7 +77,6 @@ func textBytes(s string) uint64 {
 	return (n + 31) &^ 31
 }
 
-// size returns the memory of a client's record.
 func (c *client) size() uint64 {
 	if len(c.outcomes) == 0 {
 		return clientBytes
@@ -85,7 +84,6 @@ func (c *client) size() uint64 {
 	return clientBytes + outcomeBytes<<bits.Len(uint(len(c.outcomes)-1)) + uint64(c.endedBytes)
 }
 
-// endedSize returns the memory of the ended hold in an outcome.
 func (o *outcome) endedSize() uint32 {
 	if o.ended == nil {
 		return 0

@@ -97,7 +97,6 @@ func newTickets() tickets {
 	}
 }
 
-// enqueue appends a ticket to the semaphore's queue.
 func (st *state) enqueue(s *semaphore, t *ticket) {
 	st.recordChange(s)
 	st.tickets.byNumber.Set(entry[uint64, *ticket]{t.number, t})

@@ -61,7 +61,6 @@ func readSnapshot(from io.Reader, maxLevel int, allowed uint64) (*state, error) 
 	}
 }
 
-// snapshotDecoder builds a state from a sequence of records.
 type snapshotDecoder struct {
 	state          *state
 	maxLevel       int              // the highest supported feature level

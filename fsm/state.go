@@ -210,5 +210,4 @@ func describe(status sema.Status, name string, h *hold, wallOffset int64) sema.I
 	}
 }
 
-// timeOf converts Unix nanoseconds to a time in UTC.
 func timeOf(wall int64) time.Time { return time.Unix(0, wall).UTC() }

@@ -160,7 +160,6 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 	return report
 }
 
-// chaosRun is one run of Chaos.
 type chaosRun struct {
 	opts ChaosOptions
 	c    *Cluster

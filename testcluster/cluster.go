@@ -206,7 +206,6 @@ func (c *Cluster) awaitLeader() (leader *cluster.Node, err error) {
 	return leader, err
 }
 
-// nodeStatus returns a node's own status.
 func nodeStatus(n *cluster.Node) transport.NodeStatus {
 	st, _ := n.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true}) // cannot fail with NodeOnly
 	return st.Nodes[0]

@@ -156,7 +156,6 @@ func Examine(t *testing.T, opts ExerciseOptions, section Section) (report Exerci
 	return report
 }
 
-// exercise is one run of Exercise.
 type exercise struct {
 	opts    ExerciseOptions
 	section Section
@@ -260,7 +259,6 @@ func (w *sectionWorker) run(work context.Context) {
 	}
 }
 
-// runOnce acquires the lock, runs the section and unlocks.
 func (w *sectionWorker) runOnce() {
 	ctx, cancel := context.WithCancel(w.sections)
 	defer cancel()

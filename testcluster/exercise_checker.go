@@ -55,7 +55,6 @@ type event struct {
 	text string
 }
 
-// sectionRun is one run of a section.
 type sectionRun struct {
 	worker string
 	token  uint64

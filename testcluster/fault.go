@@ -68,7 +68,6 @@ func (f Fault) disables(on string) string {
 	return ""
 }
 
-// validate returns an error if the fault cannot be scheduled or injected.
 func (f Fault) validate() error {
 	switch {
 	case len(strings.Fields(f.Name)) != 1 || strings.TrimSpace(f.Name) != f.Name:

@@ -20,7 +20,6 @@ const (
 	faultRollingKill    = "rolling-kill"
 )
 
-// failoverFaults returns the faults that run a scenario on a healthy cluster.
 func failoverFaults() []Fault {
 	return []Fault{
 		{
@@ -171,10 +170,8 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 // violationError is a violated guarantee that a fault has observed itself.
 type violationError struct{ verdict, text string }
 
-// Error implements error.
 func (e *violationError) Error() string { return e.text }
 
-// handoverFaults returns the faults that interfere with leadership transfers.
 func handoverFaults() []Fault {
 	return []Fault{{
 		Name: "handover", About: "leadership is transferred repeatedly, to any node, while follower disks stall for seconds",

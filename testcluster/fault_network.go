@@ -7,7 +7,6 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// networkFaults returns the faults that cut links.
 func networkFaults() []Fault {
 	return []Fault{
 		{

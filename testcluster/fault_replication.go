@@ -91,7 +91,6 @@ func (c *Cluster) stallSenders(ids []string, stopped *atomic.Int64) error {
 	return nil
 }
 
-// senderStall is one run of stallSenders.
 type senderStall struct {
 	c       *Cluster
 	ctx     context.Context // cancels the writers
@@ -193,7 +192,6 @@ func (c *Cluster) checkTerm(m *machine) error {
 	return nil
 }
 
-// snapshotFaults returns the faults that interrupt snapshot transfers.
 func snapshotFaults() []Fault {
 	return []Fault{{
 		Name: "snapshot-paused", About: "the leader's process is paused while it sends snapshots to other nodes",

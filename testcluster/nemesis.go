@@ -29,7 +29,6 @@ type nemesis struct {
 	errs       []error
 }
 
-// injection is one injection of a fault.
 type injection struct {
 	Fault
 	on       string
@@ -54,7 +53,6 @@ func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *neme
 	return n
 }
 
-// checkFaults returns an error if a fault or a step is invalid.
 func checkFaults(faults []Fault, s Schedule) (invalid error) {
 	byName := map[string]Fault{}
 	for _, f := range faults {

@@ -94,7 +94,6 @@ func (r *chaosRun) preload() error {
 	return workload.AddHeavyLocks(operator.Client)
 }
 
-// startWorkers starts the clients of the workload.
 func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 	w := workload.Config(r.opts.Workload)
 	seed := r.opts.Seed

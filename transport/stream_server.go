@@ -218,7 +218,6 @@ func (call *serverCall) Queued(p sema.Place) {
 	signal(s.wake)
 }
 
-// cancelCall cancels the call with this ID, if it is open.
 func (s *serverStream) cancelCall(id uint64) {
 	s.mu.Lock()
 	call := s.open[id]
@@ -231,7 +230,6 @@ func (s *serverStream) cancelCall(id uint64) {
 	}
 }
 
-// cancelAll cancels all open calls when the stream ends.
 func (s *serverStream) cancelAll() {
 	s.mu.Lock()
 	ids := slices.Collect(maps.Keys(s.open))

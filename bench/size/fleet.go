@@ -146,10 +146,8 @@ func ofNodes[T any](ctx context.Context, f *fleet, get func(pid int) (T, error),
 	return r, nil
 }
 
-// data returns the data directory of a node.
 func (f *fleet) data(node int) string { return filepath.Join(f.dir, fmt.Sprintf("n%d", node+1)) }
 
-// follower returns the index of a follower.
 func (f *fleet) follower(ctx context.Context) (int, error) {
 	leader, err := f.Leader(ctx)
 	return (leader + 1) % nodes, err

@@ -117,7 +117,6 @@ func (b *bench) idleLocks(ctx context.Context) (err error) {
 	return nil
 }
 
-// logf reports progress.
 func (b *bench) logf(format string, args ...any) {
 	fmt.Fprintf(b.log, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }

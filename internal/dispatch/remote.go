@@ -46,12 +46,10 @@ func (n *remote) outgoing(ctx context.Context) context.Context {
 	return ctx
 }
 
-// Invoke implements [grpc.ClientConnInterface].
 func (n *remote) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	return n.conn.Invoke(n.outgoing(ctx), method, args, reply, opts...)
 }
 
-// NewStream implements [grpc.ClientConnInterface].
 func (n *remote) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return n.conn.NewStream(n.outgoing(ctx), desc, method, opts...)
 }

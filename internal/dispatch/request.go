@@ -108,7 +108,6 @@ func (d *Dispatcher) traces(ctx context.Context) bool {
 	return d.cfg.Tracer != nil && trace.SpanContextFromContext(ctx).IsSampled()
 }
 
-// withSpan returns ctx with the request's span, if it has one.
 func (r *request) withSpan(ctx context.Context) context.Context {
 	if r.span == nil {
 		return ctx

@@ -8,8 +8,6 @@ func On(Break) bool { return false }
 // TermParity is empty in this build.
 type TermParity struct{}
 
-// Note does nothing.
 func (TermParity) Note(uint64) {}
 
-// Odd reports false.
 func (TermParity) Odd() bool { return false }

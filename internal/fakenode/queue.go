@@ -89,7 +89,6 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPositio
 	}
 }
 
-// attemptKey returns the fields that identify an attempt.
 func attemptKey(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
 
 // notifyGranted delivers a grant to its waiter. n.mu must be held.

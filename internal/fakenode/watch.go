@@ -150,7 +150,6 @@ func (n *Node) trackChange(c fsm.Command) (done func(fsm.Result)) {
 	}
 }
 
-// equal reports whether a and b have the same holders and waiters.
 func equal(a, b sema.Semaphore) bool {
 	return a.Holding == b.Holding && a.Waiting == b.Waiting &&
 		slices.EqualFunc(a.Holders, b.Holders, func(a, b sema.Info) bool {

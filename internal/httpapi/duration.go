@@ -10,7 +10,6 @@ import (
 // duration is encoded in Go's syntax, such as "1m30s". It is also decoded from ISO 8601, such as "PT1M30S".
 type duration time.Duration
 
-// MarshalText implements [encoding.TextMarshaler].
 func (d duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
 func (d *duration) UnmarshalText(data []byte) error {

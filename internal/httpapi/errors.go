@@ -9,7 +9,6 @@ import (
 	"github.com/semanode/sema"
 )
 
-// errorJSON is the body of an error response.
 type errorJSON struct {
 	Error errorDetails `json:"error"`
 }

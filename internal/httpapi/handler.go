@@ -52,7 +52,6 @@ func New(cfg Config) http.Handler {
 	return newGuard(cfg.Names, cfg.Logger, a.serve)
 }
 
-// api serves the routes.
 type api struct {
 	Config
 	numberers numberersByIdentity

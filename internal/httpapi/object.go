@@ -60,7 +60,6 @@ func plainString(value []byte) (text []byte, ok bool) {
 	return value[1 : len(value)-1], true
 }
 
-// unquote returns the content of a valid JSON string.
 func unquote(quoted []byte) []byte {
 	if text, ok := plainString(quoted); ok {
 		return text

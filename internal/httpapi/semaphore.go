@@ -45,7 +45,6 @@ func holderToJSON(info sema.Info) holderJSON {
 	}
 }
 
-// ticketJSON describes one waiter.
 type ticketJSON struct {
 	Position int       `json:"position"` // 1 is next
 	Owner    string    `json:"owner"`

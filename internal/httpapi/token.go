@@ -11,7 +11,6 @@ type token uint64
 // largestNumber is the largest integer that every JSON library can read without rounding it.
 const largestNumber = 1 << 53
 
-// MarshalText implements [encoding.TextMarshaler].
 func (t token) MarshalText() ([]byte, error) { return strconv.AppendUint(nil, uint64(t), 10), nil }
 
 // UnmarshalJSON implements [json.Unmarshaler]. It also accepts a number, because quotes are easily lost in a shell,

@@ -14,7 +14,6 @@ import (
 // waiting for it to exit.
 const patienceInterrupted = time.Second
 
-// run holds the state of one call to Run.
 type run struct {
 	cfg       Config
 	workers   []*worker
@@ -72,7 +71,6 @@ func newRun(cfg Config) *run {
 	return r
 }
 
-// now returns the time since the start of the run.
 func (r *run) now() time.Duration { return time.Since(r.epoch) }
 
 func (r *run) windowEndsAt() time.Duration { return time.Duration(r.windowEnd.Load()) }

@@ -50,13 +50,11 @@ func (as *attempts) newIdentity(id sema.ClientID) *identity {
 	return &identity{owner: as, client: id, lowestOpen: 1, next: 1}
 }
 
-// bit returns the position of seq in open.
 func bit(seq uint64) (word int, mask uint64) {
 	seq %= sema.MaxOpenAttempts
 	return int(seq / 64), 1 << (seq % 64)
 }
 
-// begin opens a new attempt.
 func (as *attempts) begin() Attempt {
 	as.mu.Lock()
 	defer as.mu.Unlock()

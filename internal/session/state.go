@@ -4,7 +4,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// nameState is the state that a Session keeps for one name.
 type nameState struct {
 	held    hold
 	unknown []acquire // acquires with an unknown outcome, oldest first

@@ -96,7 +96,6 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 	return e
 }
 
-// add indexes an op.
 func (e *evidence) add(op *Op) {
 	if e.ops[op.ID] != nil {
 		e.flaws = append(e.flaws, fmt.Sprintf("two calls have the ID %d", op.ID))

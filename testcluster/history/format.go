@@ -38,7 +38,6 @@ func (o *Op) String() string {
 	return fmt.Sprintf("%s: %s, call %d: %s -> %s", when, o.Client, o.ID, o.request(), o.response())
 }
 
-// request describes the request.
 func (o *Op) request() string {
 	text := fmt.Sprintf("%s %q", o.Kind, o.Name)
 	switch {
@@ -53,7 +52,6 @@ func (o *Op) request() string {
 	return text
 }
 
-// response describes the response.
 func (o *Op) response() string {
 	switch {
 	case o.Outcome == Pending:

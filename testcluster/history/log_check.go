@@ -85,7 +85,6 @@ func (a *logCheck) running(since fsm.Time) time.Duration {
 	return time.Duration(d)
 }
 
-// checkCommand checks the result of a command of the latest entry.
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	report := func(format string, args ...any) {
 		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ",
@@ -168,7 +167,6 @@ func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report func(str
 	end()
 }
 
-// grantedBy returns the token that an effect grants, or zero.
 func grantedBy(f fsm.Effect) uint64 {
 	if f.Granted == nil {
 		return 0

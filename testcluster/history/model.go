@@ -107,7 +107,6 @@ type drawn struct {
 // fails, which ends the search.
 type budget struct{ left atomic.Int64 }
 
-// model returns the model for porcupine.
 func model(first state, b *budget) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return first },

@@ -103,7 +103,6 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 	return replayed, nil
 }
 
-// addCommand records the result of a command.
 func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 	attempt := sema.Attempt{Client: c.Attempt.Client, Seq: c.Attempt.Seq}
 	if l.optionsAt == 0 && c.Level() >= fsm.LevelTerms {

@@ -75,7 +75,6 @@ type verdict struct {
 	judge func(*evidence) finding
 }
 
-// finding is the result of one check.
 type finding struct {
 	violations []Violation
 	skipped    string // why the check, or a part of it, was skipped

@@ -80,7 +80,6 @@ func (s Serving) gaps() (gaps []Period) {
 
 func (p Period) overlaps(other Period) bool { return p.From < other.To && other.From < p.To }
 
-// describeOverlapping returns a line for each of the faults that overlaps p.
 func (p Period) describeOverlapping(faults []Period) (lines []string) {
 	for _, f := range faults {
 		if p.overlaps(f) {

@@ -16,7 +16,6 @@ type fileCredentials struct {
 	serverName string
 }
 
-// ClientHandshake implements [credentials.TransportCredentials].
 func (c *fileCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if c.serverName != "" {
 		authority = c.serverName
@@ -33,7 +32,6 @@ func (c *fileCredentials) ClientHandshake(ctx context.Context, authority string,
 // reject the client and close the connection before the first request is written.
 type alertConn struct{ net.Conn }
 
-// Write implements [net.Conn].
 func (c *alertConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
@@ -46,22 +44,18 @@ func (c *alertConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// ServerHandshake implements [credentials.TransportCredentials].
 func (c *fileCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return credentials.NewTLS(c.files.Server()).ServerHandshake(raw)
 }
 
-// Info implements [credentials.TransportCredentials].
 func (c *fileCredentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-// Clone implements [credentials.TransportCredentials].
 func (c *fileCredentials) Clone() credentials.TransportCredentials {
 	return &fileCredentials{c.files, c.serverName}
 }
 
-// OverrideServerName implements [credentials.TransportCredentials].
 func (c *fileCredentials) OverrideServerName(name string) error {
 	c.serverName = name
 	return nil

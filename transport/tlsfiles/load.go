@@ -196,7 +196,6 @@ func checkUsage(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) err
 	return fmt.Errorf("the certificate of %q is not valid for %s authentication", leaf.Subject, what)
 }
 
-// checkValidity returns an error if now is outside the certificate's validity period.
 func checkValidity(c *x509.Certificate, now time.Time) error {
 	switch {
 	case now.Before(c.NotBefore):

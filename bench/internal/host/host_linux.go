@@ -43,7 +43,6 @@ func field(path, name string) string {
 	return ""
 }
 
-// fileSystem returns the type of the file system that dir is on.
 func fileSystem(mounts, dir string) (kind string) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real

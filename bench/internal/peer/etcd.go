@@ -80,7 +80,6 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 	return r, nil
 }
 
-// etcdRunning is a running cluster.
 type etcdRunning struct {
 	nodes
 	endpoints []string
@@ -137,10 +136,8 @@ func (r *etcdRunning) Variants(c workload.Case) []Variant {
 	return nil
 }
 
-// Endpoints implements [Cluster].
 func (r *etcdRunning) Endpoints() []string { return r.endpoints }
 
-// Pids implements [Running].
 func (r *etcdRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
 
 // status returns the status of every node and the index of the leader.
@@ -162,13 +159,11 @@ func (r *etcdRunning) status(ctx context.Context) (all []*clientv3.StatusRespons
 	return all, leader, nil
 }
 
-// Leader implements [Cluster].
 func (r *etcdRunning) Leader(ctx context.Context) (int, error) {
 	_, leader, err := r.status(ctx)
 	return leader, err
 }
 
-// LogIndex implements [Indexer].
 func (r *etcdRunning) LogIndex(ctx context.Context) (uint64, error) {
 	all, leader, err := r.status(ctx)
 	if err != nil {
@@ -177,7 +172,6 @@ func (r *etcdRunning) LogIndex(ctx context.Context) (uint64, error) {
 	return all[leader].RaftIndex, nil
 }
 
-// WaitCaughtUp implements [Cluster].
 func (r *etcdRunning) WaitCaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

@@ -163,7 +163,6 @@ type etcdProbe struct {
 	client *clientv3.Client
 }
 
-// Probe implements [Cluster].
 func (r *etcdRunning) Probe(context.Context) (Probe, error) {
 	c, err := r.client(r.endpoints...)
 	return etcdProbe{c}, err

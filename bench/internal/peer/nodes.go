@@ -22,7 +22,6 @@ func (o Options) nodeIDs() []string {
 	return []string{"n1", "n2", "n3"}
 }
 
-// freeAddrs returns n free loopback addresses.
 func freeAddrs(n int) []string {
 	addrs := make([]string, n)
 	for i := range addrs {
@@ -111,7 +110,6 @@ func (all nodes) stop() error {
 	return errors.Join(errs...)
 }
 
-// Node implements [Cluster].
 func (all nodes) Node(i int) *Node { return all[i] }
 
 func (all nodes) pids() (pids []int) {

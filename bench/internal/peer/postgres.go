@@ -116,7 +116,6 @@ func (p *postgres) Start(ctx context.Context, dir string, _ Options) (Running, e
 	return r, nil
 }
 
-// postgresRunning is a running server.
 type postgresRunning struct {
 	server *proc.Process
 	dsn    string
@@ -142,7 +141,6 @@ func (r *postgresRunning) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// Pids implements [Running].
 func (*postgresRunning) Pids(context.Context) ([]int, error) { return nil, nil }
 
 // Variants implements [Running]. A shared client is a connection pool.

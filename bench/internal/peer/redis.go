@@ -76,7 +76,6 @@ func (p *redisPeer) Start(ctx context.Context, dir string, opts Options) (Runnin
 	return &redisRunning{server: server, addr: addr, tls: certs.client}, nil
 }
 
-// redisRunning is a running server.
 type redisRunning struct {
 	server *proc.Process
 	addr   string
@@ -85,7 +84,6 @@ type redisRunning struct {
 
 func (r *redisRunning) Stop() error { return r.server.Stop(syscall.SIGTERM, stopTimeout) }
 
-// Pids implements [Running].
 func (r *redisRunning) Pids(context.Context) ([]int, error) { return []int{r.server.Pid()}, nil }
 
 // Variants implements [Running]. A shared client pipelines the workers' commands, and cannot block.

@@ -133,7 +133,6 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 	return r, nil
 }
 
-// semaRunning is a running cluster.
 type semaRunning struct {
 	nodes
 	column         string
@@ -161,7 +160,6 @@ func (r *semaRunning) Stop() error {
 	return errors.Join(err, r.stop())
 }
 
-// Variants implements [Running].
 func (r *semaRunning) Variants(c workload.Case) []Variant {
 	if c.Clients.OverHTTP() {
 		return []Variant{httpVariant(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
@@ -203,15 +201,12 @@ func (r *semaRunning) open(ctx context.Context, c workload.Case, workers int) (*
 	}, nil
 }
 
-// Pids implements [Running].
 func (r *semaRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
 
-// ProfileAddrs implements [Profiler].
 func (r *semaRunning) ProfileAddrs(ctx context.Context) ([]string, error) {
 	return leaderFirst(ctx, r, r.pprof)
 }
 
-// Endpoints implements [Cluster].
 func (r *semaRunning) Endpoints() []string { return r.endpoints }
 
 // status returns the cluster's status and the index of the leader.
@@ -228,13 +223,11 @@ func (r *semaRunning) status(ctx context.Context) (transport.ClusterStatus, int,
 	return status, 0, sema.ErrNoLeader
 }
 
-// Leader implements [Cluster].
 func (r *semaRunning) Leader(ctx context.Context) (int, error) {
 	_, leader, err := r.status(ctx)
 	return leader, err
 }
 
-// LogIndex implements [Indexer].
 func (r *semaRunning) LogIndex(ctx context.Context) (uint64, error) {
 	status, leader, err := r.status(ctx)
 	if err != nil {
@@ -243,7 +236,6 @@ func (r *semaRunning) LogIndex(ctx context.Context) (uint64, error) {
 	return status.Nodes[leader].CommitIndex, nil
 }
 
-// WaitCaughtUp implements [Cluster].
 func (r *semaRunning) WaitCaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

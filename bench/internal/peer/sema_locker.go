@@ -87,7 +87,6 @@ type semaProbe struct{ *client.Client }
 // SemaProbe returns a Probe that uses c. Closing the Probe closes c.
 func SemaProbe(c *client.Client) Probe { return semaProbe{c} }
 
-// Probe implements [Cluster].
 func (r *semaRunning) Probe(context.Context) (Probe, error) {
 	c, err := r.client()
 	return semaProbe{c}, err

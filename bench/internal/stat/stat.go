@@ -25,7 +25,6 @@ func Of(numbers []float64) Summary {
 	return Summary{N: len(sorted), Median: median(sorted), Min: sorted[0], Max: sorted[len(sorted)-1]}
 }
 
-// median returns the median of sorted numbers.
 func median(sorted []float64) float64 {
 	half := len(sorted) / 2
 	if len(sorted)%2 == 1 {

@@ -50,7 +50,6 @@ type Tracker struct {
 	leastMember string                  // the member with the least memory; "" if no limit is known
 }
 
-// memberReport is the capacity that a member reported last.
 type memberReport struct {
 	transport.Room
 	missedPolls int // polls without a response since then

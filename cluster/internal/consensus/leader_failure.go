@@ -102,7 +102,6 @@ func (r *Raft) isLeaderGone(ctx context.Context, leader raft.ServerAddress) bool
 	return false
 }
 
-// refusesConnections reports whether connections to a node's address are refused.
 func (r *Raft) refusesConnections(ctx context.Context, addr raft.ServerAddress) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(maxRefusal, r.electionTimeout()/silencesPerTimeout))
 	defer cancel()

@@ -106,7 +106,6 @@ var repeatedLines = []string{
 // nodeKeys lists the fields that identify the node that a message is about.
 var nodeKeys = []string{"peer", "target", "candidate", "from"}
 
-// shouldLog reports whether a message is logged or suppressed.
 func (l *dedupLogger) shouldLog(msg string, args []any) bool {
 	if l.IsDebug() {
 		return true

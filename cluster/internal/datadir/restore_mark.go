@@ -181,7 +181,6 @@ func incompleteRestoreError(dir string) error {
 		"let it finish, or empty the directory and restore again, then start the node", dir)
 }
 
-// isSameFile reports whether the open file is still the one at path.
 func isSameFile(f *os.File, path string) bool {
 	is, err := f.Stat()
 	if err != nil {

@@ -20,7 +20,6 @@ type codec struct{ wal.BinaryCodec }
 // codecID identifies the codec in every segment. raft-wal refuses segments with another one.
 const codecID = 0x53454d41_00000001 // "SEMA", 1
 
-// ID implements [wal.Codec].
 func (*codec) ID() uint64 { return codecID }
 
 // Encode implements [wal.Codec]. raft-wal gives it a [bytes.Buffer] that is empty.
@@ -39,7 +38,6 @@ func (c *codec) Encode(entry *raft.Log, w io.Writer) error {
 	return nil
 }
 
-// Decode implements [wal.Codec].
 func (c *codec) Decode(data []byte, entry *raft.Log) error {
 	if len(data) < 4 {
 		return fmt.Errorf("%w: entry too short (%d bytes)", errDamaged, len(data))

@@ -130,7 +130,6 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return f.File.WriteAt(p, off)
 }
 
-// Sync implements [types.WritableFile].
 func (f *file) Sync() error {
 	if failpoint.On(failpoint.UnsyncedLog) {
 		return nil

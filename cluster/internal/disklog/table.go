@@ -133,7 +133,6 @@ func (t *table) commit(s types.PersistentState) error {
 	return nil
 }
 
-// prepare starts creating the next segment.
 func (t *table) prepare() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

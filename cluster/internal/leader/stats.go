@@ -59,7 +59,6 @@ type entryCounts struct {
 	ended                                [endCauses]uint64
 }
 
-// countCommand adds one command to the counts of its entry.
 func (s *Stats) countCommand(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 	if r.Ended != 0 {
 		t.ended[endCause(c, r)]++
@@ -103,7 +102,6 @@ func endCause(c *fsm.Command, r *fsm.Result) int {
 	return endUndone
 }
 
-// countEntry counts the commands of an applied entry.
 func (s *Stats) countEntry(e *entry, results []fsm.Result) {
 	var t entryCounts
 	for _, p := range e.batch {

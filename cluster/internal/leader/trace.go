@@ -40,13 +40,11 @@ func (t *tracer) spanOf(ctx context.Context) trace.Span {
 	return nil
 }
 
-// childSpan starts a child of the given span.
 func (t *tracer) childSpan(parent trace.Span, name string, more ...trace.SpanStartOption) trace.Span {
 	_, span := t.Start(trace.ContextWithSpan(context.Background(), parent), name, more...)
 	return span
 }
 
-// beginQueueSpan starts the span of a proposal's wait in the queue.
 func (t *tracer) beginQueueSpan(p *proposal, call trace.Span) {
 	if call != nil && t.Tracer != nil {
 		p.span = call

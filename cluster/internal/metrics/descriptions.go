@@ -2,7 +2,6 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// descriptions lists all metrics.
 var descriptions []*prometheus.Desc
 
 func describe(name, help string, labels ...string) *prometheus.Desc {

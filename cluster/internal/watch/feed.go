@@ -163,7 +163,6 @@ func (f *changeFeed) appendState(dst transport.EncodedChange, s sema.Semaphore) 
 	return transport.AppendChange(dst, sema.Change{Semaphores: []sema.Semaphore{s}})
 }
 
-// A statePage is one page of the full state.
 type statePage struct {
 	encoded transport.EncodedChange
 	last    string // the last name

@@ -141,7 +141,6 @@ type statusError int
 
 func (e statusError) Error() string { return "HTTP status " + strconv.Itoa(int(e)) }
 
-// statusCode returns the HTTP status in err, or zero.
 func statusCode(err error) int {
 	var status statusError
 	errors.As(err, &status)

@@ -17,7 +17,6 @@ const (
 	response
 )
 
-// conn is one proxied connection.
 type conn struct {
 	proxy          *Proxy
 	client, server net.Conn

@@ -92,7 +92,6 @@ func copyLog(entry *raft.Log) raft.Log {
 	return c
 }
 
-// copyLogs applies copyLog to each entry.
 func copyLogs(list []*raft.Log) []raft.Log {
 	copies := make([]raft.Log, len(list))
 	for i, entry := range list {

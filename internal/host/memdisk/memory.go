@@ -29,13 +29,10 @@ type memory struct {
 
 var _ host.Disk = (*memory)(nil)
 
-// FirstIndex implements [raft.LogStore].
 func (m *memory) FirstIndex() (uint64, error) { return m.log.first(), nil }
 
-// LastIndex implements [raft.LogStore].
 func (m *memory) LastIndex() (uint64, error) { return m.log.last(), nil }
 
-// GetLog implements [raft.LogStore].
 func (m *memory) GetLog(index uint64, entry *raft.Log) error {
 	pos, found := m.log.find(index)
 	if !found {
@@ -45,10 +42,8 @@ func (m *memory) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// StoreLog implements [raft.LogStore].
 func (m *memory) StoreLog(entry *raft.Log) error { return m.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].
 func (m *memory) StoreLogs(list []*raft.Log) error {
 	stored := copyLogs(list)
 	var replaced []raft.Log
@@ -71,7 +66,6 @@ func (m *memory) StoreLogs(list []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange implements [raft.LogStore].
 func (m *memory) DeleteRange(from, to uint64) error {
 	removed := m.log.remove(from, to)
 	m.addUnsynced(change{undo: func() { m.log.insert(removed) }})
@@ -122,7 +116,6 @@ func (m *memory) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// Create implements [raft.SnapshotStore].
 func (m *memory) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
@@ -139,7 +132,6 @@ func (m *memory) Create(version raft.SnapshotVersion, index, term uint64, member
 	}}}, nil
 }
 
-// List implements [raft.SnapshotStore].
 func (m *memory) List() ([]*raft.SnapshotMeta, error) {
 	list := make([]*raft.SnapshotMeta, len(m.snapshots))
 	for i, s := range m.snapshots {
@@ -148,7 +140,6 @@ func (m *memory) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// Open implements [raft.SnapshotStore].
 func (m *memory) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	for _, s := range m.snapshots {
 		if s.meta.ID == id {
@@ -158,5 +149,4 @@ func (m *memory) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, &fs.PathError{Op: "open", Path: "snapshot " + id, Err: fs.ErrNotExist}
 }
 
-// Close implements [io.Closer].
 func (m *memory) Close() error { return nil }

@@ -19,7 +19,6 @@ type snapshot struct {
 	data   []byte
 }
 
-// copyMeta returns a copy that shares nothing with s.
 func (s *snapshot) copyMeta() *raft.SnapshotMeta {
 	meta := s.meta
 	meta.Configuration = meta.Configuration.Clone()
@@ -40,10 +39,8 @@ type memorySink struct {
 	snapshot *snapshot
 }
 
-// ID implements [raft.SnapshotSink].
 func (s *memorySink) ID() string { return s.snapshot.meta.ID }
 
-// Write implements [io.Writer].
 func (s *memorySink) Write(p []byte) (int, error) {
 	s.snapshot.data = append(s.snapshot.data, p...)
 	return len(p), nil
@@ -61,7 +58,6 @@ func (s *memorySink) Close() error {
 	return nil
 }
 
-// Cancel implements [raft.SnapshotSink].
 func (s *memorySink) Cancel() error { return nil }
 
 // Create implements [raft.SnapshotStore]. In memory, the deprecated field Peers of the metadata
@@ -79,7 +75,6 @@ func (h *handle) Create(version raft.SnapshotVersion, index, term uint64, member
 	return s, nil
 }
 
-// List implements [raft.SnapshotStore].
 func (h *handle) List() ([]*raft.SnapshotMeta, error) { return query(h, h.backend.List) }
 
 // Open implements [raft.SnapshotStore]. The reader remains valid after newer snapshots replace this
@@ -104,10 +99,8 @@ type sink struct {
 	err    error // of Close
 }
 
-// ID implements [raft.SnapshotSink].
 func (s *sink) ID() string { return s.inner.ID() }
 
-// Write implements [io.Writer].
 func (s *sink) Write(p []byte) (n int, err error) {
 	err = s.handle.writeVolatile(func() error {
 		if s.closed {
@@ -137,7 +130,6 @@ func (s *sink) Close() error {
 	return s.err
 }
 
-// Cancel discards the snapshot.
 func (s *sink) Cancel() error {
 	if s.closed {
 		return nil
@@ -152,7 +144,6 @@ type reader struct {
 	inner  io.ReadCloser
 }
 
-// Read implements [io.Reader].
 func (r *reader) Read(p []byte) (int, error) {
 	return query(r.handle, func() (int, error) { return r.inner.Read(p) })
 }

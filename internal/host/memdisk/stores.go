@@ -2,26 +2,20 @@ package memdisk
 
 import "github.com/hashicorp/raft"
 
-// FirstIndex implements [raft.LogStore].
 func (h *handle) FirstIndex() (uint64, error) { return query(h, h.backend.FirstIndex) }
 
-// LastIndex implements [raft.LogStore].
 func (h *handle) LastIndex() (uint64, error) { return query(h, h.backend.LastIndex) }
 
-// GetLog implements [raft.LogStore].
 func (h *handle) GetLog(index uint64, entry *raft.Log) error {
 	return h.read(func() error { return h.backend.GetLog(index, entry) })
 }
 
-// StoreLog implements [raft.LogStore].
 func (h *handle) StoreLog(entry *raft.Log) error { return h.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].
 func (h *handle) StoreLogs(entries []*raft.Log) error {
 	return h.write(entries, func() error { return h.backend.StoreLogs(entries) })
 }
 
-// DeleteRange implements [raft.LogStore].
 func (h *handle) DeleteRange(from, to uint64) error {
 	return h.write(nil, func() error { return h.backend.DeleteRange(from, to) })
 }
@@ -32,22 +26,18 @@ func (h *handle) IsMonotonic() bool {
 	return ok && inner.IsMonotonic()
 }
 
-// Set implements [raft.StableStore].
 func (h *handle) Set(key, value []byte) error {
 	return h.write(nil, func() error { return h.backend.Set(key, value) })
 }
 
-// Get implements [raft.StableStore].
 func (h *handle) Get(key []byte) ([]byte, error) {
 	return query(h, func() ([]byte, error) { return h.backend.Get(key) })
 }
 
-// SetUint64 implements [raft.StableStore].
 func (h *handle) SetUint64(key []byte, value uint64) error {
 	return h.write(nil, func() error { return h.backend.SetUint64(key, value) })
 }
 
-// GetUint64 implements [raft.StableStore].
 func (h *handle) GetUint64(key []byte) (uint64, error) {
 	return query(h, func() (uint64, error) { return h.backend.GetUint64(key) })
 }

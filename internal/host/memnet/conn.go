@@ -35,7 +35,6 @@ func newConn(from, to *Host, addr net.Addr) *conn {
 	return a
 }
 
-// Read implements [net.Conn].
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.read(p)
 	if err != nil && err != io.EOF {
@@ -65,7 +64,6 @@ func (c *conn) read(p []byte) (int, error) {
 	}
 }
 
-// Write implements [net.Conn].
 func (c *conn) Write(p []byte) (int, error) {
 	n, err := c.write(p)
 	if err != nil {
@@ -161,19 +159,15 @@ func (c *conn) forget() {
 	n.mu.Unlock()
 }
 
-// LocalAddr implements [net.Conn].
 func (c *conn) LocalAddr() net.Addr { return c.local }
 
-// RemoteAddr implements [net.Conn].
 func (c *conn) RemoteAddr() net.Addr { return c.peer.local }
 
-// SetDeadline implements [net.Conn].
 func (c *conn) SetDeadline(t time.Time) error {
 	_ = c.SetReadDeadline(t) // cannot fail
 	return c.SetWriteDeadline(t)
 }
 
-// SetReadDeadline implements [net.Conn].
 func (c *conn) SetReadDeadline(t time.Time) error {
 	if c.readDeadline.set(t) {
 		signal(c.in.readable)
@@ -181,7 +175,6 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// SetWriteDeadline implements [net.Conn].
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if c.writeDeadline.set(t) {
 		signal(c.peer.in.writable)

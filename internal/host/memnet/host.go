@@ -29,13 +29,11 @@ type Host struct {
 // Addr is an address of the network: "machine:port".
 type Addr string
 
-// Network implements [net.Addr].
 func (Addr) Network() string { return "mem" }
 
 // String implements [net.Addr].
 func (a Addr) String() string { return string(a) }
 
-// The range of ephemeral ports.
 const firstPort, lastPort = 40001, 65535
 
 // freePort returns the next ephemeral port. The caller must hold mu.

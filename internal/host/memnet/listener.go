@@ -84,7 +84,6 @@ func (l *listener) drain() {
 	}
 }
 
-// Accept implements [net.Listener].
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.backlog:
@@ -108,5 +107,4 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// Addr implements [net.Listener].
 func (l *listener) Addr() net.Addr { return Addr(net.JoinHostPort(l.host.name, l.port)) }

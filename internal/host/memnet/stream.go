@@ -35,7 +35,6 @@ func newStream(from, to *Host) *stream {
 	return &stream{from: from, to: to, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 }
 
-// wake wakes the reader and the writer.
 func (s *stream) wake() {
 	signal(s.readable)
 	signal(s.writable)

@@ -121,7 +121,6 @@ func (l *ByOrigin) remove(e *Entry) {
 	}
 }
 
-// byConns implements [heap.Interface].
 type byConns []*origin
 
 func (h byConns) Len() int           { return len(h) }

@@ -87,7 +87,6 @@ func Secure(text string) bool {
 	return schemes[strings.ToLower(scheme)]
 }
 
-// withoutScheme returns a URL without its scheme and the slashes around its host.
 func withoutScheme(text string) string {
 	scheme, rest, found := strings.Cut(text, "://")
 	if _, known := schemes[strings.ToLower(scheme)]; !found || !known {

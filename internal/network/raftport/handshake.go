@@ -42,7 +42,6 @@ const (
 	codeStarting     = 8
 )
 
-// codeErrors maps the rejection codes to errors.
 var codeErrors = map[byte]error{
 	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both"),
 	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),

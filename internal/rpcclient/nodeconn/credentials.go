@@ -15,7 +15,6 @@ type watchingCreds struct {
 	conn *Conn
 }
 
-// ClientHandshake implements [credentials.TransportCredentials].
 func (c watchingCreds) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	dialed := time.Now()
 	if t, ok := raw.(timedConn); ok {
@@ -24,7 +23,6 @@ func (c watchingCreds) ClientHandshake(ctx context.Context, authority string, ra
 	return c.TransportCredentials.ClientHandshake(ctx, authority, &watchedConn{Conn: raw, owner: c.conn, dialed: dialed})
 }
 
-// Clone implements [credentials.TransportCredentials].
 func (c watchingCreds) Clone() credentials.TransportCredentials {
 	return watchingCreds{c.TransportCredentials.Clone(), c.conn}
 }
@@ -39,7 +37,6 @@ type watchedConn struct {
 	slowHandshake atomic.Bool // set until a probe shows whether the node is distant or was only busy
 }
 
-// Read implements [net.Conn].
 func (c *watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
@@ -62,7 +59,6 @@ func (c *watchedConn) onFirstData() {
 	c.owner.silent.Store(false)
 }
 
-// Close implements [net.Conn].
 func (c *watchedConn) Close() error {
 	c.owner.current.CompareAndSwap(c, nil)
 	return c.Conn.Close()

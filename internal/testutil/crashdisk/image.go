@@ -25,7 +25,6 @@ func emptyImage(size int) Image {
 
 func (i Image) clone() Image { return Image{i.size, slices.Clone(i.blocks)} }
 
-// readImage reads an image of this size from a file.
 func readImage(f *os.File, size int) (Image, error) {
 	i, buf := emptyImage(size), make([]byte, 256*blockSize)
 	for at := 0; at < size; at += len(buf) {

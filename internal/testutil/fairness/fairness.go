@@ -119,7 +119,6 @@ func CheckFair(t testing.TB, turns []Turn) {
 	}
 }
 
-// waitForQueue waits until the queue has the given length.
 func waitForQueue(ctx context.Context, t testing.TB, c *client.Client, name string, waiters int) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)

@@ -73,5 +73,4 @@ func (w writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Unwrap returns the underlying writer.
 func (w writer) Unwrap() io.Writer { return w.to }

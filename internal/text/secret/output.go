@@ -25,7 +25,6 @@ func (w *writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Unwrap returns the underlying writer.
 func (w *writer) Unwrap() io.Writer { return w.to }
 
 // Error returns err with secrets hidden in its text. errors.Is and errors.As work as with err.

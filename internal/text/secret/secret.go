@@ -85,7 +85,6 @@ func findKeyBody(text string) int {
 	return -1
 }
 
-// hidePasswords hides logins in URLs.
 func hidePasswords(text string) string {
 	if !strings.Contains(text, "://") { // most texts have no URL, and this is much faster
 		return text

@@ -32,7 +32,6 @@ func newFaultyExchange(inner grpc.ClientStream, c *Injector, cc grpc.ClientConnI
 		sending: make(chan struct{}, 1), open: map[uint64]*semav1.Call{}}
 }
 
-// SendMsg implements [grpc.ClientStream].
 func (e *faultyExchange) SendMsg(m any) error {
 	var all semav1.ExchangeRequest
 	if err := proto.Unmarshal(m.(transport.Encoded), &all); err != nil {
@@ -111,7 +110,6 @@ func (e *faultyExchange) send(calls ...*semav1.Call) error {
 	return e.ClientStream.SendMsg(transport.Encoded(data))
 }
 
-// CloseSend implements [grpc.ClientStream].
 func (e *faultyExchange) CloseSend() error {
 	e.sending <- struct{}{}
 	defer func() { <-e.sending }()
@@ -121,7 +119,6 @@ func (e *faultyExchange) CloseSend() error {
 	return e.ClientStream.CloseSend()
 }
 
-// RecvMsg implements [grpc.ClientStream].
 func (e *faultyExchange) RecvMsg(m any) error {
 	if err := e.ClientStream.RecvMsg(m); err != nil {
 		return err

@@ -239,13 +239,11 @@ type waitStream struct {
 	req    proto.Message
 }
 
-// SendMsg implements [grpc.ClientStream].
 func (s *waitStream) SendMsg(m any) error {
 	s.req = proto.Clone(m.(proto.Message))
 	return s.ClientStream.SendMsg(m)
 }
 
-// RecvMsg implements [grpc.ClientStream].
 func (s *waitStream) RecvMsg(m any) error {
 	if err := s.ClientStream.RecvMsg(m); err != nil {
 		return err

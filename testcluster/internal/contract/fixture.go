@@ -74,7 +74,6 @@ func (s *fixture) userOf(svc sema.Service, owner string) *user {
 	return &user{Service: svc, s: s, owner: owner}
 }
 
-// users returns n new users.
 func (s *fixture) users(n int) []*user {
 	all := make([]*user, n)
 	for i := range all {
@@ -174,7 +173,6 @@ func (s *fixture) checkTimes(who string, info sema.Info) {
 
 func isNear(a, b time.Time) bool { return a.Sub(b).Abs() <= tolerance }
 
-// formatInfo formats info on one line.
 func formatInfo(info sema.Info) string {
 	const clock = "15:04:05.000"
 	return fmt.Sprintf("{%v %.40q owner %.40q timeout %v token %d created %s updated %s expires %s waiting %d}",

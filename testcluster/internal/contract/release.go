@@ -41,7 +41,6 @@ var releaseChecks = []Check{
 	}},
 }
 
-// getChecks test Get.
 var getChecks = []Check{
 	{"it reports the holder to every client", func(s *fixture) {
 		h := s.alice.mustAcquire("a", longTTL)

@@ -61,7 +61,6 @@ func (u *user) mustAcquire(name string, timeout time.Duration) hold {
 	return h
 }
 
-// checkGrant checks the response to a successful acquire.
 func (s *fixture) checkGrant(u *user, name string, timeout time.Duration, info sema.Info) {
 	s.Helper()
 	if info.Name != s.fullName(name) || info.Owner != u.owner || info.Timeout != timeout || info.Token == 0 {

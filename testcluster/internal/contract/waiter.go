@@ -77,7 +77,6 @@ func (w *waiter) mustFail(name string, want error) {
 	}
 }
 
-// awaitQueueLength waits until the queue has the given length.
 func (s *fixture) awaitQueueLength(name string, want int) {
 	s.Helper()
 	s.eventually(fmt.Sprintf("%d waiters in the queue", want), func() error { return s.checkQueueLength(name, want) })

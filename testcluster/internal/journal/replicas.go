@@ -94,11 +94,8 @@ type memorySink struct{ bytes.Buffer }
 
 var _ raft.SnapshotSink = (*memorySink)(nil)
 
-// ID implements [raft.SnapshotSink].
 func (*memorySink) ID() string { return "memory" }
 
-// Cancel implements [raft.SnapshotSink].
 func (*memorySink) Cancel() error { return nil }
 
-// Close implements [io.Closer].
 func (*memorySink) Close() error { return nil }

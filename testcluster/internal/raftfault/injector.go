@@ -91,7 +91,6 @@ func (h *Injector) maybeRepeat(send func()) {
 	})
 }
 
-// AppendEntries implements [raft.Transport].
 func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if h := w.faults.snapshots.Load(); h != nil {
@@ -102,7 +101,6 @@ func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	return w.raftTransport.AppendEntries(id, target, args, resp)
 }
 
-// RequestVote implements [raft.Transport].
 func (w faultyTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	copied := *args // raft reuses args for the next request
@@ -110,7 +108,6 @@ func (w faultyTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 	return w.raftTransport.RequestVote(id, target, args, resp)
 }
 
-// AppendEntriesPipeline implements [raft.Transport].
 func (w faultyTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	inner, err := w.raftTransport.AppendEntriesPipeline(id, target)
 	if err != nil {
@@ -127,7 +124,6 @@ type faultyPipeline struct {
 	target    raft.ServerAddress
 }
 
-// AppendEntries implements [raft.AppendPipeline].
 func (p faultyPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	copied := *args // raft reuses args for the next request
 	p.transport.faults.maybeRepeat(func() {

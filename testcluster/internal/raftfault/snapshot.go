@@ -62,7 +62,6 @@ type halfReader struct {
 	read int
 }
 
-// Read implements [io.Reader].
 func (r *halfReader) Read(p []byte) (int, error) {
 	if r.read < halfSize {
 		n := min(len(p), halfSize-r.read)

@@ -18,7 +18,6 @@ type gatedLogger struct {
 	reader *gate.Gate // shut while the output is blocked; nil if it never is
 }
 
-// Log implements [hclog.Logger].
 func (l gatedLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.gate.Pass(nil)
 	if l.reader != nil {
@@ -27,32 +26,24 @@ func (l gatedLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.Logger.Log(level, msg, args...)
 }
 
-// Trace implements [hclog.Logger].
 func (l gatedLogger) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
 
-// Debug implements [hclog.Logger].
 func (l gatedLogger) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }
 
-// Info implements [hclog.Logger].
 func (l gatedLogger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
 
-// Warn implements [hclog.Logger].
 func (l gatedLogger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
 
-// Error implements [hclog.Logger].
 func (l gatedLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
-// With implements [hclog.Logger].
 func (l gatedLogger) With(args ...any) hclog.Logger {
 	return gatedLogger{l.Logger.With(args...), l.gate, l.reader}
 }
 
-// Named implements [hclog.Logger].
 func (l gatedLogger) Named(name string) hclog.Logger {
 	return gatedLogger{l.Logger.Named(name), l.gate, l.reader}
 }
 
-// ResetNamed implements [hclog.Logger].
 func (l gatedLogger) ResetNamed(name string) hclog.Logger {
 	return gatedLogger{l.Logger.ResetNamed(name), l.gate, l.reader}
 }

@@ -17,7 +17,6 @@ import (
 
 // The JSON types in this file follow docs/http.md, and deliberately share no code with the server.
 
-// httpRequest is a request of an httpWorker.
 type httpRequest struct {
 	op history.Op
 	// acquire is the ID of op if it is an acquire, which its worker records. Otherwise it is 0, and

@@ -56,7 +56,6 @@ func (w *httpWorker) upTo(limit time.Duration) time.Duration {
 	return 1 + time.Duration(w.chance.Int64N(int64(limit)))
 }
 
-// lock acquires a lock and, if it is granted, uses it.
 func (w *httpWorker) lock(name string, kind history.AttemptKind) {
 	op := w.newAcquire(history.Acquire, name, w.Timeout+w.upTo(3*w.Timeout))
 	var wait time.Duration

@@ -66,7 +66,6 @@ type backupMemberJSON struct {
 	Voter    bool   `json:"voter"`
 }
 
-// savedHold is a lock in a backup.
 type savedHold struct {
 	Name    string `json:"name"`
 	Owner   string `json:"owner"`
@@ -78,7 +77,6 @@ type savedHold struct {
 	Holders []savedHolder `json:"holders,omitempty"` // all holders; omitted for an exclusive lock
 }
 
-// savedHolder is one holder of a lock in a backup.
 type savedHolder struct {
 	Owner   string `json:"owner"`
 	Token   string `json:"token"`

@@ -18,10 +18,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// maxSocketResponse limits the size of a response on the status socket.
 const maxSocketResponse = 16 << 20
 
-// A socketError reports a failure to connect to the status socket.
 type socketError struct {
 	dir   string
 	cause error

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lastSignal is the highest signal number.
 const lastSignal = 64
 
 // ignoredAtStart returns the signals that were ignored when this process started. systemd ignores

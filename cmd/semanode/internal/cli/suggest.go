@@ -55,7 +55,6 @@ var FlagSynonyms = map[string]string{
 	"host":            "san sans dns ip hostname address",
 }
 
-// suggestion returns a hint to append to an error in the command line, or "".
 func suggestion(cmd *cobra.Command, err error) string {
 	var flag *pflag.NotExistError
 	if errors.As(err, &flag) {

@@ -72,7 +72,6 @@ func (r *Flags) Open() (*Conn, error) {
 	return &Conn{c, files}, nil
 }
 
-// addToken adds the access token, if any, to cfg.
 func (r *Flags) addToken(cfg *client.Config) error {
 	if r.tokenFile == "" {
 		cfg.Token = settings.Unquote(os.Getenv(settings.AuthTokenEnv))

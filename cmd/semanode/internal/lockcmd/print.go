@@ -92,7 +92,6 @@ func (s description) permitUsage() string {
 	return fmt.Sprintf("%d of %d", inUse, limit)
 }
 
-// anyExpired reports whether one of the described holders has expired.
 func (s description) anyExpired() bool {
 	return s.info.Expired || slices.ContainsFunc(s.holders, func(h sema.Info) bool { return h.Expired })
 }
@@ -278,7 +277,6 @@ func printList(p output.Printer, semaphores []description) error {
 	return t.Flush()
 }
 
-// listRow is one row of the table that list prints.
 type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots, used, state string }
 
 func holderRow(name string, h sema.Info) listRow {

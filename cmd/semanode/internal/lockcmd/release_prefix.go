@@ -165,7 +165,6 @@ func (m *prefixRelease) stallLimit(outer context.Context) *stallLimit {
 func (p *stallLimit) reset() { p.limit.Reset(p.within) }
 func (p *stallLimit) pause() { p.limit.Stop() }
 
-// describeHolds describes how many locks match the prefix.
 func describeHolds(h client.Holds) string {
 	verb, noun := "are", "locks"
 	if h.Count == 1 {

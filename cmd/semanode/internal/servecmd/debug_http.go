@@ -44,7 +44,6 @@ func addDebugFlags(cmd *cobra.Command) *debugAddrs {
 	return &o
 }
 
-// validate returns all errors, joined.
 func (o *debugAddrs) validate() error {
 	var errs []error
 	if o.metricsAddr != "" && !settings.HasPort(o.metricsAddr) {

@@ -82,7 +82,6 @@ func openLocal(ctx context.Context, dir, listen string, peers []cluster.Peer, lo
 	return l, l.nodes[0].WaitLeader(ctx)
 }
 
-// withPort returns host with the port of addr.
 func withPort(host, addr string) string {
 	_, port, _ := net.SplitHostPort(addr) // addr is valid
 	return net.JoinHostPort(host, port)

@@ -23,7 +23,6 @@ const ConfigFlag = "config"
 // maxConfigBytes limits the size of a config file. Real files have a few kilobytes.
 const maxConfigBytes = 1 << 20
 
-// entry is a setting in a config file.
 type entry struct {
 	key, value string
 	line       int
@@ -167,7 +166,6 @@ func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), node
 	return strings.Join(items, ","), nil
 }
 
-// pairText formats a key and its value as KEY=VALUE.
 func pairText(pair []*yaml.Node) (string, error) {
 	key, keyErr := scalarText(pair[0])
 	value, err := scalarText(pair[1])
