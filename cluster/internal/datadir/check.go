@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/cluster/internal/consensus"
@@ -86,7 +85,7 @@ func check(dir string, store LogStore, level int, maxState uint64) error {
 
 // checkLog reads the log and everything else in bolt, because bbolt reads the whole file when it opens
 // it for writing.
-func checkLog(dir string, bolt *raftboltdb.BoltStore, store LogStore, snapshot uint64, level int) error {
+func checkLog(dir string, bolt *boltStore, store LogStore, snapshot uint64, level int) error {
 	var err error
 	if store == BoltDB {
 		err = checkNoOtherLog(dir, bolt)
@@ -105,7 +104,7 @@ func checkLog(dir string, bolt *raftboltdb.BoltStore, store LogStore, snapshot u
 
 // checkNoOtherLog rejects an empty BoltDB log if a WAL with entries exists. In that case node.json,
 // which names the log store, is an outdated copy.
-func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
+func checkNoOtherLog(dir string, bolt *boltStore) error {
 	last, err := bolt.LastIndex()
 	if err != nil || last > 0 {
 		return err
@@ -124,7 +123,7 @@ func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
 }
 
 // checkLeftoverEntries reads the entries that an interrupted conversion left in bolt, to detect damage.
-func checkLeftoverEntries(bolt *raftboltdb.BoltStore) error {
+func checkLeftoverEntries(bolt *boltStore) error {
 	first, last, err := indexRange(bolt)
 	for i := max(first, 1); i <= last && err == nil; i++ {
 		var entry raft.Log

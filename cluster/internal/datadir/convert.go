@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/disklog"
@@ -46,7 +45,7 @@ type conversion struct {
 	to       LogStore
 	progress func(done, all uint64)
 	founding Founding
-	bolt     *raftboltdb.BoltStore
+	bolt     *boltStore
 }
 
 // move writes and verifies the new log, and then switches to it.
@@ -174,7 +173,7 @@ func otherStore(s LogStore) LogStore {
 }
 
 // removeLog removes the log from a store that is not in use.
-func removeLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) error {
+func removeLog(dir string, bolt *boltStore, store LogStore) error {
 	if store == WAL {
 		if err := bolt.Set(disklog.TableKey, nil); err != nil { // the segment table goes first, because segments are ignored without it
 			return err
@@ -197,7 +196,7 @@ func removeLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) error {
 
 // finishConversion removes the second log that an interrupted conversion left behind. store is the one
 // in use.
-func finishConversion(dir string, bolt *raftboltdb.BoltStore, store LogStore, log hclog.Logger) error {
+func finishConversion(dir string, bolt *boltStore, store LogStore, log hclog.Logger) error {
 	left := false
 	if store == WAL {
 		first, err := bolt.FirstIndex()

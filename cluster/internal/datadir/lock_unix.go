@@ -16,3 +16,6 @@ func lockFile(f *os.File) error {
 		}
 	}
 }
+
+// unlockFile releases the lock on a file that is about to be closed. If it fails, closing releases it.
+func unlockFile(f *os.File) { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }

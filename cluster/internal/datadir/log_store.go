@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -33,19 +34,42 @@ const (
 	walDir   = "wal"
 )
 
+// A boltStore is an open raft.db.
+type boltStore struct {
+	*raftboltdb.BoltStore
+	readOnly *os.File // nil if the store is writable
+}
+
+// Close closes the store. bbolt does not unlock a read-only file, so the lock would last as long as any
+// copy of the descriptor, such as that of a child process between fork and exec.
+func (s *boltStore) Close() error {
+	if s.readOnly != nil {
+		unlockFile(s.readOnly)
+	}
+	return s.BoltStore.Close()
+}
+
 // openBolt opens raft.db, which holds the term, the vote and, unless there is a [WAL], the log. The
 // file stays locked until it is closed, so that only one process uses a directory. It must be checked
 // read-only before it is opened for writing, because bbolt then reads all pages in its own goroutine,
 // where damage would crash the process.
-func openBolt(dir string, readOnly bool) (*raftboltdb.BoltStore, error) {
+func openBolt(dir string, readOnly bool) (*boltStore, error) {
 	path := filepath.Join(dir, boltFile)
-	var store *raftboltdb.BoltStore
+	store := new(boltStore)
+	openFile := func(name string, flag int, perm os.FileMode) (*os.File, error) {
+		file, err := os.OpenFile(name, flag, perm)
+		if readOnly {
+			store.readOnly = file
+		}
+		return file, err
+	}
 	err := boltfile.CatchFault(func() (err error) {
-		store, err = raftboltdb.New(raftboltdb.Options{
+		store.BoltStore, err = raftboltdb.New(raftboltdb.Options{
 			Path:   path,
 			NoSync: failpoint.On(failpoint.UnsyncedLog),
 			BoltOptions: &bbolt.Options{
 				ReadOnly:       readOnly,
+				OpenFile:       openFile,
 				Timeout:        time.Second,           // for acquiring the file lock
 				NoFreelistSync: true,                  // otherwise every commit writes the whole freelist
 				FreelistType:   bbolt.FreelistMapType, // finds free pages in O(1) after a long log was cut
@@ -64,7 +88,7 @@ func openBolt(dir string, readOnly bool) (*raftboltdb.BoltStore, error) {
 
 // openLog opens the log for writing. covered is the index up to which there is a snapshot. bolt must stay open as
 // long as the log: close closes both.
-func openLog(o Options, bolt *raftboltdb.BoltStore, covered uint64) (log raft.LogStore, close func() error, err error) {
+func openLog(o Options, bolt *boltStore, covered uint64) (log raft.LogStore, close func() error, err error) {
 	if o.Founding.Store() == BoltDB {
 		return bolt, bolt.Close, nil
 	}
@@ -94,7 +118,7 @@ func indexRange(log storedLog) (first, last uint64, err error) {
 }
 
 // readLog opens the log in either store, for reading only.
-func readLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) (storedLog, error) {
+func readLog(dir string, bolt *boltStore, store LogStore) (storedLog, error) {
 	if store == BoltDB {
 		return bolt, nil
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/fsm"
@@ -42,7 +41,7 @@ type Disk struct {
 	// Segments is the log if that is in a [WAL], and nil if it is in BoltDB.
 	Segments *disklog.Log
 
-	bolt  *raftboltdb.BoltStore
+	bolt  *boltStore
 	close func() error
 }
 
@@ -104,7 +103,7 @@ func (d *Disk) open(o Options) error {
 
 // openStopped checks the directory of a stopped node and opens its raft.db. No node can start there
 // until that is closed. ifUnused ends the error for a directory that was never used.
-func openStopped(dir string, readOnly bool, ifUnused string) (Founding, *raftboltdb.BoltStore, error) {
+func openStopped(dir string, readOnly bool, ifUnused string) (Founding, *boltStore, error) {
 	f, err := ReadFounding(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dir, FoundingFile)
