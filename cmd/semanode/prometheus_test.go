@@ -48,7 +48,7 @@ func TestPrometheusRules(t *testing.T) {
 	t.Parallel()
 	promtool := findPrometheusProgram(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", alertsFile}, {"test", "rules", alertsTests}} {
-		if out, err := exec.CommandContext(testContext(t), promtool, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), promtool, args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
