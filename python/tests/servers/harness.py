@@ -218,8 +218,13 @@ class Gunicorn(WSGIServer):
     def _start(self) -> list[subprocess.Popen[bytes]]:
         require(modules=["gunicorn"])
         options = f"--bind unix:http.sock --workers {self.workers} --timeout {NEVER} --graceful-timeout {NEVER}"
-        options += f" {self.config.options} wsgi_app"
+        options += f" --config python:gunicorn_hooks {self.config.options} wsgi_app"
         return [self.sandbox.start(sys.executable, "-m", "gunicorn", *options.split())]
+
+    def _request_shutdown(self) -> None:
+        # A worker that has not installed its signal handlers yet would miss the only SIGTERM that it gets.
+        wait_until("all workers are ready", lambda: len(list(self.sandbox.directory.glob("*.ready"))) >= self.workers)
+        super()._request_shutdown()
 
 
 class UWSGI(WSGIServer):
