@@ -25,6 +25,7 @@ var (
 // Every file, package and exported name that the documentation mentions exists. A test in cmd/semanode
 // checks commands, flags and variables.
 func TestDocumentedFilesAndNames(t *testing.T) {
+	testutil.SkipRace(t)
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	sources := make(map[string]bool) // by base name
@@ -68,6 +69,7 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 
 // Every page of the documentation that source files, comments or deployment files mention exists.
 func TestMentionedPagesExist(t *testing.T) {
+	testutil.SkipRace(t)
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	walk(t, func(path string) {

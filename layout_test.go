@@ -14,6 +14,7 @@ import (
 
 // Test support is not linked into programs. Examples and the conformance suite are tests themselves.
 func TestProductCodeDoesNotImportTestutil(t *testing.T) {
+	testutil.SkipRace(t)
 	allowed := regexp.MustCompile(`_test\.go$|^(internal/testutil|examples/internal|conformance|deploy/internal)/|/testdata/`)
 	walk(t, func(path string) {
 		if filepath.Ext(path) != ".go" || allowed.MatchString(filepath.ToSlash(path)) {
@@ -34,6 +35,7 @@ func TestProductCodeDoesNotImportTestutil(t *testing.T) {
 // "go test -run" succeeds if no test matches, so a renamed test would silently drop out of a CI step
 // or a documented command.
 func TestNamedTestsExist(t *testing.T) {
+	testutil.SkipRace(t)
 	testutil.Slow(t)
 	declaration := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	var declared []string

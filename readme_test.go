@@ -41,6 +41,7 @@ var (
 
 // Every relative link points to an existing file and heading.
 func TestLinks(t *testing.T) {
+	testutil.SkipRace(t)
 	testutil.Slow(t)
 	for _, page := range documentation(t) {
 		for _, l := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
