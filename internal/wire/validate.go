@@ -30,6 +30,9 @@ func validatePrefix(field, value string) error {
 		return nil
 	}
 	err := sema.ValidateName(value)
+	if err == nil { // errors.As would allocate
+		return nil
+	}
 	var invalid *sema.InvalidError
 	if !errors.As(err, &invalid) {
 		return err

@@ -135,7 +135,7 @@ The certificate always includes localhost and node.sema. The CA is read from
 		names := []string{transport.NodeName}
 		for _, text := range append(*hosts, "localhost", "127.0.0.1", "::1") {
 			host := hostport.Host(settings.Unquote(text)) // certificates have hosts without ports
-			if net.ParseIP(host) == nil && (len(host) > 253 || !dnsName.MatchString(host)) {
+			if net.ParseIP(host) == nil && (len(host) > 253 || !regexp.MustCompile(dnsName).MatchString(host)) {
 				return settings.Invalid("host", text, "an IP address or a DNS name")
 			}
 			if !slices.Contains(names, host) {
@@ -171,7 +171,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
-	if !fileName.MatchString(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
+	if !regexp.MustCompile(fileName).MatchString(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
 		return settings.Invalid("name", r.Name,
 			"1 to 64 of a-z A-Z 0-9 . _ - @, not %q, and not ending in -key, which is reserved for key files", caName)
 	}
@@ -211,7 +211,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 }
 
 // dnsName matches a name that is valid in a certificate. The first label may be *.
-var dnsName = regexp.MustCompile(`^(\*|\w([\w-]{0,61}\w)?)(\.\w([\w-]{0,61}\w)?)*$`)
+const dnsName = `^(\*|\w([\w-]{0,61}\w)?)(\.\w([\w-]{0,61}\w)?)*$`
 
 // fileName matches a name that is valid both for a file and as the subject of a certificate.
-var fileName = regexp.MustCompile(`^[\w@][\w.@-]{0,63}$`)
+const fileName = `^[\w@][\w.@-]{0,63}$`
