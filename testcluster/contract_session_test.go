@@ -81,15 +81,20 @@ func (l flawedSession) AcquireWait(ctx context.Context, name, owner string, time
 
 // pollAcquire polls until it acquires the lock, ignoring the queue.
 func (l flawedSession) pollAcquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
-	l.queue.addPollers(+1)
-	defer l.queue.addPollers(-1)
-	for {
+	// A poll between a check's release and its next call would look like a handoff. So the poller counts as a
+	// waiter only after its first try, and never wakes at the same virtual instant as the check.
+	const interval = 10*time.Millisecond + time.Nanosecond
+	for first := true; ; first = false {
 		info, err := l.Acquire(ctx, name, owner, timeout)
 		if err != nil || info.Status == sema.Acquired {
 			return info, err
 		}
+		if first {
+			l.queue.addPollers(+1)
+			defer l.queue.addPollers(-1)
+		}
 		select {
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return sema.Info{}, ctx.Err()
 		}
