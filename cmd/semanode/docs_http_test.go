@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/internal/testutil"
 )
@@ -31,8 +32,12 @@ func TestCurlExampleScript(t *testing.T) {
 		ports = append(ports, port)
 	}
 	doc.env = []string{"PORTS=" + strings.Join(ports, " ")}
-	r := doc.begin("exec 9<&0; exec '" + script + "'").result()
-	if r.code != exitOK {
+	p := doc.begin("exec 9<&0; exec '" + script + "'")
+	select { // The script starts hundreds of processes, which can take minutes on a busy machine.
+	case <-p.done:
+	case <-time.After(3 * testutil.Timeout):
+	}
+	if r := p.result(); r.code != exitOK {
 		t.Errorf("%s exited with %d", script, r.code)
 	}
 }

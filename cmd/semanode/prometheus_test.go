@@ -340,17 +340,13 @@ func (p *prometheusServer) checkNoAlerts(t *testing.T) {
 		}
 		return len(found.Groups) > 0
 	})
-	// On a busy machine, a scrape can time out, which makes SemaNodeDown pending until the next one.
-	testutil.Until(t, "every node is scraped", func() bool {
-		scraped := true
+	// On a busy machine, a scrape can time out, which makes alerts pending until the next one.
+	testutil.Eventually(t, "a healthy cluster raises no alert", func() error {
 		for _, a := range p.alerts(t) {
-			switch {
-			case a.Name == "SemaNodeDown" && a.State == "pending":
-				scraped = false
-			case a.Name != "SemaDiskSlow": // can be true on machines that run other tests
-				t.Fatalf("a healthy cluster raises %+v", a)
+			if a.Name != "SemaDiskSlow" { // can be true on machines that run other tests
+				return fmt.Errorf("got %+v", a)
 			}
 		}
-		return scraped
+		return nil
 	})
 }
