@@ -87,11 +87,13 @@ func checkResponse(info sema.Info, waits bool) error {
 func (s *Session) recordResult(name string, info sema.Info, by Attempt) {
 	switch info.Status {
 	case sema.Acquired:
-		s.update(name, func(m *nameState) {
-			if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
-				m.held = hold{token: info.Token, by: by}
-			}
-		})
+		s.mu.Lock() // not through update, which allocates
+		defer s.mu.Unlock()
+		m := s.names[name]
+		if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
+			m.held = hold{token: info.Token, by: by}
+			s.names[name] = m
+		}
 	case sema.ForcedReleased:
 		s.forget(name, info.Token) // the reclaimed lock may have been this session's own
 	}
