@@ -25,6 +25,13 @@ var (
 	// ErrLost is the cause with which a lock's context is canceled when the lock is lost, or when the
 	// client can no longer confirm that it holds the lock.
 	ErrLost = errors.New("sema: hold lost")
+	// ErrRevoked is the cause with which a lock's context is canceled when the lock was revoked or has
+	// reached its maximum hold time. It matches [ErrLost]. No other client is granted the lock until the
+	// holder releases it or its lease ends.
+	ErrRevoked = apierror.WithKind(ErrLost, errors.New("sema: lock revoked"))
+	// ErrMaxHoldTime is the cause with which a lock's context is canceled when the lock has reached its
+	// maximum hold time. It matches [ErrRevoked] and [ErrLost].
+	ErrMaxHoldTime = apierror.WithKind(ErrRevoked, errors.New("sema: maximum hold time reached"))
 	// ErrNotLeader means that this node is not the leader. Nothing was changed. Send the request to the
 	// leader; see [NotLeaderError].
 	ErrNotLeader = errors.New("sema: not the leader")
@@ -63,7 +70,8 @@ var (
 
 func init() {
 	apierror.Register(ErrInvalid, ErrNotHeld, ErrNotFound, ErrHeld, ErrLost, ErrNotLeader, ErrNoLeader, ErrOverloaded, ErrOutcomeUnknown,
-		ErrAttemptFinished, ErrClosed, ErrUpgrading, ErrMembership, ErrDenied, ErrUnauthenticated, ErrLimit, ErrFull)
+		ErrAttemptFinished, ErrClosed, ErrUpgrading, ErrMembership, ErrDenied, ErrUnauthenticated, ErrLimit, ErrFull,
+		ErrRevoked, ErrMaxHoldTime)
 }
 
 // InvalidError describes an invalid argument. It matches [ErrInvalid].
@@ -94,6 +102,8 @@ func (e *HeldError) Error() string {
 		text += " since " + formatTime(e.Info.CreatedAt)
 	}
 	switch s := e.Info.Sharing(); {
+	case e.Info.WaitingFor() != "":
+		text = fmt.Sprintf("%q is reserved for %s, which is waiting for %q", e.Info.Name, orUnknown(e.Info.Owner), e.Info.WaitingFor())
 	case s.Finished:
 		text = fmt.Sprintf("%q was released by %s but stays locked until %s (minimum hold time)",
 			e.Info.Name, orUnknown(e.Info.Owner), formatTime(e.Info.ExpiresAt))

@@ -26,7 +26,8 @@ type Service interface {
 
 	// Touch renews this value's lock: it sets the deadline to one full TTL from now, and never shortens
 	// it. It can also renew an expired lock that has not been reclaimed yet. It returns [ErrNotHeld] if
-	// the lock is no longer held.
+	// the lock is no longer held, and a [CutoffError], which also matches ErrNotHeld, if the lock was
+	// revoked or has reached its maximum hold time.
 	Touch(ctx context.Context, name string) (Info, error)
 
 	// Release releases the semaphore. It returns nil if the semaphore is already free, and [ErrNotHeld]
@@ -35,7 +36,8 @@ type Service interface {
 
 	// Get returns the holder of the semaphore, or [ErrNotFound] if there is none. Info.Status is
 	// Acquired if this value holds the lock. If there are several holders, Get returns this value's own
-	// lock if it has one, and the oldest otherwise.
+	// lock if it has one, and the oldest otherwise. For a semaphore that is only reserved, see
+	// [Info.WaitingFor].
 	Get(ctx context.Context, name string) (Info, error)
 }
 
@@ -58,7 +60,8 @@ type Waiter interface {
 	AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, notify func(Place)) (Info, error)
 }
 
-// Place is a waiter's position in a semaphore's queue.
+// Place is a waiter's position in a semaphore's queue. A multi-lock is in one queue at a time, that of
+// Holder.Name, and its position can rise.
 type Place struct {
 	Position int  // 1 is the head of the queue
 	Holder   Info // the current holder
@@ -73,7 +76,7 @@ type Forker interface {
 	Fork() Service
 }
 
-// Sharer is a [Service] that supports lock options: permits, shared locks and a minimum hold time.
+// Sharer is a [Service] that supports the lock options in [Terms].
 type Sharer interface {
 	Service
 	// WithTerms returns a Service that applies the given options to every acquire, and keeps its own
@@ -114,9 +117,37 @@ type Info struct {
 	ExpiresAt, CreatedAt, UpdatedAt time.Time
 	// Waiting is the number of waiters in the queue.
 	Waiting int
-	// sharing is the zero handle for an exclusive lock. Equal values have equal handles, which keeps
+	// details is the zero handle for a plain exclusive lock. Equal values have equal handles, which keeps
 	// Info comparable with ==.
-	sharing unique.Handle[internedSharing]
+	details unique.Handle[details]
+}
+
+// WaitingFor is empty unless the semaphore has no holder but is reserved by a waiting multi-lock. Info
+// then describes the oldest [Reservation]: Owner is the waiter, CreatedAt is when its wait began, Token is
+// zero, and WaitingFor returns the name for which it is queued.
+func (i Info) WaitingFor() string { return i.loadDetails().waitingFor }
+
+// SetWaitingFor sets the value that WaitingFor returns. It is intended for transport implementations.
+func (i *Info) SetWaitingFor(name string) {
+	d := i.loadDetails()
+	d.waitingFor = name
+	i.storeDetails(d)
+}
+
+// HiddenName replaces a name of another client's multi-lock if the caller may not read that name.
+const HiddenName = "(hidden)"
+
+// Reservation describes the permits that a waiting multi-lock has set aside on one name while it is
+// queued for a later one. They count like those of a holder, but have no token or lease. The waiter loses
+// them if an older request needs them.
+type Reservation struct {
+	Owner string
+	// Since is when the wait began, in wall-clock time (UTC).
+	Since time.Time
+	// Terms holds the lock options for the reserved name. Also is empty.
+	Terms Terms
+	// WaitingFor is the name for which the waiter is queued.
+	WaitingFor string
 }
 
 // Ticket describes a waiter in a semaphore's queue, for display.
@@ -127,8 +158,10 @@ type Ticket struct {
 	Owner string
 	// Since is when the wait began, in wall-clock time (UTC).
 	Since time.Time
-	// Terms holds the lock options that the waiter requested.
+	// Terms holds the lock options that the waiter requested for this name. Also is empty.
 	Terms Terms
+	// Names is the number of names in the request if it is a multi-lock, and 0 otherwise.
+	Names int
 }
 
 // Attempt is the idempotency key of an acquire. It is the same for all retries, so the acquire

@@ -19,48 +19,70 @@ type Sharing struct {
 	Slots string
 	// Fence is the value that a resource checks on each write. See [Info.Fence].
 	Fence string
+	// AlsoSlots and AlsoFences hold the slots and the fence of each name in Terms.Also, separated by
+	// semicolons. They are set only in the result of an acquire or renewal. See [Info.Parts].
+	AlsoSlots, AlsoFences string
 }
 
-// internedSharing is the form of a Sharing that an Info refers to. Interning copies the strings of
-// each new value, and Holders differs with every grant. A long fence, which thousands of holders may
-// share, is therefore interned separately.
-type internedSharing struct {
-	Sharing                         // Fence is empty if longFence is set
-	longFence unique.Handle[string] // the zero handle for a fence of at most maxInlineFence bytes
+// details holds the parts of an Info that a plain exclusive lock does not have. They are interned, which
+// copies the strings of each new value, and Holders differs with every grant. A long fence, which
+// thousands of holders may share, is therefore interned separately.
+type details struct {
+	hasTerms   bool
+	sharing    Sharing               // Fence is empty if longFence is set
+	longFence  unique.Handle[string] // the zero handle for a fence of at most maxInlineFence bytes
+	cutoff     Cutoff
+	waitingFor string
 }
 
 // maxInlineFence is below the length of the shortest shared fence, which has 101 numbers.
 const maxInlineFence = 256
 
+func (i *Info) loadDetails() details {
+	if !i.HasDetails() {
+		return details{}
+	}
+	return i.details.Value()
+}
+
+func (i *Info) storeDetails(d details) {
+	if d == (details{}) {
+		i.details = unique.Handle[details]{}
+		return
+	}
+	i.details = unique.Make(d)
+}
+
+// HasDetails reports whether any of Sharing, Cutoff and WaitingFor returns a non-zero value. It lets a
+// transport implementation skip all three cheaply.
+func (i *Info) HasDetails() bool { return i.details != (unique.Handle[details]{}) }
+
 // HasTerms reports whether the lock was acquired with non-default options, that is, whether Sharing
 // returns a non-zero value.
-func (i *Info) HasTerms() bool { return i.sharing != (unique.Handle[internedSharing]{}) }
+func (i *Info) HasTerms() bool { return i.HasDetails() && i.details.Value().hasTerms }
 
 // Sharing returns the lock's options and related details. It returns the zero value for an
-// exclusive lock with no minimum hold time.
+// exclusive lock with no other options. For a multi-lock, Terms.Also lists the names other than Name.
 func (i Info) Sharing() Sharing {
-	if !i.HasTerms() {
+	if !i.HasDetails() {
 		return Sharing{}
 	}
-	s := i.sharing.Value()
-	if s.longFence != (unique.Handle[string]{}) {
-		s.Fence = s.longFence.Value()
+	d := i.details.Value()
+	if d.longFence != (unique.Handle[string]{}) {
+		d.sharing.Fence = d.longFence.Value()
 	}
-	return s.Sharing
+	return d.sharing
 }
 
 // SetSharing sets the value that Sharing returns. It is intended for transport implementations.
 // Infos with the same contents still compare equal.
 func (i *Info) SetSharing(s Sharing) {
-	if s == (Sharing{}) {
-		i.sharing = unique.Handle[internedSharing]{}
-		return
-	}
-	interned := internedSharing{Sharing: s}
+	d := i.loadDetails()
+	d.hasTerms, d.sharing, d.longFence = s != (Sharing{}), s, unique.Handle[string]{}
 	if len(s.Fence) > maxInlineFence {
-		interned.Fence, interned.longFence = "", unique.Make(s.Fence)
+		d.sharing.Fence, d.longFence = "", unique.Make(s.Fence)
 	}
-	i.sharing = unique.Make(interned)
+	i.storeDetails(d)
 }
 
 // PermitUsage returns the number of permits that all holders of the semaphore take together, and
@@ -99,8 +121,11 @@ func (i Info) Slots() []int {
 	case s.Slots == "":
 		return []int{0}
 	}
-	var slots []int
-	for text := range strings.SplitSeq(s.Slots, ",") {
+	return parseSlots(s.Slots)
+}
+
+func parseSlots(list string) (slots []int) {
+	for text := range strings.SplitSeq(list, ",") {
 		if slot, err := strconv.Atoi(text); err == nil {
 			slots = append(slots, slot)
 		}

@@ -5,12 +5,20 @@ import "time"
 // Semaphore is a snapshot of the holders and waiters of one name.
 type Semaphore struct {
 	Name string
-	// Holders lists up to 100 holders, oldest first. It is empty if the semaphore is free.
+	// Holders lists up to 100 holders, oldest first. It is empty if the semaphore is free or only reserved.
 	Holders []Info
 	Holding int // total number of holders
 	// Line lists the first 100 waiters in the queue.
 	Line    []Ticket
 	Waiting int // total number of waiters
+	// Reservations lists up to 100 reservations of waiting multi-locks, oldest first.
+	Reservations []Reservation
+	Reserved     int // total number of reservations
+}
+
+// Free reports whether the semaphore has no holder, reservation or waiter.
+func (s Semaphore) Free() bool {
+	return s.Holding == 0 && len(s.Holders) == 0 && s.Reserved == 0 && s.Waiting == 0
 }
 
 // EndedHold describes a lock that expired or was force-released, as opposed to one that its holder

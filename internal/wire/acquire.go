@@ -42,7 +42,7 @@ type AcquireRequest struct {
 func (r AcquireRequest) Validate() error {
 	var terms error
 	if r.Terms != nil {
-		terms = r.Terms.Validate()
+		terms = r.Terms.ValidateFor(r.Name)
 	}
 	return errors.Join(sema.Validate(r.Name, r.Owner, r.Timeout), ValidateAttempt(r.Attempt), terms)
 }

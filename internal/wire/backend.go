@@ -29,7 +29,7 @@ type Backend interface {
 	TouchAll(ctx context.Context, req TouchAllRequest) ([]TouchOutcome, error)
 	// Release releases a lock. It returns false and no error if the semaphore was already free.
 	Release(ctx context.Context, req ReleaseRequest) (released bool, err error)
-	// ForceRelease revokes a lock, regardless of who holds it, and returns it.
+	// ForceRelease ends a lock at once, regardless of who holds it, and returns it.
 	ForceRelease(ctx context.Context, req ForceReleaseRequest) (sema.Info, error)
 	Get(ctx context.Context, req GetRequest) (GetResult, error)
 	List(ctx context.Context, req ListRequest) (ListResult, error)
@@ -81,7 +81,9 @@ func (r TouchAllRequest) Validate() error {
 // TouchOutcome is the result of one renewal in a [TouchAllRequest].
 type TouchOutcome struct {
 	ExpiresAt time.Time // wall-clock time, for display
-	Err       error     // nil if the lock was renewed
+	Err       error     // nil if the lock was renewed; a [sema.CutoffError] if its cutoff has passed
+	// Cutoff is the reason for the cutoff of a renewed lock, or 0 if it has none.
+	Cutoff sema.CutoffReason
 }
 
 // ReleaseRequest releases the lock with the given token. If Token is 0 and Attempt has a Seq, the
@@ -102,8 +104,8 @@ func (r ReleaseRequest) Validate() error {
 	return errors.Join(sema.ValidateName(r.Name), ValidateAttempt(r.Attempt))
 }
 
-// ForceReleaseRequest revokes the lock with the given token, regardless of who holds it. Because it
-// includes the token, a repeated request cannot revoke a later lock.
+// ForceReleaseRequest ends the lock with the given token, regardless of who holds it. Because it
+// includes the token, a repeated request cannot end a later lock.
 type ForceReleaseRequest struct {
 	Name  string
 	Token uint64
@@ -150,13 +152,17 @@ type GetResult struct {
 	// holders, not only those in Holders. It is nil if no holders were requested, or if the node's
 	// version does not report it.
 	ExpiresIn *time.Duration
+	// Reservations lists the oldest 100 reservations, and Reserved is their total number. Both are set
+	// only if holders were requested.
+	Reservations []sema.Reservation
+	Reserved     int
 }
 
-// Reclaimable reports whether every holder has expired and no waiter is queued, so that an
-// exclusive acquire would reclaim the semaphore and then get it. It returns false if ExpiresIn is
+// Reclaimable reports whether every holder has expired and there is no waiter or reservation, so that
+// an exclusive acquire would reclaim the semaphore and then get it. It returns false if ExpiresIn is
 // nil.
 func (r GetResult) Reclaimable() bool {
-	return r.ExpiresIn != nil && *r.ExpiresIn <= 0 && r.Info.Waiting == 0
+	return r.ExpiresIn != nil && *r.ExpiresIn <= 0 && r.Info.Waiting == 0 && r.Reserved == 0
 }
 
 // Page sizes of [ListRequest].
@@ -218,6 +224,9 @@ type ListResult struct {
 	Lines map[string][]sema.Ticket
 	// Holders holds the oldest holders of each semaphore that has more than one, by name.
 	Holders map[string][]sema.Info
+	// Reservations holds the oldest reservations of each semaphore that has any, by name. It is set only
+	// if holders were requested.
+	Reservations map[string][]sema.Reservation
 	// Next is the ListRequest.After for the next page. It is empty on the last page. Pages are also
 	// limited in bytes, so a short page need not be the last.
 	Next string

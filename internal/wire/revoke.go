@@ -1,0 +1,34 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/semanode/sema"
+)
+
+// Revoker is a [Backend] that can revoke locks. On a node that is not the leader, Revoke returns
+// [sema.NotLeaderError].
+type Revoker interface {
+	// Revoke sets a lock's [sema.Cutoff] and returns the lock. It never shortens a lease, and is safe to
+	// repeat. It returns [sema.ErrNotFound] if the semaphore is free, and [sema.ErrNotHeld] if the lock has
+	// ended.
+	Revoke(ctx context.Context, req RevokeRequest) (sema.Info, error)
+}
+
+// RevokeRequest asks the holder of the lock with the given token to stop, and ends its renewals.
+type RevokeRequest struct {
+	Name  string // any name of the lock
+	Token uint64
+	Grace time.Duration // how long the holder may continue to renew while it stops its work
+}
+
+// Validate checks the request and returns all errors, joined.
+func (r RevokeRequest) Validate() error {
+	var token error
+	if r.Token == 0 {
+		token = &sema.InvalidError{Field: "token", Value: "0", Limit: "the fencing token of the lock to revoke, as returned by get"}
+	}
+	return errors.Join(sema.ValidateName(r.Name), token, sema.ValidateGrace(r.Grace))
+}
