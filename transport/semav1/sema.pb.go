@@ -101,6 +101,57 @@ func (Status) EnumDescriptor() ([]byte, []int) {
 	return file_sema_v1_sema_proto_rawDescGZIP(), []int{0}
 }
 
+type CutoffReason int32
+
+const (
+	CutoffReason_CUTOFF_REASON_UNSPECIFIED CutoffReason = 0
+	// The lock has a maximum hold time.
+	CutoffReason_CUTOFF_REASON_MAXIMUM CutoffReason = 1
+	// The lock was revoked. This takes precedence over a maximum hold time.
+	CutoffReason_CUTOFF_REASON_REVOKED CutoffReason = 2
+)
+
+// Enum value maps for CutoffReason.
+var (
+	CutoffReason_name = map[int32]string{
+		0: "CUTOFF_REASON_UNSPECIFIED",
+		1: "CUTOFF_REASON_MAXIMUM",
+		2: "CUTOFF_REASON_REVOKED",
+	}
+	CutoffReason_value = map[string]int32{
+		"CUTOFF_REASON_UNSPECIFIED": 0,
+		"CUTOFF_REASON_MAXIMUM":     1,
+		"CUTOFF_REASON_REVOKED":     2,
+	}
+)
+
+func (x CutoffReason) Enum() *CutoffReason {
+	p := new(CutoffReason)
+	*p = x
+	return p
+}
+
+func (x CutoffReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CutoffReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_sema_v1_sema_proto_enumTypes[1].Descriptor()
+}
+
+func (CutoffReason) Type() protoreflect.EnumType {
+	return &file_sema_v1_sema_proto_enumTypes[1]
+}
+
+func (x CutoffReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CutoffReason.Descriptor instead.
+func (CutoffReason) EnumDescriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
+}
+
 // ErrorCode enumerates Sema's errors. Values may only be appended.
 type ErrorCode int32
 
@@ -168,11 +219,11 @@ func (x ErrorCode) String() string {
 }
 
 func (ErrorCode) Descriptor() protoreflect.EnumDescriptor {
-	return file_sema_v1_sema_proto_enumTypes[1].Descriptor()
+	return file_sema_v1_sema_proto_enumTypes[2].Descriptor()
 }
 
 func (ErrorCode) Type() protoreflect.EnumType {
-	return &file_sema_v1_sema_proto_enumTypes[1]
+	return &file_sema_v1_sema_proto_enumTypes[2]
 }
 
 func (x ErrorCode) Number() protoreflect.EnumNumber {
@@ -181,7 +232,7 @@ func (x ErrorCode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ErrorCode.Descriptor instead.
 func (ErrorCode) EnumDescriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
 }
 
 // Info describes a hold: one grant of a semaphore.
@@ -206,7 +257,12 @@ type Info struct {
 	Sharing *Sharing `protobuf:"bytes,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
 	// The deadline has passed in cluster time, but the lock has not been reclaimed yet. Stale reads
 	// and watches judge by the last entry that the node has applied. Older nodes never set it.
-	Expired       bool `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
+	Expired bool `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
+	// Set if the lock has a maximum hold time or was revoked.
+	Cutoff *Cutoff `protobuf:"bytes,12,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
+	// Set if the semaphore has no holder but is reserved by a waiting multi-lock: the name for which
+	// that request is queued. owner and created_at then describe the waiter, and token is 0.
+	WaitingFor    string `protobuf:"bytes,13,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +374,85 @@ func (x *Info) GetExpired() bool {
 	return false
 }
 
+func (x *Info) GetCutoff() *Cutoff {
+	if x != nil {
+		return x.Cutoff
+	}
+	return nil
+}
+
+func (x *Info) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
+// Cutoff describes when the cluster stops renewing a lock. It never shortens a lease: the lock lasts
+// until it is released or the TTL of its last renewal has passed. A holder must stop its work as soon as
+// it sees CUTOFF_REASON_REVOKED, and when renewable_for has passed. It may renew until it is rejected.
+type Cutoff struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Reason CutoffReason           `protobuf:"varint,1,opt,name=reason,proto3,enum=sema.v1.CutoffReason" json:"reason,omitempty"`
+	// Wall-clock time, for display only.
+	At *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	// The cluster time that was left when the response was created. Absent once renewals have ended.
+	RenewableFor  *durationpb.Duration `protobuf:"bytes,3,opt,name=renewable_for,json=renewableFor,proto3" json:"renewable_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cutoff) Reset() {
+	*x = Cutoff{}
+	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cutoff) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cutoff) ProtoMessage() {}
+
+func (x *Cutoff) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
+func (*Cutoff) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Cutoff) GetReason() CutoffReason {
+	if x != nil {
+		return x.Reason
+	}
+	return CutoffReason_CUTOFF_REASON_UNSPECIFIED
+}
+
+func (x *Cutoff) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Cutoff) GetRenewableFor() *durationpb.Duration {
+	if x != nil {
+		return x.RenewableFor
+	}
+	return nil
+}
+
 // Terms holds the options of an acquire. An acquire is granted when no waiter is ahead of it, and
 // its weight plus the weights of all holders is within the smallest of their permit limits.
 type Terms struct {
@@ -334,14 +469,16 @@ type Terms struct {
 	Shared bool `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
 	// The minimum hold time. The lock lasts this long after the grant, even if it is released
 	// earlier.
-	AtLeast       *durationpb.Duration `protobuf:"bytes,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	AtLeast *durationpb.Duration `protobuf:"bytes,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	// Absent unless the lock has a maximum hold time or further names.
+	Extra         *ExtraTerms `protobuf:"bytes,6,opt,name=extra,proto3" json:"extra,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	mi := &file_sema_v1_sema_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -353,7 +490,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[1]
+	mi := &file_sema_v1_sema_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -366,7 +503,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Terms) GetTimeout() *durationpb.Duration {
@@ -404,6 +541,220 @@ func (x *Terms) GetAtLeast() *durationpb.Duration {
 	return nil
 }
 
+func (x *Terms) GetExtra() *ExtraTerms {
+	if x != nil {
+		return x.Extra
+	}
+	return nil
+}
+
+// ExtraTerms holds the options that need feature level 5.
+type ExtraTerms struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The TTL. A request with extra terms sets it here and leaves both other timeout fields unset. An
+	// older node therefore rejects the request instead of granting one name, or a lock with no maximum.
+	Timeout *durationpb.Duration `protobuf:"bytes,1,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// The maximum hold time, counted from the grant. Later renewals are rejected. At most 7 days.
+	AtMost *durationpb.Duration `protobuf:"bytes,2,opt,name=at_most,json=atMost,proto3" json:"at_most,omitempty"`
+	// Further names to acquire together with the request's own, all or none. They share its token and
+	// lease. A request has at most 32 different names, of at most 2,048 bytes together.
+	Also          []*Part `protobuf:"bytes,3,rep,name=also,proto3" json:"also,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExtraTerms) Reset() {
+	*x = ExtraTerms{}
+	mi := &file_sema_v1_sema_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExtraTerms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExtraTerms) ProtoMessage() {}
+
+func (x *ExtraTerms) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExtraTerms.ProtoReflect.Descriptor instead.
+func (*ExtraTerms) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ExtraTerms) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *ExtraTerms) GetAtMost() *durationpb.Duration {
+	if x != nil {
+		return x.AtMost
+	}
+	return nil
+}
+
+func (x *ExtraTerms) GetAlso() []*Part {
+	if x != nil {
+		return x.Also
+	}
+	return nil
+}
+
+// Part is one further name of a multi-lock. The other fields are as in Terms.
+type Part struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Permits       uint32                 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
+	Weight        uint32                 `protobuf:"varint,3,opt,name=weight,proto3" json:"weight,omitempty"`
+	Shared        bool                   `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Part) Reset() {
+	*x = Part{}
+	mi := &file_sema_v1_sema_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Part) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Part) ProtoMessage() {}
+
+func (x *Part) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Part.ProtoReflect.Descriptor instead.
+func (*Part) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Part) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Part) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *Part) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Part) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+// Reservation describes the permits that a waiting multi-lock has set aside on one name while it is
+// queued for a later one.
+type Reservation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Owner string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The options for the reserved name. Absent if it is reserved exclusively.
+	Terms *Terms `protobuf:"bytes,3,opt,name=terms,proto3" json:"terms,omitempty"`
+	// The name for which the waiter is queued.
+	WaitingFor    string `protobuf:"bytes,4,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reservation) Reset() {
+	*x = Reservation{}
+	mi := &file_sema_v1_sema_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reservation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reservation) ProtoMessage() {}
+
+func (x *Reservation) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
+func (*Reservation) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Reservation) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Reservation) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Reservation) GetTerms() *Terms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+func (x *Reservation) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
 // Sharing holds the additional details of a lock that was acquired with terms.
 type Sharing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -420,14 +771,18 @@ type Sharing struct {
 	// node's version does not report it.
 	PermitsInUse uint32 `protobuf:"varint,6,opt,name=permits_in_use,json=permitsInUse,proto3" json:"permits_in_use,omitempty"`
 	// The smallest permit limit of all holders. 0 if they are all shared.
-	PermitLimit   uint32 `protobuf:"varint,7,opt,name=permit_limit,json=permitLimit,proto3" json:"permit_limit,omitempty"`
+	PermitLimit uint32 `protobuf:"varint,7,opt,name=permit_limit,json=permitLimit,proto3" json:"permit_limit,omitempty"`
+	// The slots and the fence of each name in terms.extra.also, separated by semicolons. Set only in the
+	// response to an acquire or renewal.
+	AlsoSlots     string `protobuf:"bytes,8,opt,name=also_slots,json=alsoSlots,proto3" json:"also_slots,omitempty"`
+	AlsoFences    string `protobuf:"bytes,9,opt,name=also_fences,json=alsoFences,proto3" json:"also_fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Sharing) Reset() {
 	*x = Sharing{}
-	mi := &file_sema_v1_sema_proto_msgTypes[2]
+	mi := &file_sema_v1_sema_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +794,7 @@ func (x *Sharing) String() string {
 func (*Sharing) ProtoMessage() {}
 
 func (x *Sharing) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[2]
+	mi := &file_sema_v1_sema_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +807,7 @@ func (x *Sharing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sharing.ProtoReflect.Descriptor instead.
 func (*Sharing) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Sharing) GetTerms() *Terms {
@@ -504,6 +859,20 @@ func (x *Sharing) GetPermitLimit() uint32 {
 	return 0
 }
 
+func (x *Sharing) GetAlsoSlots() string {
+	if x != nil {
+		return x.AlsoSlots
+	}
+	return ""
+}
+
+func (x *Sharing) GetAlsoFences() string {
+	if x != nil {
+		return x.AlsoFences
+	}
+	return ""
+}
+
 // Ticket describes a waiter in a queue, for display.
 type Ticket struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -512,14 +881,16 @@ type Ticket struct {
 	Owner    string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Since    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	// Absent if the waiter requested an exclusive lock.
-	Terms         *Terms `protobuf:"bytes,4,opt,name=terms,proto3" json:"terms,omitempty"`
+	Terms *Terms `protobuf:"bytes,4,opt,name=terms,proto3" json:"terms,omitempty"`
+	// The number of names in the request if it is a multi-lock. terms applies to this name only.
+	Names         uint32 `protobuf:"varint,5,opt,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_sema_v1_sema_proto_msgTypes[3]
+	mi := &file_sema_v1_sema_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +902,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[3]
+	mi := &file_sema_v1_sema_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +915,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{3}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Ticket) GetPosition() uint32 {
@@ -575,6 +946,13 @@ func (x *Ticket) GetTerms() *Terms {
 	return nil
 }
 
+func (x *Ticket) GetNames() uint32 {
+	if x != nil {
+		return x.Names
+	}
+	return 0
+}
+
 // Attempt is the idempotency key of an acquire. It is the same for all retries.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -592,7 +970,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_sema_v1_sema_proto_msgTypes[4]
+	mi := &file_sema_v1_sema_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +982,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[4]
+	mi := &file_sema_v1_sema_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +995,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{4}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Attempt) GetClient() []byte {
@@ -665,7 +1043,7 @@ type AcquireRequest struct {
 
 func (x *AcquireRequest) Reset() {
 	*x = AcquireRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[5]
+	mi := &file_sema_v1_sema_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -677,7 +1055,7 @@ func (x *AcquireRequest) String() string {
 func (*AcquireRequest) ProtoMessage() {}
 
 func (x *AcquireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[5]
+	mi := &file_sema_v1_sema_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -690,7 +1068,7 @@ func (x *AcquireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireRequest.ProtoReflect.Descriptor instead.
 func (*AcquireRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{5}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AcquireRequest) GetName() string {
@@ -737,7 +1115,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[6]
+	mi := &file_sema_v1_sema_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -749,7 +1127,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[6]
+	mi := &file_sema_v1_sema_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -762,7 +1140,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{6}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AcquireResponse) GetInfo() *Info {
@@ -789,7 +1167,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[7]
+	mi := &file_sema_v1_sema_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +1179,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[7]
+	mi := &file_sema_v1_sema_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +1192,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{7}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WaitRequest) GetName() string {
@@ -875,7 +1253,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[8]
+	mi := &file_sema_v1_sema_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +1265,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[8]
+	mi := &file_sema_v1_sema_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1278,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{8}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WaitResponse) GetPosition() uint32 {
@@ -936,7 +1314,7 @@ type TouchRequest struct {
 
 func (x *TouchRequest) Reset() {
 	*x = TouchRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[9]
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1326,7 @@ func (x *TouchRequest) String() string {
 func (*TouchRequest) ProtoMessage() {}
 
 func (x *TouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[9]
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1339,7 @@ func (x *TouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchRequest.ProtoReflect.Descriptor instead.
 func (*TouchRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{9}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TouchRequest) GetName() string {
@@ -994,7 +1372,7 @@ type TouchResponse struct {
 
 func (x *TouchResponse) Reset() {
 	*x = TouchResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[10]
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +1384,7 @@ func (x *TouchResponse) String() string {
 func (*TouchResponse) ProtoMessage() {}
 
 func (x *TouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[10]
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +1397,7 @@ func (x *TouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchResponse.ProtoReflect.Descriptor instead.
 func (*TouchResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{10}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TouchResponse) GetInfo() *Info {
@@ -1041,7 +1419,7 @@ type TouchAllRequest struct {
 
 func (x *TouchAllRequest) Reset() {
 	*x = TouchAllRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[11]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1431,7 @@ func (x *TouchAllRequest) String() string {
 func (*TouchAllRequest) ProtoMessage() {}
 
 func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[11]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1444,7 @@ func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllRequest.ProtoReflect.Descriptor instead.
 func (*TouchAllRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{11}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TouchAllRequest) GetHolds() []*Hold {
@@ -1094,7 +1472,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1484,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1497,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{12}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Hold) GetName() string {
@@ -1146,7 +1524,7 @@ type TouchAllResponse struct {
 
 func (x *TouchAllResponse) Reset() {
 	*x = TouchAllResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1536,7 @@ func (x *TouchAllResponse) String() string {
 func (*TouchAllResponse) ProtoMessage() {}
 
 func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1549,7 @@ func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllResponse.ProtoReflect.Descriptor instead.
 func (*TouchAllResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TouchAllResponse) GetOutcomes() []*TouchOutcome {
@@ -1185,15 +1563,17 @@ type TouchOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unspecified if the lock was renewed. NOT_HELD means that the lock is gone, OVERLOADED that the
 	// client should retry, and OUTCOME_UNKNOWN that the lock may have been renewed.
-	Error         ErrorCode              `protobuf:"varint,1,opt,name=error,proto3,enum=sema.v1.ErrorCode" json:"error,omitempty"`
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Error     ErrorCode              `protobuf:"varint,1,opt,name=error,proto3,enum=sema.v1.ErrorCode" json:"error,omitempty"`
+	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	// The reason for the lock's cutoff, if it has one. With NOT_HELD, the cutoff has passed.
+	Cutoff        CutoffReason `protobuf:"varint,3,opt,name=cutoff,proto3,enum=sema.v1.CutoffReason" json:"cutoff,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TouchOutcome) Reset() {
 	*x = TouchOutcome{}
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1585,7 @@ func (x *TouchOutcome) String() string {
 func (*TouchOutcome) ProtoMessage() {}
 
 func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1598,7 @@ func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOutcome.ProtoReflect.Descriptor instead.
 func (*TouchOutcome) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TouchOutcome) GetError() ErrorCode {
@@ -1235,6 +1615,13 @@ func (x *TouchOutcome) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *TouchOutcome) GetCutoff() CutoffReason {
+	if x != nil {
+		return x.Cutoff
+	}
+	return CutoffReason_CUTOFF_REASON_UNSPECIFIED
+}
+
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1248,7 +1635,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1647,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1660,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReleaseRequest) GetName() string {
@@ -1307,7 +1694,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1706,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1719,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReleaseResponse) GetReleased() bool {
@@ -1345,8 +1732,8 @@ func (x *ReleaseResponse) GetReleased() bool {
 type ForceReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The token of the lock to revoke, as returned by Get. It ensures that a repeated call cannot
-	// revoke a later lock.
+	// The token of the lock to release, as returned by Get. It ensures that a repeated call cannot
+	// release a later lock.
 	Token         uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1354,7 +1741,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1753,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1766,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForceReleaseRequest) GetName() string {
@@ -1398,7 +1785,7 @@ func (x *ForceReleaseRequest) GetToken() uint64 {
 
 type ForceReleaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The revoked lock.
+	// The released lock.
 	Info          *Info `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1406,7 +1793,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1805,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1818,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForceReleaseResponse) GetInfo() *Info {
@@ -1460,7 +1847,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1859,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1872,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetRequest) GetName() string {
@@ -1542,14 +1929,17 @@ type GetResponse struct {
 	// node's version does not report it.
 	ExpiresIn *durationpb.Duration `protobuf:"bytes,4,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	// The holders were cut short to fit in a message. Continue with holders_after.
-	Truncated     bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	Truncated bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The oldest 100 reservations and their total number. Set only if the request's holders is not 0.
+	Reservations  []*Reservation `protobuf:"bytes,6,rep,name=reservations,proto3" json:"reservations,omitempty"`
+	Reserved      uint32         `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1951,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1964,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetResponse) GetInfo() *Info {
@@ -1612,6 +2002,20 @@ func (x *GetResponse) GetTruncated() bool {
 	return false
 }
 
+func (x *GetResponse) GetReservations() []*Reservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+func (x *GetResponse) GetReserved() uint32 {
+	if x != nil {
+		return x.Reserved
+	}
+	return 0
+}
+
 type ListRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
@@ -1636,7 +2040,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +2052,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +2065,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -1723,14 +2127,17 @@ type ListResponse struct {
 	Lines []*Line `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
 	// The holders of the listed semaphores that have more than one, in ascending order of name. Each
 	// list is ordered oldest first.
-	Holders       []*Holders `protobuf:"bytes,4,rep,name=holders,proto3" json:"holders,omitempty"`
+	Holders []*Holders `protobuf:"bytes,4,rep,name=holders,proto3" json:"holders,omitempty"`
+	// The oldest reservations of the listed semaphores that have any, in ascending order of name. Set only
+	// if the request's holders is not 0.
+	Reservations  []*Reservations `protobuf:"bytes,5,rep,name=reservations,proto3" json:"reservations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +2149,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +2162,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListResponse) GetInfos() []*Info {
@@ -1786,6 +2193,65 @@ func (x *ListResponse) GetHolders() []*Holders {
 	return nil
 }
 
+func (x *ListResponse) GetReservations() []*Reservations {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+type Reservations struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Reservations  []*Reservation         `protobuf:"bytes,2,rep,name=reservations,proto3" json:"reservations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reservations) Reset() {
+	*x = Reservations{}
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reservations) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reservations) ProtoMessage() {}
+
+func (x *Reservations) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reservations.ProtoReflect.Descriptor instead.
+func (*Reservations) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Reservations) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Reservations) GetReservations() []*Reservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
 type Holders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1796,7 +2262,7 @@ type Holders struct {
 
 func (x *Holders) Reset() {
 	*x = Holders{}
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +2274,7 @@ func (x *Holders) String() string {
 func (*Holders) ProtoMessage() {}
 
 func (x *Holders) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +2287,7 @@ func (x *Holders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holders.ProtoReflect.Descriptor instead.
 func (*Holders) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Holders) GetName() string {
@@ -1848,7 +2314,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +2326,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +2339,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Line) GetName() string {
@@ -1900,7 +2366,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2378,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2391,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *StatusRequest) GetNodeOnly() bool {
@@ -1948,7 +2414,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2426,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2439,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StatusResponse) GetClusterId() string {
@@ -2026,7 +2492,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2504,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2517,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Node) GetId() string {
@@ -2160,7 +2626,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2638,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2651,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Room) GetState() uint64 {
@@ -2264,7 +2730,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2742,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2755,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -2344,7 +2810,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2822,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2835,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JoinResponse) GetIndex() uint64 {
@@ -2388,7 +2854,7 @@ type FindMemberRequest struct {
 
 func (x *FindMemberRequest) Reset() {
 	*x = FindMemberRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2866,7 @@ func (x *FindMemberRequest) String() string {
 func (*FindMemberRequest) ProtoMessage() {}
 
 func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2879,7 @@ func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberRequest.ProtoReflect.Descriptor instead.
 func (*FindMemberRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FindMemberRequest) GetId() string {
@@ -2433,7 +2899,7 @@ type FindMemberResponse struct {
 
 func (x *FindMemberResponse) Reset() {
 	*x = FindMemberResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2911,7 @@ func (x *FindMemberResponse) String() string {
 func (*FindMemberResponse) ProtoMessage() {}
 
 func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2924,7 @@ func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberResponse.ProtoReflect.Descriptor instead.
 func (*FindMemberResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FindMemberResponse) GetMember() string {
@@ -2482,7 +2948,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2960,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2973,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -2539,7 +3005,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +3017,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +3030,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
 }
 
 type TransferLeadershipRequest struct {
@@ -2577,7 +3043,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +3055,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +3068,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TransferLeadershipRequest) GetId() string {
@@ -2622,7 +3088,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +3100,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +3113,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TransferLeadershipResponse) GetId() string {
@@ -2666,7 +3132,7 @@ type ExchangeRequest struct {
 
 func (x *ExchangeRequest) Reset() {
 	*x = ExchangeRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +3144,7 @@ func (x *ExchangeRequest) String() string {
 func (*ExchangeRequest) ProtoMessage() {}
 
 func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +3157,7 @@ func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExchangeRequest) GetCalls() []*Call {
@@ -2726,7 +3192,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +3204,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +3217,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Call) GetId() uint64 {
@@ -2901,7 +3367,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +3379,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3392,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
@@ -2950,7 +3416,7 @@ type ChargedCall struct {
 
 func (x *ChargedCall) Reset() {
 	*x = ChargedCall{}
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2962,7 +3428,7 @@ func (x *ChargedCall) String() string {
 func (*ChargedCall) ProtoMessage() {}
 
 func (x *ChargedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2975,7 +3441,7 @@ func (x *ChargedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargedCall.ProtoReflect.Descriptor instead.
 func (*ChargedCall) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ChargedCall) GetAccount() []byte {
@@ -3082,7 +3548,7 @@ type ExchangeResponse struct {
 
 func (x *ExchangeResponse) Reset() {
 	*x = ExchangeResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3560,7 @@ func (x *ExchangeResponse) String() string {
 func (*ExchangeResponse) ProtoMessage() {}
 
 func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3573,7 @@ func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExchangeResponse) GetAnswers() []*Answer {
@@ -3147,7 +3613,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3625,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3638,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -3303,7 +3769,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3781,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3794,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Leader) GetId() string {
@@ -3363,14 +3829,16 @@ type ErrorDetail struct {
 	// With LIMIT: the limit that was reached.
 	Limit *Limit `protobuf:"bytes,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// With LIMIT, instead of limit: there is no capacity for more locks or waiters.
-	Full          *Full `protobuf:"bytes,5,opt,name=full,proto3" json:"full,omitempty"`
+	Full *Full `protobuf:"bytes,5,opt,name=full,proto3" json:"full,omitempty"`
+	// With NOT_HELD: the renewal came after the lock's cutoff. The lock lasts until its lease ends.
+	Cutoff        CutoffReason `protobuf:"varint,6,opt,name=cutoff,proto3,enum=sema.v1.CutoffReason" json:"cutoff,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3850,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3863,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -3433,6 +3901,13 @@ func (x *ErrorDetail) GetFull() *Full {
 	return nil
 }
 
+func (x *ErrorDetail) GetCutoff() CutoffReason {
+	if x != nil {
+		return x.Cutoff
+	}
+	return CutoffReason_CUTOFF_REASON_UNSPECIFIED
+}
+
 type Full struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The exhausted resource, such as "memory for locks".
@@ -3450,7 +3925,7 @@ type Full struct {
 
 func (x *Full) Reset() {
 	*x = Full{}
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3937,7 @@ func (x *Full) String() string {
 func (*Full) ProtoMessage() {}
 
 func (x *Full) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3950,7 @@ func (x *Full) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Full.ProtoReflect.Descriptor instead.
 func (*Full) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Full) GetOf() string {
@@ -3533,7 +4008,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +4020,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +4033,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Limit) GetOf() string {
@@ -3593,7 +4068,7 @@ type FieldViolation struct {
 
 func (x *FieldViolation) Reset() {
 	*x = FieldViolation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +4080,7 @@ func (x *FieldViolation) String() string {
 func (*FieldViolation) ProtoMessage() {}
 
 func (x *FieldViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +4093,7 @@ func (x *FieldViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldViolation.ProtoReflect.Descriptor instead.
 func (*FieldViolation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FieldViolation) GetField() string {
@@ -3646,7 +4121,7 @@ var File_sema_v1_sema_proto protoreflect.FileDescriptor
 
 const file_sema_v1_sema_proto_rawDesc = "" +
 	"\n" +
-	"\x12sema/v1/sema.proto\x12\asema.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x03\n" +
+	"\x12sema/v1/sema.proto\x12\asema.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x03\n" +
 	"\x04Info\x12'\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x0f.sema.v1.StatusR\x06status\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3662,13 +4137,37 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\awaiting\x18\t \x01(\rR\awaiting\x12*\n" +
 	"\asharing\x18\n" +
 	" \x01(\v2\x10.sema.v1.SharingR\asharing\x12\x18\n" +
-	"\aexpired\x18\v \x01(\bR\aexpired\"\xbc\x01\n" +
+	"\aexpired\x18\v \x01(\bR\aexpired\x12'\n" +
+	"\x06cutoff\x18\f \x01(\v2\x0f.sema.v1.CutoffR\x06cutoff\x12\x1f\n" +
+	"\vwaiting_for\x18\r \x01(\tR\n" +
+	"waitingFor\"\xa3\x01\n" +
+	"\x06Cutoff\x12-\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x15.sema.v1.CutoffReasonR\x06reason\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12>\n" +
+	"\rrenewable_for\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\frenewableFor\"\xe7\x01\n" +
 	"\x05Terms\x123\n" +
 	"\atimeout\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x18\n" +
 	"\apermits\x18\x02 \x01(\rR\apermits\x12\x16\n" +
 	"\x06weight\x18\x03 \x01(\rR\x06weight\x12\x16\n" +
 	"\x06shared\x18\x04 \x01(\bR\x06shared\x124\n" +
-	"\bat_least\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\aatLeast\"\xda\x01\n" +
+	"\bat_least\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\aatLeast\x12)\n" +
+	"\x05extra\x18\x06 \x01(\v2\x13.sema.v1.ExtraTermsR\x05extra\"\x98\x01\n" +
+	"\n" +
+	"ExtraTerms\x123\n" +
+	"\atimeout\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x122\n" +
+	"\aat_most\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06atMost\x12!\n" +
+	"\x04also\x18\x03 \x03(\v2\r.sema.v1.PartR\x04also\"d\n" +
+	"\x04Part\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apermits\x18\x02 \x01(\rR\apermits\x12\x16\n" +
+	"\x06weight\x18\x03 \x01(\rR\x06weight\x12\x16\n" +
+	"\x06shared\x18\x04 \x01(\bR\x06shared\"\x9c\x01\n" +
+	"\vReservation\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12$\n" +
+	"\x05terms\x18\x03 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12\x1f\n" +
+	"\vwaiting_for\x18\x04 \x01(\tR\n" +
+	"waitingFor\"\x9a\x02\n" +
 	"\aSharing\x12$\n" +
 	"\x05terms\x18\x01 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\rR\aholders\x12\x1a\n" +
@@ -3676,12 +4175,17 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05slots\x18\x04 \x01(\tR\x05slots\x12\x14\n" +
 	"\x05fence\x18\x05 \x01(\tR\x05fence\x12$\n" +
 	"\x0epermits_in_use\x18\x06 \x01(\rR\fpermitsInUse\x12!\n" +
-	"\fpermit_limit\x18\a \x01(\rR\vpermitLimit\"\x92\x01\n" +
+	"\fpermit_limit\x18\a \x01(\rR\vpermitLimit\x12\x1d\n" +
+	"\n" +
+	"also_slots\x18\b \x01(\tR\talsoSlots\x12\x1f\n" +
+	"\valso_fences\x18\t \x01(\tR\n" +
+	"alsoFences\"\xa8\x01\n" +
 	"\x06Ticket\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12$\n" +
-	"\x05terms\x18\x04 \x01(\v2\x0e.sema.v1.TermsR\x05terms\"j\n" +
+	"\x05terms\x18\x04 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12\x14\n" +
+	"\x05names\x18\x05 \x01(\rR\x05names\"j\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\fR\x06client\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1f\n" +
@@ -3720,11 +4224,12 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"E\n" +
 	"\x10TouchAllResponse\x121\n" +
-	"\boutcomes\x18\x01 \x03(\v2\x15.sema.v1.TouchOutcomeR\boutcomes\"s\n" +
+	"\boutcomes\x18\x01 \x03(\v2\x15.sema.v1.TouchOutcomeR\boutcomes\"\xa2\x01\n" +
 	"\fTouchOutcome\x12(\n" +
 	"\x05error\x18\x01 \x01(\x0e2\x12.sema.v1.ErrorCodeR\x05error\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"f\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12-\n" +
+	"\x06cutoff\x18\x03 \x01(\x0e2\x15.sema.v1.CutoffReasonR\x06cutoff\"f\n" +
 	"\x0eReleaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12*\n" +
@@ -3743,14 +4248,16 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04line\x18\x03 \x01(\rR\x04line\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
 	"\aholders\x18\x05 \x01(\rR\aholders\x12#\n" +
-	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xd6\x01\n" +
+	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xac\x02\n" +
 	"\vGetResponse\x12!\n" +
 	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\x12#\n" +
 	"\x04line\x18\x02 \x03(\v2\x0f.sema.v1.TicketR\x04line\x12'\n" +
 	"\aholders\x18\x03 \x03(\v2\r.sema.v1.InfoR\aholders\x128\n" +
 	"\n" +
 	"expires_in\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x1c\n" +
-	"\ttruncated\x18\x05 \x01(\bR\ttruncated\"\xbd\x01\n" +
+	"\ttruncated\x18\x05 \x01(\bR\ttruncated\x128\n" +
+	"\freservations\x18\x06 \x03(\v2\x14.sema.v1.ReservationR\freservations\x12\x1a\n" +
+	"\breserved\x18\a \x01(\rR\breserved\"\xbd\x01\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -3759,12 +4266,16 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05stale\x18\x04 \x01(\bR\x05stale\x12\x12\n" +
 	"\x04line\x18\x05 \x01(\rR\x04line\x12\x16\n" +
 	"\x06within\x18\x06 \x03(\tR\x06within\x12\x18\n" +
-	"\aholders\x18\a \x01(\rR\aholders\"\xac\x01\n" +
+	"\aholders\x18\a \x01(\rR\aholders\"\xe7\x01\n" +
 	"\fListResponse\x12#\n" +
 	"\x05infos\x18\x01 \x03(\v2\r.sema.v1.InfoR\x05infos\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
 	"\x05lines\x18\x03 \x03(\v2\r.sema.v1.LineR\x05lines\x12*\n" +
-	"\aholders\x18\x04 \x03(\v2\x10.sema.v1.HoldersR\aholders\"B\n" +
+	"\aholders\x18\x04 \x03(\v2\x10.sema.v1.HoldersR\aholders\x129\n" +
+	"\freservations\x18\x05 \x03(\v2\x15.sema.v1.ReservationsR\freservations\"\\\n" +
+	"\fReservations\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x128\n" +
+	"\freservations\x18\x02 \x03(\v2\x14.sema.v1.ReservationR\freservations\"B\n" +
 	"\aHolders\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x05infos\x18\x02 \x03(\v2\r.sema.v1.InfoR\x05infos\"E\n" +
@@ -3870,7 +4381,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06Leader\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
-	"\tgrpc_addr\x18\x03 \x01(\tR\bgrpcAddr\"\xe0\x01\n" +
+	"\tgrpc_addr\x18\x03 \x01(\tR\bgrpcAddr\"\x8f\x02\n" +
 	"\vErrorDetail\x12&\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x12.sema.v1.ErrorCodeR\x04code\x127\n" +
 	"\n" +
@@ -3878,7 +4389,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"violations\x12'\n" +
 	"\x06leader\x18\x03 \x01(\v2\x0f.sema.v1.LeaderR\x06leader\x12$\n" +
 	"\x05limit\x18\x04 \x01(\v2\x0e.sema.v1.LimitR\x05limit\x12!\n" +
-	"\x04full\x18\x05 \x01(\v2\r.sema.v1.FullR\x04full\"|\n" +
+	"\x04full\x18\x05 \x01(\v2\r.sema.v1.FullR\x04full\x12-\n" +
+	"\x06cutoff\x18\x06 \x01(\x0e2\x15.sema.v1.CutoffReasonR\x06cutoff\"|\n" +
 	"\x04Full\x12\x0e\n" +
 	"\x02of\x18\x01 \x01(\tR\x02of\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
@@ -3900,7 +4412,11 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\bACQUIRED\x10\x01\x12\x1d\n" +
 	"\x19RELEASED_IN_THE_MEAN_TIME\x10\x02\x12\x19\n" +
 	"\x15OWNED_BY_SOMEONE_ELSE\x10\x03\x12\x13\n" +
-	"\x0fFORCED_RELEASED\x10\x04*\xf3\x01\n" +
+	"\x0fFORCED_RELEASED\x10\x04*c\n" +
+	"\fCutoffReason\x12\x1d\n" +
+	"\x19CUTOFF_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15CUTOFF_REASON_MAXIMUM\x10\x01\x12\x19\n" +
+	"\x15CUTOFF_REASON_REVOKED\x10\x02*\xf3\x01\n" +
 	"\tErrorCode\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\f\n" +
@@ -3951,163 +4467,184 @@ func file_sema_v1_sema_proto_rawDescGZIP() []byte {
 	return file_sema_v1_sema_proto_rawDescData
 }
 
-var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_sema_v1_sema_proto_goTypes = []any{
 	(Status)(0),                        // 0: sema.v1.Status
-	(ErrorCode)(0),                     // 1: sema.v1.ErrorCode
-	(*Info)(nil),                       // 2: sema.v1.Info
-	(*Terms)(nil),                      // 3: sema.v1.Terms
-	(*Sharing)(nil),                    // 4: sema.v1.Sharing
-	(*Ticket)(nil),                     // 5: sema.v1.Ticket
-	(*Attempt)(nil),                    // 6: sema.v1.Attempt
-	(*AcquireRequest)(nil),             // 7: sema.v1.AcquireRequest
-	(*AcquireResponse)(nil),            // 8: sema.v1.AcquireResponse
-	(*WaitRequest)(nil),                // 9: sema.v1.WaitRequest
-	(*WaitResponse)(nil),               // 10: sema.v1.WaitResponse
-	(*TouchRequest)(nil),               // 11: sema.v1.TouchRequest
-	(*TouchResponse)(nil),              // 12: sema.v1.TouchResponse
-	(*TouchAllRequest)(nil),            // 13: sema.v1.TouchAllRequest
-	(*Hold)(nil),                       // 14: sema.v1.Hold
-	(*TouchAllResponse)(nil),           // 15: sema.v1.TouchAllResponse
-	(*TouchOutcome)(nil),               // 16: sema.v1.TouchOutcome
-	(*ReleaseRequest)(nil),             // 17: sema.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 18: sema.v1.ReleaseResponse
-	(*ForceReleaseRequest)(nil),        // 19: sema.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil),       // 20: sema.v1.ForceReleaseResponse
-	(*GetRequest)(nil),                 // 21: sema.v1.GetRequest
-	(*GetResponse)(nil),                // 22: sema.v1.GetResponse
-	(*ListRequest)(nil),                // 23: sema.v1.ListRequest
-	(*ListResponse)(nil),               // 24: sema.v1.ListResponse
-	(*Holders)(nil),                    // 25: sema.v1.Holders
-	(*Line)(nil),                       // 26: sema.v1.Line
-	(*StatusRequest)(nil),              // 27: sema.v1.StatusRequest
-	(*StatusResponse)(nil),             // 28: sema.v1.StatusResponse
-	(*Node)(nil),                       // 29: sema.v1.Node
-	(*Room)(nil),                       // 30: sema.v1.Room
-	(*JoinRequest)(nil),                // 31: sema.v1.JoinRequest
-	(*JoinResponse)(nil),               // 32: sema.v1.JoinResponse
-	(*FindMemberRequest)(nil),          // 33: sema.v1.FindMemberRequest
-	(*FindMemberResponse)(nil),         // 34: sema.v1.FindMemberResponse
-	(*RemoveRequest)(nil),              // 35: sema.v1.RemoveRequest
-	(*RemoveResponse)(nil),             // 36: sema.v1.RemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 37: sema.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 38: sema.v1.TransferLeadershipResponse
-	(*ExchangeRequest)(nil),            // 39: sema.v1.ExchangeRequest
-	(*Call)(nil),                       // 40: sema.v1.Call
-	(*Cancel)(nil),                     // 41: sema.v1.Cancel
-	(*ChargedCall)(nil),                // 42: sema.v1.ChargedCall
-	(*ExchangeResponse)(nil),           // 43: sema.v1.ExchangeResponse
-	(*Answer)(nil),                     // 44: sema.v1.Answer
-	(*Leader)(nil),                     // 45: sema.v1.Leader
-	(*ErrorDetail)(nil),                // 46: sema.v1.ErrorDetail
-	(*Full)(nil),                       // 47: sema.v1.Full
-	(*Limit)(nil),                      // 48: sema.v1.Limit
-	(*FieldViolation)(nil),             // 49: sema.v1.FieldViolation
-	nil,                                // 50: sema.v1.StatusResponse.AccessEntry
-	(*durationpb.Duration)(nil),        // 51: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 52: google.protobuf.Timestamp
+	(CutoffReason)(0),                  // 1: sema.v1.CutoffReason
+	(ErrorCode)(0),                     // 2: sema.v1.ErrorCode
+	(*Info)(nil),                       // 3: sema.v1.Info
+	(*Cutoff)(nil),                     // 4: sema.v1.Cutoff
+	(*Terms)(nil),                      // 5: sema.v1.Terms
+	(*ExtraTerms)(nil),                 // 6: sema.v1.ExtraTerms
+	(*Part)(nil),                       // 7: sema.v1.Part
+	(*Reservation)(nil),                // 8: sema.v1.Reservation
+	(*Sharing)(nil),                    // 9: sema.v1.Sharing
+	(*Ticket)(nil),                     // 10: sema.v1.Ticket
+	(*Attempt)(nil),                    // 11: sema.v1.Attempt
+	(*AcquireRequest)(nil),             // 12: sema.v1.AcquireRequest
+	(*AcquireResponse)(nil),            // 13: sema.v1.AcquireResponse
+	(*WaitRequest)(nil),                // 14: sema.v1.WaitRequest
+	(*WaitResponse)(nil),               // 15: sema.v1.WaitResponse
+	(*TouchRequest)(nil),               // 16: sema.v1.TouchRequest
+	(*TouchResponse)(nil),              // 17: sema.v1.TouchResponse
+	(*TouchAllRequest)(nil),            // 18: sema.v1.TouchAllRequest
+	(*Hold)(nil),                       // 19: sema.v1.Hold
+	(*TouchAllResponse)(nil),           // 20: sema.v1.TouchAllResponse
+	(*TouchOutcome)(nil),               // 21: sema.v1.TouchOutcome
+	(*ReleaseRequest)(nil),             // 22: sema.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 23: sema.v1.ReleaseResponse
+	(*ForceReleaseRequest)(nil),        // 24: sema.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil),       // 25: sema.v1.ForceReleaseResponse
+	(*GetRequest)(nil),                 // 26: sema.v1.GetRequest
+	(*GetResponse)(nil),                // 27: sema.v1.GetResponse
+	(*ListRequest)(nil),                // 28: sema.v1.ListRequest
+	(*ListResponse)(nil),               // 29: sema.v1.ListResponse
+	(*Reservations)(nil),               // 30: sema.v1.Reservations
+	(*Holders)(nil),                    // 31: sema.v1.Holders
+	(*Line)(nil),                       // 32: sema.v1.Line
+	(*StatusRequest)(nil),              // 33: sema.v1.StatusRequest
+	(*StatusResponse)(nil),             // 34: sema.v1.StatusResponse
+	(*Node)(nil),                       // 35: sema.v1.Node
+	(*Room)(nil),                       // 36: sema.v1.Room
+	(*JoinRequest)(nil),                // 37: sema.v1.JoinRequest
+	(*JoinResponse)(nil),               // 38: sema.v1.JoinResponse
+	(*FindMemberRequest)(nil),          // 39: sema.v1.FindMemberRequest
+	(*FindMemberResponse)(nil),         // 40: sema.v1.FindMemberResponse
+	(*RemoveRequest)(nil),              // 41: sema.v1.RemoveRequest
+	(*RemoveResponse)(nil),             // 42: sema.v1.RemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 43: sema.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 44: sema.v1.TransferLeadershipResponse
+	(*ExchangeRequest)(nil),            // 45: sema.v1.ExchangeRequest
+	(*Call)(nil),                       // 46: sema.v1.Call
+	(*Cancel)(nil),                     // 47: sema.v1.Cancel
+	(*ChargedCall)(nil),                // 48: sema.v1.ChargedCall
+	(*ExchangeResponse)(nil),           // 49: sema.v1.ExchangeResponse
+	(*Answer)(nil),                     // 50: sema.v1.Answer
+	(*Leader)(nil),                     // 51: sema.v1.Leader
+	(*ErrorDetail)(nil),                // 52: sema.v1.ErrorDetail
+	(*Full)(nil),                       // 53: sema.v1.Full
+	(*Limit)(nil),                      // 54: sema.v1.Limit
+	(*FieldViolation)(nil),             // 55: sema.v1.FieldViolation
+	nil,                                // 56: sema.v1.StatusResponse.AccessEntry
+	(*durationpb.Duration)(nil),        // 57: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
 }
 var file_sema_v1_sema_proto_depIdxs = []int32{
 	0,  // 0: sema.v1.Info.status:type_name -> sema.v1.Status
-	51, // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
-	52, // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
-	52, // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
-	52, // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
-	4,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
-	51, // 6: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
-	51, // 7: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
-	3,  // 8: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
-	52, // 9: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
-	3,  // 10: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	51, // 11: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
-	6,  // 12: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
-	3,  // 13: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
-	2,  // 14: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	51, // 15: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	6,  // 16: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
-	3,  // 17: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
-	2,  // 18: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
-	2,  // 19: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
-	6,  // 20: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
-	2,  // 21: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
-	14, // 22: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
-	6,  // 23: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
-	16, // 24: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
-	1,  // 25: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	52, // 26: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
-	6,  // 27: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
-	2,  // 28: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
-	2,  // 29: sema.v1.GetResponse.info:type_name -> sema.v1.Info
-	5,  // 30: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
-	2,  // 31: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	51, // 32: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
-	2,  // 33: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	26, // 34: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	25, // 35: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	2,  // 36: sema.v1.Holders.infos:type_name -> sema.v1.Info
-	5,  // 37: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	29, // 38: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	50, // 39: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	30, // 40: sema.v1.Node.room:type_name -> sema.v1.Room
-	40, // 41: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
-	7,  // 42: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
-	9,  // 43: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	11, // 44: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	17, // 45: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	21, // 46: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	41, // 47: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	42, // 48: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
-	7,  // 49: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
-	9,  // 50: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
-	11, // 51: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
-	17, // 52: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
-	21, // 53: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
-	44, // 54: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	8,  // 55: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	10, // 56: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	12, // 57: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	18, // 58: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	22, // 59: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	1,  // 60: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	49, // 61: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	45, // 62: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	48, // 63: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	47, // 64: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	51, // 65: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	7,  // 66: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	9,  // 67: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	11, // 68: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	13, // 69: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	17, // 70: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	19, // 71: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	21, // 72: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	23, // 73: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	31, // 74: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	33, // 75: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	35, // 76: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	37, // 77: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	27, // 78: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	39, // 79: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	8,  // 80: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	10, // 81: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	12, // 82: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	15, // 83: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	18, // 84: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	20, // 85: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	22, // 86: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	24, // 87: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	32, // 88: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	34, // 89: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	36, // 90: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	38, // 91: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	28, // 92: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	43, // 93: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	80, // [80:94] is the sub-list for method output_type
-	66, // [66:80] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	57, // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
+	58, // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
+	58, // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
+	58, // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
+	9,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
+	4,  // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
+	1,  // 7: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
+	58, // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
+	57, // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
+	57, // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
+	57, // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
+	6,  // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
+	57, // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
+	57, // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
+	7,  // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
+	58, // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
+	5,  // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
+	5,  // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
+	58, // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
+	5,  // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
+	57, // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	11, // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
+	5,  // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
+	3,  // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
+	57, // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11, // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
+	5,  // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
+	3,  // 28: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
+	3,  // 29: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
+	11, // 30: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
+	3,  // 31: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
+	19, // 32: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
+	11, // 33: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
+	21, // 34: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
+	2,  // 35: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
+	58, // 36: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	1,  // 37: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
+	11, // 38: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
+	3,  // 39: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
+	3,  // 40: sema.v1.GetResponse.info:type_name -> sema.v1.Info
+	10, // 41: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
+	3,  // 42: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
+	57, // 43: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	8,  // 44: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
+	3,  // 45: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
+	32, // 46: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	31, // 47: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	30, // 48: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
+	8,  // 49: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
+	3,  // 50: sema.v1.Holders.infos:type_name -> sema.v1.Info
+	10, // 51: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
+	35, // 52: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	56, // 53: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	36, // 54: sema.v1.Node.room:type_name -> sema.v1.Room
+	46, // 55: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	12, // 56: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
+	14, // 57: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
+	16, // 58: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	22, // 59: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	26, // 60: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	47, // 61: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	48, // 62: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	12, // 63: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
+	14, // 64: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
+	16, // 65: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	22, // 66: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	26, // 67: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	50, // 68: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	13, // 69: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	15, // 70: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	17, // 71: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	23, // 72: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	27, // 73: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	2,  // 74: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	55, // 75: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	51, // 76: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	54, // 77: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	53, // 78: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	1,  // 79: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
+	57, // 80: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	12, // 81: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	14, // 82: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	16, // 83: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	18, // 84: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	22, // 85: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	24, // 86: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	26, // 87: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	28, // 88: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	37, // 89: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	39, // 90: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	41, // 91: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	43, // 92: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	33, // 93: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	45, // 94: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	13, // 95: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	15, // 96: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	17, // 97: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	20, // 98: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	23, // 99: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	25, // 100: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	27, // 101: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	29, // 102: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	38, // 103: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	40, // 104: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	42, // 105: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	44, // 106: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	34, // 107: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	49, // 108: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	95, // [95:109] is the sub-list for method output_type
+	81, // [81:95] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }
@@ -4115,7 +4652,7 @@ func file_sema_v1_sema_proto_init() {
 	if File_sema_v1_sema_proto != nil {
 		return
 	}
-	file_sema_v1_sema_proto_msgTypes[38].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[43].OneofWrappers = []any{
 		(*Call_Acquire)(nil),
 		(*Call_Wait)(nil),
 		(*Call_Touch)(nil),
@@ -4124,14 +4661,14 @@ func file_sema_v1_sema_proto_init() {
 		(*Call_Cancel)(nil),
 		(*Call_Charged)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[40].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[45].OneofWrappers = []any{
 		(*ChargedCall_Acquire)(nil),
 		(*ChargedCall_Wait)(nil),
 		(*ChargedCall_Touch)(nil),
 		(*ChargedCall_Release)(nil),
 		(*ChargedCall_Get)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[42].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[47].OneofWrappers = []any{
 		(*Answer_Acquire)(nil),
 		(*Answer_Wait)(nil),
 		(*Answer_Touch)(nil),
@@ -4144,8 +4681,8 @@ func file_sema_v1_sema_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_v1_sema_proto_rawDesc), len(file_sema_v1_sema_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   49,
+			NumEnums:      3,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

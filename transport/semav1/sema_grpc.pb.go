@@ -78,7 +78,8 @@ type SemaClient interface {
 	TouchAll(ctx context.Context, in *TouchAllRequest, opts ...grpc.CallOption) (*TouchAllResponse, error)
 	// Release releases a lock. It succeeds if the semaphore is already free.
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
-	// ForceRelease revokes another client's lock. It is an administrative operation.
+	// ForceRelease ends another client's lock at once, while its holder may still be working. It is an
+	// administrative operation. Revoker.Revoke is the safe alternative.
 	ForceRelease(ctx context.Context, in *ForceReleaseRequest, opts ...grpc.CallOption) (*ForceReleaseResponse, error)
 	// Get returns the holders of a semaphore.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
@@ -294,7 +295,8 @@ type SemaServer interface {
 	TouchAll(context.Context, *TouchAllRequest) (*TouchAllResponse, error)
 	// Release releases a lock. It succeeds if the semaphore is already free.
 	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
-	// ForceRelease revokes another client's lock. It is an administrative operation.
+	// ForceRelease ends another client's lock at once, while its holder may still be working. It is an
+	// administrative operation. Revoker.Revoke is the safe alternative.
 	ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error)
 	// Get returns the holders of a semaphore.
 	Get(context.Context, *GetRequest) (*GetResponse, error)

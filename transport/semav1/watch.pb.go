@@ -158,14 +158,18 @@ func (x *WatchResponse) GetSynced() bool {
 type Semaphore struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Up to 100 holders, oldest first. Empty if the semaphore is free.
+	// Up to 100 holders, oldest first. Empty if the semaphore is free or only reserved.
 	Holders []*Info `protobuf:"bytes,2,rep,name=holders,proto3" json:"holders,omitempty"`
 	// The total number of holders.
 	Holding uint32 `protobuf:"varint,3,opt,name=holding,proto3" json:"holding,omitempty"`
 	// The first 100 waiters in the queue.
 	Line []*Ticket `protobuf:"bytes,4,rep,name=line,proto3" json:"line,omitempty"`
 	// The total number of waiters.
-	Waiting       uint32 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting uint32 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Up to 100 reservations of waiting multi-locks, oldest first.
+	Reservations []*Reservation `protobuf:"bytes,6,rep,name=reservations,proto3" json:"reservations,omitempty"`
+	// The total number of reservations.
+	Reserved      uint32 `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +235,20 @@ func (x *Semaphore) GetLine() []*Ticket {
 func (x *Semaphore) GetWaiting() uint32 {
 	if x != nil {
 		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Semaphore) GetReservations() []*Reservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+func (x *Semaphore) GetReserved() uint32 {
+	if x != nil {
+		return x.Reserved
 	}
 	return 0
 }
@@ -312,13 +330,15 @@ const file_sema_v1_watch_proto_rawDesc = "" +
 	"semaphores\x18\x02 \x03(\v2\x12.sema.v1.SemaphoreR\n" +
 	"semaphores\x12$\n" +
 	"\x05ended\x18\x03 \x03(\v2\x0e.sema.v1.EndedR\x05ended\x12\x16\n" +
-	"\x06synced\x18\x04 \x01(\bR\x06synced\"\xa1\x01\n" +
+	"\x06synced\x18\x04 \x01(\bR\x06synced\"\xf7\x01\n" +
 	"\tSemaphore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\aholders\x18\x02 \x03(\v2\r.sema.v1.InfoR\aholders\x12\x18\n" +
 	"\aholding\x18\x03 \x01(\rR\aholding\x12#\n" +
 	"\x04line\x18\x04 \x03(\v2\x0f.sema.v1.TicketR\x04line\x12\x18\n" +
-	"\awaiting\x18\x05 \x01(\rR\awaiting\"n\n" +
+	"\awaiting\x18\x05 \x01(\rR\awaiting\x128\n" +
+	"\freservations\x18\x06 \x03(\v2\x14.sema.v1.ReservationR\freservations\x12\x1a\n" +
+	"\breserved\x18\a \x01(\rR\breserved\"n\n" +
 	"\x05Ended\x12!\n" +
 	"\x04hold\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04hold\x12\x16\n" +
 	"\x06forced\x18\x02 \x01(\bR\x06forced\x12*\n" +
@@ -346,22 +366,24 @@ var file_sema_v1_watch_proto_goTypes = []any{
 	(*Ended)(nil),                 // 3: sema.v1.Ended
 	(*Info)(nil),                  // 4: sema.v1.Info
 	(*Ticket)(nil),                // 5: sema.v1.Ticket
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*Reservation)(nil),           // 6: sema.v1.Reservation
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_sema_v1_watch_proto_depIdxs = []int32{
 	2, // 0: sema.v1.WatchResponse.semaphores:type_name -> sema.v1.Semaphore
 	3, // 1: sema.v1.WatchResponse.ended:type_name -> sema.v1.Ended
 	4, // 2: sema.v1.Semaphore.holders:type_name -> sema.v1.Info
 	5, // 3: sema.v1.Semaphore.line:type_name -> sema.v1.Ticket
-	4, // 4: sema.v1.Ended.hold:type_name -> sema.v1.Info
-	6, // 5: sema.v1.Ended.at:type_name -> google.protobuf.Timestamp
-	0, // 6: sema.v1.Watcher.Watch:input_type -> sema.v1.WatchRequest
-	1, // 7: sema.v1.Watcher.Watch:output_type -> sema.v1.WatchResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6, // 4: sema.v1.Semaphore.reservations:type_name -> sema.v1.Reservation
+	4, // 5: sema.v1.Ended.hold:type_name -> sema.v1.Info
+	7, // 6: sema.v1.Ended.at:type_name -> google.protobuf.Timestamp
+	0, // 7: sema.v1.Watcher.Watch:input_type -> sema.v1.WatchRequest
+	1, // 8: sema.v1.Watcher.Watch:output_type -> sema.v1.WatchResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_watch_proto_init() }

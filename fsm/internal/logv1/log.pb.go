@@ -39,13 +39,15 @@ const (
 	Kind_KIND_RELEASE Kind = 3
 	// Reclaim the lock with this token if its deadline equals the given one and has passed.
 	Kind_KIND_EXPIRE Kind = 4
-	// Revoke the lock with this token, regardless of the caller.
+	// Release the lock with this token, regardless of the caller.
 	Kind_KIND_FORCE_RELEASE Kind = 5
 	// Return the holder.
 	Kind_KIND_QUERY Kind = 6
 	// Remove this attempt's waiter from its queue. If the lock was already granted, release the lock
 	// with this token unless its holder has claimed it. No outcome is recorded for the attempt.
 	Kind_KIND_CANCEL Kind = 7
+	// Reject renewals of the lock with this token after a grace period, which is in the timeout field.
+	Kind_KIND_REVOKE Kind = 8
 )
 
 // Enum value maps for Kind.
@@ -59,6 +61,7 @@ var (
 		5: "KIND_FORCE_RELEASE",
 		6: "KIND_QUERY",
 		7: "KIND_CANCEL",
+		8: "KIND_REVOKE",
 	}
 	Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED":   0,
@@ -69,6 +72,7 @@ var (
 		"KIND_FORCE_RELEASE": 5,
 		"KIND_QUERY":         6,
 		"KIND_CANCEL":        7,
+		"KIND_REVOKE":        8,
 	}
 )
 
@@ -331,7 +335,11 @@ type Terms struct {
 	// A shared lock, which has no permit limit. permits is absent.
 	Shared bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
 	// The minimum hold time, in nanoseconds.
-	AtLeast       int64 `protobuf:"varint,4,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	AtLeast int64 `protobuf:"varint,4,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	// The maximum hold time, in nanoseconds.
+	AtMost int64 `protobuf:"varint,5,opt,name=at_most,json=atMost,proto3" json:"at_most,omitempty"`
+	// The further names of a multi-lock, at most 31.
+	Also          []*Part `protobuf:"bytes,6,rep,name=also,proto3" json:"also,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +402,89 @@ func (x *Terms) GetAtLeast() int64 {
 	return 0
 }
 
+func (x *Terms) GetAtMost() int64 {
+	if x != nil {
+		return x.AtMost
+	}
+	return 0
+}
+
+func (x *Terms) GetAlso() []*Part {
+	if x != nil {
+		return x.Also
+	}
+	return nil
+}
+
+// Part is one further name of a multi-lock. The other fields are as in Terms.
+type Part struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Permits       uint32                 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
+	Weight        uint32                 `protobuf:"varint,3,opt,name=weight,proto3" json:"weight,omitempty"`
+	Shared        bool                   `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Part) Reset() {
+	*x = Part{}
+	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Part) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Part) ProtoMessage() {}
+
+func (x *Part) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Part.ProtoReflect.Descriptor instead.
+func (*Part) Descriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Part) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Part) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *Part) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Part) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
 // Account holds the identity that acquires a lock, and its quotas. An absent quota is unlimited.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -411,7 +502,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	mi := &file_sema_log_v1_log_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +514,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	mi := &file_sema_log_v1_log_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +527,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{3}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Account) GetIdentity() string {
@@ -484,15 +575,17 @@ type Snapshot struct {
 	// In ascending order of generation, then id.
 	Clients []*Client `protobuf:"bytes,3,rep,name=clients,proto3" json:"clients,omitempty"`
 	// In ascending order of number.
-	Tickets       []*Ticket `protobuf:"bytes,4,rep,name=tickets,proto3" json:"tickets,omitempty"`
-	Trailer       *Trailer  `protobuf:"bytes,15,opt,name=trailer,proto3" json:"trailer,omitempty"`
+	Tickets []*Ticket `protobuf:"bytes,4,rep,name=tickets,proto3" json:"tickets,omitempty"`
+	// In ascending order of token.
+	MultiLocks    []*MultiLock `protobuf:"bytes,5,rep,name=multi_locks,json=multiLocks,proto3" json:"multi_locks,omitempty"`
+	Trailer       *Trailer     `protobuf:"bytes,15,opt,name=trailer,proto3" json:"trailer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[4]
+	mi := &file_sema_log_v1_log_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +597,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[4]
+	mi := &file_sema_log_v1_log_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +610,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{4}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Snapshot) GetState() *State {
@@ -544,6 +637,13 @@ func (x *Snapshot) GetClients() []*Client {
 func (x *Snapshot) GetTickets() []*Ticket {
 	if x != nil {
 		return x.Tickets
+	}
+	return nil
+}
+
+func (x *Snapshot) GetMultiLocks() []*MultiLock {
+	if x != nil {
+		return x.MultiLocks
 	}
 	return nil
 }
@@ -576,7 +676,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[5]
+	mi := &file_sema_log_v1_log_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +688,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[5]
+	mi := &file_sema_log_v1_log_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +701,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{5}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *State) GetClock() int64 {
@@ -682,7 +782,7 @@ type Semaphore struct {
 
 func (x *Semaphore) Reset() {
 	*x = Semaphore{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[6]
+	mi := &file_sema_log_v1_log_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +794,7 @@ func (x *Semaphore) String() string {
 func (*Semaphore) ProtoMessage() {}
 
 func (x *Semaphore) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[6]
+	mi := &file_sema_log_v1_log_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +807,7 @@ func (x *Semaphore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Semaphore.ProtoReflect.Descriptor instead.
 func (*Semaphore) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{6}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Semaphore) GetName() string {
@@ -747,14 +847,18 @@ type Hold struct {
 	// The identity whose quota the lock counts toward. Absent in an Outcome.
 	Identity string `protobuf:"bytes,10,opt,name=identity,proto3" json:"identity,omitempty"`
 	// Set if the lock has terms. Absent in an Outcome.
-	Beside        *Beside `protobuf:"bytes,11,opt,name=beside,proto3" json:"beside,omitempty"`
+	Beside *Beside `protobuf:"bytes,11,opt,name=beside,proto3" json:"beside,omitempty"`
+	// The cluster time from which renewals are rejected. It is absent if there is none, or if the lock was
+	// revoked at time 0. Both fields are absent in an Outcome.
+	RenewUntil    int64 `protobuf:"varint,12,opt,name=renew_until,json=renewUntil,proto3" json:"renew_until,omitempty"`
+	Revoked       bool  `protobuf:"varint,13,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[7]
+	mi := &file_sema_log_v1_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +870,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[7]
+	mi := &file_sema_log_v1_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +883,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{7}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Hold) GetToken() uint64 {
@@ -859,6 +963,83 @@ func (x *Hold) GetBeside() *Beside {
 	return nil
 }
 
+func (x *Hold) GetRenewUntil() int64 {
+	if x != nil {
+		return x.RenewUntil
+	}
+	return 0
+}
+
+func (x *Hold) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+// MultiLock links the holds of a granted multi-lock. Each of its names has a Hold with this token, whose
+// terms are those of that name.
+type MultiLock struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Token uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The name and the terms of the request.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Terms         *Terms `protobuf:"bytes,3,opt,name=terms,proto3" json:"terms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MultiLock) Reset() {
+	*x = MultiLock{}
+	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MultiLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MultiLock) ProtoMessage() {}
+
+func (x *MultiLock) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MultiLock.ProtoReflect.Descriptor instead.
+func (*MultiLock) Descriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *MultiLock) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *MultiLock) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MultiLock) GetTerms() *Terms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
 // Beside holds the additional state of a lock that has terms.
 type Beside struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -879,7 +1060,7 @@ type Beside struct {
 
 func (x *Beside) Reset() {
 	*x = Beside{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[8]
+	mi := &file_sema_log_v1_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -891,7 +1072,7 @@ func (x *Beside) String() string {
 func (*Beside) ProtoMessage() {}
 
 func (x *Beside) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[8]
+	mi := &file_sema_log_v1_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -904,7 +1085,7 @@ func (x *Beside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beside.ProtoReflect.Descriptor instead.
 func (*Beside) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{8}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Beside) GetTerms() *Terms {
@@ -956,7 +1137,7 @@ type Client struct {
 
 func (x *Client) Reset() {
 	*x = Client{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	mi := &file_sema_log_v1_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1149,7 @@ func (x *Client) String() string {
 func (*Client) ProtoMessage() {}
 
 func (x *Client) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	mi := &file_sema_log_v1_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1162,7 @@ func (x *Client) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Client.ProtoReflect.Descriptor instead.
 func (*Client) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{9}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Client) GetId() []byte {
@@ -1028,7 +1209,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[10]
+	mi := &file_sema_log_v1_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1221,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[10]
+	mi := &file_sema_log_v1_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1234,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{10}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Outcome) GetSeq() uint64 {
@@ -1084,7 +1265,7 @@ func (x *Outcome) GetEnded() *Hold {
 	return nil
 }
 
-// Ticket is a waiter in the queue of a held semaphore.
+// Ticket is a waiter in the queue of a semaphore.
 type Ticket struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Determines the order of every queue.
@@ -1099,14 +1280,17 @@ type Ticket struct {
 	// The identity whose quota the waiter counts toward.
 	Identity string `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
 	// The requested lock options. Absent for an exclusive lock.
-	Terms         *Terms `protobuf:"bytes,9,opt,name=terms,proto3" json:"terms,omitempty"`
+	Terms *Terms `protobuf:"bytes,9,opt,name=terms,proto3" json:"terms,omitempty"`
+	// The number of names that a multi-lock has reserved, starting with its own. It is in the queue of
+	// the next one.
+	Reserved      uint32 `protobuf:"varint,10,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[11]
+	mi := &file_sema_log_v1_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1302,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[11]
+	mi := &file_sema_log_v1_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1315,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{11}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Ticket) GetNumber() uint64 {
@@ -1197,6 +1381,13 @@ func (x *Ticket) GetTerms() *Terms {
 	return nil
 }
 
+func (x *Ticket) GetReserved() uint32 {
+	if x != nil {
+		return x.Reserved
+	}
+	return 0
+}
+
 type Trailer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of bytes before this field, including the file header.
@@ -1209,7 +1400,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[12]
+	mi := &file_sema_log_v1_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1412,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[12]
+	mi := &file_sema_log_v1_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1425,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{12}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Trailer) GetLength() uint64 {
@@ -1276,25 +1467,34 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	" \x01(\bR\x04wait\x12.\n" +
 	"\aaccount\x18\v \x01(\v2\x14.sema.log.v1.AccountR\aaccount\x12(\n" +
 	"\x05terms\x18\f \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x1b\n" +
-	"\tmin_level\x18\r \x01(\rR\bminLevel\"l\n" +
+	"\tmin_level\x18\r \x01(\rR\bminLevel\"\xac\x01\n" +
 	"\x05Terms\x12\x18\n" +
 	"\apermits\x18\x01 \x01(\rR\apermits\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x12\x16\n" +
 	"\x06shared\x18\x03 \x01(\bR\x06shared\x12\x19\n" +
-	"\bat_least\x18\x04 \x01(\x03R\aatLeast\"\x8f\x01\n" +
+	"\bat_least\x18\x04 \x01(\x03R\aatLeast\x12\x17\n" +
+	"\aat_most\x18\x05 \x01(\x03R\x06atMost\x12%\n" +
+	"\x04also\x18\x06 \x03(\v2\x11.sema.log.v1.PartR\x04also\"d\n" +
+	"\x04Part\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apermits\x18\x02 \x01(\rR\apermits\x12\x16\n" +
+	"\x06weight\x18\x03 \x01(\rR\x06weight\x12\x16\n" +
+	"\x06shared\x18\x04 \x01(\bR\x06shared\"\x8f\x01\n" +
 	"\aAccount\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\rR\x05holds\x12\x18\n" +
 	"\atickets\x18\x03 \x01(\rR\atickets\x12\x1b\n" +
 	"\tall_holds\x18\x04 \x01(\rR\ballHolds\x12\x1b\n" +
-	"\tall_names\x18\x05 \x01(\rR\ballNames\"\xfa\x01\n" +
+	"\tall_names\x18\x05 \x01(\rR\ballNames\"\xb3\x02\n" +
 	"\bSnapshot\x12(\n" +
 	"\x05state\x18\x01 \x01(\v2\x12.sema.log.v1.StateR\x05state\x126\n" +
 	"\n" +
 	"semaphores\x18\x02 \x03(\v2\x16.sema.log.v1.SemaphoreR\n" +
 	"semaphores\x12-\n" +
 	"\aclients\x18\x03 \x03(\v2\x13.sema.log.v1.ClientR\aclients\x12-\n" +
-	"\atickets\x18\x04 \x03(\v2\x13.sema.log.v1.TicketR\atickets\x12.\n" +
+	"\atickets\x18\x04 \x03(\v2\x13.sema.log.v1.TicketR\atickets\x127\n" +
+	"\vmulti_locks\x18\x05 \x03(\v2\x16.sema.log.v1.MultiLockR\n" +
+	"multiLocks\x12.\n" +
 	"\atrailer\x18\x0f \x01(\v2\x14.sema.log.v1.TrailerR\atrailer\"\x9c\x02\n" +
 	"\x05State\x12\x14\n" +
 	"\x05clock\x18\x01 \x01(\x03R\x05clock\x12\x1f\n" +
@@ -1312,7 +1512,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\tSemaphore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\apermits\x18\x02 \x01(\rR\apermits\x12+\n" +
-	"\aholders\x18\x03 \x03(\v2\x11.sema.log.v1.HoldR\aholders\"\xa9\x02\n" +
+	"\aholders\x18\x03 \x03(\v2\x11.sema.log.v1.HoldR\aholders\"\xe4\x02\n" +
 	"\x04Hold\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x18\n" +
@@ -1325,7 +1525,14 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\aclaimed\x18\t \x01(\bR\aclaimed\x12\x1a\n" +
 	"\bidentity\x18\n" +
 	" \x01(\tR\bidentity\x12+\n" +
-	"\x06beside\x18\v \x01(\v2\x13.sema.log.v1.BesideR\x06beside\"\x90\x01\n" +
+	"\x06beside\x18\v \x01(\v2\x13.sema.log.v1.BesideR\x06beside\x12\x1f\n" +
+	"\vrenew_until\x18\f \x01(\x03R\n" +
+	"renewUntil\x12\x18\n" +
+	"\arevoked\x18\r \x01(\bR\arevoked\"_\n" +
+	"\tMultiLock\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
+	"\x05terms\x18\x03 \x01(\v2\x12.sema.log.v1.TermsR\x05terms\"\x90\x01\n" +
 	"\x06Beside\x12(\n" +
 	"\x05terms\x18\x01 \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x1a\n" +
@@ -1344,7 +1551,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\rR\x06status\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12'\n" +
-	"\x05ended\x18\x04 \x01(\v2\x11.sema.log.v1.HoldR\x05ended\"\xea\x01\n" +
+	"\x05ended\x18\x04 \x01(\v2\x11.sema.log.v1.HoldR\x05ended\"\x86\x02\n" +
 	"\x06Ticket\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1354,10 +1561,12 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x06client\x18\x06 \x01(\fR\x06client\x12\x10\n" +
 	"\x03seq\x18\a \x01(\x04R\x03seq\x12\x1a\n" +
 	"\bidentity\x18\b \x01(\tR\bidentity\x12(\n" +
-	"\x05terms\x18\t \x01(\v2\x12.sema.log.v1.TermsR\x05terms\"=\n" +
+	"\x05terms\x18\t \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x1a\n" +
+	"\breserved\x18\n" +
+	" \x01(\rR\breserved\"=\n" +
 	"\aTrailer\x12\x16\n" +
 	"\x06length\x18\x01 \x01(\x06R\x06length\x12\x1a\n" +
-	"\bchecksum\x18\x02 \x01(\aR\bchecksum*\x9a\x01\n" +
+	"\bchecksum\x18\x02 \x01(\aR\bchecksum*\xab\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_ACQUIRE\x10\x01\x12\x0e\n" +
@@ -1368,7 +1577,8 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x12KIND_FORCE_RELEASE\x10\x05\x12\x0e\n" +
 	"\n" +
 	"KIND_QUERY\x10\x06\x12\x0f\n" +
-	"\vKIND_CANCEL\x10\aB3Z1github.com/semanode/sema/fsm/internal/logv1;logv1b\x06proto3"
+	"\vKIND_CANCEL\x10\a\x12\x0f\n" +
+	"\vKIND_REVOKE\x10\bB3Z1github.com/semanode/sema/fsm/internal/logv1;logv1b\x06proto3"
 
 var (
 	file_sema_log_v1_log_proto_rawDescOnce sync.Once
@@ -1383,44 +1593,49 @@ func file_sema_log_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_sema_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_sema_log_v1_log_proto_goTypes = []any{
 	(Kind)(0),         // 0: sema.log.v1.Kind
 	(*Batch)(nil),     // 1: sema.log.v1.Batch
 	(*Command)(nil),   // 2: sema.log.v1.Command
 	(*Terms)(nil),     // 3: sema.log.v1.Terms
-	(*Account)(nil),   // 4: sema.log.v1.Account
-	(*Snapshot)(nil),  // 5: sema.log.v1.Snapshot
-	(*State)(nil),     // 6: sema.log.v1.State
-	(*Semaphore)(nil), // 7: sema.log.v1.Semaphore
-	(*Hold)(nil),      // 8: sema.log.v1.Hold
-	(*Beside)(nil),    // 9: sema.log.v1.Beside
-	(*Client)(nil),    // 10: sema.log.v1.Client
-	(*Outcome)(nil),   // 11: sema.log.v1.Outcome
-	(*Ticket)(nil),    // 12: sema.log.v1.Ticket
-	(*Trailer)(nil),   // 13: sema.log.v1.Trailer
+	(*Part)(nil),      // 4: sema.log.v1.Part
+	(*Account)(nil),   // 5: sema.log.v1.Account
+	(*Snapshot)(nil),  // 6: sema.log.v1.Snapshot
+	(*State)(nil),     // 7: sema.log.v1.State
+	(*Semaphore)(nil), // 8: sema.log.v1.Semaphore
+	(*Hold)(nil),      // 9: sema.log.v1.Hold
+	(*MultiLock)(nil), // 10: sema.log.v1.MultiLock
+	(*Beside)(nil),    // 11: sema.log.v1.Beside
+	(*Client)(nil),    // 12: sema.log.v1.Client
+	(*Outcome)(nil),   // 13: sema.log.v1.Outcome
+	(*Ticket)(nil),    // 14: sema.log.v1.Ticket
+	(*Trailer)(nil),   // 15: sema.log.v1.Trailer
 }
 var file_sema_log_v1_log_proto_depIdxs = []int32{
 	2,  // 0: sema.log.v1.Batch.commands:type_name -> sema.log.v1.Command
 	0,  // 1: sema.log.v1.Command.kind:type_name -> sema.log.v1.Kind
-	4,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
+	5,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
 	3,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
-	6,  // 4: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
-	7,  // 5: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
-	10, // 6: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
-	12, // 7: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
-	13, // 8: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
-	8,  // 9: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
-	9,  // 10: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
-	3,  // 11: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
-	11, // 12: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
-	8,  // 13: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
-	3,  // 14: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	4,  // 4: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
+	7,  // 5: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
+	8,  // 6: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
+	12, // 7: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
+	14, // 8: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
+	10, // 9: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
+	15, // 10: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
+	9,  // 11: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
+	11, // 12: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
+	3,  // 13: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
+	3,  // 14: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
+	13, // 15: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
+	9,  // 16: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
+	3,  // 17: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_sema_log_v1_log_proto_init() }
@@ -1434,7 +1649,7 @@ func file_sema_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_log_v1_log_proto_rawDesc), len(file_sema_log_v1_log_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
