@@ -58,9 +58,10 @@ type AcquireRequest = wire.AcquireRequest
 //
 // TouchAll returns one outcome for each lock, in order. An error means either that no lock was renewed, or that the
 // outcome is unknown for all of them. Release returns false and no error if the semaphore was already free.
-// ForceRelease returns the lock that it revoked.
+// ForceRelease returns the lock that it ended.
 //
-// A Backend may also implement [Watcher], [Forcer], [Membership], [Saver], [Starter] and [WaitStarter].
+// A Backend may also implement [Watcher], [Forcer], [Revoker], [Membership], [Saver], [Starter] and
+// [WaitStarter].
 type Backend = wire.Backend
 
 // TouchRequest renews the lock with the given Name and Token. Attempt and Account are as in [ReleaseRequest], but
@@ -78,7 +79,8 @@ type TouchAllRequest = wire.TouchAllRequest
 type HoldID = wire.HoldID
 
 // TouchOutcome is the result of one renewal in a [TouchAllRequest]. Err is nil if the lock was renewed. ExpiresAt
-// is its new expiry as a wall-clock time, for display.
+// is its new expiry as a wall-clock time, for display, and Cutoff is the reason for its [sema.Cutoff], or 0 if it
+// has none. After the cutoff, Err is a [sema.CutoffError].
 type TouchOutcome = wire.TouchOutcome
 
 // ReleaseRequest releases a lock:
@@ -92,8 +94,8 @@ type TouchOutcome = wire.TouchOutcome
 // Validate checks the request.
 type ReleaseRequest = wire.ReleaseRequest
 
-// ForceReleaseRequest revokes the lock with the given Name and Token, regardless of who holds it. Because it
-// includes the token, a repeated request cannot revoke a later lock. Validate checks the request.
+// ForceReleaseRequest ends the lock with the given Name and Token, regardless of who holds it. Because it
+// includes the token, a repeated request cannot end a later lock. Validate checks the request.
 type ForceReleaseRequest = wire.ForceReleaseRequest
 
 // GetRequest requests the holders of a semaphore:
@@ -115,9 +117,11 @@ type GetRequest = wire.GetRequest
 //   - Truncated bool: Holders was cut short to fit in a message; continue with HoldersAfter
 //   - ExpiresIn *time.Duration: the time until all holders, on every page, have expired unless one renews; nil if
 //     no holders were requested or the node's version does not report it
+//   - Reservations []sema.Reservation, Reserved int: the oldest 100 reservations and their total number; set only
+//     if holders were requested
 //
-// Reclaimable reports whether every holder has expired and no waiter is queued, so that an exclusive acquire would
-// succeed. It returns false if ExpiresIn is nil.
+// Reclaimable reports whether every holder has expired and there is no waiter or reservation, so that an exclusive
+// acquire would succeed. It returns false if ExpiresIn is nil.
 type GetResult = wire.GetResult
 
 // ListRequest requests one page of the held semaphores, sorted by name:
@@ -142,6 +146,8 @@ const MaxWithin = wire.MaxWithin
 //   - Infos []sema.Info: one entry for each semaphore
 //   - Lines map[string][]sema.Ticket: the first waiters of each semaphore that has a queue
 //   - Holders map[string][]sema.Info: the oldest holders of each semaphore that has more than one
+//   - Reservations map[string][]sema.Reservation: the oldest reservations of each semaphore that has any; set only
+//     if holders were requested
 //   - Next string: After for the next page; empty on the last page. Pages are also limited in bytes, so a short
 //     page need not be the last.
 type ListResult = wire.ListResult
@@ -172,6 +178,19 @@ type HoldsPage = wire.HoldsPage
 // TooOldToForce returns the error for a node whose version does not have the Force service. It
 // matches [sema.ErrUpgrading].
 func TooOldToForce(who string) error { return wire.TooOldToForce(who) }
+
+// Revoker is a [Backend] that can revoke locks:
+//
+//	Revoke(context.Context, RevokeRequest) (sema.Info, error)
+//
+// Revoke sets a lock's [sema.Cutoff] and returns the lock. It never shortens a lease, and is safe to repeat. It
+// returns [sema.ErrNotFound] if the semaphore is free, [sema.ErrNotHeld] if the lock has ended, and
+// [sema.NotLeaderError] on a node that is not the leader.
+type Revoker = wire.Revoker
+
+// RevokeRequest asks the holder of the lock with the given Name and Token to stop. Name may be any name of a
+// multi-lock. The holder can renew the lock for the duration of Grace. Validate checks the request.
+type RevokeRequest = wire.RevokeRequest
 
 // Membership is a [Backend] that supports membership changes:
 //

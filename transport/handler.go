@@ -20,6 +20,7 @@ import (
 type handler struct {
 	semav1.UnimplementedSemaServer
 	semav1.UnimplementedForceServer
+	semav1.UnimplementedRevokerServer
 	semav1.UnimplementedWatcherServer
 	semav1.UnimplementedBackupServer
 
@@ -114,6 +115,12 @@ func (h *handler) ForceRelease(ctx context.Context, m *semav1.ForceReleaseReques
 	ctx, c := h.caller(ctx)
 	info, err := c.ForceRelease(ctx, ForceReleaseRequest{Name: m.GetName(), Token: m.GetToken()})
 	return respond(ctx, h, c, &semav1.ForceReleaseResponse{Info: InfoToWire(info)}, err)
+}
+
+func (h *handler) Revoke(ctx context.Context, m *semav1.RevokeRequest) (*semav1.RevokeResponse, error) {
+	ctx, c := h.caller(ctx)
+	info, err := c.Revoke(ctx, RevokeRequest{Name: m.GetName(), Token: m.GetToken(), Grace: m.GetGrace().AsDuration()})
+	return respond(ctx, h, c, &semav1.RevokeResponse{Info: InfoToWire(info)}, err)
 }
 
 func (h *handler) CountHolds(ctx context.Context, m *semav1.CountHoldsRequest) (*semav1.CountHoldsResponse, error) {

@@ -23,6 +23,7 @@ type Local struct{ handler *handler }
 var (
 	_ semav1.SemaClient    = (*Local)(nil)
 	_ semav1.ForceClient   = (*Local)(nil)
+	_ semav1.RevokerClient = (*Local)(nil)
 	_ semav1.WatcherClient = (*Local)(nil)
 )
 
@@ -64,6 +65,11 @@ func (l *Local) Release(ctx context.Context, m *semav1.ReleaseRequest, _ ...grpc
 func (l *Local) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest,
 	_ ...grpc.CallOption) (*semav1.ForceReleaseResponse, error) {
 	return l.handler.ForceRelease(ctx, m)
+}
+
+// Revoke implements semav1.RevokerClient.
+func (l *Local) Revoke(ctx context.Context, m *semav1.RevokeRequest, _ ...grpc.CallOption) (*semav1.RevokeResponse, error) {
+	return l.handler.Revoke(ctx, m)
 }
 
 // Get implements semav1.SemaClient.

@@ -39,7 +39,7 @@ type Call struct {
 	mu        sync.Mutex
 	cancel    context.CancelFunc // set if the call has a goroutine
 	timer     *time.Timer        // ends a wait that has no goroutine at its deadline
-	reserved  bool               // it has reserved StartedBytes
+	reserved  uint32             // the bytes of Waits that it has reserved
 	canceled  bool
 	completed bool
 }
@@ -145,18 +145,19 @@ func (a *Async) startWait(call *Call) bool {
 		return false
 	}
 	waits := a.caller.d.cfg.Waits
-	if call.Err = waits.reserve(StartedBytes, call.Retry); call.Err != nil {
+	bytes := StartedBytes + namesBytes(call.Terms)
+	if call.Err = waits.reserve(bytes, call.Retry); call.Err != nil {
 		call.Answered()
 		return true
 	}
-	call.reserved = true
+	call.reserved = uint32(bytes)
 	if !a.waiter.StartWait(&call.Started) {
-		call.reserved = false
-		waits.release(StartedBytes)
+		call.reserved = 0
+		waits.release(bytes)
 		return false
 	}
 	call.mu.Lock()
-	waiting := call.reserved // otherwise the backend has already responded
+	waiting := call.reserved != 0 // otherwise the backend has already responded
 	if waiting {
 		a.track(call, true)
 		if !call.Deadline.IsZero() {
@@ -195,14 +196,14 @@ func (a *Async) endWaits() {
 
 // endIfRevoked ends a wait that has no goroutine in the same cases as [request.wait].
 func (a *Async) endIfRevoked(call *Call) {
-	if a.caller.d.stopping.Err() != nil || call.request.recheck(target{name: call.Name}) != nil {
+	if a.caller.d.stopping.Err() != nil || call.request.recheck(target{name: call.Name, terms: call.Terms}) != nil {
 		a.waiter.EndWait(&call.Started, context.Canceled)
 	}
 }
 
 // Placed implements [wire.PlaceAsker].
 func (call *Call) Placed(p sema.Place) {
-	call.async.caller.redact(call.Name, &p.Holder)
+	call.async.caller.redact(&p.Holder)
 	call.to.Queued(p)
 }
 
@@ -211,9 +212,9 @@ func (call *Call) Placed(p sema.Place) {
 func (call *Call) Answered() {
 	a := call.async
 	call.mu.Lock()
-	if call.reserved {
-		call.reserved = false
-		a.caller.d.cfg.Waits.release(StartedBytes)
+	if call.reserved != 0 {
+		a.caller.d.cfg.Waits.release(uint64(call.reserved))
+		call.reserved = 0
 		a.track(call, false)
 		if call.timer != nil {
 			call.timer.Stop()

@@ -17,9 +17,10 @@ import (
 
 // target holds the parts of a request that authorization depends on.
 type target struct {
-	name   string   // a name or a prefix, depending on the command's scope
-	within []string // for onReadable, replaces name if it is not empty
-	items  int      // for onEachItem, the number of names
+	name   string      // a name or a prefix, depending on the command's scope
+	within []string    // for onReadable, replaces name if it is not empty
+	terms  *sema.Terms // for an acquire, its options, which may list further names
+	items  int         // for onEachItem, the number of names
 	// attempt, if set, is counted toward the identity's limit on clients. If the request names its lock
 	// by token, it is not rejected at that limit: its attempt is cleared instead, so that the state
 	// machine does not have to remember the client.
@@ -98,7 +99,7 @@ func (cmd *command) permits(auth *authentication, t target) (within []string, er
 	id := auth.id
 	switch cmd.scope {
 	case onName:
-		return nil, id.May(cmd.right, t.name)
+		return nil, mayOnNames(id, cmd.right, t)
 	case onReadable:
 		return permittedPrefixes(id, cmd.right, t)
 	case onAllUnder:
@@ -111,6 +112,19 @@ func (cmd *command) permits(auth *authentication, t target) (within []string, er
 		return nil, nil
 	}
 	return nil, &sema.DeniedError{Identity: id.Name(), Right: "to call a method with no assigned permission"}
+}
+
+// mayOnNames returns nil if an identity has a permission on every name of a request.
+func mayOnNames(id *access.Identity, right access.Right, t target) error {
+	if err := id.May(right, t.name); err != nil || t.terms == nil {
+		return err
+	}
+	for p := range t.terms.Also.All() {
+		if err := id.May(right, p.Name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // permittedPrefixes returns the parts of the requested prefixes on which an identity has a permission,
@@ -210,27 +224,5 @@ func (r *request) whileAllowed(ctx context.Context, t target) (_ context.Context
 			return *err
 		}
 		return nil
-	}
-}
-
-// SomebodyElse replaces the owner of a lock in responses to callers that may not read its name.
-const SomebodyElse = "somebody else"
-
-// mayRead reports whether the caller may learn who holds a name.
-func (c *Caller) mayRead(name string) bool {
-	if c.d.cfg.Access == nil {
-		return true
-	}
-	auth := c.authenticate()
-	return auth.err == nil && auth.id.Has(access.Read, name)
-}
-
-// redact removes the identity of another holder from the response to an acquire, unless the caller
-// may read the name. It keeps the lock's times: clients need them, and could find them by polling.
-func (c *Caller) redact(name string, info *sema.Info) {
-	if info.Token != 0 && info.Status != sema.Acquired && !c.mayRead(name) {
-		info.Owner, info.Token = SomebodyElse, 0
-		info.SetSharing(sema.Sharing{}) // the fence contains tokens
-		info.SetPermitUsage(0, 0)
 	}
 }

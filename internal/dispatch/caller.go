@@ -49,6 +49,7 @@ type Caller struct {
 var _ interface {
 	wire.Watcher
 	wire.Forcer
+	wire.Revoker
 	wire.Membership
 	wire.Saver
 } = (*Caller)(nil)

@@ -34,7 +34,7 @@ type command struct {
 type scope int
 
 const (
-	onName      scope = iota // the name in the request
+	onName      scope = iota // every name in the request
 	onReadable               // some names under the prefix; the response is limited to them
 	onAllUnder               // every name under the prefix
 	onAnyName                // at least one name
@@ -58,6 +58,7 @@ var (
 	cmdStatus = add(command{method: semav1.Sema_Status_FullMethodName, right: access.Read, scope: onAnyName})
 
 	cmdForceRelease = add(command{method: semav1.Sema_ForceRelease_FullMethodName, right: access.Force, audit: "hold ended by force"})
+	cmdRevoke       = add(command{method: semav1.Revoker_Revoke_FullMethodName, right: access.Force, audit: "lock revoked"})
 	cmdCountHolds   = add(command{method: semav1.Force_CountHolds_FullMethodName, right: access.Force, scope: onAllUnder})
 	cmdEndHolds     = add(command{method: semav1.Force_EndHolds_FullMethodName, right: access.Force, scope: onAllUnder,
 		audit: "holds ended by force"})

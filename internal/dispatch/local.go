@@ -21,6 +21,7 @@ type node interface {
 	List(context.Context, wire.ListRequest) (wire.ListResult, error)
 	Status(context.Context, wire.StatusRequest) (wire.ClusterStatus, error)
 	wire.Forcer
+	wire.Revoker
 	wire.Membership
 	wire.Saver
 }
@@ -33,6 +34,7 @@ func unsupported(message string) error { return status.Error(codes.Unimplemented
 
 var (
 	errNoForcer     = unsupported("this node does not support releasing locks by prefix")
+	errNoRevoker    = unsupported("this node does not support revocation")
 	errNoMembership = unsupported("this cluster does not support membership changes")
 )
 
@@ -82,6 +84,13 @@ func (l local) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsP
 		return b.EndHolds(ctx, req)
 	}
 	return wire.HoldsPage{}, errNoForcer
+}
+
+func (l local) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
+	if b, ok := l.Backend.(wire.Revoker); ok {
+		return b.Revoke(ctx, req)
+	}
+	return sema.Info{}, errNoRevoker
 }
 
 func (l local) Join(ctx context.Context, req wire.JoinRequest) (uint64, error) {

@@ -57,9 +57,20 @@ func (c *Caller) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest)
 		if err == nil {
 			r.details = append(r.details, "owner", info.Owner)
 		}
-		if info.Owner != "" && !c.mayRead(req.Name) { // the token stays, because the caller sent it
-			info.Owner = SomebodyElse
+		c.redactTaken(&info)
+		return info, err
+	})
+}
+
+// Revoke implements [wire.Revoker]. The permission on any one name of a multi-lock is enough.
+func (c *Caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
+	return serve(ctx, c, cmdRevoke, target{name: req.Name}, func(ctx context.Context, r *request) (sema.Info, error) {
+		info, err := route(ctx, r, req, node.Revoke)
+		r.details = []any{"name", req.Name, "token", req.Token, "grace", req.Grace.String()}
+		if err == nil {
+			r.details = append(r.details, "owner", info.Owner)
 		}
+		c.redactTaken(&info)
 		return info, err
 	})
 }
@@ -87,7 +98,10 @@ func (c *Caller) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.Hold
 
 // Get implements [wire.Backend].
 func (c *Caller) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
-	return serve(ctx, c, cmdGet, target{name: req.Name}, routed(req, node.Get))
+	got, err := serve(ctx, c, cmdGet, target{name: req.Name}, routed(req, node.Get))
+	c.hideNames(&got.Info)
+	c.hideAllNames(got.Holders, got.Reservations)
+	return got, err
 }
 
 // List implements [wire.Backend]. It lists only the names that the caller may read.
@@ -97,7 +111,15 @@ func (c *Caller) List(ctx context.Context, req wire.ListRequest) (wire.ListResul
 		if err := r.narrow(&req.Within); err != nil {
 			return wire.ListResult{}, err
 		}
-		return route(ctx, r, req, node.List)
+		page, err := route(ctx, r, req, node.List)
+		c.hideAllNames(page.Infos, nil)
+		for _, holders := range page.Holders {
+			c.hideAllNames(holders, nil)
+		}
+		for _, reservations := range page.Reservations {
+			c.hideAllNames(nil, reservations)
+		}
+		return page, err
 	})
 }
 
@@ -120,7 +142,7 @@ func (c *Caller) Watch(ctx context.Context, req wire.WatchRequest, send func(wir
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return send(change)
+			return send(c.redactChange(change))
 		})
 	})
 }

@@ -121,6 +121,14 @@ func (n *remote) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest)
 	return wire.InfoFromWire(m.GetInfo()), err
 }
 
+func (n *remote) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
+	m, err := semav1.NewRevokerClient(n).Revoke(ctx, wire.RevokeToWire(req))
+	if status.Code(err) == codes.Unimplemented {
+		err = wire.ErrorToStatus(wire.TooOldToRevoke("node " + n.leader.ID + " (the leader)"))
+	}
+	return wire.InfoFromWire(m.GetInfo()), err
+}
+
 func (n *remote) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
 	m, err := n.client().Get(ctx, wire.GetRequestToWire(req))
 	return wire.GetResultFromWire(m), err

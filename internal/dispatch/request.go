@@ -51,7 +51,7 @@ func (r *request) admit(call *wire.Call) bool {
 		r.account = call.Account
 	}
 	cancelsAttempt := call.Method == wire.MethodRelease && call.Token == 0 && call.Attempt.Seq != 0
-	err := r.authorize(target{name: call.Name, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt})
+	err := r.authorize(target{name: call.Name, terms: call.Terms, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt})
 	call.Account, call.Forwarder = r.account, c.origin.Forwarder
 	switch {
 	case err != nil:
@@ -67,7 +67,9 @@ func (r *request) admit(call *wire.Call) bool {
 func (r *request) finish(call *wire.Call, result error, deadline time.Time) {
 	acquires := call.Method == wire.MethodAcquire || call.Method == wire.MethodWait
 	if acquires {
-		r.caller.redact(call.Name, &call.Info)
+		r.caller.redact(&call.Info)
+	} else if call.Method == wire.MethodGet {
+		r.caller.hideNames(&call.Info)
 	}
 	switch {
 	case acquires && result == nil:

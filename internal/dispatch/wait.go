@@ -16,6 +16,7 @@ func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sem
 	if c.origin.Exclusive {
 		bytes = ExclusiveWaitBytes
 	}
+	bytes += namesBytes(call.Terms)
 	if err := d.cfg.Waits.reserve(bytes, call.Retry); err != nil {
 		return err
 	}
@@ -25,13 +26,13 @@ func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sem
 	defer context.AfterFunc(d.stopping, cancel)()
 	if r.auth != nil {
 		// The wait must end as canceled, not as denied, because the waiter may still be queued.
-		allowed, stop := r.whileAllowed(context.Background(), target{name: call.Name})
+		allowed, stop := r.whileAllowed(context.Background(), target{name: call.Name, terms: call.Terms})
 		defer func() { _ = stop() }()
 		defer context.AfterFunc(allowed, cancel)()
 	}
 	report := func(p sema.Place) {
 		if onPosition != nil {
-			c.redact(call.Name, &p.Holder)
+			c.redact(&p.Holder)
 			onPosition(p)
 		}
 	}

@@ -29,6 +29,21 @@ const (
 	forwardedStreamBytes = 24 << 10 // on its own stream
 )
 
+// partBytes is the memory for one further name of a waiting multi-lock, apart from its text.
+const partBytes = 128
+
+// namesBytes returns the additional memory that a waiting multi-lock needs. The text of each name is kept
+// twice: in the request and in its decoded form.
+func namesBytes(t *sema.Terms) (bytes uint64) {
+	if t == nil {
+		return 0
+	}
+	for p := range t.Also.All() {
+		bytes += partBytes + 2*uint64(len(p.Name))
+	}
+	return bytes
+}
+
 // NewWaits returns a Waits for the given node ID, with a limit in bytes.
 func NewWaits(node string, limit uint64) *Waits { return &Waits{node: node, limit: limit} }
 

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -97,6 +98,10 @@ func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 	if t := m.GetTerms(); t != nil {
 		terms := termsFromWire(t)
 		req.Timeout, req.Terms = t.GetTimeout().AsDuration(), &terms
+		if extra := t.GetExtra(); extra != nil {
+			req.Timeout = extra.GetTimeout().AsDuration()
+			err = cmp.Or(err, checkExtra(len(extra.GetAlso()), t.GetTimeout() != nil))
+		}
 		if m.GetTimeout() != nil {
 			err = ErrTimeoutBesideTerms
 		}
@@ -136,7 +141,8 @@ func (m *CallMessage) readAcquire(f *fields) {
 			m.Positions = f.bits != 0
 		case f.is(6, bytesType):
 			m.Terms = new(sema.Terms)
-			m.Timeout = readTerms(f, m.Terms)
+			timeout, invalid := readTerms(f, m.Terms)
+			m.Timeout, m.Err = timeout, cmp.Or(m.Err, invalid)
 		}
 	}
 	if outside && m.Terms != nil && m.Err == nil {

@@ -59,5 +59,5 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 const MaxMessageBytes = clientport.MaxMessageBytes
 
 // FullMessage is the size at which a message is sent. It can be exceeded by one queue position
-// (52 kB) and one response (360 kB with a thousand tickets), which still fits in MaxMessageBytes.
+// (55 kB) and one response (360 kB with a thousand tickets), which still fits in MaxMessageBytes.
 const FullMessage = MaxMessageBytes / 2

@@ -14,7 +14,7 @@ import (
 
 // InfoToWire converts an Info to its protobuf message.
 func InfoToWire(info sema.Info) *semav1.Info {
-	return &semav1.Info{
+	m := &semav1.Info{
 		Status:    semav1.Status(info.Status),
 		Name:      info.Name,
 		Owner:     info.Owner,
@@ -27,6 +27,10 @@ func InfoToWire(info sema.Info) *semav1.Info {
 		Sharing:   sharingToWire(&info),
 		Expired:   info.Expired,
 	}
+	if info.HasDetails() {
+		m.Cutoff, m.WaitingFor = cutoffToWire(info.Cutoff()), info.WaitingFor()
+	}
+	return m
 }
 
 // InfoFromWire is the inverse of InfoToWire. Absent fields are zero.
@@ -45,6 +49,12 @@ func InfoFromWire(m *semav1.Info) sema.Info {
 	}
 	if m.GetSharing() != nil {
 		sharingFromWire(m.GetSharing(), &info)
+	}
+	if m.GetCutoff() != nil {
+		info.SetCutoff(cutoffFromWire(m.GetCutoff()))
+	}
+	if m.GetWaitingFor() != "" {
+		info.SetWaitingFor(m.GetWaitingFor())
 	}
 	return info
 }
@@ -113,10 +123,8 @@ func InfosFromWire(ms []*semav1.Info) []sema.Info {
 func lineToWire(line []sema.Ticket) []*semav1.Ticket {
 	out := make([]*semav1.Ticket, len(line))
 	for i, t := range line {
-		out[i] = &semav1.Ticket{Position: uint32(t.Position), Owner: t.Owner, Since: timeToWire(t.Since)}
-		if terms := t.Terms.Pointer(); terms != nil {
-			out[i].Terms = termsMessage(*terms)
-		}
+		out[i] = &semav1.Ticket{Position: uint32(t.Position), Owner: t.Owner, Since: timeToWire(t.Since),
+			Terms: termsMessage(t.Terms.Pointer(), 0), Names: uint32(t.Names)}
 	}
 	return out
 }
@@ -126,7 +134,23 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	var out []sema.Ticket
 	for _, m := range ms {
 		out = append(out, sema.Ticket{Position: int(m.GetPosition()), Owner: m.GetOwner(),
-			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms())})
+			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms()), Names: countFromWire(uint64(m.GetNames()))})
+	}
+	return out
+}
+
+func reservationsToWire(reservations []sema.Reservation) (out []*semav1.Reservation) {
+	for _, r := range reservations {
+		out = append(out, &semav1.Reservation{Owner: r.Owner, Since: timeToWire(r.Since), Terms: termsMessage(r.Terms.Pointer(), 0),
+			WaitingFor: r.WaitingFor})
+	}
+	return out
+}
+
+func reservationsFromWire(ms []*semav1.Reservation) (out []sema.Reservation) {
+	for _, m := range ms {
+		out = append(out, sema.Reservation{Owner: m.GetOwner(), Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms()),
+			WaitingFor: m.GetWaitingFor()})
 	}
 	return out
 }
@@ -140,7 +164,7 @@ func GetRequestToWire(req GetRequest) *semav1.GetRequest {
 // GetResultToWire is the inverse of GetResultFromWire.
 func GetResultToWire(got GetResult) *semav1.GetResponse {
 	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders),
-		Truncated: got.Truncated}
+		Truncated: got.Truncated, Reservations: reservationsToWire(got.Reservations), Reserved: uint32(got.Reserved)}
 	if got.ExpiresIn != nil {
 		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
 	}
@@ -150,7 +174,8 @@ func GetResultToWire(got GetResult) *semav1.GetResponse {
 // GetResultFromWire converts a Get response.
 func GetResultFromWire(m *semav1.GetResponse) GetResult {
 	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()),
-		Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated()}
+		Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated(),
+		Reservations: reservationsFromWire(m.GetReservations()), Reserved: countFromWire(uint64(m.GetReserved()))}
 	if m.GetExpiresIn() != nil {
 		expiresIn := m.GetExpiresIn().AsDuration()
 		got.ExpiresIn = &expiresIn
@@ -164,7 +189,7 @@ func ListRequestToWire(req ListRequest) *semav1.ListRequest {
 		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within}
 }
 
-// ListResultToWire is the inverse of ListResultFromWire. It sorts the queues and holders by name.
+// ListResultToWire is the inverse of ListResultFromWire. It sorts the queues, holders and reservations by name.
 func ListResultToWire(page ListResult) *semav1.ListResponse {
 	m := &semav1.ListResponse{Infos: infosToWire(page.Infos), NextPageToken: page.Next}
 	for _, name := range slices.Sorted(maps.Keys(page.Lines)) {
@@ -173,13 +198,23 @@ func ListResultToWire(page ListResult) *semav1.ListResponse {
 	for _, name := range slices.Sorted(maps.Keys(page.Holders)) {
 		m.Holders = append(m.Holders, &semav1.Holders{Name: name, Infos: infosToWire(page.Holders[name])})
 	}
+	for _, name := range slices.Sorted(maps.Keys(page.Reservations)) {
+		m.Reservations = append(m.Reservations, &semav1.Reservations{Name: name, Reservations: reservationsToWire(page.Reservations[name])})
+	}
 	return m
 }
 
 // ListResultFromWire converts a List response.
 func ListResultFromWire(m *semav1.ListResponse) ListResult {
-	return ListResult{Infos: InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: LinesFromWire(m.GetLines()),
+	page := ListResult{Infos: InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: LinesFromWire(m.GetLines()),
 		Holders: HoldersFromWire(m.GetHolders())}
+	for _, r := range m.GetReservations() {
+		if page.Reservations == nil {
+			page.Reservations = map[string][]sema.Reservation{}
+		}
+		page.Reservations[r.GetName()] = reservationsFromWire(r.GetReservations())
+	}
+	return page
 }
 
 // LinesFromWire converts the queues in a List response.
@@ -229,7 +264,10 @@ func TouchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
 func OutcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
 	m := &semav1.TouchAllResponse{Outcomes: make([]*semav1.TouchOutcome, len(outcomes))}
 	for i, o := range outcomes {
-		m.Outcomes[i] = &semav1.TouchOutcome{Error: codeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt)}
+		m.Outcomes[i] = &semav1.TouchOutcome{Error: codeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt), Cutoff: semav1.CutoffReason(o.Cutoff)}
+		if o.Err != nil {
+			m.Outcomes[i].Cutoff = reasonOf(o.Err)
+		}
 	}
 	return m
 }
@@ -239,6 +277,12 @@ func OutcomesFromWire(m *semav1.TouchAllResponse) []TouchOutcome {
 	out := make([]TouchOutcome, len(m.GetOutcomes()))
 	for i, o := range m.GetOutcomes() {
 		out[i] = TouchOutcome{ExpiresAt: timeFromWire(o.GetExpiresAt()), Err: errorOfCode(o.GetError())}
+		switch reason := reasonFromWire(o.GetCutoff()); {
+		case out[i].Err == nil:
+			out[i].Cutoff = reason
+		case reason != 0 && o.GetError() == semav1.ErrorCode_NOT_HELD:
+			out[i].Err = &sema.CutoffError{Reason: reason}
+		}
 	}
 	return out
 }

@@ -258,6 +258,10 @@ func readInfo(outer *fields, info *sema.Info) {
 			readSharing(&f, info)
 		case f.is(11, varintType):
 			info.Expired = f.bits != 0
+		case f.is(12, bytesType):
+			info.SetCutoff(readCutoff(&f))
+		case f.is(13, bytesType):
+			info.SetWaitingFor(f.text())
 		}
 	}
 	outer.leave(&f)
@@ -273,7 +277,9 @@ func readTicket(f *fields, t *sema.Ticket) {
 		case f.is(3, bytesType):
 			t.Since = f.time()
 		case f.is(4, bytesType):
-			readTerms(f, &t.Terms)
+			_, _ = readTerms(f, &t.Terms)
+		case f.is(5, varintType):
+			t.Names = countFromWire(f.bits)
 		}
 	}
 }

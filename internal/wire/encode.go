@@ -33,6 +33,13 @@ func appendDuration(b []byte, num protowire.Number, d time.Duration) []byte {
 	return appendSecondsNanos(b, num, int64(d/time.Second), int64(d%time.Second))
 }
 
+func appendOptionalDuration(b []byte, num protowire.Number, d time.Duration) []byte {
+	if d == 0 {
+		return b
+	}
+	return appendDuration(b, num, d)
+}
+
 func appendTime(b []byte, num protowire.Number, t time.Time) []byte {
 	if t.IsZero() {
 		return b
@@ -70,6 +77,10 @@ func appendInfo(b []byte, num protowire.Number, info *sema.Info, requested strin
 		b = appendSharing(b, 10, info)
 	}
 	b = protoenc.Bool(b, 11, info.Expired)
+	if info.HasDetails() {
+		b = appendCutoff(b, 12, info.Cutoff())
+		b = protoenc.String(b, 13, info.WaitingFor())
+	}
 	return protoenc.End(b, at)
 }
 
@@ -173,6 +184,7 @@ func appendTicket(b []byte, num protowire.Number, t sema.Ticket) []byte {
 	b = protoenc.String(b, 2, t.Owner)
 	b = appendTime(b, 3, t.Since)
 	b = appendTerms(b, 4, t.Terms.Pointer(), 0)
+	b = protoenc.Uint(b, 5, uint64(uint32(t.Names)))
 	return protoenc.End(b, at)
 }
 

@@ -70,7 +70,7 @@ func ErrorToStatus(err error) error {
 }
 
 func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
-	detail := &semav1.ErrorDetail{Code: code}
+	detail := &semav1.ErrorDetail{Code: code, Cutoff: reasonOf(err)}
 	for _, v := range violations(err) {
 		detail.Violations = append(detail.Violations,
 			&semav1.FieldViolation{Field: fitText(v.Field), Value: fitText(v.Value), Limit: fitText(v.Limit)})
@@ -153,6 +153,10 @@ func ErrorFromStatus(err error) error {
 		case semav1.ErrorCode_INVALID:
 			if len(detail.GetViolations()) > 0 {
 				return invalidFromDetail(detail)
+			}
+		case semav1.ErrorCode_NOT_HELD:
+			if reason := reasonFromWire(detail.GetCutoff()); reason != 0 {
+				return &sema.CutoffError{Reason: reason}
 			}
 		case semav1.ErrorCode_NOT_LEADER:
 			leader := detail.GetLeader()

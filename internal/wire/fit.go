@@ -14,8 +14,9 @@ import (
 // responses that can exceed it. They work on protobuf messages, which gives exact sizes and also
 // covers responses forwarded from a leader of an older version.
 //
-// Every page makes progress. An Info takes at most about 52 kB, most of it for 10,000 slots, and
-// MaxPageSize tickets take about 300 kB, so a semaphore's Info, queue and first holder always fit.
+// Every page makes progress. An Info takes at most about 55 kB, most of it for 10,000 slots,
+// MaxPageSize tickets take about 300 kB, and 100 reservations about 60 kB. A semaphore's Info, queue,
+// reservations and first holder therefore always fit.
 
 // pageBytes is the space for the items of a page. The rest of the message holds the page token and
 // the few tags and lengths that are not counted with an item.
@@ -49,13 +50,17 @@ func FitGet(m *semav1.GetResponse) {
 // not fit by itself, it keeps fewer of its holders.
 func FitList(m *semav1.ListResponse) {
 	space := pageBytes
-	lines, holders := 0, 0 // the elements of m.Lines and m.Holders that belong to the infos so far
+	lines, holders, reserved := 0, 0, 0 // the elements of m.Lines, m.Holders and m.Reservations that belong to the infos so far
 	for i, info := range m.GetInfos() {
 		space -= itemBytes(info)
-		nextLines, nextHolders := lines, holders
+		nextLines, nextHolders, nextReserved := lines, holders, reserved
 		if lines < len(m.GetLines()) && m.Lines[lines].GetName() == info.GetName() {
 			space -= itemBytes(m.Lines[lines])
 			nextLines++
+		}
+		if reserved < len(m.GetReservations()) && m.Reservations[reserved].GetName() == info.GetName() {
+			space -= itemBytes(m.Reservations[reserved])
+			nextReserved++
 		}
 		if holders < len(m.GetHolders()) && m.Holders[holders].GetName() == info.GetName() {
 			if i == 0 {
@@ -65,11 +70,11 @@ func FitList(m *semav1.ListResponse) {
 			nextHolders++
 		}
 		if space < 0 && i > 0 {
-			m.Infos, m.Lines, m.Holders = m.Infos[:i], m.Lines[:lines], m.Holders[:holders]
+			m.Infos, m.Lines, m.Holders, m.Reservations = m.Infos[:i], m.Lines[:lines], m.Holders[:holders], m.Reservations[:reserved]
 			m.NextPageToken = m.Infos[i-1].GetName()
 			return
 		}
-		lines, holders = nextLines, nextHolders
+		lines, holders, reserved = nextLines, nextHolders, nextReserved
 	}
 }
 

@@ -3,9 +3,11 @@ package wire
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport/semav1"
 )
 
 // Revoker is a [Backend] that can revoke locks. On a node that is not the leader, Revoke returns
@@ -31,4 +33,15 @@ func (r RevokeRequest) Validate() error {
 		token = &sema.InvalidError{Field: "token", Value: "0", Limit: "the fencing token of the lock to revoke, as returned by get"}
 	}
 	return errors.Join(sema.ValidateName(r.Name), token, sema.ValidateGrace(r.Grace))
+}
+
+// RevokeToWire converts a request to its protobuf message.
+func RevokeToWire(r RevokeRequest) *semav1.RevokeRequest {
+	return &semav1.RevokeRequest{Name: r.Name, Token: r.Token, Grace: optionalDuration(r.Grace)}
+}
+
+// TooOldToRevoke returns the error for a node whose version does not have the Revoker service. It
+// matches [sema.ErrUpgrading].
+func TooOldToRevoke(who string) error {
+	return fmt.Errorf("%w: %s runs a version that cannot revoke locks", sema.ErrUpgrading, who)
 }

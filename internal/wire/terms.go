@@ -27,24 +27,38 @@ func termsToWire(c *Call) (*durationpb.Duration, *semav1.Terms) {
 	if c.Terms == nil {
 		return durationpb.New(c.Timeout), nil
 	}
-	m := termsMessage(*c.Terms)
-	if c.Timeout != 0 {
-		m.Timeout = durationpb.New(c.Timeout)
-	}
-	return nil, m
+	return nil, termsMessage(c.Terms, c.Timeout)
 }
 
-func termsMessage(t sema.Terms) *semav1.Terms {
-	m := &semav1.Terms{Permits: uint32(t.Permits), Weight: uint32(t.Weight), Shared: t.Shared}
-	if t.AtLeast != 0 {
-		m.AtLeast = durationpb.New(t.AtLeast)
+// termsMessage converts lock options. timeout is the TTL of a request, and 0 in a response.
+func termsMessage(t *sema.Terms, timeout time.Duration) *semav1.Terms {
+	if t == nil {
+		return nil
+	}
+	m := &semav1.Terms{Permits: uint32(t.Permits), Weight: uint32(t.Weight), Shared: t.Shared, AtLeast: optionalDuration(t.AtLeast)}
+	if hasExtra(t) {
+		m.Extra = extraToWire(t, timeout)
+	} else {
+		m.Timeout = optionalDuration(timeout)
 	}
 	return m
 }
 
 func termsFromWire(m *semav1.Terms) sema.Terms {
-	return sema.Terms{Permits: countFromWire(uint64(m.GetPermits())), Weight: countFromWire(uint64(m.GetWeight())),
+	t := sema.Terms{Permits: countFromWire(uint64(m.GetPermits())), Weight: countFromWire(uint64(m.GetWeight())),
 		Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
+	if extra := m.GetExtra(); extra != nil {
+		t.AtMost, t.Also = extra.GetAtMost().AsDuration(), partsFromWire(extra.GetAlso())
+	}
+	return t
+}
+
+// optionalDuration returns nil for 0.
+func optionalDuration(d time.Duration) *durationpb.Duration {
+	if d == 0 {
+		return nil
+	}
+	return durationpb.New(d)
 }
 
 // countFromWire truncates a varint to 32 bits, as protobuf does, and limits it to the range of an int
@@ -56,24 +70,29 @@ func appendTerms(b []byte, num protowire.Number, t *sema.Terms, timeout time.Dur
 		return b
 	}
 	b, at := protoenc.Begin(b, num)
-	if timeout != 0 {
-		b = appendDuration(b, 1, timeout)
+	if !hasExtra(t) {
+		b = appendOptionalDuration(b, 1, timeout)
 	}
 	b = protoenc.Uint(b, 2, uint64(uint32(t.Permits)))
 	b = protoenc.Uint(b, 3, uint64(uint32(t.Weight)))
 	b = protoenc.Bool(b, 4, t.Shared)
-	if t.AtLeast != 0 {
-		b = appendDuration(b, 5, t.AtLeast)
+	b = appendOptionalDuration(b, 5, t.AtLeast)
+	if hasExtra(t) {
+		b = appendExtra(b, 6, t, timeout)
 	}
 	return protoenc.End(b, at)
 }
 
-func readTerms(outer *fields, t *sema.Terms) (timeout time.Duration) {
+// readTerms decodes the sema.v1.Terms in the current field. Its results apply only to a request: the TTL,
+// and an error if the request must be rejected.
+func readTerms(outer *fields, t *sema.Terms) (timeout time.Duration, invalid error) {
+	var extra extraTerms
+	hasTimeout := false
 	f := outer.embedded()
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):
-			timeout = f.duration()
+			timeout, hasTimeout = f.duration(), true
 		case f.is(2, varintType):
 			t.Permits = countFromWire(f.bits)
 		case f.is(3, varintType):
@@ -82,10 +101,16 @@ func readTerms(outer *fields, t *sema.Terms) (timeout time.Duration) {
 			t.Shared = f.bits != 0
 		case f.is(5, bytesType):
 			t.AtLeast = f.duration()
+		case f.is(6, bytesType):
+			extra.read(&f)
 		}
 	}
 	outer.leave(&f)
-	return timeout
+	if !extra.present {
+		return timeout, nil
+	}
+	t.AtMost, t.Also = extra.atMost, sema.NewParts(extra.also...)
+	return extra.timeout, checkExtra(extra.count, hasTimeout)
 }
 
 func sharingToWire(info *sema.Info) *semav1.Sharing {
@@ -94,13 +119,13 @@ func sharingToWire(info *sema.Info) *semav1.Sharing {
 	}
 	s := info.Sharing()
 	inUse, limit := info.PermitUsage()
-	return &semav1.Sharing{Terms: termsMessage(s.Terms), Holders: uint32(s.Holders), Finished: s.Finished, Slots: s.Slots, Fence: s.Fence,
-		PermitsInUse: uint32(inUse), PermitLimit: uint32(limit)}
+	return &semav1.Sharing{Terms: termsMessage(&s.Terms, 0), Holders: uint32(s.Holders), Finished: s.Finished, Slots: s.Slots,
+		Fence: s.Fence, PermitsInUse: uint32(inUse), PermitLimit: uint32(limit), AlsoSlots: s.AlsoSlots, AlsoFences: s.AlsoFences}
 }
 
 func sharingFromWire(m *semav1.Sharing, info *sema.Info) {
 	info.SetSharing(sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: countFromWire(uint64(m.GetHolders())),
-		Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()})
+		Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence(), AlsoSlots: m.GetAlsoSlots(), AlsoFences: m.GetAlsoFences()})
 	info.SetPermitUsage(countFromWire(uint64(m.GetPermitsInUse())), countFromWire(uint64(m.GetPermitLimit())))
 }
 
@@ -115,6 +140,8 @@ func appendSharing(b []byte, num protowire.Number, info *sema.Info) []byte {
 	b = protoenc.String(b, 5, s.Fence)
 	b = protoenc.Uint(b, 6, uint64(inUse))
 	b = protoenc.Uint(b, 7, uint64(limit))
+	b = protoenc.String(b, 8, s.AlsoSlots)
+	b = protoenc.String(b, 9, s.AlsoFences)
 	return protoenc.End(b, at)
 }
 
@@ -126,7 +153,7 @@ func readSharing(f *fields, info *sema.Info) {
 	for in.next() {
 		switch {
 		case in.is(1, bytesType):
-			readTerms(&in, &s.Terms)
+			_, _ = readTerms(&in, &s.Terms)
 		case in.is(2, varintType):
 			s.Holders = countFromWire(in.bits)
 		case in.is(3, varintType):
@@ -139,6 +166,10 @@ func readSharing(f *fields, info *sema.Info) {
 			inUse = countFromWire(in.bits)
 		case in.is(7, varintType):
 			limit = countFromWire(in.bits)
+		case in.is(8, bytesType):
+			s.AlsoSlots = in.text()
+		case in.is(9, bytesType):
+			s.AlsoFences = in.text()
 		}
 	}
 	f.leave(&in)
@@ -154,5 +185,12 @@ func (c *Call) ExplainError(node string, err error) error {
 	if c.Terms == nil || !errors.As(err, &invalid) || invalid.Field != "timeout" || sema.ValidateTimeout(c.Timeout) != nil {
 		return err
 	}
-	return fmt.Errorf("%w: %s or its leader does not support permits, shared locks or a minimum hold time", sema.ErrUpgrading, node)
+	feature := "permits, shared locks or a minimum hold time"
+	switch {
+	case c.Terms.Also != (sema.Parts{}):
+		feature = "multi-locks"
+	case c.Terms.AtMost != 0:
+		feature = "a maximum hold time"
+	}
+	return fmt.Errorf("%w: %s or its leader does not support %s", sema.ErrUpgrading, node, feature)
 }

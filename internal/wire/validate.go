@@ -68,6 +68,8 @@ func CheckEncodable(c *Call) error {
 			return sema.Validate(c.Name, c.Owner, c.Timeout)
 		}
 		return sema.ValidateName(c.Name)
+	case acquires && c.Terms != nil && c.Terms.Also != (sema.Parts{}):
+		return c.Terms.ValidateFor(c.Name)
 	}
 	return nil
 }

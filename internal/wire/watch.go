@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -44,6 +45,25 @@ func DecodeChange(e EncodedChange) *semav1.WatchResponse {
 	return m
 }
 
+// MentionsOtherNames reports, without decoding e, whether it has a multi-lock or a reservation. These
+// contain names other than the watched one.
+func MentionsOtherNames(e EncodedChange) bool {
+	return hasField(e, 2, 6) || // semaphores.reservations
+		hasField(e, 2, 2, 10, 1, 6, 3) || // semaphores.holders.sharing.terms.extra.also
+		hasField(e, 3, 1, 10, 1, 6, 3) // ended.hold.sharing.terms.extra.also
+}
+
+// hasField reports whether an encoded message contains the nested message at the given path.
+func hasField(message []byte, path ...protowire.Number) bool {
+	f := fields{rest: message}
+	for f.next() {
+		if f.is(path[0], bytesType) && (len(path) == 1 || hasField(f.data, path[1:]...)) {
+			return true
+		}
+	}
+	return false
+}
+
 // WatchRequest selects the names to watch.
 type WatchRequest struct {
 	Prefix string   // empty matches all names
@@ -61,7 +81,8 @@ func ChangeFromWire(m *semav1.WatchResponse) sema.Change {
 	for _, s := range m.GetSemaphores() {
 		c.Semaphores = append(c.Semaphores,
 			sema.Semaphore{Name: s.GetName(), Holders: InfosFromWire(s.GetHolders()), Holding: int(s.GetHolding()),
-				Line: LineFromWire(s.GetLine()), Waiting: int(s.GetWaiting())})
+				Line: LineFromWire(s.GetLine()), Waiting: int(s.GetWaiting()),
+				Reservations: reservationsFromWire(s.GetReservations()), Reserved: int(s.GetReserved())})
 	}
 	for _, e := range m.GetEnded() {
 		c.Ended = append(c.Ended, sema.EndedHold{Info: InfoFromWire(e.GetHold()), Forced: e.GetForced(), At: e.GetAt().AsTime()})
@@ -74,7 +95,8 @@ func ChangeToWire(c sema.Change) *semav1.WatchResponse {
 	m := &semav1.WatchResponse{Restart: c.Restart, Synced: c.Synced}
 	for _, s := range c.Semaphores {
 		m.Semaphores = append(m.Semaphores, &semav1.Semaphore{Name: s.Name, Holders: infosToWire(s.Holders), Holding: uint32(s.Holding),
-			Line: lineToWire(s.Line), Waiting: uint32(s.Waiting)})
+			Line: lineToWire(s.Line), Waiting: uint32(s.Waiting),
+			Reservations: reservationsToWire(s.Reservations), Reserved: uint32(s.Reserved)})
 	}
 	for _, e := range c.Ended {
 		m.Ended = append(m.Ended, &semav1.Ended{Hold: InfoToWire(e.Info), Forced: e.Forced, At: timestamppb.New(e.At)})

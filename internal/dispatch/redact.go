@@ -1,0 +1,106 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// SomebodyElse replaces the owner of a lock in responses to callers that may not read its name.
+const SomebodyElse = "somebody else"
+
+// mayRead reports whether the caller may learn who holds a name. For the empty name, it reports whether
+// the caller may read every name.
+func (c *Caller) mayRead(name string) bool {
+	if c.d.cfg.Access == nil {
+		return true
+	}
+	auth := c.authenticate()
+	return auth.err == nil && auth.id.Has(access.Read, name)
+}
+
+// redact removes the identity of another holder or waiter from the response to an acquire, unless the
+// caller may read the name that the response describes. That can be any name of a multi-lock. It keeps
+// the lock's times: clients need them, and could find them by polling.
+func (c *Caller) redact(info *sema.Info) {
+	switch {
+	case info.Status == sema.Acquired || info.Token == 0 && info.Owner == "" && !info.HasDetails():
+	case c.mayRead(info.Name):
+		c.hideNames(info)
+	default:
+		info.Owner, info.Token = SomebodyElse, 0
+		info.SetSharing(sema.Sharing{}) // the fence contains tokens
+		info.SetPermitUsage(0, 0)
+		info.SetCutoff(sema.Cutoff{})
+		if info.WaitingFor() != "" {
+			info.SetWaitingFor(sema.HiddenName)
+		}
+	}
+}
+
+// redactTaken redacts a lock that the caller has force-released or revoked. The token stays, because the
+// caller sent it.
+func (c *Caller) redactTaken(info *sema.Info) {
+	c.hideNames(info)
+	if info.Token == 0 || c.mayRead(info.Name) {
+		return
+	}
+	if info.Owner != "" {
+		info.Owner = SomebodyElse
+	}
+	if s := info.Sharing(); s.Fence != "" { // it contains the tokens of other holders
+		s.Fence = ""
+		info.SetSharing(s)
+	}
+}
+
+// hideNames replaces the other names of a multi-lock that the caller may not read by [sema.HiddenName].
+func (c *Caller) hideNames(info *sema.Info) {
+	if !info.HasDetails() || c.d.cfg.Access == nil {
+		return
+	}
+	if name := info.WaitingFor(); name != "" && !c.mayRead(name) {
+		info.SetWaitingFor(sema.HiddenName)
+	}
+	s := info.Sharing()
+	parts, hidden := slices.Collect(s.Also.All()), false
+	for i := range parts {
+		if !c.mayRead(parts[i].Name) {
+			parts[i].Name, hidden = sema.HiddenName, true
+		}
+	}
+	if hidden {
+		s.Also, s.AlsoSlots, s.AlsoFences = sema.NewParts(parts...), "", ""
+		info.SetSharing(s)
+	}
+}
+
+// hideAllNames is like hideNames for the holders and reservations of readable names.
+func (c *Caller) hideAllNames(holders []sema.Info, reservations []sema.Reservation) {
+	for i := range holders {
+		c.hideNames(&holders[i])
+	}
+	for i := range reservations {
+		if r := &reservations[i]; !c.mayRead(r.WaitingFor) {
+			r.WaitingFor = sema.HiddenName
+		}
+	}
+}
+
+// redactChange is like hideNames for a watch message. It returns the shared message itself unless that
+// mentions a multi-lock and the caller may read only some names.
+func (c *Caller) redactChange(encoded wire.EncodedChange) wire.EncodedChange {
+	if c.mayRead("") || !wire.MentionsOtherNames(encoded) {
+		return encoded
+	}
+	change := wire.ChangeFromWire(wire.DecodeChange(encoded))
+	for _, s := range change.Semaphores {
+		c.hideAllNames(s.Holders, s.Reservations)
+	}
+	for i := range change.Ended {
+		c.hideNames(&change.Ended[i].Info)
+	}
+	return wire.AppendChange(nil, change)
+}
