@@ -22,7 +22,8 @@ func DriftMargin(timeout time.Duration) time.Duration {
 // holdGuard renews one hold. Its lease is canceled with cause ErrLost when the hold is lost or the
 // local deadline passes. That deadline is the time just before the last successful request was sent,
 // plus the TTL, minus [DriftMargin]. The cluster counts the TTL from a later time, so no other client
-// can acquire the lock before then.
+// can acquire the lock before then. A [Cutoff] only interrupts the lease: it cancels the context, and
+// renewals continue until the cluster rejects them.
 type holdGuard struct {
 	*lease.Lease
 	stop context.CancelFunc // stops the renewals
@@ -35,10 +36,22 @@ func guard(ctx context.Context, svc Service, hold Info, sent boottime.Time) *hol
 		Lease: lease.New(ctx, sent, hold.Timeout-DriftMargin(hold.Timeout), ErrLost),
 		done:  make(chan struct{}),
 	}
+	g.observe(hold.Cutoff())
 	renewCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	g.stop = stop
 	go g.run(renewCtx, svc, hold)
 	return g
+}
+
+// observe schedules the end of the work for a cutoff that a response has just reported.
+func (g *holdGuard) observe(c Cutoff) {
+	switch c.Reason {
+	case 0:
+	case MaxHoldTime:
+		g.Interrupt(c.In, ErrMaxHoldTime)
+	default: // the grace period is for stopping the work
+		g.Interrupt(0, ErrRevoked)
+	}
 }
 
 // end stops the renewals and reports whether the hold had been lost.
@@ -59,12 +72,16 @@ func (g *holdGuard) run(ctx context.Context, svc Service, hold Info) {
 		case <-next.C:
 		}
 		sent := boottime.Now()
-		switch err := touch(ctx, svc, hold, g.Sent().Until(hold.Timeout-DriftMargin(hold.Timeout))); {
+		switch cutoff, err := touch(ctx, svc, hold, g.Sent().Until(hold.Timeout-DriftMargin(hold.Timeout))); {
 		case err == nil:
 			if !g.Extend(sent) {
 				return // a late response does not revive a lost hold
 			}
+			g.observe(cutoff)
 			next.Reset(sent.Until(hold.Timeout / 3)) // the interval counts from the request, not the response
+		case errors.Is(err, ErrRevoked): // the lease remains valid until its deadline
+			g.observe(cutoff)
+			return
 		case errors.Is(err, ErrNotHeld):
 			g.Lose()
 			return
@@ -76,14 +93,20 @@ func (g *holdGuard) run(ctx context.Context, svc Service, hold Info) {
 	}
 }
 
-// touch renews the hold once, within a time limit. If svc has acquired the name again, the renewal
-// applies to the new hold, so touch returns ErrNotHeld.
-func touch(ctx context.Context, svc Service, hold Info, limit time.Duration) error {
+// touch renews the hold once, within a time limit. It returns the hold's cutoff, also if that is why the
+// renewal failed. If svc has acquired the name again, the renewal applies to the new hold, so touch
+// returns ErrNotHeld.
+func touch(ctx context.Context, svc Service, hold Info, limit time.Duration) (Cutoff, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	touched, err := svc.Touch(ctx, hold.Name)
-	if err == nil && touched.Token != hold.Token {
-		return ErrNotHeld
+	switch {
+	case errors.Is(err, ErrMaxHoldTime):
+		return Cutoff{Reason: MaxHoldTime}, err
+	case errors.Is(err, ErrRevoked):
+		return Cutoff{Reason: Revoked}, err
+	case err == nil && touched.Token != hold.Token:
+		return Cutoff{}, ErrNotHeld
 	}
-	return err
+	return touched.Cutoff(), err
 }

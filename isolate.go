@@ -28,7 +28,7 @@ type IsolateOptions struct {
 	// is 15 s. If the Service is a [Waiter], Isolate waits in the queue instead of retrying, and this
 	// is the interval between calls to Notify.
 	SleepBetweenAttempts time.Duration
-	// Permits, Weight, Shared and AtLeast have the same meaning as in [Terms], and require a Service
+	// The fields from Permits to Also have the same meaning as in [Terms], and require a Service
 	// that implements [Sharer]. By default the lock is exclusive. With Permits set to 4, up to four
 	// clients that use the same setting hold it concurrently. With Shared, any number do, as readers.
 	Permits int
@@ -37,23 +37,32 @@ type IsolateOptions struct {
 	// AtLeast is the minimum hold time. The lock stays held for this long after the grant, even if the
 	// work returns earlier.
 	AtLeast time.Duration
+	// AtMost is the maximum hold time. When it has passed, the context of the work is canceled with cause
+	// [ErrMaxHoldTime], and the lock can no longer be renewed. 0 means no maximum.
+	AtMost time.Duration
+	// Also lists further names to acquire together with the first, all or none. [Info.Part] returns their
+	// slots and fences.
+	Also []Part
 	// Notify, if set, receives a human-readable message about anything that delays the work or the
 	// release. It runs on the goroutine that called Isolate.
 	Notify func(line string)
 }
 
 // Validate checks the options and returns all errors, joined.
-func (o IsolateOptions) Validate() error {
+func (o IsolateOptions) Validate() error { return o.validateFor("") }
+
+// validateFor is like Validate, for a lock with the given first name.
+func (o IsolateOptions) validateFor(name string) error {
 	o = o.withDefaults()
 	var sleep error
 	if o.SleepBetweenAttempts < 0 {
 		sleep = &InvalidError{Field: "SleepBetweenAttempts", Value: o.SleepBetweenAttempts.String(), Limit: "0 (15s) or more"}
 	}
-	return errors.Join(ValidateTimeout(o.Timeout), sleep, o.terms().Validate())
+	return errors.Join(ValidateTimeout(o.Timeout), sleep, o.terms().ValidateFor(name))
 }
 
 func (o IsolateOptions) terms() Terms {
-	return Terms{Permits: o.Permits, Weight: o.Weight, Shared: o.Shared, AtLeast: o.AtLeast}
+	return Terms{Permits: o.Permits, Weight: o.Weight, Shared: o.Shared, AtLeast: o.AtLeast, AtMost: o.AtMost, Also: NewParts(o.Also...)}
 }
 
 func (o IsolateOptions) withDefaults() IsolateOptions {
@@ -81,6 +90,10 @@ func (o IsolateOptions) withDefaults() IsolateOptions {
 // already be canceled at the start, Isolate undoes the acquire instead of calling work, so that no
 // minimum hold time applies.
 //
+// If the lock is revoked or reaches opts.AtMost, the context is canceled with cause [ErrRevoked] or
+// [ErrMaxHoldTime], and Isolate's error matches that cause even if work returns nil. The lock stays held
+// until work returns or the last lease ends.
+//
 // Isolate returns the error from work. If the lock was lost before work returned, that error is
 // joined with [ErrLost], and another client may have been working concurrently. If work never ran,
 // the error describes what Isolate was waiting for. It matches [ErrHeld] if the deadline of ctx
@@ -89,7 +102,7 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	work func(ctx context.Context, hold Info) (T, error), opts IsolateOptions) (result T, err error) {
 
 	opts = opts.withDefaults()
-	if err := errors.Join(ValidateName(name), ValidateOwner(owner), opts.Validate()); err != nil {
+	if err := errors.Join(ValidateName(name), ValidateOwner(owner), opts.validateFor(name)); err != nil {
 		return result, err
 	}
 	if f, ok := svc.(Forker); ok {
@@ -112,13 +125,14 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		return result, err
 	}
 	guarded := guard(ctx, svc, hold, sent)
-	mark.OnLost(guarded.Lose)
+	mark.Bind(guarded.Lease)
 	if guarded.Context().Err() != nil { // the work would stop at once, but a release would enforce the minimum hold time
 		mark.Stop()
 		cause := ErrLost
 		if lost := guarded.end(); !lost {
 			cause = apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
 		}
+		cause = cmp.Or(guarded.Interrupted(), cause)
 		return result, fmt.Errorf("%q was acquired but the work did not start: %w", name, undo(ctx, svc, name, opts.Timeout, cause))
 	}
 	defer func() { // also runs if work panics
@@ -127,12 +141,16 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		switch wasHeld, releaseErr := end(ctx, svc, name, opts.Timeout); {
 		case releaseErr == nil && wasHeld:
 		case releaseErr == nil, errors.Is(releaseErr, ErrNotHeld):
-			lost = true // the lock had already expired or been revoked
+			lost = true // the lock had already expired or been force-released
 		default:
 			opts.Notify(fmt.Sprintf("failed to release %q, which will expire within %v: %s",
 				name, max(opts.Timeout, opts.AtLeast), strings.ReplaceAll(releaseErr.Error(), "\n", "; ")))
 		}
-		if lost && !errors.Is(err, ErrLost) {
+		cause := guarded.Interrupted()
+		if cause != nil && !errors.Is(err, cause) {
+			err = errors.Join(err, cause)
+		}
+		if lost && (cause != nil || !errors.Is(err, ErrLost)) { // a cutoff alone would suggest that the work stopped in time
 			err = errors.Join(err, ErrLost)
 		}
 	}()
@@ -148,8 +166,8 @@ func acquireQueued(ctx context.Context, svc Service, name, owner string, opts Is
 		if err != nil {
 			return Info{}, sent, fmt.Errorf("waiting for %q: %w", name, err)
 		}
-		sent, err = refresh(ctx, svc, info, sent)
-		if !errors.Is(err, ErrNotHeld) {
+		sent, err = refresh(ctx, svc, &info, sent)
+		if !isGone(err) {
 			return info, sent, err
 		}
 		opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; waiting again", name))
@@ -204,8 +222,7 @@ func waitInQueue(ctx context.Context, w Waiter, name, owner string, opts Isolate
 		case <-ticker.C:
 		}
 		if last.Position != 0 {
-			opts.Notify(fmt.Sprintf("%q is held by %s since %s; waiting at queue position %d",
-				name, last.Holder.Owner, formatTime(last.Holder.CreatedAt), last.Position))
+			opts.Notify(fmt.Sprintf("%s; waiting at queue position %d", describeHolder(name, last.Holder), last.Position))
 		} else {
 			opts.Notify(fmt.Sprintf("still waiting for %q", name))
 		}
@@ -231,19 +248,22 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 		holder = info
 		switch info.Status {
 		case Acquired:
-			sent, err = refresh(ctx, svc, info, sent)
-			if !errors.Is(err, ErrNotHeld) {
+			sent, err = refresh(ctx, svc, &info, sent)
+			if !isGone(err) {
 				return info, sent, err
 			}
 			opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; retrying now", name))
 		case ForcedReleased:
 			opts.Notify(fmt.Sprintf("reclaimed %q from %s, which last renewed it at %s; retrying now",
-				name, info.Owner, formatTime(info.UpdatedAt)))
+				cmp.Or(info.Name, name), info.Owner, formatTime(info.UpdatedAt)))
 		case ReleasedInTheMeanTime:
 			opts.Notify(fmt.Sprintf("%q was released during the request; retrying now", name))
 		case OwnedBySomeoneElse:
-			opts.Notify(fmt.Sprintf("%q is held by %s since %s until at least %s; retrying in %v",
-				name, info.Owner, formatTime(info.CreatedAt), formatTime(info.ExpiresAt), opts.SleepBetweenAttempts))
+			text := describeHolder(name, info)
+			if info.WaitingFor() == "" {
+				text += " until at least " + formatTime(info.ExpiresAt)
+			}
+			opts.Notify(fmt.Sprintf("%s; retrying in %v", text, opts.SleepBetweenAttempts))
 			select {
 			case <-time.After(opts.SleepBetweenAttempts):
 			case <-ctx.Done():
@@ -261,13 +281,22 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 	}
 }
 
+// describeHolder describes what blocks an acquire of name. For a multi-lock, that may be on another name.
+func describeHolder(name string, holder Info) string {
+	holder.Name = cmp.Or(holder.Name, name)
+	if holder.WaitingFor() != "" {
+		return (&HeldError{Info: holder}).Error()
+	}
+	return fmt.Sprintf("%q is held by %s since %s", holder.Name, holder.Owner, formatTime(holder.CreatedAt))
+}
+
 // withHolder returns an error that names the holder if the wait ended because ctx is done, and err
 // otherwise. The error is a [HeldError] if the deadline of ctx has passed.
 func withHolder(ctx context.Context, name string, holder Info, err error) error {
 	if err == nil || ctx.Err() == nil || errors.Is(err, ErrHeld) || errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
-	holder.Name = name
+	holder.Name = cmp.Or(holder.Name, name)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &HeldError{Info: holder, Cause: apierror.FromContext(ctx)}
 	}
@@ -277,24 +306,33 @@ func withHolder(ctx context.Context, name string, holder Info, err error) error 
 // refresh renews a hold whose acquire was slow, for example because it waited for a leader or in the
 // queue. The grant may have happened at any time since the request was sent, and the work should start
 // with most of the TTL left. If the renewal fails, the hold keeps its old deadline, or is undone if
-// that has passed.
-func refresh(ctx context.Context, svc Service, hold Info, sent boottime.Time) (boottime.Time, error) {
+// that has passed. It is also undone if its cutoff has passed. refresh updates the cutoff in hold.
+func refresh(ctx context.Context, svc Service, hold *Info, sent boottime.Time) (boottime.Time, error) {
 	if sent.Elapsed() < hold.Timeout/3 {
 		return sent, nil
 	}
 	renewed := boottime.Now()
-	err := touch(ctx, svc, hold, hold.Timeout)
+	cutoff, err := touch(ctx, svc, *hold, hold.Timeout)
 	switch {
 	case err == nil:
+		hold.SetCutoff(cutoff)
 		return renewed, nil
+	case errors.Is(err, ErrRevoked):
+		return sent, fmt.Errorf("%q was acquired but the work did not start: %w", hold.Name, undo(ctx, svc, hold.Name, hold.Timeout, err))
 	case errors.Is(err, ErrNotHeld):
 		return sent, err
 	case sent.Until(hold.Timeout-DriftMargin(hold.Timeout)) > 0:
+		cutoff = hold.Cutoff()
+		cutoff.In = max(0, cutoff.In-renewed.Elapsed())
+		hold.SetCutoff(cutoff)
 		return sent, nil
 	}
 	err = undo(ctx, svc, hold.Name, hold.Timeout, err)
 	return sent, fmt.Errorf("%q was acquired at an unknown time and could not be renewed: %w", hold.Name, err)
 }
+
+// isGone reports whether a renewal failed because the hold no longer exists. After a cutoff, it still does.
+func isGone(err error) bool { return errors.Is(err, ErrNotHeld) && !errors.Is(err, ErrRevoked) }
 
 // undo releases whatever may have been granted and returns the error for Isolate to return. If the
 // release succeeds, that error no longer matches ErrOutcomeUnknown.

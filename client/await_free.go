@@ -22,9 +22,11 @@ const (
 	legacyPageSize = 200
 )
 
-// AwaitFree waits until an exclusive acquire of the semaphore would succeed: no waiter is queued,
-// and every holder has released its lock or expired. A lock is not free during its minimum hold
-// time. AwaitFree neither acquires the semaphore nor reclaims an expired lock. Another client may
+// AwaitFree waits until an exclusive acquire of the semaphore would succeed: no waiter is queued or
+// has a reservation, and every holder has released its lock or expired. A lock is not free during its
+// minimum hold time.
+//
+// AwaitFree neither acquires the semaphore nor reclaims an expired lock. Another client may
 // already hold it again when AwaitFree returns, so use it to run after other work, not for mutual
 // exclusion.
 //
@@ -33,16 +35,22 @@ const (
 //
 // AwaitFree returns the same errors as [Client.Get], except [sema.ErrNotFound].
 func (c *Client) AwaitFree(ctx context.Context, name string) error {
+	var legacy renewalTracker
+	return c.await(ctx, name, func() (bool, time.Duration, error) { return c.checkFree(ctx, name, &legacy) })
+}
+
+// await calls check until it reports that it is done or that the semaphore was not found. It calls check
+// again when the semaphore changes, and at the latest after the time that check returns.
+func (c *Client) await(ctx context.Context, name string, check func() (done bool, wait time.Duration, err error)) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer stop()
 	freed, changed := make(chan struct{}, 1), make(chan struct{}, 1)
 	watching.Go(func() { c.watchHolders(ctx, name, freed, changed) })
-	var legacy renewalTracker
 	for {
-		free, wait, err := c.checkFree(ctx, name, &legacy)
-		if free || errors.Is(err, sema.ErrNotFound) {
+		done, wait, err := check()
+		if done || errors.Is(err, sema.ErrNotFound) {
 			return nil
 		}
 		if err != nil {
@@ -74,7 +82,7 @@ func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTrac
 		return false, 0, err
 	}
 	wait = min(max(got.Info.Timeout/4, minPoll), maxPoll)
-	if got.Info.Waiting > 0 { // a waiter gets the lock first
+	if got.Info.Waiting > 0 || got.Reserved > 0 { // a waiter gets the lock first
 		return false, wait, nil
 	}
 	if got.ExpiresIn != nil {
@@ -129,7 +137,7 @@ func (r *renewalTracker) allExpired(holders []sema.Info, readAt time.Time) bool 
 	return len(holders) > 0 && !blocked && readAt.Sub(r.firstSeen) >= lifetime
 }
 
-// watchHolders signals freed when a node reports that the semaphore has no holder, and changed when
+// watchHolders signals freed when a node reports that the semaphore is free, and changed when
 // its holders or waiters change otherwise. Both are only hints, because the node may lag behind the
 // leader. If the watch fails, AwaitFree still polls.
 func (c *Client) watchHolders(ctx context.Context, name string, freed, changed chan<- struct{}) {
@@ -139,7 +147,7 @@ func (c *Client) watchHolders(ctx context.Context, name string, freed, changed c
 		listed := false
 		for _, s := range change.Semaphores {
 			if s.Name == name {
-				listed, held = true, s.Holding > 0
+				listed, held = true, !s.Free()
 			}
 		}
 		if !listed && !change.Synced {

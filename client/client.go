@@ -169,8 +169,9 @@ func (c *Client) ReleaseToken(ctx context.Context, name string, token uint64) (r
 	return c.caller.Release(ctx, req)
 }
 
-// ForceRelease revokes the lock with the given token and returns it. This is an administrative
-// operation: the holder learns of it only at its next renewal, and may still be working.
+// ForceRelease ends the lock with the given token at once and returns it. This is an administrative
+// operation: the holder learns of it only at its next renewal, and may still be working. Prefer
+// [Client.Revoke], which lets the holder stop first.
 //
 // ForceRelease returns [sema.ErrNotFound] if the semaphore is free, and [sema.ErrNotHeld] if it is
 // held with a different token. If the response to a successful request was lost, the returned Info

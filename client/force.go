@@ -49,14 +49,14 @@ type Ended struct {
 	AtLeast bool
 }
 
-// ForceReleaseAll revokes all the given locks, regardless of who holds them. It revokes many locks
+// ForceReleaseAll ends all the given locks, regardless of who holds them. It ends many locks
 // per log entry, about 10,000 per second, while the cluster keeps serving. Waiters are granted the
 // freed locks, and locks acquired after the count are not affected. This is an administrative
 // operation: holders learn of it only at their next renewal, and may still be working.
 //
 // If notify is not nil, it is called with the progress about twice per second, and can return false
-// to stop. ForceReleaseAll returns the number of locks revoked, even with an error. Call it again
-// with the same holds to revoke the rest.
+// to stop. ForceReleaseAll returns the number of locks ended, even with an error. Call it again
+// with the same holds to end the rest.
 func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(Ended) (proceed bool)) (Ended, error) {
 	var ended Ended
 	if holds.LastToken == 0 { // nothing was ever granted
@@ -80,16 +80,25 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(E
 func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 	rpc func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, maybeApplied bool, err error) {
 
+	return callOptional(ctx, c, kind, m, semav1.NewForceClient, rpc, transport.TooOldToForce)
+}
+
+// callOptional makes a call, with retries, to a service that older nodes do not have. tooOld returns the
+// error for such a node.
+func callOptional[C, Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req, newClient func(grpc.ClientConnInterface) C,
+	rpc func(C, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
+	tooOld func(addr string) error) (resp *Resp, maybeApplied bool, err error) {
+
 	maybeApplied, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		leader, sent, err = c.call(ctx, n, kind, func(ctx context.Context, _ semav1.SemaClient, opts ...grpc.CallOption) error {
-			fc, err := serviceOf(n, semav1.NewForceClient)
+			service, err := serviceOf(n, newClient)
 			if err == nil {
-				resp, err = rpc(fc, ctx, m, opts...)
+				resp, err = rpc(service, ctx, m, opts...)
 			}
 			return err
 		})
 		if status.Code(err) == codes.Unimplemented { // the node runs an older version and changed nothing
-			err = transport.TooOldToForce(n.addr)
+			err = tooOld(n.addr)
 		}
 		return leader, sent, err
 	})

@@ -33,7 +33,7 @@ type LockOptions struct {
 	// Timeout. A longer WindDown makes the client give up the lock sooner when the cluster is
 	// unreachable.
 	WindDown time.Duration
-	// Permits, Weight, Shared and AtLeast have the same meaning as in [sema.Terms]. By default the lock
+	// The fields from Permits to Also have the same meaning as in [sema.Terms]. By default the lock
 	// is exclusive. With Permits set to 4, up to four clients that use the same setting hold it
 	// concurrently. With Shared, any number do, as readers.
 	Permits int
@@ -42,13 +42,22 @@ type LockOptions struct {
 	// AtLeast is the minimum hold time. The lock stays held for this long after the grant, even if
 	// Unlock is called earlier.
 	AtLeast time.Duration
+	// AtMost is the maximum hold time. When it has passed, the lock's Context is canceled with cause
+	// [sema.ErrMaxHoldTime], and the lock can no longer be renewed. 0 means no maximum.
+	AtMost time.Duration
+	// Also lists further names to acquire together with the first, all or none. [Lock.Part] returns their
+	// slots and fences.
+	Also []sema.Part
 	// Notify, if set, is called with the queue position when that changes, at most once per second, on
 	// a goroutine that belongs to the call.
 	Notify func(sema.Place)
 }
 
 // Validate checks the options and returns all errors, joined.
-func (o LockOptions) Validate() error {
+func (o LockOptions) Validate() error { return o.validateFor("") }
+
+// validateFor is like Validate, for a lock with the given first name.
+func (o LockOptions) validateFor(name string) error {
 	o = o.withDefaults()
 	errs := []error{sema.ValidateOwner(o.Owner), sema.ValidateTimeout(o.Timeout)}
 	if o.Wait < 0 {
@@ -57,11 +66,13 @@ func (o LockOptions) Validate() error {
 	if o.WindDown < 0 || o.WindDown > o.Timeout/2 {
 		errs = append(errs, invalidDuration("WindDown", o.WindDown, fmt.Sprintf("0 to half of Timeout, %v", o.Timeout/2)))
 	}
-	return errors.Join(append(errs, o.terms().Validate())...)
+	return errors.Join(append(errs, o.terms().ValidateFor(name))...)
 }
 
 func (o LockOptions) terms() sema.Terms {
-	return sema.Terms{Permits: o.Permits, Weight: o.Weight, Shared: o.Shared, AtLeast: o.AtLeast}
+	return sema.Terms{
+		Permits: o.Permits, Weight: o.Weight, Shared: o.Shared, AtLeast: o.AtLeast, AtMost: o.AtMost, Also: sema.NewParts(o.Also...),
+	}
 }
 
 func (o LockOptions) withDefaults() LockOptions {
@@ -86,7 +97,9 @@ func (o LockOptions) withDefaults() LockOptions {
 // The error matches:
 //
 //   - [sema.ErrHeld] if opts.Wait or the deadline of ctx passed while another client held the
-//     semaphore. [sema.HeldError] describes the holder.
+//     semaphore. [sema.HeldError] describes the holder and, for a multi-lock, the blocking name.
+//   - [sema.ErrRevoked] if the lock was revoked or reached opts.AtMost before Lock could return it.
+//     Lock has then undone the acquire.
 //   - [sema.ErrNoLeader] if the cluster was unreachable.
 //   - [sema.ErrOutcomeUnknown] if a waiter or a lock may have been left behind. The cluster removes
 //     it on its own.
@@ -102,7 +115,7 @@ func (c *Client) TryLock(ctx context.Context, name string, opts LockOptions) (*L
 
 func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait bool) (*Lock, error) {
 	opts = opts.withDefaults()
-	if err := errors.Join(sema.ValidateName(name), opts.Validate()); err != nil {
+	if err := errors.Join(sema.ValidateName(name), opts.validateFor(name)); err != nil {
 		return nil, err
 	}
 	waiting, cancel := ctx, context.CancelFunc(func() {})
@@ -125,6 +138,10 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		cause := apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
 		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cause))
 	}
+	cutoff := granted.Info.Cutoff()
+	if cutoff.Reason != 0 && (cutoff.Reason != sema.MaxHoldTime || cutoff.In <= 0) {
+		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cutoff.Reason.Err()))
+	}
 	l := &Lock{
 		client: c, info: granted.Info, attempt: granted.By, renewedAt: granted.Sent, marked: mark,
 		unlocking: make(chan struct{}, 1),
@@ -134,11 +151,14 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		l.validFor = opts.Timeout
 	}
 	l.lease = lease.NewWatched(ctx, granted.Sent, l.validFor-opts.WindDown, sema.ErrLost)
+	if cutoff.Reason == sema.MaxHoldTime {
+		l.lease.Interrupt(cutoff.In, sema.ErrMaxHoldTime)
+	}
 	if !c.keepAlive.add(l) {
 		l.lease.Drop()
 		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, sema.ErrClosed))
 	}
-	mark.OnLost(l.lease.Lose)
+	mark.Bind(l.lease)
 	return l, nil
 }
 
@@ -164,7 +184,7 @@ type Lock struct {
 	releaseUnknown bool  // a release was sent, and its response was lost
 }
 
-// Name returns the semaphore's name.
+// Name returns the semaphore's name, or the first name of a multi-lock.
 func (l *Lock) Name() string { return l.info.Name }
 
 // Token returns the fencing token. Send it with every write under the lock, so that the resource
@@ -180,7 +200,14 @@ func (l *Lock) Fence() string { return l.Info().Fence() }
 // holder has a different slot from 0 to 3. A shared lock has no slots.
 func (l *Lock) Slots() []int { return l.Info().Slots() }
 
-// Info returns the state of the lock as of its last renewal.
+// Parts describes all names of the lock in the order of the request, each with its slots and fence.
+func (l *Lock) Parts() []sema.HeldPart { return l.Info().Parts() }
+
+// Part returns the element of [Lock.Parts] with the given name, and whether there is one.
+func (l *Lock) Part(name string) (sema.HeldPart, bool) { return l.Info().Part(name) }
+
+// Info returns the state of the lock as of its last renewal. Its Cutoff is that of the grant; a later
+// revocation is reported by Context.
 func (l *Lock) Info() sema.Info {
 	l.client.keepAlive.mu.Lock()
 	defer l.client.keepAlive.mu.Unlock()
@@ -192,13 +219,17 @@ func (l *Lock) Info() sema.Info {
 // holds the lock. It is also canceled by Unlock, and when the ctx passed to Lock is done. In the
 // last case the lock stays held until Unlock.
 //
+// The cause is [sema.ErrMaxHoldTime] when AtMost has passed, and [sema.ErrRevoked] when a renewal
+// reports that the lock was revoked. Both match ErrLost. The client then renews the lock for as long as
+// the cluster allows, and does not release it: stop the work before Deadline, and call Unlock.
+//
 // The context's Err and Done methods check the clocks, so they are accurate even immediately after
 // the process resumes from a pause.
 func (l *Lock) Context() context.Context { return l.lease.Context() }
 
 // Deadline returns the time until which the lock cannot pass to another client. The time has a
-// monotonic clock reading, and each renewal extends it. It cannot account for a later suspension of
-// the machine or clock correction; Context does.
+// monotonic clock reading, and each renewal extends it, even after Context was canceled by a
+// revocation. It cannot account for a later suspension of the machine or clock correction; Context does.
 func (l *Lock) Deadline() time.Time { return time.Now().Add(l.lease.Sent().Until(l.validFor)) }
 
 // unlockTimeout is how long Unlock keeps trying if its context is done.
@@ -211,6 +242,9 @@ const unlockTimeout = 5 * time.Second
 // renewed in time and the cluster cannot confirm that it was still held. After any other error, the
 // lock may stay held until its TTL passes, and Unlock may be called again. Unlock stops trying after
 // one TTL, by which time the lock has expired.
+//
+// After a revocation or the maximum hold time, Unlock releases the lock as usual. It returns nil if the
+// lock was still held, which means that the work has not overlapped with the next holder's.
 //
 // If AtLeast was set, the lock stays in place until the minimum hold time has passed. Unlock does
 // not wait for that. If the work never began, call [Lock.Undo] instead.

@@ -134,6 +134,16 @@ func (k *keepAlive) renew(ctx context.Context, locks []*Lock) (retry []*Lock, de
 			} else { // the lease ran out, or the lock was unlocked
 				late = late || l.timeLeft(now) <= 0
 			}
+			if outcome.Cutoff != 0 && outcome.Cutoff != sema.MaxHoldTime { // the maximum was scheduled at the grant
+				l.lease.Interrupt(0, sema.ErrRevoked)
+			}
+		case errors.Is(outcome.Err, sema.ErrRevoked): // renewals have ended, but the lease remains valid
+			cause := sema.ErrRevoked
+			if errors.Is(outcome.Err, sema.ErrMaxHoldTime) {
+				cause = sema.ErrMaxHoldTime
+			}
+			l.lease.Interrupt(0, cause)
+			delete(k.locks, l)
 		case errors.Is(outcome.Err, sema.ErrNotHeld):
 			l.lease.Lose()
 			delete(k.locks, l)

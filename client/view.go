@@ -36,7 +36,7 @@ func (v *View) Apply(change sema.Change) (upToDate bool) {
 		current = v.next
 	}
 	for _, s := range change.Semaphores {
-		if s.Holding == 0 && s.Waiting == 0 {
+		if s.Free() {
 			delete(current, s.Name)
 		} else {
 			current[s.Name] = s
@@ -55,5 +55,5 @@ func (v *View) Get(name string) sema.Semaphore {
 	return s
 }
 
-// All returns the held semaphores in no particular order.
+// All returns the held or reserved semaphores in no particular order.
 func (v *View) All() iter.Seq[sema.Semaphore] { return maps.Values(v.semaphores) }

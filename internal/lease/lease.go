@@ -35,7 +35,18 @@ type Lease struct {
 	timer *time.Timer
 	ended bool // lost or dropped
 	lost  bool
+	stop  *interruption // nil unless Interrupt was called
 }
+
+// interruption is a scheduled cancellation of a lease's context.
+type interruption struct {
+	from  boottime.Time
+	after time.Duration
+	cause error
+	done  bool
+}
+
+func (i *interruption) pending() bool { return i != nil && !i.done }
 
 // New returns a lease whose context is canceled with cause once validFor has passed since sent, or
 // earlier if parent is canceled. The caller must eventually call Drop or Lose.
@@ -76,6 +87,9 @@ func (l *Lease) Unwatch() {
 // longer anyway.
 func (l *Lease) untilWake() time.Duration {
 	left := max(0, l.sent.Until(l.validFor))
+	if l.stop.pending() {
+		left = min(left, max(0, l.stop.from.Until(l.stop.after)))
+	}
 	if left > shortSleep {
 		left -= left / 10
 	}
@@ -84,8 +98,49 @@ func (l *Lease) untilWake() time.Duration {
 
 const shortSleep = 10 * time.Millisecond
 
-// Context returns a context that is canceled when the lease ends.
+// Context returns a context that is canceled when the lease ends or is interrupted.
 func (l *Lease) Context() context.Context { return leaseContext{l.ctx, l} }
+
+// Interrupt cancels the lease's context with cause once the given time has passed, unless an earlier
+// interruption is scheduled. The lease stays valid and can still be extended, so that the work has time
+// to stop.
+func (l *Lease) Interrupt(after time.Duration, cause error) {
+	now := boottime.Now()
+	if l.checkAt(now) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ended || l.stop != nil && (l.stop.done || l.stop.after-now.Sub(l.stop.from) <= after) {
+		return
+	}
+	l.stop = &interruption{from: now, after: after, cause: cause}
+	l.interruptIfDue(now)
+	l.timer.Reset(l.untilWake())
+}
+
+// Interrupted returns the cause of the interruption that took effect before the lease ended, or nil.
+func (l *Lease) Interrupted() error {
+	l.Check()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stop == nil || !l.stop.done {
+		return nil
+	}
+	return l.stop.cause
+}
+
+// interruptIfDue cancels the context if an interruption is due. After a pause, the lease may have
+// expired as well, and the earlier event is the cause. l.mu must be held.
+func (l *Lease) interruptIfDue(now boottime.Time) {
+	if l.ended || !l.stop.pending() {
+		return
+	}
+	if overdue := now.Sub(l.stop.from) - l.stop.after; overdue >= 0 && overdue >= now.Sub(l.sent)-l.validFor {
+		l.stop.done = true
+		l.cancel(l.stop.cause)
+	}
+}
 
 // Extend restarts the lease from sent, unless it already counts from a later time. It returns false if
 // the lease has ended: a late response never revives it.
@@ -164,6 +219,7 @@ func (l *Lease) end(lost bool) {
 
 func (l *Lease) checkAt(now boottime.Time) (ended bool) {
 	l.mu.Lock()
+	l.interruptIfDue(now)
 	ended = l.ended
 	late := !ended && now.Sub(l.sent) >= l.validFor
 	l.mu.Unlock()

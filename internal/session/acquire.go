@@ -44,6 +44,12 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 		case errors.Is(err, sema.ErrFull): // the rejection is in the log, so the attempt cannot be granted later
 			a.end()
 			return sema.Info{}, err
+		case errors.Is(err, sema.ErrRevoked): // the resumed attempt holds a lock that cannot be renewed
+			if undo := s.UndoAttempt(ctx, name, a.Attempt); undo != nil {
+				s.keepUnknown(name, a)
+				return sema.Info{}, unknown(fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo))
+			}
+			return sema.Info{}, err
 		case resumed || errors.Is(err, sema.ErrOutcomeUnknown):
 			s.keepUnknown(name, a)
 			return sema.Info{}, unknown(err)
@@ -67,7 +73,7 @@ func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, 
 		return info, err
 	}
 	renewed, err := s.backend.Touch(ctx, transport.TouchRequest{Name: req.Name, Token: info.Token, Attempt: s.attempts.ack(a.from)})
-	if errors.Is(err, sema.ErrNotHeld) {
+	if errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrRevoked) {
 		return sema.Info{}, sema.ErrAttemptFinished
 	}
 	return renewed, err

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,7 +63,7 @@ func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout t
 // Obtain acquires a lock. If it fails, it removes its waiter or releases its lock, even if ctx is done.
 // If that cleanup also fails, the error matches [sema.ErrOutcomeUnknown]; the cluster then removes the
 // waiter itself, or the lock expires. After a slow acquire, Obtain renews the lock so that most of its
-// TTL remains.
+// TTL remains. If that fails with a [sema.CutoffError], Obtain undoes the acquire and returns the error.
 //
 // The error is a [sema.HeldError] if another client holds the semaphore, and either the request does
 // not wait or the deadline of ctx passes. If ctx is done for any other reason, the error matches
@@ -76,7 +77,7 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 		switch refreshed, err := s.refresh(ctx, granted); {
 		case err == nil:
 			return refreshed, nil
-		case !errors.Is(err, sema.ErrNotHeld): // the remaining TTL is unknown
+		case !errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrRevoked): // the remaining TTL is unknown
 			return Granted{}, s.Abandon(ctx, granted, err)
 		case ctx.Err() != nil:
 			return Granted{}, canceled(ctx)
@@ -145,6 +146,9 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, A
 	defer a.end()
 	req := want.AcquireRequest
 	req.Attempt = a.toRequest()
+	if want.Wait && req.Terms != nil && req.Terms.Also.Len() > 0 {
+		req.Positions = true // they identify the blocking name, which changes during the wait
+	}
 	var info sema.Info
 	var err error
 	var last sema.Place
@@ -178,20 +182,36 @@ func (s *Session) giveUpError(ctx, lookupCtx context.Context, req transport.Acqu
 	holder, known := last.Holder, last.Position != 0
 	// Without Positions, only the initial position was reported, so the holder may have changed. A
 	// holder without a token means that this caller may not read the name, so a Get would not help.
-	if late && (!known || !req.Positions && holder.Token != 0) {
-		if now, err := s.backend.Get(lookupCtx, transport.GetRequest{Name: req.Name}); err == nil {
-			s.Label(&now.Info)
-			holder, known = now.Info, true
+	if late && (!known || !req.Positions && (holder.Token != 0 || holder.WaitingFor() != "")) {
+		if now, found := s.findHolder(lookupCtx, req); found {
+			holder, known = now, true
 		}
 	}
 	if ctx.Err() == nil || !known {
 		return cause
 	}
-	holder.Name = req.Name
+	holder.Name = cmp.Or(holder.Name, req.Name)
 	if late {
 		return &sema.HeldError{Info: holder, Cause: apierror.FromContext(ctx)}
 	}
 	return apierror.WithKind(sema.ErrNoLeader, fmt.Errorf("%v: %w", &sema.HeldError{Info: holder}, apierror.FromContext(ctx)))
+}
+
+// findHolder describes the first name of req that is not free.
+func (s *Session) findHolder(ctx context.Context, req transport.AcquireRequest) (holder sema.Info, found bool) {
+	names := []string{req.Name}
+	if req.Terms != nil {
+		for p := range req.Terms.Also.All() {
+			names = append(names, p.Name)
+		}
+	}
+	for _, name := range names {
+		if got, err := s.backend.Get(ctx, transport.GetRequest{Name: name}); !errors.Is(err, sema.ErrNotFound) {
+			s.Label(&got.Info)
+			return got.Info, err == nil
+		}
+	}
+	return sema.Info{}, false
 }
 
 // definiteFailure converts the "outcome unknown" error of an attempt that has since been undone into a

@@ -42,6 +42,7 @@ func (s *Session) end(ctx context.Context, name string,
 	if err := sema.ValidateName(name); err != nil {
 		return false, err
 	}
+	name = s.firstName(name)
 	held, open := s.takeUnknown(name)
 	var errs []error
 	done := false // at least one step succeeded

@@ -6,7 +6,8 @@
 //
 // For each name, a session stores the token of its latest lock and any acquires with an unknown
 // outcome. It forgets a name once the lock is released or lost, so its memory use depends only on what
-// it holds.
+// it holds. A multi-lock is stored under its first name. Its other names are those of the session's lock
+// options, and each of them refers to the session's latest lock.
 //
 // # Attempts
 //
@@ -99,10 +100,13 @@ func (s *Session) fork(terms *sema.Terms, invalid error) *Session {
 // format would truncate numbers that are too large.
 func (s *Session) validate(name, owner string, timeout time.Duration) error {
 	err := sema.Validate(name, owner, timeout)
-	if s.invalid == nil {
-		return err
+	switch {
+	case s.invalid != nil:
+		return errors.Join(err, s.invalid)
+	case err == nil && s.terms != nil:
+		return s.terms.ValidateFor(name)
 	}
-	return errors.Join(err, s.invalid)
+	return err
 }
 
 // Ack returns the acknowledgment to send with renewals of locks that the Session does not track. It
@@ -115,13 +119,14 @@ func (s *Session) Touch(ctx context.Context, name string) (sema.Info, error) {
 	if err := sema.ValidateName(name); err != nil {
 		return sema.Info{}, err
 	}
-	held := s.held(name)
+	first := s.firstName(name)
+	held := s.held(first)
 	if held.token == 0 {
 		return sema.Info{}, sema.ErrNotHeld
 	}
 	info, err := s.backend.Touch(ctx, transport.TouchRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
-	if errors.Is(err, sema.ErrNotHeld) {
-		s.forget(name, held.token)
+	if errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrRevoked) { // after a cutoff, Release still needs the token
+		s.forget(first, held.token)
 	}
 	if err != nil {
 		return sema.Info{}, err
@@ -154,7 +159,7 @@ func (s *Session) get(ctx context.Context, req transport.GetRequest) (sema.Info,
 }
 
 // Token returns the token of this session's lock on name, or 0.
-func (s *Session) Token(name string) uint64 { return s.held(name).token }
+func (s *Session) Token(name string) uint64 { return s.held(s.firstName(name)).token }
 
 // Label sets info.Status for the result of a read: Acquired if the lock belongs to this session, and
 // OwnedBySomeoneElse otherwise.

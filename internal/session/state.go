@@ -25,6 +25,45 @@ type acquire struct {
 	request transport.AcquireRequest // without Attempt and Retry
 }
 
+// firstName returns the name under which the session stores its state for name. For one of the other names
+// of its multi-locks, that is the first name of the latest lock or, if there is none, of an acquire with an
+// unknown outcome.
+func (s *Session) firstName(name string) string {
+	if !s.inAlso(name) {
+		return name
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first, best := name, hold{}
+	for candidate, m := range s.names {
+		if first == name || m.held.supersedes(best) {
+			first, best = candidate, m.held
+		}
+	}
+	return first
+}
+
+// inAlso reports whether the session adds name to every acquire.
+func (s *Session) inAlso(name string) bool {
+	if s.terms == nil {
+		return false
+	}
+	for p := range s.terms.Also.All() {
+		if p.Name == name {
+			return true
+		}
+	}
+	return false
+}
+
+// supersedes reports whether h is the later of two locks. A lock that may have been released comes first.
+func (h hold) supersedes(other hold) bool {
+	if h.token != 0 && other.token != 0 && h.releasing != other.releasing {
+		return other.releasing
+	}
+	return h.token > other.token
+}
+
 // held returns the session's lock on name, or the zero hold.
 func (s *Session) held(name string) hold {
 	s.mu.Lock()

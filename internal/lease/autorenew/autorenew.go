@@ -5,16 +5,20 @@
 package autorenew
 
 import (
+	"cmp"
 	"context"
 	"sync"
+
+	"github.com/semanode/sema/internal/lease"
 )
 
 // A Mark indicates that the lock being acquired will be renewed. A nil Mark is valid and represents a
 // lock that is not renewed.
 type Mark struct {
 	mu      sync.Mutex
-	onLost  func() // nil until OnLost is called
+	lease   *lease.Lease // nil until Bind is called
 	lost    bool
+	cause   error // of the first call of Interrupt
 	stopped bool
 }
 
@@ -32,18 +36,10 @@ func FromContext(ctx context.Context) *Mark {
 	return m
 }
 
-// OnLost sets the function to call when the lock is lost. If it is already lost, OnLost calls the
-// function immediately.
-func (m *Mark) OnLost(lost func()) {
-	if m == nil {
-		return
-	}
-	m.mu.Lock()
-	m.onLost = lost
-	now := m.lost
-	m.mu.Unlock()
-	if now {
-		lost()
+// Bind sets the lease that Lose and Interrupt act on. Earlier calls of these take effect immediately.
+func (m *Mark) Bind(l *lease.Lease) {
+	if m != nil {
+		m.update(func() { m.lease = l })
 	}
 }
 
@@ -69,14 +65,29 @@ func (m *Mark) Active() bool {
 
 // Lose notifies the code that renews the lock that it is lost.
 func (m *Mark) Lose() {
-	if m == nil {
+	if m != nil {
+		m.update(func() { m.lost = true })
+	}
+}
+
+// Interrupt cancels the context of the work with cause. The lock is still renewed.
+func (m *Mark) Interrupt(cause error) {
+	if m != nil {
+		m.update(func() { m.cause = cmp.Or(m.cause, cause) })
+	}
+}
+
+// update calls change with m.mu held, and then applies the mark's state to its lease.
+func (m *Mark) update(change func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if change(); m.lease == nil {
 		return
 	}
-	m.mu.Lock()
-	m.lost = true
-	notify := m.onLost
-	m.mu.Unlock()
-	if notify != nil {
-		notify()
+	if m.cause != nil {
+		m.lease.Interrupt(0, m.cause)
+	}
+	if m.lost {
+		m.lease.Lose()
 	}
 }
