@@ -144,7 +144,6 @@ func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.G
 // List retries with smaller pages if a response is too large, which only older nodes send.
 func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
 	m := wire.ListRequestToWire(req)
-	m.Within = nil // the Client does not support Within
 	resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {
 		m = proto.CloneOf(m) // gRPC may still refer to the last request
