@@ -23,13 +23,15 @@ type acquireRequest struct {
 	LowestOpen uint64  `json:"lowestOpen"`
 	Retry      bool    `json:"retry"` // the request was sent before, and its response was lost
 
-	Permits int      `json:"permits"`
-	Weight  int      `json:"weight"`
-	Shared  bool     `json:"shared"`
-	AtLeast duration `json:"atLeast"`
+	Permits int          `json:"permits"`
+	Weight  int          `json:"weight"`
+	Shared  bool         `json:"shared"`
+	AtLeast duration     `json:"atLeast"`
+	AtMost  duration     `json:"atMost"`
+	Also    partsRequest `json:"also"`
 }
 
-// refusalJSON is the response to an acquire that was not granted.
+// refusalJSON is the response to an acquire that was not granted. For a multi-lock, it describes the blocking name.
 type refusalJSON struct {
 	Status          sema.Status `json:"status"`
 	Name            string      `json:"name"`
@@ -40,6 +42,8 @@ type refusalJSON struct {
 	HolderCreatedAt time.Time   `json:"holderCreatedAt,omitzero"`
 	HolderUpdatedAt time.Time   `json:"holderUpdatedAt,omitzero"`
 	Waiting         int         `json:"waiting"`
+	Cutoff          *cutoffJSON `json:"cutoff,omitempty"`
+	WaitingFor      string      `json:"waitingFor,omitempty"` // set if Holder has only reserved the name
 }
 
 func refused(info sema.Info) response {
@@ -48,7 +52,7 @@ func refused(info sema.Info) response {
 		Holder: info.Owner, HolderToken: token(info.Token),
 		HolderTimeout: duration(info.Timeout), HolderExpiresAt: info.ExpiresAt.UTC(),
 		HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
-		Waiting: info.Waiting}}
+		Waiting: info.Waiting, Cutoff: cutoffToJSON(info), WaitingFor: info.WaitingFor()}}
 }
 
 // acquire responds with 200 only if the caller holds the lock.
@@ -115,7 +119,9 @@ func acquired(info sema.Info, undo func() error) response {
 
 // toTransport converts the request, except for a text attempt. It returns all validation errors, joined.
 func (req *acquireRequest) toTransport(caller, from string) (in transport.AcquireRequest, err error) {
-	terms := sema.Terms{Permits: req.Permits, Weight: req.Weight, Shared: req.Shared, AtLeast: time.Duration(req.AtLeast)}
+	also, alsoErr := req.Also.toParts()
+	terms := sema.Terms{Permits: req.Permits, Weight: req.Weight, Shared: req.Shared,
+		AtLeast: time.Duration(req.AtLeast), AtMost: time.Duration(req.AtMost), Also: also}
 	in = transport.AcquireRequest{Name: req.Name, Owner: req.Owner, Timeout: sema.DefaultTimeout}
 	if in.Owner == "" {
 		in.Owner = defaultOwner(caller, from)
@@ -123,7 +129,7 @@ func (req *acquireRequest) toTransport(caller, from string) (in transport.Acquir
 	if req.Timeout != nil {
 		in.Timeout = time.Duration(*req.Timeout)
 	}
-	errs := []error{in.Validate(), terms.Validate()}
+	errs := []error{in.Validate(), terms.ValidateFor(req.Name), alsoErr}
 	if req.Wait < 0 {
 		errs = append(errs, &sema.InvalidError{Field: "wait", Value: time.Duration(req.Wait).String(), Limit: "0s or more"})
 	}

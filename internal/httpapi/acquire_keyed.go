@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -75,6 +76,9 @@ func (op *operation) acquireNumbered(ctx context.Context, req transport.AcquireR
 // checkQueued returns the current holder after a wait has ended, or the attempt's grant if that was in flight at the
 // time. The leader considers such a grant delivered, and would not revoke it.
 func (op *operation) checkQueued(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+	if req.Terms != nil && req.Terms.Also.Len() > 0 {
+		return op.enqueue(ctx, req) // only the log knows which name blocks a multi-lock
+	}
 	got, err := invoke(ctx, op, op.backend.Get, transport.GetRequest{Name: req.Name, Holders: maxHolders})
 	if transient(err) {
 		return sema.Info{}, err
@@ -96,7 +100,7 @@ func (op *operation) enqueue(ctx context.Context, req transport.AcquireRequest) 
 		info, err = checkStatus(op.backend.Wait(ctx, req, func(p sema.Place) { place = p; cancel() }))
 		if err != nil && place.Position > 0 {
 			info, err = place.Holder, nil
-			info.Status, info.Name = sema.OwnedBySomeoneElse, req.Name
+			info.Status, info.Name = sema.OwnedBySomeoneElse, cmp.Or(info.Name, req.Name)
 		}
 		return err
 	})

@@ -66,7 +66,8 @@ func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req tra
 			info, err = op.acquire(ctx, req)
 		}
 		var undoErr error
-		if op.unknown(err) {
+		_, cutOff := err.(grantCutOffError)
+		if cutOff || op.unknown(err) {
 			undoErr = op.undo(ctx, req.Name, req.Attempt)
 		}
 		attempt.End()
@@ -74,6 +75,8 @@ func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req tra
 		switch {
 		case undoErr != nil:
 			return info, req.Attempt, op.result(fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undoErr))
+		case cutOff: // another round would defeat a revocation, or reach the maximum again
+			return info, req.Attempt, err
 		case over && op.submitted: // an acquire that does not wait reports the current holder
 		case errors.Is(err, sema.ErrAttemptFinished):
 		case err == nil && wait > 0 && (info.Status == sema.ForcedReleased || info.Status == sema.ReleasedInTheMeanTime):

@@ -16,7 +16,8 @@ type errorJSON struct {
 type errorDetails struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
-	Field   string `json:"field,omitempty"` // the first invalid field
+	Field   string `json:"field,omitempty"`  // the first invalid field
+	Reason  string `json:"reason,omitempty"` // why a lock can no longer be renewed
 }
 
 // errorCodes maps errors to their code and HTTP status. The first matching row wins. An unknown outcome
@@ -46,7 +47,7 @@ var errorCodes = []struct {
 }
 
 // fieldNames translates the field names that differ between gRPC and HTTP.
-var fieldNames = map[string]string{"at least": "atLeast", "page_token": "after"}
+var fieldNames = map[string]string{"at least": "atLeast", "at most": "atMost", "page_token": "after"}
 
 // retryUnavailable is the Retry-After value of a 503 response. Most elections finish within this time.
 const retryUnavailable = time.Second
@@ -81,6 +82,14 @@ func errorResponse(err error) response {
 	var invalid *sema.InvalidError
 	if details.Code == "INVALID" && errors.As(err, &invalid) {
 		details.Field = cmp.Or(fieldNames[invalid.Field], invalid.Field)
+	}
+	var renewal *sema.CutoffError
+	var grant grantCutOffError
+	switch {
+	case details.Code == "NOT_HELD" && errors.As(err, &renewal):
+		details.Reason, details.Message = renewal.Reason.String(), renewal.Error()+": stop the work, then release the lock"
+	case details.Code == "ATTEMPT_FINISHED" && errors.As(err, &grant):
+		details.Reason, details.Message = grant.reason.String(), err.Error()
 	}
 	var limit *sema.LimitError
 	switch {

@@ -28,11 +28,15 @@ type heldJSON struct {
 	CreatedAt time.Time   `json:"createdAt,omitzero"`
 	Slots     []int       `json:"slots,omitempty"`
 	Fence     string      `json:"fence"`
+	AtMost    duration    `json:"atMost,omitempty"`
+	Also      []partJSON  `json:"also,omitempty"`
+	Cutoff    *cutoffJSON `json:"cutoff,omitempty"`
 }
 
 func heldToJSON(info sema.Info) heldJSON {
 	return heldJSON{Status: sema.Acquired, Name: info.Name, Owner: info.Owner, Token: token(info.Token), Timeout: duration(info.Timeout),
-		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), Slots: info.Slots(), Fence: info.Fence()}
+		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), Slots: info.Slots(), Fence: info.Fence(),
+		AtMost: duration(info.Sharing().AtMost), Also: partsToJSON(info), Cutoff: cutoffToJSON(info)}
 }
 
 func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {

@@ -180,6 +180,8 @@ func documentedType(t reflect.Type) string {
 		return "integer"
 	case t.Kind() == reflect.Bool:
 		return "boolean"
+	case t.Kind() == reflect.Slice:
+		return "array"
 	}
 	return "string"
 }
@@ -193,6 +195,7 @@ func TestDocumentHasTheResponseFields(t *testing.T) {
 		"Hold": heldJSON{}, "Refusal": refusalJSON{}, "Released": releasedJSON{}, "ForceReleased": endedJSON{}, "Semaphore": getJSON{},
 		"Holder": holderJSON{}, "Ticket": ticketJSON{}, "Page": pageJSON{}, "Change": changeJSON{}, "EndedHold": endedWatchJSON{},
 		"Status": statusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
+		"Revoked": revokedJSON{}, "Cutoff": cutoffJSON{}, "Part": partJSON{}, "Reservation": reservationJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))
 		var got, required []string

@@ -39,8 +39,13 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	body := getJSON{semaphoreJSON: semaphoreToJSON(semaphoreOf(got.Info, got.Holders, got.Line))}
-	if got.ExpiresIn != nil {
+	s := semaphoreOf(got.Info, got.Holders, got.Line)
+	s.Reservations, s.Reserved = got.Reservations, got.Reserved
+	body := getJSON{semaphoreJSON: semaphoreToJSON(s)}
+	switch {
+	case s.Holding == 0: // only reserved or awaited
+		body.Free = new(bool)
+	case got.ExpiresIn != nil:
 		free := got.Reclaimable()
 		body.Free, body.ExpiresIn = &free, (*duration)(got.ExpiresIn)
 	}
@@ -70,7 +75,10 @@ func (a *api) list(r *http.Request, req *listRequest) (response, error) {
 	}
 	page := pageJSON{Semaphores: []semaphoreJSON{}, Next: got.Next}
 	for _, info := range got.Infos {
-		page.Semaphores = append(page.Semaphores, semaphoreToJSON(semaphoreOf(info, got.Holders[info.Name], got.Lines[info.Name])))
+		s := semaphoreOf(info, got.Holders[info.Name], got.Lines[info.Name])
+		s.Reservations = got.Reservations[info.Name]
+		s.Reserved = len(s.Reservations) // a page does not have the total
+		page.Semaphores = append(page.Semaphores, semaphoreToJSON(s))
 	}
 	return response{status: http.StatusOK, body: page}, nil
 }

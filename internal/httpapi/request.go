@@ -152,6 +152,8 @@ func invalidValue(name string, t reflect.Type, value []byte, cause error) error 
 	want := "a quoted string"
 	var iso isoDurationError
 	switch kind := t.Kind(); {
+	case t == reflect.TypeFor[partsRequest]():
+		return cause // it already names the item
 	case errors.As(cause, &iso):
 		want = iso.want
 	case t == reflect.TypeFor[duration](), t == reflect.TypeFor[*duration]():

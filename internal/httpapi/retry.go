@@ -178,15 +178,31 @@ func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, unt
 }
 
 // renewGrant restarts the TTL of a lock that was granted some time ago. If the lock is gone, it returns
-// [sema.ErrAttemptFinished].
+// [sema.ErrAttemptFinished]. If the lock is past its cutoff, it returns a [grantCutOffError].
 func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
 	op.submitted = true // if the renewal fails, the lock is still held
 	info, err := invoke(ctx, op, op.backend.Touch, transport.TouchRequest{Name: grant.Name, Token: grant.Token})
-	if errors.Is(err, sema.ErrNotHeld) {
+	if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
+		err = grantCutOffError{cutoff.Reason}
+	} else if errors.Is(err, sema.ErrNotHeld) {
 		err = sema.ErrAttemptFinished
 	}
 	return info, err
 }
+
+// grantCutOffError is the result of an acquire whose lock can no longer be renewed. The grant must not be returned,
+// because the caller would count a full TTL from its request.
+type grantCutOffError struct{ reason sema.CutoffReason }
+
+func (e grantCutOffError) Error() string {
+	what := "was revoked"
+	if e.reason == sema.MaxHoldTime {
+		what = "reached its maximum hold time"
+	}
+	return "the lock for this attempt " + what + " before it could be returned: do not start the work"
+}
+
+func (grantCutOffError) Unwrap() error { return sema.ErrAttemptFinished }
 
 // checkStatus treats a response that this version does not understand as lost, because it may be a grant.
 func checkStatus(info sema.Info, err error) (sema.Info, error) {

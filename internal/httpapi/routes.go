@@ -20,6 +20,7 @@ var routes = []route{
 	call("POST", "/v1/touch", (*api).touch),
 	call("POST", "/v1/release", (*api).release),
 	call("POST", "/v1/force-release", (*api).forceRelease),
+	call("POST", "/v1/revoke", (*api).revoke),
 	call("GET", "/v1/get", (*api).get),
 	call("GET", "/v1/list", (*api).list),
 	call("GET", "/v1/status", (*api).status),

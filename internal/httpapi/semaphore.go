@@ -6,7 +6,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// semaphoreJSON describes the holders and waiters of a name. Holders is empty if the semaphore is free.
+// semaphoreJSON describes the holders, reservations and waiters of a name.
 type semaphoreJSON struct {
 	Name    string       `json:"name"`
 	Holders []holderJSON `json:"holders"` // oldest first; may be truncated
@@ -16,6 +16,9 @@ type semaphoreJSON struct {
 	// See [sema.Info.PermitUsage].
 	PermitsInUse int `json:"permitsInUse,omitempty"`
 	PermitLimit  int `json:"permitLimit,omitempty"`
+
+	Reservations []reservationJSON `json:"reservations,omitempty"` // oldest first; may be truncated
+	Reserved     int               `json:"reserved,omitempty"`     // total number of reservations
 }
 
 type holderJSON struct {
@@ -33,6 +36,10 @@ type holderJSON struct {
 	Finished    bool      `json:"finished,omitempty"` // released, and kept until expiresAt
 	Slots       []int     `json:"slots,omitempty"`
 	Fence       string    `json:"fence,omitempty"`
+
+	AtMost duration    `json:"atMost,omitempty"`
+	Also   []partJSON  `json:"also,omitempty"`
+	Cutoff *cutoffJSON `json:"cutoff,omitempty"`
 }
 
 func holderToJSON(info sema.Info) holderJSON {
@@ -42,6 +49,7 @@ func holderToJSON(info sema.Info) holderJSON {
 		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC(), Expired: info.Expired,
 		Permits: sharing.Permits, Weight: sharing.Weight, Shared: sharing.Shared, AtLeast: duration(sharing.AtLeast),
 		Finished: sharing.Finished, Slots: info.Slots(), Fence: info.Fence(),
+		AtMost: duration(sharing.AtMost), Also: partsToJSON(info), Cutoff: cutoffToJSON(info),
 	}
 }
 
@@ -49,13 +57,32 @@ type ticketJSON struct {
 	Position int       `json:"position"` // 1 is next
 	Owner    string    `json:"owner"`
 	Since    time.Time `json:"since"`
+	Names    int       `json:"names,omitempty"` // number of names of a multi-lock
+}
+
+// reservationJSON describes a [sema.Reservation].
+type reservationJSON struct {
+	Owner      string    `json:"owner"`
+	Since      time.Time `json:"since"`
+	WaitingFor string    `json:"waitingFor"`
+	Permits    int       `json:"permits,omitempty"`
+	Weight     int       `json:"weight,omitempty"`
+	Shared     bool      `json:"shared,omitempty"`
+	AtLeast    duration  `json:"atLeast,omitempty"`
+	AtMost     duration  `json:"atMost,omitempty"`
+}
+
+func reservationToJSON(r sema.Reservation) reservationJSON {
+	return reservationJSON{Owner: r.Owner, Since: r.Since.UTC(), WaitingFor: r.WaitingFor,
+		Permits: r.Terms.Permits, Weight: r.Terms.Weight, Shared: r.Terms.Shared,
+		AtLeast: duration(r.Terms.AtLeast), AtMost: duration(r.Terms.AtMost)}
 }
 
 // SemaphoreToJSON converts a semaphore to the value that the HTTP API encodes as JSON.
 func SemaphoreToJSON(s sema.Semaphore) any { return semaphoreToJSON(s) }
 
 func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
-	out := semaphoreJSON{Name: s.Name, Holders: []holderJSON{}, Holding: s.Holding, Waiting: s.Waiting}
+	out := semaphoreJSON{Name: s.Name, Holders: []holderJSON{}, Holding: s.Holding, Waiting: s.Waiting, Reserved: s.Reserved}
 	if len(s.Holders) > 0 {
 		out.PermitsInUse, out.PermitLimit = s.Holders[0].PermitUsage()
 	}
@@ -63,14 +90,20 @@ func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 		out.Holders = append(out.Holders, holderToJSON(h))
 	}
 	for _, t := range s.Line {
-		out.Line = append(out.Line, ticketJSON{t.Position, t.Owner, t.Since.UTC()})
+		out.Line = append(out.Line, ticketJSON{t.Position, t.Owner, t.Since.UTC(), t.Names})
+	}
+	for _, r := range s.Reservations {
+		out.Reservations = append(out.Reservations, reservationToJSON(r))
 	}
 	return out
 }
 
-// semaphoreOf describes a held semaphore, given one of its locks. holders may be a truncated list, and
-// may be empty if info is the only holder.
+// semaphoreOf describes a semaphore without its reservations, given the Info from a get or list. holders may be a
+// truncated list, and may be empty if info is the only holder.
 func semaphoreOf(info sema.Info, holders []sema.Info, line []sema.Ticket) sema.Semaphore {
+	if info.Token == 0 { // no holder
+		return sema.Semaphore{Name: info.Name, Line: line, Waiting: info.Waiting}
+	}
 	if len(holders) == 0 {
 		holders = []sema.Info{info}
 	}
