@@ -31,7 +31,7 @@ func TestIsolatePassesLockOptions(t *testing.T) {
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); err != nil {
 			t.Error(err)
 		}
-		svc.expect(t, "0s with {Permits:8 Weight:3 Shared:false AtLeast:1m0s}", "0s wait", "0s work", "0s release")
+		svc.expect(t, "0s with {Permits:8 Weight:3 Shared:false AtLeast:1m0s AtMost:0s Also:[]}", "0s wait", "0s work", "0s release")
 	})
 }
 
@@ -64,7 +64,7 @@ func TestIsolateUndoesLockIfWorkNeverRuns(t *testing.T) {
 
 func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
 	opts := sema.IsolateOptions{AtLeast: time.Hour, SleepBetweenAttempts: 2 * time.Hour}
-	const terms = "0s with {Permits:0 Weight:0 Shared:false AtLeast:1h0m0s}"
+	const terms = "0s with {Permits:0 Weight:0 Shared:false AtLeast:1h0m0s AtMost:0s Also:[]}"
 	t.Run("canceled with the grant", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())

@@ -3,10 +3,7 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
-
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
@@ -39,11 +36,8 @@ var _ wire.Revoker = (*caller)(nil)
 // Revoke treats "not held" and "not found" as success if an earlier try may have been applied, because
 // the holder has then most likely released the lock in response to it.
 func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
-	m := &semav1.RevokeRequest{Name: req.Name, Token: req.Token, Grace: durationpb.New(req.Grace)}
-	resp, maybeApplied, err := callOptional(ctx, c, writeCall, m, semav1.NewRevokerClient, semav1.RevokerClient.Revoke,
-		func(addr string) error {
-			return fmt.Errorf("%w: %s runs a version that cannot revoke locks", sema.ErrUpgrading, addr)
-		})
+	resp, maybeApplied, err := callOptional(ctx, c, writeCall, wire.RevokeToWire(req),
+		semav1.NewRevokerClient, semav1.RevokerClient.Revoke, wire.TooOldToRevoke)
 	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
 		info := sema.Info{Status: sema.OwnedBySomeoneElse, Name: req.Name, Token: req.Token}
 		info.SetCutoff(sema.Cutoff{Reason: sema.Revoked})

@@ -191,3 +191,39 @@ func TestNewWithExpiredDeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedLeaseStaysValid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		errEarly, errLate := errors.New("early"), errors.New("late")
+		began := time.Now()
+		l := lease.NewWatched(t.Context(), boottime.Now(), time.Minute, errLost)
+		l.Interrupt(30*time.Second, errLate)
+		l.Interrupt(20*time.Second, errEarly)
+		l.Interrupt(25*time.Second, errLate)
+		<-l.Context().Done()
+		l.Interrupt(0, errLate)
+		if took := time.Since(began); took != 20*time.Second || context.Cause(l.Context()) != errEarly || l.Interrupted() != errEarly {
+			t.Errorf("canceled after %v with %v, want 20s and the earliest cause", took, context.Cause(l.Context()))
+		}
+		if !l.Extend(boottime.Now()) {
+			t.Error("Extend failed")
+		}
+		if time.Sleep(time.Minute - 1); l.Lost() {
+			t.Error("the lease expired early")
+		}
+		if time.Sleep(1); !l.Lost() {
+			t.Error("the lease did not expire")
+		}
+	})
+}
+
+func TestInterruptionAfterTheEndHasNoEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := lease.New(t.Context(), boottime.Now(), time.Second, errLost)
+		l.Interrupt(2*time.Second, errors.New("interrupted"))
+		time.Sleep(time.Minute)
+		if l.Interrupted() != nil || context.Cause(l.Context()) != errLost {
+			t.Errorf("got interruption %v and cause %v", l.Interrupted(), context.Cause(l.Context()))
+		}
+	})
+}
