@@ -47,8 +47,16 @@ func termsToWire(c *wire.Call) (*durationpb.Duration, *semav1.Terms) {
 	if c.Terms == nil {
 		return durationpb.New(c.Timeout), nil
 	}
-	return nil, &semav1.Terms{Timeout: orAbsent(c.Timeout), Permits: uint32(c.Terms.Permits), Weight: uint32(c.Terms.Weight),
+	m := &semav1.Terms{Timeout: orAbsent(c.Timeout), Permits: uint32(c.Terms.Permits), Weight: uint32(c.Terms.Weight),
 		Shared: c.Terms.Shared, AtLeast: orAbsent(c.Terms.AtLeast)}
+	if c.Terms.AtMost != 0 || c.Terms.Also.Len() > 0 {
+		m.Timeout, m.Extra = nil, &semav1.ExtraTerms{Timeout: m.Timeout, AtMost: orAbsent(c.Terms.AtMost)}
+		for p := range c.Terms.Also.All() {
+			m.Extra.Also = append(m.Extra.Also,
+				&semav1.Part{Name: p.Name, Permits: uint32(p.Permits), Weight: uint32(p.Weight), Shared: p.Shared})
+		}
+	}
+	return nil, m
 }
 
 func orAbsent(d time.Duration) *durationpb.Duration {
@@ -58,20 +66,11 @@ func orAbsent(d time.Duration) *durationpb.Duration {
 	return durationpb.New(d)
 }
 
-// acquireFromWire decodes the TTL and the lock options.
+// acquireFromWire decodes the TTL and the lock options with the decoder for generated messages.
 func acquireFromWire(c *wire.Call, timeout *durationpb.Duration, terms *semav1.Terms) {
-	if c.Timeout = timeout.AsDuration(); terms == nil {
-		return
-	}
-	c.Timeout = terms.GetTimeout().AsDuration()
-	c.Terms = &sema.Terms{Permits: clampInt32(terms.GetPermits()), Weight: clampInt32(terms.GetWeight()), Shared: terms.GetShared(), AtLeast: terms.GetAtLeast().AsDuration()}
-	if timeout != nil {
-		c.Err = wire.ErrTimeoutBesideTerms
-	}
+	req, err := wire.AcquireFromWire(&semav1.AcquireRequest{Timeout: timeout, Terms: terms})
+	c.Timeout, c.Terms, c.Err = req.Timeout, req.Terms, err
 }
-
-// clampInt32 limits n to the range of an int on every platform.
-func clampInt32(n uint32) int { return int(min(n, math.MaxInt32)) }
 
 // callFromWire returns the expected result of decoding a generated message.
 func callFromWire(m *semav1.Call) decodedCall {
@@ -140,7 +139,7 @@ func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 		got := &semav1.GetResponse{Info: info}
 		page := wire.ListResult{Lines: map[string][]sema.Ticket{"": c.Tickets}}
 		for _, ticket := range page.Lines[""] {
-			m := &semav1.Ticket{Position: uint32(ticket.Position), Owner: ticket.Owner}
+			m := &semav1.Ticket{Position: uint32(ticket.Position), Owner: ticket.Owner, Names: uint32(ticket.Names)}
 			if ticket.Terms != (sema.Terms{}) {
 				_, m.Terms = termsToWire(&wire.Call{Terms: &ticket.Terms})
 			}
@@ -192,8 +191,17 @@ func drawTime(t *rapid.T, label string) time.Time {
 
 func drawTerms(t *rapid.T) sema.Terms {
 	number := rapid.IntRange(0, math.MaxInt32)
-	return sema.Terms{Permits: number.Draw(t, "permits"), Weight: number.Draw(t, "weight"), Shared: rapid.Bool().Draw(t, "shared"),
+	terms := sema.Terms{Permits: number.Draw(t, "permits"), Weight: number.Draw(t, "weight"), Shared: rapid.Bool().Draw(t, "shared"),
 		AtLeast: time.Duration(rapid.Int64().Draw(t, "at least"))}
+	if rapid.Bool().Draw(t, "has extra terms") {
+		part := rapid.Custom(func(t *rapid.T) sema.Part {
+			return sema.Part{Name: drawText(t, "name"), Permits: number.Draw(t, "permits"), Weight: number.Draw(t, "weight"),
+				Shared: rapid.Bool().Draw(t, "shared")}
+		})
+		terms.AtMost = time.Duration(rapid.Int64().Draw(t, "at most"))
+		terms.Also = sema.NewParts(rapid.SliceOfN(part, 0, 3).Draw(t, "also")...)
+	}
+	return terms
 }
 
 // The encoding tests compare only the fields that drawTerms sets.
@@ -220,7 +228,14 @@ func drawInfo(t *rapid.T) sema.Info {
 	if rapid.Bool().Draw(t, "has terms") {
 		info.SetPermitUsage(rapid.IntRange(0, math.MaxInt32).Draw(t, "in use"), rapid.IntRange(0, sema.MaxPermits).Draw(t, "limit"))
 		info.SetSharing(sema.Sharing{Terms: drawTerms(t), Holders: rapid.IntRange(0, math.MaxInt32).Draw(t, "holders"), Finished: rapid.Bool().Draw(t, "finished"),
-			Slots: drawText(t, "slots"), Fence: drawText(t, "fence")})
+			Slots: drawText(t, "slots"), Fence: drawText(t, "fence"),
+			AlsoSlots: drawText(t, "also slots"), AlsoFences: drawText(t, "also fences")})
+	}
+	if reason := sema.CutoffReason(rapid.IntRange(0, 2).Draw(t, "cutoff")); reason != 0 {
+		info.SetCutoff(sema.Cutoff{Reason: reason, At: drawTime(t, "cutoff.at"), In: time.Duration(rapid.Int64().Draw(t, "cutoff.in"))})
+	}
+	if rapid.Bool().Draw(t, "reserved") {
+		info.SetWaitingFor(drawText(t, "waiting for"))
 	}
 	return info
 }
@@ -271,6 +286,7 @@ func drawAnswer(t *rapid.T, c *wire.Call) {
 			c.Tickets = append(c.Tickets, sema.Ticket{Position: int(rapid.Uint32().Draw(t, "position")), Owner: drawText(t, "ticket.owner"), Since: drawTime(t, "since")})
 			if rapid.Bool().Draw(t, "waiter has terms") {
 				c.Tickets[len(c.Tickets)-1].Terms = drawTerms(t).Canonical()
+				c.Tickets[len(c.Tickets)-1].Names = rapid.IntRange(0, sema.MaxParts).Draw(t, "names")
 			}
 		}
 	}
@@ -433,6 +449,13 @@ func exchangeSeeds(f *testing.F) {
 	readers.Info = cannedInfo
 	readers.Info.SetSharing(sema.Sharing{Terms: *readers.Terms, Holders: 2, Finished: true, Slots: "0,3", Fence: "42,31"})
 	answers = wire.AppendAnswer(answers, 7, &readers)
+	multi := readers
+	multi.Terms = &sema.Terms{AtMost: time.Hour, Also: sema.NewParts(sema.Part{Name: "b", Permits: 3}, sema.Part{Name: "c", Shared: true})}
+	requests = wire.AppendCall(requests, 8, &multi, time.Second)
+	multi.Info.SetSharing(sema.Sharing{Terms: *multi.Terms, AlsoSlots: "0;", AlsoFences: "42;42"})
+	multi.Info.SetCutoff(sema.Cutoff{Reason: sema.Revoked, At: cannedTime, In: time.Second})
+	multi.Info.SetWaitingFor("b")
+	answers = wire.AppendAnswer(answers, 8, &multi)
 	requests = wire.AppendCancel(requests, 1)
 	answers = wire.AppendPlace(answers, 1, &sema.Place{Position: 1, Holder: cannedInfo}, "a")
 	answers = append(answers, 0x10, 0x01)
