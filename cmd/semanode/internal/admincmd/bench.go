@@ -98,7 +98,7 @@ func (b *benchCmd) validate() error {
 			"cycle, handoff or touch when --permits or --shared is set: the other modes need an exclusive lock")
 	}
 	return errors.Join(b.config.Validate(), clients, settings.ValidateProcessors(b.processors),
-		sema.ValidateTimeout(b.ttl), b.terms.Validate(), modeErr, timeoutErr)
+		sema.ValidateTimeout(b.ttl), b.terms.Validate(""), modeErr, timeoutErr)
 }
 
 // run runs the benchmark and prints the result, even if it was interrupted.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
@@ -35,7 +36,8 @@ type Command struct {
 
 // A Lease determines how long a command may run.
 type Lease interface {
-	// Context is canceled when the command must be stopped.
+	// Context is canceled when the command must be stopped. If the cause matches [sema.ErrRevoked], the
+	// lease is still valid, and the command may use the rest of it to exit.
 	Context() context.Context
 	// Deadline is the earliest time at which another client may acquire the lock. The command must have
 	// exited by then.
@@ -45,7 +47,7 @@ type Lease interface {
 // An Outcome describes how a command ended.
 type Outcome struct {
 	Code      int  // exit code, or 128+n if signal n terminated it, as in a shell
-	Lost      bool // the lease ended before the last process of the group exited
+	Lost      bool // the lease's context was canceled before the last process of the group exited
 	Survivors bool // processes of the group still exist after SIGKILL
 }
 
@@ -53,14 +55,21 @@ type Outcome struct {
 // the wind-down. The last quarter is for the kernel to terminate them and for this process to notice.
 // That must be over by the deadline, so processes that get SIGTERM late have less time, or none.
 func (c *Command) KillAt(began, deadline time.Time) time.Time {
-	return slices.MinFunc([]time.Time{began.Add(c.WindDown * 3 / 4), deadline.Add(-c.WindDown / 4)}, time.Time.Compare)
+	return slices.MinFunc([]time.Time{began.Add(c.WindDown * 3 / 4), c.lastKillAt(deadline)}, time.Time.Compare)
 }
 
-// giveUpAt returns when to stop waiting for killed processes. SIGKILL takes effect only when a process
-// returns from the kernel, where it may be stuck on an unresponsive disk or network.
-func (c *Command) giveUpAt(began, deadline time.Time) time.Time {
-	killed := slices.MaxFunc([]time.Time{c.KillAt(began, deadline), began}, time.Time.Compare)
-	return killed.Add(max(c.WindDown/4, time.Second))
+// lastKillAt returns the latest time for SIGKILL that ends the processes before the deadline.
+func (c *Command) lastKillAt(deadline time.Time) time.Time { return deadline.Add(-c.WindDown / 4) }
+
+// stopReason describes why the context of a lease was canceled.
+func stopReason(lease Lease) string {
+	switch cause := context.Cause(lease.Context()); {
+	case errors.Is(cause, sema.ErrMaxHoldTime):
+		return "maximum hold time reached"
+	case errors.Is(cause, sema.ErrRevoked):
+		return "lock revoked"
+	}
+	return "lock lost"
 }
 
 // grace returns how long processes that outlive the command may keep running before they get SIGTERM.

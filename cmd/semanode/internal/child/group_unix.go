@@ -3,14 +3,17 @@
 package child
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 )
 
@@ -32,6 +35,7 @@ type group struct {
 
 	gotInterrupt     bool      // this process received SIGINT and forwarded it
 	stopBegan        time.Time // when the group was sent SIGTERM, or zero
+	cutOff           bool      // the stop began with a revocation or the maximum hold time
 	leftoversUntil   time.Time // end of the grace period for processes that outlive the command
 	warnedUnkillable bool      // the user was warned that the command survived SIGKILL
 }
@@ -57,7 +61,7 @@ func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
 		defer signal.Stop(suspend)
 	}
 	if lease.Context().Err() != nil {
-		c.Report("lock lost before the command started")
+		c.Report(stopReason(lease) + " before the command started")
 		return Outcome{Lost: true}, nil
 	}
 	if err := pendingInterruption(signals); err != nil {
@@ -71,7 +75,7 @@ func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
 	g.supervise(signals, suspend, children)
 	if lease.Context().Err() != nil && !g.outcome.Lost { // the exit and the loss both happened while this process was suspended
 		g.outcome.Lost = true
-		c.Report("lock lost by the time the command exited")
+		c.Report(stopReason(lease) + " by the time the command exited")
 	}
 	if g.shared == 0 {
 		g.terminal.give(g.pid, syscall.Getpgrp())
@@ -198,7 +202,7 @@ func (g *group) done() bool {
 	if g.leftoversUntil.IsZero() {
 		g.leftoversUntil = time.Now().Add(g.grace())
 	}
-	g.outcome.Survivors = g.stopping() && !time.Now().Before(g.giveUpAt(g.stopBegan, g.lease.Deadline()))
+	g.outcome.Survivors = g.stopping() && !time.Now().Before(g.giveUpAt())
 	return g.outcome.Survivors
 }
 
@@ -240,17 +244,34 @@ func (g *group) empty() bool {
 	return true
 }
 
-// stopLost stops the group because the lock was lost.
+// stopLost stops the group because the lock was lost, was revoked or reached its maximum hold time.
 func (g *group) stopLost() {
 	if g.outcome.Lost {
 		return
 	}
 	g.outcome.Lost = true
-	g.Report("lock lost: stopping the command")
+	g.cutOff = !g.stopping() && errors.Is(context.Cause(g.lease.Context()), sema.ErrRevoked)
+	g.Report(stopReason(g.lease) + ": stopping the command")
 	g.stop()
 }
 
 func (g *group) stopping() bool { return !g.stopBegan.IsZero() }
+
+// killAt returns when to send SIGKILL to a stopping group. After a cutoff the lease is still valid, and renewals
+// extend it during the grace period of a revocation, so the group gets all the time that is safe.
+func (g *group) killAt() time.Time {
+	if g.cutOff {
+		return g.lastKillAt(g.lease.Deadline())
+	}
+	return g.KillAt(g.stopBegan, g.lease.Deadline())
+}
+
+// giveUpAt returns when to stop waiting for killed processes. SIGKILL takes effect only when a process
+// returns from the kernel, where it may be stuck on an unresponsive disk or network.
+func (g *group) giveUpAt() time.Time {
+	killed := slices.MaxFunc([]time.Time{g.killAt(), g.stopBegan}, time.Time.Compare)
+	return killed.Add(max(g.WindDown/4, time.Second))
+}
 
 // stop sends SIGTERM to the group, unless it is already time for SIGKILL.
 func (g *group) stop() {
@@ -258,7 +279,7 @@ func (g *group) stop() {
 		return
 	}
 	g.stopBegan = time.Now()
-	if g.stopBegan.Before(g.KillAt(g.stopBegan, g.lease.Deadline())) {
+	if g.stopBegan.Before(g.killAt()) {
 		g.signal(syscall.SIGTERM)
 		g.signal(syscall.SIGCONT) // a suspended process handles no signal until it is resumed
 	}
@@ -275,11 +296,10 @@ func (g *group) enforceStop() {
 	if !g.stopping() {
 		return
 	}
-	deadline := g.lease.Deadline()
-	if !now.Before(g.KillAt(g.stopBegan, deadline)) {
+	if !now.Before(g.killAt()) {
 		g.signal(syscall.SIGKILL) // repeated, because a process may have forked since the last signal
 	}
-	if !g.reaped && !g.warnedUnkillable && !now.Before(g.giveUpAt(g.stopBegan, deadline)) {
+	if !g.reaped && !g.warnedUnkillable && !now.Before(g.giveUpAt()) {
 		g.warnedUnkillable = true
 		g.Report(fmt.Sprintf("process %d is still running after SIGKILL: another client may acquire the lock while it runs", g.pid))
 	}

@@ -20,8 +20,8 @@ const (
 	Removed  = 4 // serve only: the node was removed from its cluster
 
 	// These belong to lock, which otherwise exits with the code of its command.
-	NotAcquired   = 75 // not acquired in time
-	Lost          = 76 // the lock was lost while the command ran
+	NotAcquired   = 75 // not acquired in time; for revoke, the lock did not end in time
+	Lost          = 76 // the lock was lost, revoked or reached its maximum hold time while the command ran
 	SelfDeadlock  = 77 // an enclosing lock command holds the lock
 	NotExecutable = 126
 	NotFound      = 127

@@ -28,11 +28,14 @@ you. Acquire prints one of four statuses:
   FORCED_RELEASED            An expired holder was removed. Try again.
   RELEASED_IN_THE_MEAN_TIME  An expired holder just released it. Try again.
 
-With --permits, --weight, --shared or --at-least, the output includes your slots
-and the fence value to send with each write. In JSON, "token" is present only if
-you hold the lock; another holder's token is "holderToken". Check the exit code
+With lock options such as --permits, the output includes your slots and the
+fence value to send with each write. In JSON, "token" is present only if you
+hold the lock; another holder's token is "holderToken". Check the exit code
 before you use the output. If the output cannot be written, acquire frees the
 lock at once, even with --at-least.
+
+With --also, acquire gets all names or none. Renew or release them together
+with any one name and the token. A refusal describes the name that is busy.
 
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
 enclosing "semanode lock", 1 failure, 2 usage error.` + output.DocsLink + "docs/cli.md"
@@ -65,7 +68,7 @@ func NewAcquire() *cobra.Command {
 		if a.wait < 0 {
 			return settings.Invalid("wait", a.wait, "0 (do not wait) or more")
 		}
-		if err := errors.Join(sema.Validate(args[0], a.owner, a.ttl), a.terms.Validate()); err != nil {
+		if err := errors.Join(sema.Validate(args[0], a.owner, a.ttl), a.terms.Validate(args[0])); err != nil {
 			return err
 		}
 		if a.wait > 0 {
@@ -146,8 +149,8 @@ func (a *acquireCmd) undo(ctx context.Context, service sema.Service, name string
 	return service.(undoer).Undo(ctx, name)
 }
 
-// acquireWait waits in the queue for at most --wait. It reports the first queue position on stderr. If
-// the wait runs out, it returns the holder's Info and no error.
+// acquireWait waits in the queue for at most --wait. It reports the first position in each queue on stderr.
+// If the wait runs out, it returns the holder's Info and no error.
 func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
@@ -157,7 +160,7 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	}
 	var last sema.Place
 	info, err := service.AcquireWait(ctx, name, a.owner, a.ttl, func(p sema.Place) {
-		if last.Position == 0 {
+		if last.Position == 0 || p.Holder.Name != last.Holder.Name {
 			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+queueMessage(p))
 		}
 		last = p

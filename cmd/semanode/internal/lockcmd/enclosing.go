@@ -19,7 +19,7 @@ import (
 var errSelfDeadlock = errors.New("waiting would deadlock")
 
 // holdsEnv is the variable in which lock passes all enclosing locks to its command, outermost first.
-// SEMA_NAME, SEMA_TOKEN and SEMA_OWNER describe only the innermost.
+// SEMA_NAME, SEMA_TOKEN and SEMA_OWNER describe only the innermost, and only its first name.
 const holdsEnv = "SEMA_HOLDS"
 
 // enclosingHold is a lock that this process runs under. It includes the name and owner, because a token
@@ -66,13 +66,14 @@ func (h holds) tokenOf(name string) uint64 {
 	return 0
 }
 
-// variables returns the environment entries for a command that runs under h and also under mine.
-func (h holds) variables(mine enclosingHold) []string {
+// variables returns the environment entries for a command that runs under h and also under mine, the
+// names of one lock.
+func (h holds) variables(mine ...enclosingHold) []string {
 	var entries []string
-	for _, held := range append(slices.Clip(h), mine) {
+	for _, held := range append(slices.Clip(h), mine...) {
 		entries = append(entries, fmt.Sprintf("%s/%d/%s", url.PathEscape(held.name), held.token, url.PathEscape(held.owner)))
 	}
-	return []string{"SEMA_NAME=" + mine.name, fmt.Sprintf("SEMA_TOKEN=%d", mine.token), "SEMA_OWNER=" + mine.owner,
+	return []string{"SEMA_NAME=" + mine[0].name, fmt.Sprintf("SEMA_TOKEN=%d", mine[0].token), "SEMA_OWNER=" + mine[0].owner,
 		holdsEnv + "=" + strings.Join(entries, " ")}
 }
 
@@ -81,6 +82,17 @@ func (h holds) variables(mine enclosingHold) []string {
 // cluster only if a name matches. If that query fails, check returns nil, and the acquire that follows
 // reports the error.
 func (h holds) check(ctx context.Context, c *client.Client, name string, terms sema.Terms, waits bool) error {
+	err := h.checkName(ctx, c, name, terms, waits)
+	for part := range terms.Also.All() {
+		if err == nil {
+			err = h.checkName(ctx, c, part.Name, part.Terms(), waits)
+		}
+	}
+	return err
+}
+
+// checkName is check for one name of the acquire.
+func (h holds) checkName(ctx context.Context, c *client.Client, name string, terms sema.Terms, waits bool) error {
 	req := transport.GetRequest{Name: name}
 	if waits {
 		req.Line = transport.MaxPageSize

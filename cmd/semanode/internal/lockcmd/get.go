@@ -23,6 +23,7 @@ func NewGet() *cobra.Command {
 		Long: `Get prints a lock's holder, when it was acquired, when it expires, and the
 waiters in its queue. It exits with 3 if the lock is not held. A lock that has
 expired but was not reclaimed yet is marked as expired, and get exits with 0.
+It also exits with 0 for a name that is reserved by a waiting multi-lock.
 
 If the lock has several holders, get first describes one of them: the holder
 given by --token, the enclosing "semanode lock", or else the oldest. It then
@@ -52,10 +53,11 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 			if err != nil {
 				return rejectIfNotHeld(r.Printer(), args[0], err, fmt.Sprintf("%q is not held", args[0]))
 			}
-			if got.Holders == nil && *holders > 0 && *after == 0 { // an older node, which supports only one holder
+			if got.Holders == nil && *holders > 0 && *after == 0 && got.Info.Token != 0 { // an older node, which supports only one holder
 				got.Holders = []sema.Info{got.Info}
 			}
-			d := description{info: got.Info, holders: got.Holders, line: got.Line, detailed: cmd.Flags().Changed(holdersFlag)}
+			d := description{info: got.Info, holders: got.Holders, line: got.Line, detailed: cmd.Flags().Changed(holdersFlag),
+				reservations: got.Reservations, reserved: got.Reserved}
 			if n := len(got.Holders); n > 0 && (n == *holders || got.Truncated) && n < d.holding() {
 				d.nextAfter = got.Holders[n-1].Token
 			}

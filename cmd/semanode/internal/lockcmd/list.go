@@ -23,7 +23,8 @@ func NewList() *cobra.Command {
 		Long: `List prints the locks that are held and their waiters, sorted by name. With
 PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
 several holders, the oldest comes first. The column USED shows the permits in
-use, and STATE marks locks that have expired but were not reclaimed yet.
+use. STATE shows reservations, the other names of a multi-lock, when renewals
+end, and locks that have expired but were not reclaimed yet.
 
 List reads one page at a time, so it may miss a lock that is acquired or
 released while it runs. --rpc-timeout applies to each page.` + output.DocsLink + "docs/cli.md",
@@ -56,7 +57,8 @@ func describeAll(list transport.ListResult, holders, detailed bool) []descriptio
 	all, enclosing := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
 	for i, info := range list.Infos {
 		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], detailed: detailed}
-		if s.holders == nil && holders { // the node omits the holders if there is only one
+		s.reservations = list.Reservations[info.Name]
+		if s.holders == nil && holders && info.Token != 0 { // the node omits the holders if there is only one
 			s.holders = []sema.Info{info}
 		}
 		own := enclosing.tokenOf(info.Name)
@@ -70,7 +72,8 @@ func describeAll(list transport.ListResult, holders, detailed bool) []descriptio
 
 // listAll reads all pages. --rpc-timeout applies to each.
 func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (transport.ListResult, error) {
-	all := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{}}
+	all := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{},
+		Reservations: map[string][]sema.Reservation{}}
 	c, err := r.Open()
 	if err != nil {
 		return all, err
@@ -89,6 +92,7 @@ func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (t
 		all.Infos = append(all.Infos, next.Infos...)
 		maps.Copy(all.Lines, next.Lines)
 		maps.Copy(all.Holders, next.Holders)
+		maps.Copy(all.Reservations, next.Reservations)
 		if next.Next == "" {
 			return all, nil
 		}

@@ -1,4 +1,4 @@
-// Package lockcmd implements the commands that use locks: lock, acquire, touch, release, get, list and watch.
+// Package lockcmd implements the commands that use locks: lock, acquire, touch, release, revoke, get, list and watch.
 package lockcmd
 
 import (
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -42,16 +41,18 @@ lock stays held if this process dies.
 CMD receives SEMA_NAME, SEMA_OWNER, SEMA_TOKEN, SEMA_FENCE, and the numbers of
 its permits in SEMA_SLOT and SEMA_SLOTS. A paused holder can still write after
 its TTL, so have your storage check the fencing token SEMA_TOKEN on each write.
-If the lock allows several holders, check SEMA_FENCE instead.
+If the lock allows several holders, check SEMA_FENCE instead. The names given
+with --also have SEMA_FENCE_2, SEMA_SLOT_2, SEMA_SLOTS_2, and so on.
 
-Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's
-process group with SIGTERM and then SIGKILL before another client can acquire
-the lock. If CMD never starts, the lock is freed at once, even with --at-least.
+Lock forwards signals to CMD. If the lock cannot be renewed, is revoked or
+reaches --at-most, lock stops CMD's process group with SIGTERM and then SIGKILL
+before another client can acquire the lock. If CMD never starts, the lock is
+freed at once, even with --at-least.
 
 Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 
   75     not acquired within --wait: the lock is busy, or there is no leader
-  76     the lock was lost while CMD ran, regardless of CMD's exit code
+  76     the lock was lost, revoked or reached --at-most while CMD ran
   77     deadlock: an enclosing "semanode lock" holds the same lock
   126    CMD cannot be executed
   127    CMD was not found
@@ -69,6 +70,7 @@ func NewLock() *cobra.Command {
   semanode lock deploy --wait 0 -- make deploy || echo "not deployed"
   semanode lock export --permits 4 -- sh -c './export.sh --gpu "$SEMA_SLOT"'
   semanode lock catalog --shared -- ./read.sh
+  semanode lock env/prod --also runners --permits 8 --at-most 1h -- ./deploy.sh
   # a cron job on one of many hosts
   semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
 	}
@@ -82,7 +84,7 @@ func NewLock() *cobra.Command {
 	l.terms = settings.AddTerms(cmd)
 	r := connect.Flags{Timeout: singleTryTimeout}
 	r.AddEndpoints(cmd)
-	line := commandLine{}
+	line := commandLine{afterName: l.terms.PassName}
 	line.install(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l.name, l.args, l.stderr = line.name, line.command, cmd.ErrOrStderr()
@@ -120,7 +122,7 @@ func (l *lockCmd) validate() error {
 	if l.windDown < minWindDown || l.windDown > l.ttl/2 {
 		err = errors.Join(err, settings.Invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.ttl))
 	}
-	return errors.Join(err, l.terms.Validate())
+	return errors.Join(err, l.terms.Validate(l.name))
 }
 
 // run looks up the command before it acquires the lock, so that a misspelled name fails at once and not after
@@ -153,7 +155,7 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 	cmd := child.Command{
 		Path: path, Args: l.args, WindDown: l.windDown,
 		Report: func(line string) { l.report(fmt.Sprintf("%q: %s", l.name, line)) },
-		Env:    l.environment(hold.Info()),
+		Env:    environment(hold.Info(), l.owner),
 		Files:  []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode for every process that shares it
 	}
 	end, err := cmd.Run(hold, signals)
@@ -178,19 +180,6 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 	return nil
 }
 
-func (l *lockCmd) environment(hold sema.Info) []string {
-	// A shared lock has no slots, and must not inherit those of an enclosing lock.
-	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool {
-		return strings.HasPrefix(entry, "SEMA_SLOT=") || strings.HasPrefix(entry, "SEMA_SLOTS=")
-	})
-	own := append(enclosingHolds(os.Getenv).variables(enclosingHold{l.name, hold.Token, l.owner}), "SEMA_FENCE="+hold.Fence())
-	if slots := output.Slots(hold); slots != "" {
-		first, _, _ := strings.Cut(slots, ",")
-		own = append(own, "SEMA_SLOT="+first, "SEMA_SLOTS="+slots)
-	}
-	return child.SetEnv(inherited, own...)
-}
-
 // release releases the lock and reports whether it was lost before the command exited. It is brief, so
 // signals do not interrupt it.
 func (l *lockCmd) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
@@ -200,7 +189,7 @@ func (l *lockCmd) release(ctx context.Context, hold *client.Lock, end child.Outc
 		return end.Lost
 	}
 	within := min(l.ttl, releaseTimeout)
-	if end.Lost { // the lock has expired or is about to
+	if end.Lost { // a release is of no use once the lease has ended
 		within = min(within, time.Until(hold.Deadline()))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
@@ -292,7 +281,8 @@ func (l *lockCmd) notAcquired(err error) error {
 func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
 	terms, once := l.terms.Terms(), l.wait == 0 && !l.waitForever
 	opts := client.LockOptions{Owner: l.owner, Timeout: l.ttl, WindDown: l.windDown,
-		Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast}
+		Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast, AtMost: terms.AtMost,
+		Also: l.terms.Also()}
 	if err := l.checkSelfDeadlock(ctx, c, terms, !once); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,8 @@ import (
 type commandLine struct {
 	name    string
 	command []string
+	// afterName is called between parsing the flags before the name and those after it.
+	afterName func()
 }
 
 // install makes cmd parse its arguments into l, including the flags after the name.
@@ -28,6 +30,7 @@ func (l *commandLine) install(cmd *cobra.Command) {
 			return errors.New("missing lock name and command: want NAME -- CMD ARGS")
 		}
 		l.name = args[0]
+		l.afterName()
 		if err := cmd.ParseFlags(args[1:]); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/semanode/sema"
@@ -35,6 +36,13 @@ type infoJSON struct {
 	// See [sema.Info.PermitUsage].
 	PermitsInUse int `json:"permitsInUse,omitempty"`
 	PermitLimit  int `json:"permitLimit,omitempty"`
+
+	AtMost       string            `json:"atMost,omitempty"`
+	Cutoff       *cutoffJSON       `json:"cutoff,omitempty"`
+	Also         []partJSON        `json:"also,omitempty"`         // the other names of a multi-lock
+	WaitingFor   string            `json:"waitingFor,omitempty"`   // set if there is no holder, and owner has a reservation
+	Reserved     int               `json:"reserved,omitempty"`     // number of reservations; not in a list
+	Reservations []reservationJSON `json:"reservations,omitempty"` // the oldest ones
 }
 
 type holderJSON struct {
@@ -42,12 +50,14 @@ type holderJSON struct {
 	Token   string `json:"token"`
 	Timeout string `json:"timeout"`
 	output.TermsJSON
-	Slots     []int     `json:"slots,omitempty"`
-	Finished  bool      `json:"finished,omitempty"`
-	Expired   bool      `json:"expired,omitempty"`
-	ExpiresAt time.Time `json:"expiresAt"`
-	CreatedAt time.Time `json:"createdAt"`
-	UpdatedAt time.Time `json:"updatedAt"`
+	Slots     []int       `json:"slots,omitempty"`
+	Finished  bool        `json:"finished,omitempty"`
+	Expired   bool        `json:"expired,omitempty"`
+	ExpiresAt time.Time   `json:"expiresAt"`
+	CreatedAt time.Time   `json:"createdAt"`
+	UpdatedAt time.Time   `json:"updatedAt"`
+	Cutoff    *cutoffJSON `json:"cutoff,omitempty"`
+	Also      []partJSON  `json:"also,omitempty"`
 }
 
 type waiterJSON struct {
@@ -55,6 +65,7 @@ type waiterJSON struct {
 	Owner    string    `json:"owner"`
 	Since    time.Time `json:"since"`
 	output.TermsJSON
+	Names int `json:"names,omitempty"` // number of names of a multi-lock
 }
 
 // A description holds what is printed about one lock.
@@ -62,6 +73,9 @@ type description struct {
 	info    sema.Info
 	holders []sema.Info // one page of the holders
 	line    []sema.Ticket
+	// reservations lists the oldest reservations. reserved is their total number, or 0 if that is unknown.
+	reservations []sema.Reservation
+	reserved     int
 	// nextAfter is the token for --holders-after if more holders may follow, and otherwise 0.
 	nextAfter uint64
 	// detailed includes permits, slots and holders even for an exclusive lock. By default they are
@@ -71,7 +85,8 @@ type description struct {
 
 func (s description) full() bool {
 	return s.detailed || s.info.Sharing() != (sema.Sharing{}) ||
-		slices.ContainsFunc(s.line, func(t sema.Ticket) bool { return t.Terms != (sema.Terms{}) })
+		slices.ContainsFunc(s.line, func(t sema.Ticket) bool { return t.Terms != (sema.Terms{}) }) ||
+		slices.ContainsFunc(s.reservations, func(r sema.Reservation) bool { return r.Terms != (sema.Terms{}) })
 }
 
 // holding returns the number of holders, or 0 if the lock is no longer held.
@@ -92,10 +107,6 @@ func (s description) permitUsage() string {
 	return fmt.Sprintf("%d of %d", inUse, limit)
 }
 
-func (s description) anyExpired() bool {
-	return s.info.Expired || slices.ContainsFunc(s.holders, func(h sema.Info) bool { return h.Expired })
-}
-
 func (s description) toJSON() infoJSON {
 	info, full := s.info, s.full()
 	out := infoJSON{
@@ -109,6 +120,15 @@ func (s description) toJSON() infoJSON {
 		CreatedAt: info.CreatedAt.UTC(),
 		UpdatedAt: info.UpdatedAt.UTC(),
 		Waiting:   info.Waiting,
+
+		AtMost:     output.TermsToJSON(info.Sharing().Terms).AtMost,
+		Cutoff:     cutoffToJSON(info),
+		Also:       alsoToJSON(info),
+		WaitingFor: info.WaitingFor(),
+		Reserved:   s.reserved,
+	}
+	for _, r := range s.reservations {
+		out.Reservations = append(out.Reservations, reservationJSON{r.Owner, r.Since.UTC(), r.WaitingFor, output.TermsToJSON(r.Terms)})
 	}
 	switch token := strconv.FormatUint(info.Token, 10); {
 	case info.Status == sema.Acquired:
@@ -125,11 +145,12 @@ func (s description) toJSON() infoJSON {
 		for _, h := range s.holders {
 			out.Holders = append(out.Holders,
 				holderJSON{h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), output.TermsToJSON(h.Sharing().Terms),
-					h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC()})
+					h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC(),
+					cutoffToJSON(h), alsoToJSON(h)})
 		}
 	}
 	for _, t := range s.line {
-		place := waiterJSON{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC()}
+		place := waiterJSON{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC(), Names: t.Names}
 		if full {
 			place.TermsJSON = output.TermsToJSON(t.Terms)
 		}
@@ -151,7 +172,9 @@ func printDescription(p output.Printer, s description) error {
 	t := p.Table()
 	t.Row("status:", info.Status.String())
 	t.Row("name:", info.Name)
-	if info.Owner != "" || info.Token != 0 {
+	if info.WaitingFor() != "" {
+		t.Row("state:", reservedFor(info.Owner, info.WaitingFor()))
+	} else if info.Owner != "" || info.Token != 0 {
 		t.Row("owner:", info.Owner)
 		t.Row("timeout:", info.Timeout.String())
 	}
@@ -170,9 +193,15 @@ func printDescription(p output.Printer, s description) error {
 		if info.Status == sema.Acquired {
 			t.Row("fence:", info.Fence())
 		}
+		for _, part := range info.Parts()[1:] {
+			t.Row("also:", describePart(part))
+		}
 	}
 	if !info.ExpiresAt.IsZero() {
 		t.Row("expires:", expiry(info))
+	}
+	if cutoff := describeCutoff(info); cutoff != "" {
+		t.Row("cutoff:", cutoff)
 	}
 	if !info.CreatedAt.IsZero() {
 		t.Row("created:", output.Time(info.CreatedAt))
@@ -195,39 +224,47 @@ func printDescription(p output.Printer, s description) error {
 			t.Row("  more:", fmt.Sprintf("--holders-after %d", s.nextAfter))
 		}
 	}
-	if info.Waiting > 0 {
-		t.Row("waiting:", strconv.Itoa(info.Waiting))
+	s.addWaiters(t)
+	return t.Flush()
+}
+
+// addWaiters adds rows for the reservations and the queue.
+func (s description) addWaiters(t *output.Table) {
+	if s.reserved > 0 {
+		t.Row("reserved:", strconv.Itoa(s.reserved))
+	}
+	for _, r := range s.reservations {
+		t.Row("  "+output.Terms(r.Terms), reservedFor(r.Owner, r.WaitingFor)+", since "+output.Time(r.Since))
+	}
+	if s.info.Waiting > 0 {
+		t.Row("waiting:", strconv.Itoa(s.info.Waiting))
 	}
 	for _, ticket := range s.line {
 		text := escape.Field(ticket.Owner) + ", since " + output.Time(ticket.Since)
 		if s.full() {
 			text += ", " + output.Terms(ticket.Terms)
 		}
+		if note := waiterNote(ticket); note != "" {
+			text += ", " + note
+		}
 		t.Row(fmt.Sprintf("  %d.", ticket.Position), text)
 	}
-	return t.Flush()
 }
 
-// describeHolder returns a holder's owner, permits and deadline.
+// describeHolder returns a holder's owner, permits, deadline, cutoff and other names.
 func describeHolder(h sema.Info) string {
-	text := escape.Field(h.Owner) + ", " + output.Terms(h.Sharing().Terms)
-	switch slots := h.Slots(); len(slots) {
-	case 0:
-	case 1:
-		text += ", slot " + output.Slots(h)
-	default:
-		text += ", slots " + output.Slots(h)
-	}
+	deadline := "until " + expiry(h)
 	switch {
 	case h.Expired:
-		return text + ", expired at " + output.Time(h.ExpiresAt)
+		deadline = "expired at " + output.Time(h.ExpiresAt)
 	case h.Sharing().Finished:
-		return text + ", " + expiry(h)
+		deadline = expiry(h)
 	}
-	return text + ", until " + expiry(h)
+	phrases := []string{escape.Field(h.Owner), output.Terms(h.Sharing().Terms) + describeSlots(h.Slots()), deadline}
+	return strings.Join(append(phrases, holderNotes(h)...), ", ")
 }
 
-// printList prints one row for each lock, followed by rows for its other holders and its waiters.
+// printList prints one row for each lock, followed by rows for its other holders, reservations and waiters.
 func printList(p output.Printer, semaphores []description) error {
 	if p.JSON {
 		all := make([]infoJSON, len(semaphores)) // encodes as [] rather than null when empty
@@ -236,10 +273,14 @@ func printList(p output.Printer, semaphores []description) error {
 		}
 		return p.Encode(map[string]any{"semaphores": all})
 	}
+	var rows []listRow
+	for _, s := range semaphores {
+		rows = append(rows, s.listRows()...)
+	}
 	// The optional columns come last, and only if some row needs them, so that the others keep their positions.
 	full := slices.ContainsFunc(semaphores, description.full)
 	permits := slices.ContainsFunc(semaphores, func(s description) bool { return s.permitUsage() != "" })
-	expired := slices.ContainsFunc(semaphores, description.anyExpired)
+	states := slices.ContainsFunc(rows, func(r listRow) bool { return r.state != "" })
 	t := p.Table()
 	add := func(r listRow) {
 		cells := []string{r.name, r.owner, r.token, r.timeout, r.expires, r.waiting}
@@ -249,43 +290,53 @@ func printList(p output.Printer, semaphores []description) error {
 		if permits {
 			cells = append(cells, r.used)
 		}
-		if expired {
+		if states {
 			cells = append(cells, r.state)
 		}
 		t.Row(cells...)
 	}
 	add(listRow{"NAME", "OWNER", "TOKEN", "TIMEOUT", "EXPIRES", "WAITING", "TERMS", "SLOTS", "USED", "STATE"})
-	for _, s := range semaphores {
-		first := holderRow(s.info.Name, s.info)
-		first.waiting, first.used = strconv.Itoa(s.info.Waiting), s.permitUsage()
-		add(first)
-		shown := 1
-		for _, h := range s.holders {
-			if h.Token != s.info.Token {
-				add(holderRow("  and", h))
-				shown++
-			}
-		}
-		if more := s.holding() - shown; more > 0 {
-			add(listRow{name: "  and", owner: output.Count(more, "other")})
-		}
-		for _, ticket := range s.line {
-			add(listRow{name: fmt.Sprintf("  %d.", ticket.Position), owner: ticket.Owner,
-				waiting: "since " + output.Time(ticket.Since), terms: output.Terms(ticket.Terms)})
-		}
+	for _, r := range rows {
+		add(r)
 	}
 	return t.Flush()
 }
 
 type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots, used, state string }
 
-func holderRow(name string, h sema.Info) listRow {
-	r := listRow{name: name, owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: h.Timeout.String(),
-		expires: expiry(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h)}
-	if h.Expired {
-		r.state = "expired"
+func (s description) listRows() (rows []listRow) {
+	if s.info.Token != 0 {
+		rows = append(rows, holderRow(s.info))
 	}
-	return r
+	for _, h := range s.holders {
+		if h.Token != s.info.Token {
+			rows = append(rows, holderRow(h))
+		}
+	}
+	if more := s.holding() - len(rows); more > 0 {
+		rows = append(rows, listRow{name: "  and", owner: output.Count(more, "other")})
+	}
+	for _, r := range s.reservations {
+		rows = append(rows, listRow{name: "  and", owner: r.Owner, terms: output.Terms(r.Terms), state: reservedFor(r.Owner, r.WaitingFor)})
+	}
+	if len(rows) == 0 { // the name is only reserved, and reservations were not requested
+		rows = append(rows, listRow{owner: s.info.Owner, state: reservedFor(s.info.Owner, s.info.WaitingFor())})
+	}
+	rows[0].name, rows[0].waiting, rows[0].used = s.info.Name, strconv.Itoa(s.info.Waiting), s.permitUsage()
+	for _, ticket := range s.line {
+		rows = append(rows, listRow{name: fmt.Sprintf("  %d.", ticket.Position), owner: ticket.Owner,
+			waiting: "since " + output.Time(ticket.Since), terms: output.Terms(ticket.Terms), state: waiterNote(ticket)})
+	}
+	return rows
+}
+
+func holderRow(h sema.Info) listRow {
+	notes := holderNotes(h)
+	if h.Expired {
+		notes = slices.Insert(notes, 0, "expired")
+	}
+	return listRow{name: "  and", owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: h.Timeout.String(),
+		expires: expiry(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h), state: strings.Join(notes, "; ")}
 }
 
 // expiry describes when a lock expires unless it is renewed.
@@ -296,10 +347,13 @@ func expiry(info sema.Info) string {
 	return output.Time(info.ExpiresAt)
 }
 
-// heldBy describes the holder of a lock, and how many others there are.
+// heldBy describes the holder of a lock, and how many others there are. Without a holder, it describes the
+// reservation.
 func heldBy(info sema.Info) string {
 	s := info.Sharing()
 	switch {
+	case info.WaitingFor() != "":
+		return fmt.Sprintf("%q is %s", info.Name, reservedFor(info.Owner, info.WaitingFor()))
 	case s.Finished:
 		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s",
 			info.Name, escape.Field(info.Owner), output.Time(info.ExpiresAt))

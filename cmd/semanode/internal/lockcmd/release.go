@@ -13,7 +13,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/transport"
 )
 
 func NewRelease() *cobra.Command {
@@ -24,13 +23,13 @@ func NewRelease() *cobra.Command {
 		Long: `Release releases the lock that you acquired with --token. It succeeds if the
 lock is already free. If another client now holds the lock, it changes nothing
 and exits with 3. A lock acquired with --at-least stays held until its minimum
-hold time has passed.
+hold time has passed. Releasing any name of a multi-lock releases all of them.
 
 --force is for administrators. It releases the lock immediately, regardless of
-its holder or minimum hold time, even if the holder is still working. Add
---token to release only that holder. A forced release exits with 3 if the lock
-is free, or if it has several holders and --token is missing; the error then
-lists their tokens.
+its holder or minimum hold time, even if the holder is still working. To stop
+the holder first, use "semanode revoke" instead. Add --token to release only
+that holder. A forced release exits with 3 if the lock is not held, or if it has
+several holders and --token is missing; the error then lists their tokens.
 
 --force --prefix P releases all locks whose names start with P, on the order of
 10,000 per second. Use it to recover a cluster that is full. It prints the
@@ -44,7 +43,7 @@ run it again to release the rest.` + output.DocsLink + "docs/cli.md",
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	token := cmd.Flags().Uint64("token", 0, "token `number` that acquire printed")
-	force := cmd.Flags().Bool("force", false, "release the lock regardless of its holder")
+	force := cmd.Flags().Bool("force", false, "release the lock even if its holder is still working; \"semanode revoke\" is safer")
 	var byPrefix prefixRelease
 	byPrefix.addFlags(cmd)
 	r := connect.AddFlags(cmd)
@@ -86,41 +85,19 @@ func release(r *connect.Flags, cmd *cobra.Command, name string, token uint64) er
 	})
 }
 
-// maxListedHolders is how many holders an error lists.
-const maxListedHolders = 10
-
-// chooseHolderText returns a message that lists the holders and asks the user to choose one by its
-// token.
-func chooseHolderText(got transport.GetResult) string {
-	all := got.Info.Sharing().Holders
-	var text strings.Builder
-	fmt.Fprintf(&text, "%d clients hold %q: use --token to choose which one to release", all, got.Info.Name)
-	for _, h := range got.Holders {
-		fmt.Fprintf(&text, "\n%d (%s)", h.Token, describeHolder(h))
-	}
-	if more := all - len(got.Holders); more > 0 {
-		fmt.Fprintf(&text, "\nand %s; list them with \"semanode get --holders N\"", output.Count(more, "other"))
-	}
-	return text.String()
-}
-
 // forceRelease releases the holder with the given token or, if token is 0, the only holder. It always
 // names a token in its request, so it cannot release a later holder.
 func forceRelease(r *connect.Flags, cmd *cobra.Command, name string, token uint64) error {
 	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 		if token == 0 {
-			got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: maxListedHolders})
-			if err != nil {
-				return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("%q is not held", name))
+			var err error
+			if token, err = onlyHolder(ctx, c, r.Printer(), name, "release"); err != nil {
+				return err
 			}
-			if got.Info.Sharing().Holders > 1 {
-				return reject(r.Printer(), name, chooseHolderText(got))
-			}
-			token = got.Info.Token
 		}
 		ended, err := c.ForceRelease(ctx, name, token)
 		if err != nil {
-			return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("token %d no longer holds %q: nothing was changed", token, name))
+			return rejectIfEnded(ctx, c, r.Printer(), name, token, err)
 		}
 		ended.Status = sema.ForcedReleased
 		return printInfo(r.Printer(), ended)

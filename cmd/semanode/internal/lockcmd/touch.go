@@ -2,11 +2,13 @@ package lockcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
@@ -21,8 +23,9 @@ func NewTouch() *cobra.Command {
 		Long: `Touch renews a lock, so that it expires one full TTL from now. An expired lock
 can still be renewed if no other client has acquired it.
 
-Touch exits with 3 if you no longer hold the lock. In that case, stop the work
-that the lock protects.` + output.DocsLink + "docs/cli.md",
+Touch exits with 3 if you no longer hold the lock, or if renewals have ended
+because it was revoked or reached its maximum hold time. In that case, stop the
+work that the lock protects. Until then, the output shows such a cutoff.` + output.DocsLink + "docs/cli.md",
 		Example:           `  semanode touch nightly-report --token 42`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -35,6 +38,10 @@ that the lock protects.` + output.DocsLink + "docs/cli.md",
 		}
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			info, err := c.TouchToken(ctx, args[0], *token)
+			if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
+				return reject(r.Printer(), args[0],
+					fmt.Sprintf("%q: %v: stop the work that the lock protects, and then release it", args[0], cutoff))
+			}
 			if err != nil {
 				return rejectIfNotHeld(r.Printer(), args[0], err,
 					fmt.Sprintf("token %d no longer holds %q: stop the work that the lock protects", *token, args[0]))

@@ -29,7 +29,8 @@ if the output is not read for a long time, it prints only the net difference.
 
 With -o json, each line is an object with these fields:
 
-  semaphores  the full state of each changed lock; no holders means it is free
+  semaphores  the full state of each changed lock: holders, waiters and
+              reservations; a lock with none of these is free
   ended       holders that expired or were force-released
   synced      true once the initial state is complete
   restart     the full state follows again; a lock that it omits is free

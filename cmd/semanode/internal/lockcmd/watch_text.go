@@ -73,11 +73,11 @@ func hasToken(holders []sema.Info, token uint64) bool {
 // rather than announced.
 func diffEvents(before, after sema.Semaphore, ended []sema.EndedHold, isChange bool) (events []string) {
 	for _, e := range ended {
+		event := "expired: was held by " + output.Quote(e.Owner)
 		if e.Forced {
-			events = append(events, "force-released: was held by "+output.Quote(e.Owner))
-		} else {
-			events = append(events, "expired: was held by "+output.Quote(e.Owner))
+			event = "force-released: was held by " + output.Quote(e.Owner)
 		}
+		events = append(events, strings.Join(append([]string{event}, holderNotes(e.Info)...), ", "))
 	}
 	if before.Holding > len(before.Holders) || after.Holding > len(after.Holders) { // the list of holders is truncated
 		if before.Holding != after.Holding {
@@ -86,6 +86,7 @@ func diffEvents(before, after sema.Semaphore, ended []sema.EndedHold, isChange b
 	} else {
 		events = append(events, holderEvents(before.Holders, after.Holders, ended, isChange)...)
 	}
+	events = append(events, reservationEvents(before, after)...)
 	if before.Waiting > len(before.Line) || after.Waiting > len(after.Line) {
 		if before.Waiting != after.Waiting {
 			events = append(events, fmt.Sprintf("%d waiting", after.Waiting))
@@ -95,7 +96,7 @@ func diffEvents(before, after sema.Semaphore, ended []sema.EndedHold, isChange b
 	return append(events, queueEvents(before, after)...)
 }
 
-// holderEvents describes the releases and acquires.
+// holderEvents describes the releases, revocations and acquires.
 func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bool) (events []string) {
 	for _, h := range before {
 		now := slices.IndexFunc(after, func(a sema.Info) bool { return a.Token == h.Token })
@@ -105,6 +106,8 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bo
 			events = append(events, "released by "+output.Quote(h.Owner)+", minimum hold time until "+output.Time(h.ExpiresAt))
 		case now < 0 && !slices.ContainsFunc(ended, func(e sema.EndedHold) bool { return e.Token == h.Token }):
 			events = append(events, "released by "+output.Quote(h.Owner))
+		case now >= 0 && newlyRevoked(h.Cutoff(), after[now].Cutoff()):
+			events = append(events, "held by "+output.Quote(h.Owner)+", "+describeCutoff(after[now]))
 		}
 	}
 	for _, h := range after {
@@ -121,9 +124,50 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bo
 		if h.Expired {
 			event += ", expired"
 		}
-		events = append(events, event)
+		events = append(events, strings.Join(append([]string{event}, holderNotes(h)...), ", "))
 	}
 	return events
+}
+
+// newlyRevoked reports whether a lock was revoked, or its grace period was shortened. It tolerates the differences
+// in Cutoff.At that come from converting cluster time for each response.
+func newlyRevoked(before, after sema.Cutoff) bool {
+	return after.Reason == sema.Revoked && (before.Reason != sema.Revoked || before.At.Sub(after.At) > time.Second)
+}
+
+// reservationEvents describes the reservations that were made or have ended without a grant.
+func reservationEvents(before, after sema.Semaphore) (events []string) {
+	if before.Reserved > len(before.Reservations) || after.Reserved > len(after.Reservations) { // the list is truncated
+		if before.Reserved != after.Reserved {
+			events = append(events, "has "+output.Count(after.Reserved, "reservation"))
+		}
+		return events
+	}
+	for _, r := range before.Reservations {
+		if findReservation(after, r.Owner, r.Since) == nil && !hasOwner(after.Holders, r.Owner) {
+			events = append(events, "no longer reserved for "+output.Quote(r.Owner))
+		}
+	}
+	for _, r := range after.Reservations {
+		if old := findReservation(before, r.Owner, r.Since); old == nil || old.WaitingFor != r.WaitingFor {
+			events = append(events, reservedFor(r.Owner, r.WaitingFor))
+		}
+	}
+	return events
+}
+
+// findReservation returns the reservation of the given waiter, or nil.
+func findReservation(s sema.Semaphore, owner string, since time.Time) *sema.Reservation {
+	for i, r := range s.Reservations {
+		if r.Owner == owner && r.Since.Equal(since) {
+			return &s.Reservations[i]
+		}
+	}
+	return nil
+}
+
+func hasOwner(holders []sema.Info, owner string) bool {
+	return slices.ContainsFunc(holders, func(h sema.Info) bool { return h.Owner == owner })
 }
 
 // queueEvents describes the waiters that joined the queue or gave up.
@@ -132,14 +176,17 @@ func queueEvents(before, after sema.Semaphore) (events []string) {
 		return slices.ContainsFunc(line, func(o sema.Ticket) bool { return o.Owner == t.Owner && o.Since.Equal(t.Since) })
 	}
 	for _, t := range before.Line {
-		holds := slices.ContainsFunc(after.Holders, func(h sema.Info) bool { return h.Owner == t.Owner })
-		if !contains(after.Line, t) && !holds {
+		if !contains(after.Line, t) && !hasOwner(after.Holders, t.Owner) && findReservation(after, t.Owner, t.Since) == nil {
 			events = append(events, output.Quote(t.Owner)+" left the queue")
 		}
 	}
 	for _, t := range after.Line {
 		if !contains(before.Line, t) {
-			events = append(events, fmt.Sprintf("%s is waiting at position %d", output.Quote(t.Owner), t.Position))
+			event := fmt.Sprintf("%s is waiting at position %d", output.Quote(t.Owner), t.Position)
+			if note := waiterNote(t); note != "" {
+				event += ", " + note
+			}
+			events = append(events, event)
 		}
 	}
 	return events

@@ -22,9 +22,12 @@ func Terms(t sema.Terms) string {
 }
 
 // Slots returns a holder's slot numbers, such as "0,3", or "" if it has none.
-func Slots(info sema.Info) string {
+func Slots(info sema.Info) string { return JoinSlots(info.Slots()) }
+
+// JoinSlots separates slot numbers with commas.
+func JoinSlots(slots []int) string {
 	var texts []string
-	for _, slot := range info.Slots() {
+	for _, slot := range slots {
 		texts = append(texts, strconv.Itoa(slot))
 	}
 	return strings.Join(texts, ",")
@@ -36,6 +39,7 @@ type TermsJSON struct {
 	Permits int    `json:"permits,omitempty"` // omitted if shared
 	Shared  bool   `json:"shared,omitempty"`
 	AtLeast string `json:"atLeast,omitempty"`
+	AtMost  string `json:"atMost,omitempty"`
 }
 
 // TermsToJSON converts t, and spells out a weight or permit limit of 1.
@@ -46,6 +50,9 @@ func TermsToJSON(t sema.Terms) TermsJSON {
 	}
 	if t.AtLeast != 0 {
 		out.AtLeast = t.AtLeast.String()
+	}
+	if t.AtMost != 0 {
+		out.AtMost = t.AtMost.String()
 	}
 	return out
 }

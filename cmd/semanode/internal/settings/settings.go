@@ -66,6 +66,9 @@ func Load(cmd *cobra.Command, env func(string) string) error {
 	var errs []error
 	hasTTL := flags.Changed(ttlFlag) || flags.Changed(timeoutFlag)
 	flags.VisitAll(func(f *pflag.Flag) {
+		if mode, ok := f.Value.(modeValue); ok {
+			mode.rewind(f)
+		}
 		if f.Changed {
 			errs = append(errs, s.normalizeFlag(f))
 		} else if hasTTL && (f.Name == ttlFlag || f.Name == timeoutFlag) {
@@ -101,6 +104,9 @@ func (s *Sources) loadFile(flags *pflag.FlagSet, path string) error {
 // normalizeFlag normalizes a value that was given on the command line.
 func (s *Sources) normalizeFlag(f *pflag.Flag) error {
 	s.byFlag[f.Name] = FromFlag
+	if _, names := f.Value.(alsoValue); names {
+		return rejectSecret(f, f.Value.String())
+	}
 	if f.Value.Type() != "string" {
 		return nil
 	}
