@@ -73,6 +73,8 @@ type savedHold struct {
 	Timeout string `json:"timeout"`
 	Left    string `json:"left"` // remaining TTL at the time of the backup; negative if it had expired
 	Waiting int    `json:"waiting"`
+	// WaitingFor is set if the name has no holder, and Owner has reserved it. Token is then "0".
+	WaitingFor string `json:"waitingFor,omitempty"`
 
 	Holders []savedHolder `json:"holders,omitempty"` // all holders; omitted for an exclusive lock
 }
@@ -157,7 +159,10 @@ func printBackup(p output.Printer, b backupJSON) error {
 	}
 	row("TERMS", "SLOTS", "NAME", "OWNER", "TOKEN", "TIMEOUT", "LEFT", "WAITING")
 	for _, s := range *b.Semaphores {
-		if s.Holders == nil {
+		if s.WaitingFor != "" {
+			row("", "", output.Quote(s.Name), output.Quote(s.Owner), "", "",
+				fmt.Sprintf("reserved, waits for %q", s.WaitingFor), strconv.Itoa(s.Waiting))
+		} else if s.Holders == nil {
 			row(output.Terms(sema.Terms{}), "0", output.Quote(s.Name), output.Quote(s.Owner),
 				s.Token, s.Timeout, s.Left, strconv.Itoa(s.Waiting))
 		}

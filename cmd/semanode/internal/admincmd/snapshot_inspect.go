@@ -55,6 +55,9 @@ needs as much memory as a node that stores the same locks.` + output.DocsLink + 
 func savedHolds(machine *fsm.Machine) []savedHold {
 	all, after := []savedHold{}, ""
 	left := func(info sema.Info) string {
+		if info.Token == 0 { // only reserved
+			return "0s"
+		}
 		deadline, _ := machine.DeadlineOf(info.Name, info.Token) // always found, because nothing modifies the machine
 		return time.Duration(deadline.At - machine.Clock()).Round(time.Millisecond).String()
 	}
@@ -70,6 +73,8 @@ func savedHolds(machine *fsm.Machine) []savedHold {
 				Left:    left(info),
 				Waiting: info.Waiting,
 				Holders: savedHolders(machine, info, left),
+
+				WaitingFor: info.WaitingFor(),
 			})
 		}
 		if !page.More {

@@ -245,6 +245,8 @@ func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.Cance
 		return hold, nil
 	case errors.As(context.Cause(ctx), &by):
 		return nil, l.interrupted(by)
+	case errors.Is(err, sema.ErrRevoked): // between the grant and the start of the command
+		return nil, &exit.Error{Code: exit.Lost, Err: err}
 	case errors.Is(err, errSelfDeadlock):
 		return nil, &exit.Error{Code: exit.SelfDeadlock, Err: err}
 	case errors.Is(err, sema.ErrHeld) && !errors.Is(err, sema.ErrNoLeader) && l.quiet:

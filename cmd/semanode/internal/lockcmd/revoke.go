@@ -119,7 +119,11 @@ func (r *revokeCmd) run(cmd *cobra.Command) error {
 	result := revokedJSON{Name: r.name, Owner: info.Owner, HolderToken: strconv.FormatUint(r.token, 10),
 		Also: alsoToJSON(info), Cutoff: cutoffToJSON(info)}
 	revoked := fmt.Sprintf("revoked %s from %s (token %d)", quoteNames(info), escape.Field(info.Owner), r.token)
-	if r.wait == 0 && !r.waitForever {
+	switch {
+	case info.Timeout == 0: // the first response was lost, and the lock ended before the retry
+		result.Ended = true
+		return p.Result(result, "revoked %q (token %d); the lock has ended\n", r.name, r.token)
+	case r.wait == 0 && !r.waitForever:
 		return p.Result(result, "%s; %s\n", revoked, endsWithin(longestRemaining(info)))
 	}
 	progress := cmd.ErrOrStderr()
