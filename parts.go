@@ -159,19 +159,22 @@ type HeldPart struct {
 }
 
 // Parts describes all names of the lock: Name first, and then the other names of a multi-lock in the
-// order of the request. The slots and fences of the other names are set only in the result of an
-// acquire or renewal.
+// order of the request. Only the result of an acquire or renewal has the slots and fences of other
+// names that are not exclusive.
 func (i Info) Parts() []HeldPart {
 	s := i.Sharing()
 	parts := []HeldPart{{Part{i.Name, s.Permits, s.Weight, s.Shared}, i.Slots(), i.Fence()}}
 	slots, fences := s.AlsoSlots, s.AlsoFences
 	for p := range s.Also.All() {
 		held := HeldPart{Part: p}
-		if s.AlsoFences != "" {
+		switch {
+		case s.AlsoFences != "":
 			var own string
 			own, slots, _ = strings.Cut(slots, ";")
 			held.Slots = parseSlots(own)
 			held.Fence, fences, _ = strings.Cut(fences, ";")
+		case i.Token != 0 && p.Terms().Exclusive():
+			held.Slots, held.Fence = []int{0}, strconv.FormatUint(i.Token, 10)
 		}
 		parts = append(parts, held)
 	}

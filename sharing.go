@@ -20,7 +20,8 @@ type Sharing struct {
 	// Fence is the value that a resource checks on each write. See [Info.Fence].
 	Fence string
 	// AlsoSlots and AlsoFences hold the slots and the fence of each name in Terms.Also, separated by
-	// semicolons. They are set only in the result of an acquire or renewal. See [Info.Parts].
+	// semicolons. They are set only in the result of an acquire or renewal, and are empty if all of these
+	// names are exclusive. Use [Info.Parts].
 	AlsoSlots, AlsoFences string
 }
 

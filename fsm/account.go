@@ -10,8 +10,8 @@ const maxIdentityBytes = 64
 
 // Account identifies whose quotas an acquire is charged to, and carries those quotas. They come
 // from the node that the client is connected to and are part of the command, so that all nodes
-// reach the same result even if their access files differ. A limit of zero means no limit. An
-// Account must not be modified once it is part of a command.
+// reach the same result even if their access files differ. A limit of zero means no limit. Each name
+// of a multi-lock counts. An Account must not be modified once it is part of a command.
 type Account struct {
 	Identity string // 1 to 64 bytes
 	Holds    uint32 // the identity's holds plus tickets, because a ticket becomes a hold without another request
@@ -71,55 +71,74 @@ func (st *state) accountOf(c *Command) *account {
 	return st.accounts.account(c.Account.Identity)
 }
 
-// checkHoldQuota returns an error if another hold would exceed a quota of the command.
-func (st *state) checkHoldQuota(c *Command, newName bool) error {
+// checkHoldQuota returns an error if holds on the given number of names, of which newNames are not in use,
+// would exceed a quota of the command.
+func (st *state) checkHoldQuota(c *Command, names, newNames int) error {
 	a := c.Account
 	if a == nil {
 		return nil
 	}
-	if err := st.checkIdentityQuota(a); err != nil {
+	if err := st.checkIdentityQuota(a, names); err != nil {
 		return err
 	}
+	return st.checkClusterQuota(a, names, newNames)
+}
+
+// checkTicketQuota is like checkHoldQuota for a ticket.
+func (st *state) checkTicketQuota(c *Command, names, newNames int) error {
+	a := c.Account
+	if a == nil {
+		return nil
+	}
+	if exceeds(st.usage(a.Identity).Tickets, names, a.Tickets) {
+		return &sema.LimitError{Of: "waiters for identity " + a.Identity, Most: uint64(a.Tickets)}
+	}
+	if err := st.checkClusterQuota(a, unbackedHolds(c.Terms), newNames); err != nil {
+		return err
+	}
+	return st.checkIdentityQuota(a, names)
+}
+
+func (st *state) checkIdentityQuota(a *Account, names int) error {
+	if own := st.usage(a.Identity); exceeds(own.Holds+own.Tickets, names, a.Holds) {
+		return &sema.LimitError{Of: "locks and waiters for identity " + a.Identity, Most: uint64(a.Holds)}
+	}
+	return nil
+}
+
+func (st *state) checkClusterQuota(a *Account, holds, newNames int) error {
 	switch {
-	case st.atHoldLimit(a):
+	case exceeds(st.allHolds(), holds, a.AllHolds):
 		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
-	case newName && a.AllNames != 0 && st.semaphores.len() >= int(a.AllNames):
+	case exceeds(st.semaphores.used, newNames, a.AllNames):
 		return &sema.LimitError{Of: "locked names in the cluster", Most: uint64(a.AllNames)}
 	}
 	return nil
 }
 
-// atHoldLimit reports whether the cluster-wide quota of holds is reached.
-func (st *state) atHoldLimit(a *Account) bool {
-	return a.AllHolds != 0 && uint64(st.allHolds()) >= uint64(a.AllHolds)
+// exceeds reports whether adding to a usage violates a quota, which is 0 if there is none.
+func exceeds(used, added int, quota uint32) bool {
+	return added > 0 && quota != 0 && int64(used)+int64(added) > int64(quota)
 }
 
-// allHolds returns the number of holds plus the waiters that can be granted without a hold ending for
+// allHolds returns the number of holds plus those that waiters can be granted without a hold ending for
 // each. For example, one writer's release can admit ten thousand readers.
-func (st *state) allHolds() int { return st.held + st.tickets.nonExclusive }
+func (st *state) allHolds() int { return st.held + st.tickets.unbacked }
 
-// checkTicketQuota returns an error if another ticket would exceed a quota of the command. A ticket for
-// an exclusive lock does not count toward the cluster-wide quotas, because it is granted only when
-// another hold ends.
-func (st *state) checkTicketQuota(c *Command) error {
-	a := c.Account
-	if a == nil {
-		return nil
+// unbackedHolds returns what a waiter with these options adds to allHolds. A waiter for one exclusive lock
+// adds nothing, because it is granted only when another hold ends.
+func unbackedHolds(t *sema.Terms) int {
+	if t == nil || t.Exclusive() && !isMulti(t) {
+		return 0
 	}
-	if own := st.accounts[a.Identity]; own != nil && a.Tickets != 0 && own.tickets >= int(a.Tickets) {
-		return &sema.LimitError{Of: "waiters for identity " + a.Identity, Most: uint64(a.Tickets)}
-	}
-	if c.Terms != nil && !c.Terms.Exclusive() && st.atHoldLimit(a) {
-		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
-	}
-	return st.checkIdentityQuota(a)
+	return 1 + t.Also.Len()
 }
 
-func (st *state) checkIdentityQuota(a *Account) error {
-	if own := st.accounts[a.Identity]; own != nil && a.Holds != 0 && own.holds+own.tickets >= int(a.Holds) {
-		return &sema.LimitError{Of: "locks and waiters for identity " + a.Identity, Most: uint64(a.Holds)}
+func (st *state) usage(identity string) Usage {
+	if a := st.accounts[identity]; a != nil {
+		return Usage{a.holds, a.tickets}
 	}
-	return nil
+	return Usage{}
 }
 
 // Usage holds the counts that quotas apply to.
@@ -129,10 +148,7 @@ type Usage struct{ Holds, Tickets int }
 func (m *Machine) Usage(identity string) Usage {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if a := m.state.accounts[identity]; a != nil {
-		return Usage{a.holds, a.tickets}
-	}
-	return Usage{}
+	return m.state.usage(identity)
 }
 
 // AllHolds returns the count in the local state that [Account.AllHolds] limits: all holds, plus the

@@ -10,8 +10,15 @@ import (
 
 // apply executes one command at the current cluster time.
 func (st *state) apply(c *Command) (r Result) {
+	st.allowance = changesPerName
 	if st.finished > 0 {
 		st.removeElapsed(c.Name)
+		if c.Kind == Acquire && c.Terms != nil {
+			for p := range c.Terms.Also.All() {
+				st.removeElapsed(p.Name)
+			}
+		}
+		st.settle()
 	}
 	switch c.Kind {
 	case Acquire:
@@ -28,8 +35,13 @@ func (st *state) apply(c *Command) (r Result) {
 		r = st.query(c)
 	case Cancel:
 		r = st.cancel(c)
+	case Revoke:
+		r = st.revoke(c)
 	default:
 		panic("fsm: command of kind " + strconv.Itoa(int(c.Kind)) + " got past the decoder")
+	}
+	if st.movable.Len() > 0 {
+		st.settle()
 	}
 	if st.extra != nil {
 		r.More, st.extra = NewEffects(st.extra...), nil
@@ -42,6 +54,11 @@ func (st *state) apply(c *Command) (r Result) {
 func (st *state) acquire(c *Command) Result {
 	if err := sema.Validate(c.Name, c.Owner, c.Timeout); err != nil {
 		return Result{Err: err}
+	}
+	if isMulti(c.Terms) {
+		if err := c.Terms.ValidateFor(c.Name); err != nil {
+			return Result{Err: err}
+		}
 	}
 	if c.Attempt.Client.IsZero() || retryIsNew(c) {
 		r, _ := st.decide(c)
@@ -93,21 +110,24 @@ func checkAttempt(c *client, a sema.Attempt) error {
 // decide computes the result of an acquire that has no recorded outcome. If the acquire reclaims an
 // expired hold, decide also returns that hold.
 func (st *state) decide(c *Command) (Result, *hold) {
+	if isMulti(c.Terms) {
+		return st.decideMulti(c)
+	}
 	s, held := st.semaphores.get(c.Name)
-	if held && s.group != nil {
-		return st.decideGroup(c, s)
+	if held && s.exclusive.token == 0 {
+		return st.decideShared(c, s)
 	}
 	if c.Token != 0 && !c.Wait {
 		return st.decideExpired(c, s)
 	}
 	if !held {
-		if err := st.checkHoldQuota(c, true); err != nil {
+		if err := st.checkHoldQuota(c, 1, 1); err != nil {
 			return Result{Err: err}, nil
 		}
 		return st.grantTo(c, st.semaphores.getOrCreate(c.Name, &st.cow)), nil
 	}
-	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) { // the hold outlived its client's record
-		return st.claimOnRetry(s, h), nil
+	if r, found := st.findGrant(c, s); found {
+		return r, nil
 	}
 	if c.Wait {
 		return st.wait(s, c), nil
@@ -117,39 +137,53 @@ func (st *state) decide(c *Command) (Result, *hold) {
 
 // wait appends a ticket for the acquire to the semaphore's queue.
 func (st *state) wait(s *semaphore, c *Command) Result {
-	switch {
-	case c.Attempt.Client.IsZero(): // a retry could not find its ticket
-		return Result{Err: &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, to wait in a queue"}}
-	case s.queue.len() >= MaxWaiting:
-		return Result{Err: sema.ErrOverloaded}
-	}
-	if err := st.checkTicketQuota(c); err != nil {
+	if err := st.checkWait(c, s.queue.len(), 1, 0); err != nil {
 		return Result{Err: err}
 	}
-	st.tickets.last++
-	t := &ticket{number: st.tickets.last, name: s.name, owner: c.Owner, timeout: c.Timeout,
-		since: st.wall(st.clock), attempt: idOf(c.Attempt), account: st.accountOf(c), terms: canonicalTerms(c.Terms)}
+	t := st.newTicket(c)
+	t.options = optionsOf(c.Terms)
 	st.enqueue(s, t)
 	return st.ticketResult(c, t)
 }
 
-// ticketResult returns the result of an acquire that is waiting with ticket t.
-func (st *state) ticketResult(c *Command, t *ticket) Result {
-	s, err := st.semaphoreOf(c, t)
-	if err != nil {
-		return Result{Err: err}
+// checkWait returns an error if an acquire may not join a queue of the given length. newNames is the number
+// of its names that are not in use.
+func (st *state) checkWait(c *Command, waiting, names, newNames int) error {
+	switch {
+	case c.Attempt.Client.IsZero(): // a retry could not find its ticket
+		return &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, to wait in a queue"}
+	case waiting >= MaxWaiting:
+		return sema.ErrOverloaded
 	}
-	h := s.first()
-	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h), Deadline: h.deadline, Ticket: t.number}
+	return st.checkTicketQuota(c, names, newNames)
 }
 
-// semaphoreOf returns the semaphore that t waits for, or an error if the command names a different one.
-func (st *state) semaphoreOf(c *Command, t *ticket) (*semaphore, error) {
-	if t.name != c.Name {
-		return nil, &sema.InvalidError{Field: "name", Value: c.Name, Limit: "the name that this attempt is waiting for"}
+// ticketResult returns the result of an acquire that is waiting with ticket t.
+func (st *state) ticketResult(c *Command, t *ticket) Result {
+	if err := t.checkName(c); err != nil {
+		return Result{Err: err}
 	}
 	s, _ := st.semaphores.get(t.name)
-	return s, nil
+	r := st.blockerResult(s)
+	r.Ticket = t.number
+	return r
+}
+
+// blockerResult returns a result that describes the oldest hold or reservation of s.
+func (st *state) blockerResult(s *semaphore) Result {
+	r := Result{Info: st.blockerInfo(s)}
+	if s.held() {
+		r.Deadline = s.first().deadline
+	}
+	return r
+}
+
+// checkName returns an error if the command has a different name than the ticket's acquire.
+func (t *ticket) checkName(c *Command) error {
+	if name, _ := t.request(); name != c.Name {
+		return &sema.InvalidError{Field: "name", Value: c.Name, Limit: "the name that this attempt is waiting for"}
+	}
+	return nil
 }
 
 // holdResult returns the result that the holder of h receives.
@@ -159,21 +193,33 @@ func (st *state) holdResult(s *semaphore, h *hold) Result {
 
 // grantTo grants the lock to an acquire for which there are enough free permits.
 func (st *state) grantTo(c *Command, s *semaphore) Result {
-	h, m := st.grant(s, c.Owner, c.Timeout, idOf(c.Attempt), st.accountOf(c), canonicalTerms(c.Terms))
+	h, m := st.addHold(s, st.newHold(c.Owner, c.Timeout, idOf(c.Attempt), st.accountOf(c), c.Terms), canonicalTerms(c.Terms))
 	return Result{Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, New: true}
 }
 
 // claimOnRetry returns the result of a retry whose attempt already has the hold h, and marks h as
 // claimed.
 func (st *state) claimOnRetry(s *semaphore, h *hold) Result {
-	if !h.claimed {
-		h = st.change(s, h, func(h *hold) { h.claimed = true })
+	if !h.state.has(claimedFlag) {
+		h = st.change(s, h, func(h *hold) { h.state |= claimedFlag })
 	}
 	return st.holdResult(s, h)
 }
 
-// change applies a modification to h and returns the updated hold, which may be a copy.
+// change applies a modification to h and, if it is part of a multi-lock, to the holds of the other names.
+// It returns the updated hold, which may be a copy.
 func (st *state) change(s *semaphore, h *hold, change func(*hold)) *hold {
+	if h.state.has(multiFlag) && !failpoint.On(failpoint.RenewsOneName) {
+		for other := range st.partsOf(s, h) {
+			if other != s {
+				st.changeOne(other, other.find(h.token), change)
+			}
+		}
+	}
+	return st.changeOne(s, h, change)
+}
+
+func (st *state) changeOne(s *semaphore, h *hold, change func(*hold)) *hold {
 	st.cow.saveSemaphore(s)
 	if s.group != nil {
 		return &s.group.change(h.token, func(m *member) { change(&m.hold) }).hold
@@ -209,15 +255,20 @@ func (st *state) replayOutcome(c *Command, o outcome) Result {
 			}
 		}
 		return Result{Err: sema.ErrAttemptFinished} // the hold was granted and has ended since
+	case isMulti(c.Terms): // a reclaimed hold may have had any of the names, so it is not described again
+		if v := st.lookMulti(newMultiLock(c.Name, c.Terms), st.clock); v.Held && o.status == sema.OwnedBySomeoneElse {
+			return Result{Info: v.Info}
+		}
 	case o.status == sema.ForcedReleased:
 		return Result{Info: st.describe(sema.ForcedReleased, c.Name, o.ended)}
 	case o.status == sema.OwnedBySomeoneElse && held && (s.queue.len() > 0 || !s.fits(c.Terms)):
-		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}
+		return Result{Info: st.blockerInfo(s)}
 	}
 	return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}
 }
 
-// touch renews a hold for a full TTL, even if it has expired. It never moves the deadline back.
+// touch renews a hold for a full TTL, even if it has expired. It never moves the deadline back. After the
+// cutoff it fails, because every client counts a success as a full TTL.
 func (st *state) touch(c *Command) Result {
 	st.updateClient(c)
 	s, held := st.semaphores.get(c.Name)
@@ -228,10 +279,16 @@ func (st *state) touch(c *Command) Result {
 	if h == nil || m != nil && m.finished {
 		return Result{Err: sema.ErrNotHeld}
 	}
+	if h.state.isCutOff(st.clock) && !failpoint.On(failpoint.RenewsPastCutoff) {
+		if failpoint.On(failpoint.PartialRenewal) {
+			return st.holdResult(s, h)
+		}
+		return Result{Err: &sema.CutoffError{Reason: h.state.reason()}}
+	}
 	return st.holdResult(s, st.change(s, h, func(h *hold) {
 		h.deadline = max(h.deadline, st.deadline(h.timeout))
 		h.updated = st.wall(st.clock)
-		h.claimed = true
+		h.state |= claimedFlag
 	}))
 }
 
@@ -242,7 +299,7 @@ func (st *state) release(c *Command) Result {
 	}
 	st.updateClient(c)
 	s, held := st.semaphores.get(c.Name)
-	if !held {
+	if !held || !s.held() {
 		return Result{}
 	}
 	token := c.Token
@@ -273,7 +330,7 @@ func (st *state) releaseAttempt(c *Command) Result {
 	by := c.Attempt
 	t := st.tickets.byAttempt[idOf(by)]
 	if t != nil {
-		if _, err := st.semaphoreOf(c, t); err != nil {
+		if err := t.checkName(c); err != nil {
 			return Result{Err: err}
 		}
 		by.LowestOpen = max(by.LowestOpen, t.attempt.lowestOpen()) // unset if the leader sent the release
@@ -290,7 +347,7 @@ func (st *state) releaseAttempt(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	switch {
 	case t != nil:
-		return st.removeWaiter(s, t)
+		return st.removeWaiter(t)
 	case held:
 		if h := st.findAttempt(s, c.Attempt); h != nil && !s.isFinished(h) {
 			_, r := st.end(s, h.token)
@@ -301,9 +358,14 @@ func (st *state) releaseAttempt(c *Command) Result {
 }
 
 // removeWaiter removes a ticket from its queue, and grants to any waiters that it was blocking.
-func (st *state) removeWaiter(s *semaphore, t *ticket) (r Result) {
+func (st *state) removeWaiter(t *ticket) (r Result) {
+	if t.multi() != nil {
+		st.removeMultiWaiter(t)
+		return r
+	}
+	s, _ := st.semaphores.get(t.name)
 	st.dequeue(s, t)
-	if s.group != nil {
+	if s.exclusive.token == 0 {
 		st.cow.saveSemaphore(s)
 		st.grantWaiters(s, &r)
 	}
@@ -320,15 +382,15 @@ func (st *state) cancel(c *Command) Result {
 		return Result{}
 	}
 	if t := st.tickets.byAttempt[idOf(c.Attempt)]; t != nil {
-		if t.name != c.Name {
+		if t.checkName(c) != nil {
 			return Result{}
 		}
-		r := st.removeWaiter(s, t)
+		r := st.removeWaiter(t)
 		r.Ticket = t.number
 		return r
 	}
 	h := st.findAttempt(s, c.Attempt)
-	if h == nil || c.Token == 0 || h.token != c.Token || h.claimed || s.isFinished(h) {
+	if h == nil || c.Token == 0 || h.token != c.Token || h.state.has(claimedFlag) || s.isFinished(h) {
 		return Result{}
 	}
 	_, r := st.end(s, h.token)
@@ -356,11 +418,13 @@ func (st *state) expire(c *Command) Result {
 
 // expireForQueue reclaims the expired holds that block the first waiter. It selects them itself,
 // because the state may have changed since the leader proposed the command.
-func (st *state) expireForQueue(s *semaphore) Result {
-	if s.queue.len() == 0 || st.budget == 0 {
-		return Result{}
+func (st *state) expireForQueue(s *semaphore) (r Result) {
+	if s.queue.len() == 0 || st.budget <= 0 {
+		return r
 	}
-	_, r, _ := st.evictBlockers(s, termsOf(s.queue.first.terms))
+	if blockers := s.expiredBlockers(s.queue.first.terms(), st.clock, st.budget); len(blockers) > 0 {
+		_, r = st.evict(blockers)
+	}
 	return r
 }
 
@@ -387,17 +451,17 @@ func (st *state) forceEnd(s *semaphore, token uint64) (hold, Result) {
 	return h, r
 }
 
-// query returns the hold with the command's token or, if there is no such hold, the oldest one.
+// query returns the hold with the command's token or, if there is no such hold, the oldest hold or
+// reservation.
 func (st *state) query(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	if !held {
 		return Result{Err: sema.ErrNotFound}
 	}
-	h := s.find(c.Token)
-	if h == nil {
-		h = s.first()
+	if h := s.find(c.Token); h != nil {
+		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h), Deadline: h.deadline}
 	}
-	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h), Deadline: h.deadline}
+	return st.blockerResult(s)
 }
 
 // updateClient marks the command's client as active and discards the outcomes that it has acknowledged.

@@ -117,16 +117,16 @@ func (m *Machine) Succeed(s Succession) error {
 	if s.DropHolds {
 		st, fresh := m.state, newState()
 		st.semaphores, st.accounts, st.attempts, st.held, st.size = fresh.semaphores, fresh.accounts, fresh.attempts, 0, 0
-		st.finished, st.unserved = 0, nil
+		st.multiLocks, st.finished, st.reserved, st.unserved = fresh.multiLocks, 0, 0, nil
 		fresh.tickets.last = st.tickets.last
 		st.tickets = fresh.tickets
-		m.unserved.Store(false)
 	}
-	m.bytes.Store(m.state.bytes())
+	m.publish()
 	return nil
 }
 
-// Drop removes the holds and queues of names that start with any of the prefixes. Like
+// Drop removes the holds and queues of names that start with any of the prefixes. A multi-lock that has
+// such a name is removed as a whole. Like
 // [Machine.Succeed], it must be called only on a machine that is not part of a cluster.
 func (m *Machine) Drop(prefixes ...string) {
 	m.mu.Lock()
@@ -134,19 +134,26 @@ func (m *Machine) Drop(prefixes ...string) {
 	for _, prefix := range prefixes {
 		m.state.dropPrefix(prefix)
 	}
-	m.unserved.Store(m.state.endEntry())
-	m.bytes.Store(m.state.bytes())
+	m.state.deferUnsettled() // the first entry of the new cluster serves the remaining names
+	m.publish()
 }
 
 // dropPrefix removes the holds and queues of all names that start with prefix.
 func (st *state) dropPrefix(prefix string) {
+	matches := func(p sema.Part) bool { return strings.HasPrefix(p.Name, prefix) }
+	st.tickets.byNumber.Copy().Scan(func(e entry[uint64, *ticket]) bool {
+		if ml := e.value.multi(); ml != nil && slices.ContainsFunc(ml.parts, matches) {
+			st.removeMultiWaiter(e.value)
+		}
+		return true
+	})
 	var drop []*semaphore
 	st.semaphores.ascend(prefix, func(name string, s *semaphore) bool {
-		matches := strings.HasPrefix(name, prefix)
-		if matches {
-			drop = append(drop, s)
+		if !strings.HasPrefix(name, prefix) {
+			return false
 		}
-		return matches
+		drop = append(drop, s)
+		return true
 	})
 	for _, s := range drop {
 		for s.queue.len() > 0 {
@@ -154,6 +161,9 @@ func (st *state) dropPrefix(prefix string) {
 		}
 		for s.held() {
 			st.end(s, s.first().token)
+		}
+		if s.used { // it had only waiters
+			st.reconsider(s)
 		}
 	}
 }
@@ -183,7 +193,12 @@ func (m *Machine) Examine() error {
 func (st *state) validateHolds() (err error) {
 	tokens := make([]uint64, 0, st.held)
 	st.semaphores.ascend("", func(_ string, s *semaphore) bool {
-		s.each(0, func(h *hold, _ *member) bool { tokens = append(tokens, h.token); return true })
+		s.each(0, func(h *hold, _ *member) bool {
+			if ml := st.multiOf(h); ml == nil || ml.parts[0].Name == s.name {
+				tokens = append(tokens, h.token)
+			}
+			return true
+		})
 		err = st.validateTimes(s)
 		return err == nil
 	})
@@ -205,7 +220,7 @@ func (st *state) validateTimes(s *semaphore) (err error) {
 		switch latest := st.clock.Add(sema.MaxTimeout); {
 		case sema.ValidateTimeout(h.timeout) != nil:
 			err = malformed("the hold on %q: %w", s.name, sema.ValidateTimeout(h.timeout))
-		case h.deadline > latest || m != nil && m.until > latest:
+		case h.deadline > latest || h.state.cutoff() > latest || m != nil && m.until > latest:
 			err = malformed("the hold on %q ends at %d, too far after cluster time %d", s.name, h.deadline, st.clock)
 		}
 		return err == nil

@@ -260,7 +260,17 @@ func appendTerms(b []byte, t *sema.Terms) []byte {
 	b = protoenc.Uint(b, 1, uint64(c.Permits))
 	b = protoenc.Uint(b, 2, uint64(c.Weight))
 	b = protoenc.Bool(b, 3, c.Shared)
-	return protoenc.Uint(b, 4, uint64(c.AtLeast))
+	b = protoenc.Uint(b, 4, uint64(c.AtLeast))
+	b = protoenc.Uint(b, 5, uint64(c.AtMost))
+	for p := range c.Also.All() {
+		b = appendMessage(b, 6, func(b []byte) []byte {
+			b = protoenc.String(b, 1, p.Name)
+			b = protoenc.Uint(b, 2, uint64(p.Permits))
+			b = protoenc.Uint(b, 3, uint64(p.Weight))
+			return protoenc.Bool(b, 4, p.Shared)
+		})
+	}
+	return b
 }
 
 // terms reads a Terms message, which must be canonical.
@@ -274,6 +284,8 @@ func (f *fieldReader) terms(p **sema.Terms) {
 }
 
 func decodeTerms(body []byte, t *sema.Terms) error {
+	var buf [sema.MaxParts - 1]sema.Part
+	also := buf[:0]
 	f := fieldReader{rest: body}
 	for f.next() {
 		var n uint32
@@ -288,6 +300,15 @@ func decodeTerms(body []byte, t *sema.Terms) error {
 			f.bool(&t.Shared)
 		case 4:
 			f.int((*int64)(&t.AtLeast))
+		case 5:
+			f.int((*int64)(&t.AtMost))
+		case 6:
+			if len(also) == cap(also) {
+				f.fail("more than %d names in a request", sema.MaxParts)
+				break
+			}
+			also = append(also, sema.Part{})
+			f.message(func(body []byte) error { return decodePart(body, &also[len(also)-1]) })
 		default:
 			f.unknown("terms")
 		}
@@ -295,6 +316,7 @@ func decodeTerms(body []byte, t *sema.Terms) error {
 	if f.err != nil {
 		return f.err
 	}
+	t.Also = sema.NewParts(also...)
 	if err := t.Validate(); err != nil {
 		return malformed("terms: %w", err)
 	}
@@ -302,4 +324,29 @@ func decodeTerms(body []byte, t *sema.Terms) error {
 		return malformed("terms %+v are not canonical: a value of 1 must be omitted", *t)
 	}
 	return nil
+}
+
+func decodePart(body []byte, p *sema.Part) error {
+	f := fieldReader{rest: body}
+	for f.next() {
+		var n uint32
+		switch f.num {
+		case 1:
+			f.text(&p.Name, sema.MaxNameBytes)
+		case 2:
+			f.uint32(&n)
+			p.Permits = int(n)
+		case 3:
+			f.uint32(&n)
+			p.Weight = int(n)
+		case 4:
+			f.bool(&p.Shared)
+		default:
+			f.unknown("part")
+		}
+		if n == 1 {
+			f.fail("part %q is not canonical: a value of 1 must be omitted", p.Name)
+		}
+	}
+	return f.err
 }

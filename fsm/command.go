@@ -9,7 +9,7 @@ import (
 // Limits of a log entry.
 const (
 	MaxCommands   = 1024    // commands per batch
-	MaxBatchBytes = 1 << 20 // encoded size of a batch; enough for MaxCommands of the largest commands
+	MaxBatchBytes = 1 << 20 // encoded size of a batch; enough for MaxCommands of the largest commands with one name
 )
 
 // MaxWaiting is the maximum length of a semaphore's queue. Replicas must agree on it, so changing
@@ -58,16 +58,17 @@ const (
 	ForceRelease Kind = 5 // release the hold with this token, regardless of its holder
 	Query        Kind = 6 // return the holder
 	Cancel       Kind = 7 // undo this attempt's ticket, or its hold with this token if the client was never notified
+	Revoke       Kind = 8 // reject renewals of the hold with this token after a grace period
 )
 
-func (k Kind) known() bool { return k >= Acquire && k <= Cancel }
+func (k Kind) known() bool { return k >= Acquire && k <= Revoke }
 
 // Command is one operation on the state. Its Kind determines which fields are used.
 type Command struct {
 	Kind    Kind
 	Name    string
 	Owner   string        // Acquire
-	Timeout time.Duration // Acquire: the TTL
+	Timeout time.Duration // Acquire: the TTL; Revoke: the grace period
 	// Token identifies a hold. In an Acquire, Token and Deadline identify the expired hold that the
 	// leader saw, and are zero if there is none.
 	Token    uint64
@@ -89,7 +90,8 @@ type Command struct {
 
 // Result is the result of one command.
 type Result struct {
-	// Info is the response to Acquire, Touch and Query. For ForceRelease and Expire it describes
+	// Info is the response to Acquire, Touch, Query and Revoke. If a multi-lock is not granted, it
+	// describes the name that blocks it. For ForceRelease and Expire it describes
 	// the hold that ended. Release sets Ended instead.
 	Info sema.Info
 	// Err is nil or one of the errors of package sema.
@@ -106,13 +108,16 @@ type Result struct {
 	New bool
 	// Granted is the hold that this command granted to the first waiter, or nil.
 	Granted *Grant
-	// More lists additional effects if the command ended or granted several holds. Deferred work
+	// More lists additional effects if the command ended or granted several holds, or moved the queue of a
+	// multi-lock. Deferred work
 	// that an entry performs before its first command (see [Machine.Unserved]) is reported with
 	// that command.
 	More *Effects
 	// Finished is true if the hold was released before its minimum hold time elapsed. The hold
 	// lasts until Deadline or, if Ended is set, has just ended.
 	Finished bool
+	// Stopped is not 0 if the ended hold had been revoked or had reached its maximum hold time.
+	Stopped sema.CutoffReason
 	// Ticket is the number of the ticket that a waiting Acquire has or that a Cancel removed, or
 	// zero. For a waiting Acquire, Info describes the hold that blocks it.
 	Ticket uint64
@@ -138,13 +143,18 @@ func (e *Effects) All() []Effect {
 	return e.list
 }
 
-// Effect is a hold that ended, the resulting grant, or both.
+// Effect is a hold that ended, the resulting grant, or both. It can also be a name that has
+// waiters.
 type Effect struct {
 	Ended uint64        // as in [Result]
 	Held  time.Duration // as in [Result]
 	// Finished is true if the hold had already been released.
 	Finished bool
+	Stopped  sema.CutoffReason // as in [Result]
 	Granted  *Grant
+	// Blocked, if its Name is set, is a name that has waiters because a multi-lock joined its queue or was
+	// granted it. Unless Beside is set, it describes the only holder.
+	Blocked Deadline
 }
 
 // Grant describes a hold that was granted to a waiter.

@@ -51,6 +51,16 @@
 // A queue holds at most [MaxWaiting] tickets. Further waiters are rejected, and no outcome is
 // recorded for their attempts.
 //
+// # Multi-locks and cutoffs
+//
+// An acquire with Terms.Also is granted all of its names or none. Each name then has a hold with the
+// same token, and a command on any of them applies to all. While it waits, it reserves its names in
+// order and is in one queue at a time, where it is sorted by ticket number. A name can therefore have
+// reservations and waiters but no holder. The rules are in reservation.go.
+//
+// A maximum hold time or a [Revoke] sets the hold's cutoff, from which renewals fail. Neither changes
+// its deadline.
+//
 // # Errors
 //
 // A command that fails (not held, not found, invalid) produces an ordinary result. An undecodable

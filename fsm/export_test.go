@@ -57,10 +57,10 @@ func (m *Machine) Recount() uint64 {
 		})
 		for t := s.queue.head(); t != nil; t = t.next {
 			n += ticketBytes + textBytes(t.owner)
-			if t.terms != nil {
+			if terms := t.terms(); terms != nil {
 				n += termsBytes
-				if !t.terms.Shared {
-					n += 2 * uint64(max(1, t.terms.Weight))
+				if !terms.Shared {
+					n += 2 * uint64(max(1, terms.Weight))
 				}
 			}
 			on(t.account)

@@ -144,6 +144,13 @@ func (f *fieldReader) bool(p *bool) {
 	*p = f.bits == 1
 }
 
+func (f *fieldReader) flag(p *holdState, flag holdState) {
+	var set bool
+	if f.bool(&set); set {
+		*p |= flag
+	}
+}
+
 func (f *fieldReader) time(p *Time) {
 	f.once(protowire.VarintType)
 	if *p = Time(f.bits); *p < 0 {

@@ -15,7 +15,7 @@ import (
 )
 
 // A group holds the holders of a semaphore that were granted with lock options: concurrent holders, or
-// holders with a minimum hold time. It is never empty. With n holders, operations take O(log n) unless
+// holders with a minimum or maximum hold time. It is never empty. With n holders, operations take O(log n) unless
 // documented otherwise.
 type group struct {
 	load
@@ -59,10 +59,9 @@ func joinNumbers[T uint16 | uint64](numbers []T) string {
 }
 
 func newGroup() *group {
-	byToken := func(a, b entry[uint64, *member]) bool { return a.key < b.key }
 	return &group{
-		active:     newTree(byToken),
-		finished:   newTree(byToken),
+		active:     newNumberTree[*member](),
+		finished:   newNumberTree[*member](),
 		byDeadline: btree.NewBTreeGOptions(deadlineLess, btree.Options{NoLocks: true}),
 	}
 }
@@ -115,7 +114,7 @@ func (g *group) ascend(after uint64, visit func(*member) bool) {
 
 // add inserts a member whose slots and fence are already assigned.
 func (g *group) add(m *member) {
-	g.load.add(m.terms)
+	g.load.add(demandOf(&m.terms))
 	g.slots.set(m.slots)
 	g.fences.add(m)
 	g.byDeadline.Set(m)
@@ -134,15 +133,15 @@ func (g *group) remove(token uint64) *member {
 		e, _ = g.finished.Delete(key)
 	}
 	m := e.value
-	g.load.remove(m.terms)
+	g.load.remove(demandOf(&m.terms))
 	g.slots.clear(m.slots)
 	g.fences.remove(m)
 	g.byDeadline.Delete(m)
 	return m
 }
 
-// change replaces a member with a modified copy. The function may change only its times and its claimed
-// and finished flags.
+// change replaces a member with a modified copy. The function may change only its times, its state
+// and its finished flag.
 func (g *group) change(token uint64, change func(*member)) *member {
 	old := g.find(token)
 	m := *old
@@ -181,23 +180,23 @@ func (g *group) loadAt(now Time) (rest load, known bool) {
 		if n++; n > MaxEffects {
 			return load{}, false
 		}
-		rest.remove(m.terms)
+		rest.remove(demandOf(&m.terms))
 	}
 	return rest, true
 }
 
-// blockers returns the expired holds to reclaim so that a request with options t can be granted. It
+// blockers returns the expired holds to reclaim so that a request with demand t can be granted. It
 // selects them in order of deadline and stops as soon as the request fits, or at limit, in which case
 // more may be needed. It returns nil if the request already fits, or would not fit even without all
 // expired holds. Finished members whose minimum hold time has elapsed are treated as gone.
-func (g *group) blockers(t sema.Terms, now Time, limit int) (out []*member) {
+func (g *group) blockers(t demand, now Time, limit int) (out []*member) {
 	rest, known := g.loadAt(now)
 	if !known || rest.fits(t) || !g.fitsWithoutExpired(t, now) {
 		return nil
 	}
 	rest = rest.clone()
 	for m := range g.expiredMembers(false, now) {
-		rest.remove(m.terms)
+		rest.remove(demandOf(&m.terms))
 		if out = append(out, m); len(out) == limit || rest.fits(t) {
 			break
 		}
@@ -215,25 +214,26 @@ func (g *group) expiredMembers(finished bool, now Time) func(func(*member) bool)
 	}
 }
 
-// fitsWithoutExpired reports whether a request with options t would fit if all expired members were
+// fitsWithoutExpired reports whether a request with demand t would fit if all expired members were
 // removed. It adds up the unexpired members until they exceed the permit limit, so any such limit also
 // bounds the work.
-func (g *group) fitsWithoutExpired(t sema.Terms, now Time) bool {
-	weight, permits := int64(weightOf(t)), permitsOf(t)
+func (g *group) fitsWithoutExpired(t demand, now Time) bool {
+	weight, permits := t.weight, t.limit
 	for _, finished := range []bool{false, true} {
 		last := &member{hold: hold{deadline: math.MaxInt64, token: math.MaxUint64}, finished: finished}
 		g.byDeadline.Descend(last, func(m *member) bool {
 			if m.finished != finished || m.expired(now) {
 				return false
 			}
-			weight, permits = weight+int64(weightOf(m.terms)), min(permits, permitsOf(m.terms))
+			d := demandOf(&m.terms)
+			weight, permits = weight+d.weight, min(permits, d.limit)
 			return weight <= permits
 		})
 	}
 	return weight <= permits
 }
 
-// load tracks the permits that a group's members take and the permit limits that they impose.
+// load tracks the permits that holders or reservations take, and the permit limits that they impose.
 type load struct {
 	weight  int64        // not an int, so that 32-bit replicas reach the same results
 	permits []limitCount // ascending; shared holders have no limit and are omitted
@@ -263,26 +263,38 @@ func canonicalTerms(t *sema.Terms) *sema.Terms {
 	return t.Pointer()
 }
 
-func permitsOf(t sema.Terms) int64 {
-	if t.Shared {
-		return noLimit
-	}
-	return int64(max(1, t.Permits))
-}
-
 func weightOf(t sema.Terms) int { return max(1, t.Weight) }
+
+// demand is the number of permits that a request takes, and the permit limit that it imposes.
+type demand struct{ weight, limit int64 }
+
+// demandOf returns the demand of an acquire with options t, which may be nil.
+func demandOf(t *sema.Terms) demand {
+	switch {
+	case t == nil:
+		return demand{1, 1}
+	case t.Shared:
+		return demand{int64(weightOf(*t)), noLimit}
+	}
+	return demand{int64(weightOf(*t)), int64(max(1, t.Permits))}
+}
 
 func (l *load) clone() load { return load{l.weight, slices.Clone(l.permits)} }
 
-func (l *load) fits(t sema.Terms) bool {
-	limit := permitsOf(t)
-	if len(l.permits) > 0 {
-		limit = min(limit, l.permits[0].permits)
+// limit returns the smallest permit limit, or noLimit.
+func (l *load) limit() int64 {
+	if len(l.permits) == 0 {
+		return noLimit
 	}
+	return l.permits[0].permits
+}
+
+func (l *load) fits(d demand) bool {
+	limit := min(d.limit, l.limit())
 	if failpoint.On(failpoint.ExtraPermit) && limit != noLimit {
 		limit++
 	}
-	return l.weight+int64(weightOf(t)) <= limit
+	return l.weight+d.weight <= limit
 }
 
 // usage returns the arguments for [sema.Info.SetPermitUsage].
@@ -293,30 +305,28 @@ func (l *load) usage() (inUse, limit int) {
 	return int(min(l.weight, math.MaxInt32)), limit
 }
 
-func (l *load) find(t sema.Terms) (i int, found bool) {
-	return slices.BinarySearchFunc(l.permits, permitsOf(t), func(a limitCount, permits int64) int {
-		return cmp.Compare(a.permits, permits)
-	})
+func (l *load) find(limit int64) (i int, found bool) {
+	return slices.BinarySearchFunc(l.permits, limit, func(a limitCount, limit int64) int { return cmp.Compare(a.permits, limit) })
 }
 
-func (l *load) add(t sema.Terms) {
-	l.weight += int64(weightOf(t))
-	if t.Shared {
+func (l *load) add(d demand) {
+	l.weight += d.weight
+	if d.limit == noLimit {
 		return
 	}
-	i, found := l.find(t)
+	i, found := l.find(d.limit)
 	if !found {
-		l.permits = slices.Insert(l.permits, i, limitCount{permits: permitsOf(t)})
+		l.permits = slices.Insert(l.permits, i, limitCount{permits: d.limit})
 	}
 	l.permits[i].holders++
 }
 
-func (l *load) remove(t sema.Terms) {
-	l.weight -= int64(weightOf(t))
-	if t.Shared {
+func (l *load) remove(d demand) {
+	l.weight -= d.weight
+	if d.limit == noLimit {
 		return
 	}
-	i, _ := l.find(t)
+	i, _ := l.find(d.limit)
 	if l.permits[i].holders--; l.permits[i].holders == 0 {
 		l.permits = slices.Delete(l.permits, i, i+1)
 	}

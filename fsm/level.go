@@ -12,13 +12,16 @@ const (
 	LevelAccounts = 2 // Command.Account
 	LevelTerms    = 3 // Command.Terms, and Command.Wait of an Expire
 	LevelFences   = 4 // Command.MinLevel; holders share the newest fence ID instead of the oldest
+	LevelMulti    = 5 // kind Revoke, Terms.AtMost and Terms.Also
 
-	Level = LevelFences // the highest level that this build supports
+	Level = LevelMulti // the highest level that this build supports
 )
 
 // Level returns the feature level that a node must support to apply the command.
 func (c *Command) Level() int {
 	switch {
+	case c.Kind == Revoke, c.Terms != nil && (c.Terms.AtMost != 0 || isMulti(c.Terms)):
+		return max(LevelMulti, int(c.MinLevel))
 	case c.MinLevel != 0:
 		return int(c.MinLevel)
 	case c.Terms != nil, c.Kind == Expire && c.Wait:

@@ -12,13 +12,14 @@ import (
 
 // Machine is the state machine of one node. It implements [raft.FSM].
 type Machine struct {
-	mu          sync.RWMutex // guards state and applied; only Raft's goroutine applies entries
-	state       *state
-	applied     struct{ index, term uint64 } // the last entry applied since New or Restore
-	bytes       atomic.Uint64                // the state's memory after that entry, readable without mu
-	unserved    atomic.Bool                  // see [Machine.Unserved]
-	memoryLimit atomic.Uint64                // see [Machine.SetMemoryLimit]
-	watchRounds uint32                       // the last round number given to a [Watch]; guarded by mu
+	mu            sync.RWMutex // guards state and applied; only Raft's goroutine applies entries
+	state         *state
+	applied       struct{ index, term uint64 } // the last entry applied since New or Restore
+	bytes         atomic.Uint64                // the state's memory after that entry, readable without mu
+	unserved      atomic.Bool                  // see [Machine.Unserved]
+	hasMultiLocks atomic.Bool                  // a multi-lock is held or waiting
+	memoryLimit   atomic.Uint64                // see [Machine.SetMemoryLimit]
+	watchRounds   uint32                       // the last round number given to a [Watch]; guarded by mu
 
 	maxLevel   int       // the highest supported feature level; see [Level]
 	maxEffects int       // MaxEffects, except in tests
@@ -117,13 +118,23 @@ func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) err
 		m.state.level = max(m.state.level, uint64(batch.Commands[i].Level()))
 		results[i] = m.state.apply(&batch.Commands[i])
 	}
-	size := m.state.bytes()
-	m.bytes.Store(size)
-	m.unserved.Store(m.state.endEntry())
-	if err := checkMemory(size, m.memoryLimit.Load()); err != nil {
+	if err := checkMemory(m.publish(), m.memoryLimit.Load()); err != nil {
 		return m.fail(fmt.Errorf("at log entry %d (term %d), which may not be the last: %w", entry.Index, entry.Term, err))
 	}
 	return nil
+}
+
+// publish updates the values that can be read without m.mu, which the caller must hold. It returns the
+// state's memory.
+func (m *Machine) publish() (size uint64) {
+	st := m.state
+	size = st.bytes()
+	m.bytes.Store(size)
+	m.unserved.Store(st.endEntry())
+	if has := st.multiLocks.len()+st.tickets.multi > 0; has != m.hasMultiLocks.Load() {
+		m.hasMultiLocks.Store(has)
+	}
+	return size
 }
 
 // Snapshot captures the state. It blocks Apply for O(1), and the snapshot can be written while
@@ -156,8 +167,7 @@ func (m *Machine) Restore(snapshot io.ReadCloser) error {
 	}
 	m.state = restored
 	m.applied.index, m.applied.term = 0, 0
-	m.bytes.Store(restored.bytes())
-	m.unserved.Store(len(restored.unserved) > 0)
+	m.publish()
 	return nil
 }
 

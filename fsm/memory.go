@@ -47,7 +47,29 @@ func (m *member) size() uint64 {
 // size returns the memory of a ticket, which shares its semaphore's name. A ticket with lock options
 // reserves the memory of its future hold, because many can be granted at once and it is too late to
 // reject them then.
-func (t *ticket) size() uint64 { return ticketBytes + textBytes(t.owner) + TermsBytes(t.terms) }
+func (t *ticket) size() uint64 {
+	_, terms := t.request()
+	size := ticketBytes + textBytes(t.owner) + TermsBytes(terms)
+	if ml := t.multi(); ml != nil {
+		size += 2 * textBytes(ml.parts[0].Name)
+	}
+	return size
+}
+
+// The memory of a multiLock without its parts, and of a part without its name.
+const (
+	multiBytes = 192
+	partBytes  = 48
+)
+
+// size returns the memory that a granted multi-lock uses in addition to its holds.
+func (ml *multiLock) size() uint64 {
+	size := uint64(multiBytes)
+	for _, p := range ml.parts {
+		size += partBytes + textBytes(p.Name)
+	}
+	return size
+}
 
 // termsBytes is the memory to reserve for a hold with lock options, beyond that of an exclusive lock and without its
 // slots. It covers a new group, or a fence of average length: a group has at most maxFenceIDs long fences in use.
@@ -56,13 +78,24 @@ const termsBytes = 900
 // TermsBytes returns the additional memory that an acquire with these lock options may need,
 // compared with an acquire whose options are nil.
 func TermsBytes(t *sema.Terms) uint64 {
-	switch {
-	case t == nil:
+	if t == nil {
 		return 0
-	case t.Shared:
+	}
+	size := modeBytes(*t)
+	if isMulti(t) {
+		size += multiBytes + partBytes
+		for p := range t.Also.All() { // termsBytes also covers a reservation
+			size += holdBytes + sema.MaxOwnerBytes + partBytes + 2*textBytes(p.Name) + modeBytes(p.Terms())
+		}
+	}
+	return size
+}
+
+func modeBytes(t sema.Terms) uint64 {
+	if t.Shared {
 		return termsBytes
 	}
-	return termsBytes + slotBytes*uint64(weightOf(*t))
+	return termsBytes + slotBytes*uint64(weightOf(t))
 }
 
 // textBytes returns the memory of a string, rounded up as Go's allocator does.

@@ -26,6 +26,11 @@ func newTree[K comparable, V any](less func(a, b entry[K, V]) bool) tree[K, V] {
 	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 }
 
+// newNumberTree returns a tree whose keys are tokens or ticket numbers.
+func newNumberTree[V any]() tree[uint64, V] { return newTree(lessNumber[V]) }
+
+func lessNumber[V any](a, b entry[uint64, V]) bool { return a.key < b.key }
+
 func (t orderedMap[K, V]) get(key K) (V, bool) {
 	value, ok := t.byKey[key]
 	return value, ok

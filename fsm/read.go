@@ -26,7 +26,7 @@ func (m *Machine) Look(name string) View { return m.LookAs(name, nil, math.MinIn
 // minimum hold time has elapsed by now. If the holders have lock options, Token and Deadline
 // identify the first expired hold to reclaim, provided that reclaiming expired holds would admit
 // the acquire (or the first waiter, if there is a queue). If it would not, Deadline is the maximum
-// Time.
+// Time. For a multi-lock, the view is that of a name that blocks it.
 func (m *Machine) LookAs(name string, terms *sema.Terms, now Time) View {
 	return m.LookAsNow(name, terms, func() Time { return now })
 }
@@ -36,26 +36,29 @@ func (m *Machine) LookAs(name string, terms *sema.Terms, now Time) View {
 func (m *Machine) LookAsNow(name string, terms *sema.Terms, now func() Time) View {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	if isMulti(terms) {
+		return m.state.lookMulti(newMultiLock(name, terms), now())
+	}
 	s, ok := m.state.semaphores.get(name)
 	if !ok {
 		return View{}
 	}
-	if s.group != nil {
-		return m.state.lookGroup(s, terms, now())
+	if s.exclusive.token == 0 {
+		return m.state.lookShared(s, terms, now())
 	}
 	h := &s.exclusive
 	return View{Held: true, Token: h.token, Deadline: h.deadline, Info: m.state.info(sema.OwnedBySomeoneElse, s, h)}
 }
 
-func (st *state) lookGroup(s *semaphore, terms *sema.Terms, now Time) View {
-	want := termsOf(terms)
+// lookShared implements LookAs for a semaphore that is held by a group, or is in use but not held.
+func (st *state) lookShared(s *semaphore, terms *sema.Terms, now Time) View {
 	if t := s.queue.head(); t != nil {
-		want = termsOf(t.terms)
-	} else if rest, known := s.group.loadAt(now); !known || rest.fits(want) {
+		terms = t.terms()
+	} else if s.fitsAt(terms, now) {
 		return View{}
 	}
-	v := View{Held: true, Deadline: math.MaxInt64, Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}
-	if out := s.group.blockers(want, now, 1); len(out) > 0 {
+	v := View{Held: true, Deadline: math.MaxInt64, Info: st.blockerInfo(s)}
+	if out := s.expiredBlockers(terms, now, 1); len(out) > 0 {
 		v.Token, v.Deadline = out[0].token, out[0].deadline
 	}
 	return v
@@ -77,9 +80,14 @@ type Description struct {
 	// ExpiresIn is the time from the last applied entry until the latest deadline of any holder, or 0
 	// if all holders have expired.
 	ExpiresIn time.Duration
+	// Reservations lists the oldest MaxShown reservations, and Reserved is their total number. Both are set
+	// only if holders are wanted.
+	Reservations []sema.Reservation
+	Reserved     int
 }
 
-// Describe returns a description of a semaphore. held is false if it has no holder.
+// Describe returns a description of a semaphore. held is false if it has no holder, waiter or
+// reservation.
 func (m *Machine) Describe(name string, w Wanted) (d Description, held bool) {
 	d, holders, held := m.describe(name, w)
 	d.Holders = holders.infos()
@@ -94,14 +102,14 @@ func (m *Machine) describe(name string, w Wanted) (d Description, holders select
 	if !held {
 		return d, holders, false
 	}
-	h := s.find(w.Token)
-	if h == nil {
-		h = s.first()
+	d = Description{Line: s.queue.show(w.Line), ExpiresIn: time.Duration(max(0, s.lastDeadline()-m.state.clock))}
+	if h := s.find(w.Token); h != nil {
+		d.Info = m.state.info(sema.OwnedBySomeoneElse, s, h)
+	} else {
+		d.Info = m.state.blockerInfo(s)
 	}
-	d = Description{
-		Info:      m.state.info(sema.OwnedBySomeoneElse, s, h),
-		Line:      s.queue.show(w.Line),
-		ExpiresIn: time.Duration(max(0, s.lastDeadline()-m.state.clock)),
+	if w.Holders > 0 {
+		d.Reservations, d.Reserved = m.state.showReservations(s, MaxShown), s.queue.reservations().len()
 	}
 	return d, m.state.holders(s, w.HoldersAfter, w.Holders), true
 }
@@ -127,7 +135,8 @@ func (s *semaphore) lastDeadline() (last Time) {
 type selection struct {
 	exclusive []sema.Info // the holder, if it has no lock options
 	members   []*member
-	slots     int // the number of slots of all members
+	multi     map[uint64]*multiLock // of the members that are part of one, by token
+	slots     int                   // the number of slots of all members
 
 	name               string
 	waiting, holding   int
@@ -151,6 +160,12 @@ func (st *state) holders(s *semaphore, after uint64, limit int) (sel selection) 
 	sel.inUse, sel.permitLimit = s.group.usage()
 	s.group.ascend(after, func(m *member) bool {
 		sel.members, sel.slots = append(sel.members, m), sel.slots+len(m.slots)
+		if ml := st.multiOf(&m.hold); ml != nil {
+			if sel.multi == nil {
+				sel.multi = map[uint64]*multiLock{}
+			}
+			sel.multi[m.token] = ml
+		}
 		return len(sel.members) < limit
 	})
 	return sel
@@ -162,7 +177,12 @@ func (sel *selection) infos() []sema.Info {
 	for _, m := range sel.members {
 		info := describe(sema.OwnedBySomeoneElse, sel.name, &m.hold, sel.wallOffset)
 		info.Waiting, info.Expired = sel.waiting, m.expired(sel.clock)
-		info.SetSharing(m.sharing(sel.holding))
+		sharing := m.sharing(sel.holding)
+		if ml := sel.multi[m.token]; ml != nil {
+			sharing.Also = ml.others(sel.name)
+		}
+		info.SetSharing(sharing)
+		describeCutoff(&info, &m.hold, sel.clock, sel.wallOffset)
 		info.SetPermitUsage(sel.inUse, sel.permitLimit)
 		infos = append(infos, info)
 	}
@@ -179,7 +199,11 @@ func (m *Machine) Show(name string, limit int) (info sema.Info, waiters []sema.T
 func (l *queue) show(limit int) []sema.Ticket {
 	var shown []sema.Ticket
 	for t := l.head(); t != nil && len(shown) < limit; t = t.next {
-		shown = append(shown, sema.Ticket{Position: len(shown) + 1, Owner: t.owner, Since: timeOf(t.since), Terms: termsOf(t.terms)})
+		ticket := sema.Ticket{Position: len(shown) + 1, Owner: t.owner, Since: timeOf(t.since), Terms: termsOf(t.terms())}
+		if t.multi() != nil {
+			ticket.Names = t.names()
+		}
+		shown = append(shown, ticket)
 	}
 	return shown
 }
@@ -193,11 +217,14 @@ func (m *Machine) Clock() Time {
 
 // Counts describes the size of a state.
 type Counts struct {
-	Holds    int // holds in total
+	Holds    int // holds in total; a multi-lock has one per name
 	Finished int // released holds that last until their minimum hold time elapses
 	Names    int // names with at least one holder
 	Tickets  int // waiters in all queues
 	Clock    Time
+
+	MultiLocks   int // granted multi-locks
+	Reservations int // names that waiting multi-locks have reserved
 }
 
 // Counts returns the size of the local state in O(1).
@@ -205,7 +232,8 @@ func (m *Machine) Counts() Counts {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	st := m.state
-	return Counts{Holds: st.held, Finished: st.finished, Names: st.semaphores.len(), Tickets: len(st.tickets.byAttempt), Clock: st.clock}
+	return Counts{Holds: st.held, Finished: st.finished, Names: st.semaphores.len(), Tickets: len(st.tickets.byAttempt), Clock: st.clock,
+		MultiLocks: st.multiLocks.len(), Reservations: st.reserved}
 }
 
 // Page is one page of a list.
@@ -215,6 +243,9 @@ type Page struct {
 	Lines map[string][]sema.Ticket
 	// Holders holds the first holders of each semaphore in Infos that has more than one.
 	Holders map[string][]sema.Info
+	// Reservations holds the oldest reservations of each semaphore in Infos that has any, if holders were
+	// requested.
+	Reservations map[string][]sema.Reservation
 	// More is true if the list continues after the last name.
 	More bool
 	// Slots is the total number of slots in Infos and Holders.
@@ -234,7 +265,7 @@ func (m *Machine) List(prefix, after string, limit, waiters int) Page {
 }
 
 // ListHolders is like List but also returns up to holders holders of each semaphore that has more
-// than one. They also count toward limit.
+// than one, and up to as many reservations. They also count toward limit.
 func (m *Machine) ListHolders(prefix, after string, limit, waiters, holders int) Page {
 	page, selected := m.list(prefix, after, limit, waiters, holders)
 	for name, sel := range selected {
@@ -261,7 +292,7 @@ func (m *Machine) list(prefix, after string, limit, waiters, holders int) (page 
 			page.More = true
 			return false
 		}
-		page.Infos = append(page.Infos, m.state.info(sema.OwnedBySomeoneElse, s, s.first()))
+		page.Infos = append(page.Infos, m.state.blockerInfo(s))
 		left--
 		if s.group != nil {
 			page.Slots += len(s.group.oldest().slots)
@@ -273,6 +304,13 @@ func (m *Machine) list(prefix, after string, limit, waiters, holders int) (page 
 				page.Slots += selected[name].slots
 				left -= shown
 			}
+		}
+		if shown := m.state.showReservations(s, min(holders, MaxShown, max(1, left))); len(shown) > 0 {
+			if page.Reservations == nil {
+				page.Reservations = map[string][]sema.Reservation{}
+			}
+			page.Reservations[name] = shown
+			left -= len(shown)
 		}
 		if shown := s.queue.show(min(waiters, left)); len(shown) > 0 {
 			if page.Lines == nil {
@@ -293,10 +331,12 @@ type Deadline struct {
 	At    Time
 	// Waiting is true if a waiter is queued behind the hold.
 	Waiting bool
-	// Beside is true if the hold has lock options, so it may have concurrent holders.
+	// Beside is true if the hold has lock options, so it may have concurrent holders or several names.
 	Beside bool
 	// Finished is true if the hold was released and is kept until At.
 	Finished bool
+	// Limited is true if the hold has a maximum hold time or was revoked.
+	Limited bool
 }
 
 // Deadlines calls visit for the holds on names that sort after after. It stops at the end of the
@@ -324,7 +364,7 @@ func (m *Machine) deadlines(from position, limit int, visit func(Deadline)) (pos
 // deadline describes the deadline of h. m is the hold's member, or nil if it has no lock options.
 func (s *semaphore) deadline(h *hold, m *member) Deadline {
 	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.queue.len() > 0,
-		Beside: m != nil, Finished: m != nil && m.finished}
+		Beside: m != nil || h.state.has(multiFlag), Finished: m != nil && m.finished, Limited: h.state.reason() != 0}
 }
 
 // Overdue returns up to limit holds that have expired at the given time and whose identity
@@ -356,18 +396,18 @@ func (m *Machine) DeadlineOf(name string, token uint64) (Deadline, bool) {
 	return s.deadline(h, s.member(token)), true
 }
 
-// InTheWay reports whether any waiter is queued behind holders that have lock options. If
+// InTheWay reports whether any waiter is queued behind reservations or holders that have lock options. If
 // reclaiming expired holds would admit the first waiter, first is the hold that expired earliest.
 // Otherwise first.Token is 0.
 func (m *Machine) InTheWay(name string, now Time) (first Deadline, waits bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s, ok := m.state.semaphores.get(name)
-	if !ok || s.group == nil || s.queue.len() == 0 {
+	if !ok || s.queue.len() == 0 || s.exclusive.token != 0 && !s.exclusive.state.has(multiFlag) {
 		return Deadline{}, false
 	}
-	if out := s.group.blockers(termsOf(s.queue.first.terms), now, 1); len(out) > 0 {
-		first = s.deadline(&out[0].hold, out[0])
+	if out := s.expiredBlockers(s.queue.first.terms(), now, 1); len(out) > 0 {
+		first = s.deadline(s.lookup(out[0].token))
 	}
 	return first, true
 }
@@ -375,13 +415,24 @@ func (m *Machine) InTheWay(name string, now Time) (first Deadline, waits bool) {
 // Place describes a ticket for the leader, which tracks whether its client is still connected.
 type Place struct {
 	Number   uint64
-	Name     string
+	Name     string       // as in the acquire; a multi-lock may be in the queue of another name
 	Attempt  sema.Attempt // Client and Seq only
 	Position int          // position in the queue, starting at 1; set only by Line
 }
 
 func (t *ticket) place() Place {
-	return Place{Number: t.number, Name: t.name, Attempt: sema.Attempt{Client: t.attempt.client, Seq: t.attempt.seq}}
+	name, _ := t.request()
+	return Place{Number: t.number, Name: name, Attempt: sema.Attempt{Client: t.attempt.client, Seq: t.attempt.seq}}
+}
+
+// QueueOf returns the name in whose queue an attempt is waiting, or "" if it has no ticket.
+func (m *Machine) QueueOf(a sema.Attempt) (name string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if t := m.state.tickets.byAttempt[idOf(a)]; t != nil {
+		return t.name
+	}
+	return ""
 }
 
 // Tickets calls visit for up to limit tickets, across all queues, with numbers above after. It
@@ -417,7 +468,7 @@ func (m *Machine) Line(name string, after Place, limit int, visit func(Place)) (
 	t := s.queue.head()
 	if after.Number != 0 {
 		before := m.state.tickets.byAttempt[idOf(after.Attempt)]
-		if before == nil || before.number != after.Number {
+		if before == nil || before.number != after.Number || before.name != name {
 			return sema.Info{}, Place{}, false
 		}
 		t = before.next
@@ -428,7 +479,7 @@ func (m *Machine) Line(name string, after Place, limit int, visit func(Place)) (
 		last.Position = position
 		visit(last)
 	}
-	return m.state.info(sema.OwnedBySomeoneElse, s, s.first()), last, t != nil
+	return m.state.blockerInfo(s), last, t != nil
 }
 
 // KnowsAttempt reports whether an attempt has a hold, a ticket or a recorded outcome, in which case

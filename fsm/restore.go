@@ -73,10 +73,10 @@ type snapshotDecoder struct {
 	lastName       string     // name of the previous semaphore
 	lastGroup      *semaphore // the previous semaphore, if it is held by a group
 	lastMember     *member    // the previous holder of a group
-	groups         []*semaphore
-	lastTicket     uint64    // number of the previous ticket
-	lastClient     clientRow // the previous client
-	youngIndexed   bool      // the index of the young generation has been built
+	lastTicket     uint64     // number of the previous ticket
+	lastMultiLock  uint64     // token of the previous multi-lock
+	lastClient     clientRow  // the previous client
+	youngIndexed   bool       // the index of the young generation has been built
 	done           bool
 }
 
@@ -88,7 +88,7 @@ func (d *snapshotDecoder) checkMemory() error { return checkMemory(d.state.bytes
 func (d *snapshotDecoder) switchToCounting() {
 	d.countOnly = true
 	st, fresh := d.state, newState()
-	st.semaphores, st.attempts, d.groups = fresh.semaphores, fresh.attempts, nil
+	st.semaphores, st.attempts, st.multiLocks = fresh.semaphores, fresh.attempts, fresh.multiLocks
 	st.clients.young, st.clients.old = fresh.clients.young, fresh.clients.old
 	st.tickets.byNumber, st.tickets.byAttempt = fresh.tickets.byNumber, fresh.tickets.byAttempt
 }
@@ -114,6 +114,8 @@ func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint6
 		return d.client(body)
 	case ticketRecord:
 		return d.ticket(body)
+	case multiLockRecord:
+		return d.multiLock(body)
 	case trailerRecord:
 		return d.trailer(body, length, sum)
 	}
@@ -196,6 +198,9 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		if m.token == 0 || m.token > d.state.lastToken && !failpoint.On(failpoint.TokenReset) {
 			return malformed("semaphore %q has invalid token %d (last token %d)", s.name, m.token, d.state.lastToken)
 		}
+		if m.state.reason() != 0 && d.state.level < LevelMulti {
+			return malformed("semaphore %q has a cutoff at feature level %d", s.name, d.state.level)
+		}
 	}
 	if permits == 0 {
 		return d.members(s, read)
@@ -231,7 +236,6 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		st.size += groupBytes + textBytes(s.name)
 		if !d.countOnly {
 			st.semaphores.append(s)
-			d.groups = append(d.groups, s)
 		}
 	}
 	for _, m := range read {
@@ -291,7 +295,7 @@ func (h *hold) decode(body []byte, as accounts, m *member) error {
 		case 8:
 			f.uint(&h.seq)
 		case 9:
-			f.bool(&h.claimed)
+			f.flag(&h.state, claimedFlag)
 		case 10:
 			if f.text(&identity, maxIdentityBytes); as == nil {
 				f.fail("ended hold has account %q", identity)
@@ -302,6 +306,16 @@ func (h *hold) decode(body []byte, as accounts, m *member) error {
 				break
 			}
 			f.message(m.decode)
+		case 12:
+			var cutoff Time
+			if f.time(&cutoff); cutoff > maxCutoff || m == nil {
+				f.fail("cutoff %d is out of range or set on an ended hold", cutoff)
+			}
+			h.state.setCutoff(cutoff)
+		case 13:
+			if f.flag(&h.state, revokedFlag); m == nil {
+				f.fail("ended hold is revoked")
+			}
 		default:
 			f.unknown("hold")
 		}
@@ -349,7 +363,9 @@ func (m *member) check(g *group) error {
 	switch {
 	case m.terms == (sema.Terms{}):
 		problem = "has no lock options"
-	case !g.fits(m.terms):
+	case isMulti(&m.terms):
+		problem = "has the lock options of several names"
+	case !g.fits(demandOf(&m.terms)):
 		problem = "conflicts with the other holders"
 	case len(m.slots) != slots || g.slots.any(m.slots):
 		problem = fmt.Sprintf("has weight %d but slots %v", weightOf(m.terms), m.slots)
@@ -475,64 +491,6 @@ func (o *outcome) decode(body []byte) error {
 	return f.err
 }
 
-// ticket appends a ticket to its queue. Tickets are stored in order of number.
-func (d *snapshotDecoder) ticket(body []byte) error {
-	t := new(ticket)
-	var identity string
-	f := fieldReader{rest: body}
-	for f.next() {
-		switch f.num {
-		case 1:
-			f.uint(&t.number)
-		case 2:
-			f.text(&t.name, sema.MaxNameBytes)
-		case 3:
-			f.text(&t.owner, sema.MaxOwnerBytes)
-		case 4:
-			f.int((*int64)(&t.timeout))
-		case 5:
-			f.int(&t.since)
-		case 6:
-			f.client(&t.attempt.client)
-		case 7:
-			f.uint(&t.attempt.seq)
-		case 8:
-			f.text(&identity, maxIdentityBytes)
-		case 9:
-			f.terms(&t.terms)
-		default:
-			f.unknown("ticket")
-		}
-	}
-	if f.err != nil {
-		return f.err
-	}
-	st := d.state
-	if t.number <= d.lastTicket || t.number > st.tickets.last {
-		return malformed("ticket %d is out of order after %d (last ticket %d)", t.number, d.lastTicket, st.tickets.last)
-	}
-	d.lastTicket = t.number
-	if d.countOnly {
-		st.size += t.size()
-		st.accounts.add(st.accounts.account(identity), 0, 1)
-		return nil
-	}
-	if t.attempt.client.IsZero() || t.attempt.seq == 0 || st.tickets.byAttempt[t.attempt] != nil {
-		return malformed("ticket %d has invalid or duplicate attempt %d of client %x", t.number, t.attempt.seq, t.attempt.client)
-	}
-	if t.timeout <= 0 {
-		return malformed("ticket %d has invalid timeout %v", t.number, t.timeout)
-	}
-	s, held := st.semaphores.get(t.name)
-	if !held || s.queue.len() >= MaxWaiting {
-		return malformed("ticket %d waits for %q, which is free or has a full queue", t.number, t.name)
-	}
-	t.account = st.accounts.account(identity)
-	t.name = s.name // share one string among all tickets of the queue
-	st.enqueue(s, t)
-	return nil
-}
-
 func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error {
 	if want := appendTrailer(nil, length, sum); !bytes.Equal(body, want) {
 		return malformed("checksum mismatch: read %d bytes with checksum %08x, but the trailer is %x, want %x", length, sum, body, want)
@@ -547,10 +505,6 @@ func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error 
 		return malformed("found %d semaphores, %d clients and %d tickets, want %d, %d and %d",
 			semaphores, clients, tickets, d.wantSemaphores, d.wantClients, d.wantTickets)
 	}
-	for _, s := range d.groups {
-		if t := s.queue.head(); t != nil && s.fits(t.terms) {
-			d.state.unserved = append(d.state.unserved, s)
-		}
-	}
+	d.state.deferUnsettled()
 	return nil
 }

@@ -4,18 +4,20 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/failpoint"
 )
 
-// semaphore is the state of a name that is held, or was held recently (see [semaphores]).
+// semaphore is the state of a name that is in use, or was recently (see [semaphores]).
 type semaphore struct {
 	name string
 	// exclusive is the hold of an acquire without lock options. Its token is 0 if there is none. Most
 	// semaphores are plain locks, and embedding the hold lets them use a single allocation.
 	exclusive hold
 	group     *group // the holders with lock options; nil if there are none
-	queue     *queue // nil until the first waiter arrives
+	queue     *queue // nil until the first waiter or reservation arrives
 	// changed is maintained by [copyOnWrite]. Call saveSemaphore before changing the holders.
 	changed    lastChange
+	used       bool   // counted as in use by [semaphores]; between commands, it equals occupied
 	idle       bool   // listed in the idle ring of [semaphores]
 	watchRound uint32 // the last round in which a [Watch] recorded this name
 }
@@ -30,10 +32,8 @@ type hold struct {
 	updated  int64 // wall-clock time
 	client   sema.ClientID
 	seq      uint64
-	// claimed is set once the hold is renewed or its attempt is retried. The holder may then know of
-	// the grant, so a Cancel no longer revokes it.
-	claimed bool
-	account *account // may be nil; a capture reads only its identity, which never changes
+	state    holdState
+	account  *account // may be nil; a capture reads only its identity, which never changes
 }
 
 func (h *hold) expired(now Time) bool { return h.deadline <= now }
@@ -42,10 +42,62 @@ func (h *hold) attempt() attemptID { return attemptID{h.client, h.seq} }
 
 func (s *semaphore) held() bool { return s.exclusive.token != 0 || s.group != nil }
 
+// occupied reports whether s has a holder, a waiter or a reservation.
+func (s *semaphore) occupied() bool {
+	return s.held() || s.queue.len() > 0 || s.queue.reservations() != nil
+}
+
+// demand returns what an acquire with options t and the reservations on s together demand of the holders.
+func (s *semaphore) demand(t *sema.Terms) demand {
+	d := demandOf(t)
+	if rs := s.queue.reservations(); rs != nil && !failpoint.On(failpoint.ReservationIgnored) {
+		d.weight, d.limit = d.weight+rs.weight, min(d.limit, rs.limit())
+	}
+	return d
+}
+
 // fits reports whether an acquire with options t can hold the semaphore together with all current
-// holders.
+// holders and reservations.
 func (s *semaphore) fits(t *sema.Terms) bool {
-	return s.exclusive.token == 0 && (s.group == nil || s.group.fits(termsOf(t)))
+	switch {
+	case s.exclusive.token != 0:
+		return false
+	case s.group != nil:
+		return s.group.fits(s.demand(t))
+	}
+	d := s.demand(t)
+	return d.weight <= d.limit
+}
+
+// fitsAt is like fits but ignores the finished holds whose minimum hold time has elapsed by now. It
+// returns true if only the log can decide; see [group.loadAt].
+func (s *semaphore) fitsAt(t *sema.Terms, now Time) bool {
+	if s.group == nil {
+		return s.fits(t)
+	}
+	rest, known := s.group.loadAt(now)
+	return !known || rest.fits(s.demand(t))
+}
+
+// A blocker is an expired hold that keeps a request from being granted.
+type blocker struct {
+	in       *semaphore
+	token    uint64
+	deadline Time
+}
+
+// expiredBlockers returns up to limit expired holds to reclaim so that an acquire with options t fits. See
+// [group.blockers].
+func (s *semaphore) expiredBlockers(t *sema.Terms, now Time, limit int) (out []blocker) {
+	if h := &s.exclusive; h.token != 0 && h.expired(now) {
+		return []blocker{{s, h.token, h.deadline}}
+	}
+	if s.group != nil {
+		for _, m := range s.group.blockers(s.demand(t), now, limit) {
+			out = append(out, blocker{s, m.token, m.deadline})
+		}
+	}
+	return out
 }
 
 // find returns the hold with this token, or nil. The hold of a [member] must not be modified.
@@ -98,7 +150,7 @@ func (s *semaphore) each(after uint64, visit func(*hold, *member) bool) {
 // maxIdle is the number of free semaphores that are kept in memory.
 const maxIdle = 1024
 
-// semaphores indexes the held semaphores by name.
+// semaphores indexes the semaphores that are in use by name.
 //
 // Most released names are soon acquired again, and inserting and deleting a semaphore costs more than
 // the rest of the two commands. The last maxIdle released semaphores therefore stay in the map without
@@ -106,6 +158,7 @@ const maxIdle = 1024
 type semaphores struct {
 	all        orderedMap[string, *semaphore]
 	held       int          // number of semaphores with holders
+	used       int          // number of semaphores with holders, waiters or reservations
 	maxIdle    int          // capacity of idle
 	idle       []*semaphore // ring of the semaphores whose idle flag is set; some may be held again
 	oldestIdle int          // index of the oldest element of idle
@@ -116,7 +169,7 @@ func newSemaphores() semaphores {
 }
 
 func (ss *semaphores) get(name string) (*semaphore, bool) {
-	if s, ok := ss.all.get(name); ok && s.held() {
+	if s, ok := ss.all.get(name); ok && s.used {
 		return s, true
 	}
 	return nil, false
@@ -124,23 +177,25 @@ func (ss *semaphores) get(name string) (*semaphore, bool) {
 
 func (ss *semaphores) len() int { return ss.held }
 
-// getOrCreate returns the semaphore for a free name. The caller must add a holder immediately.
+// getOrCreate returns the semaphore for a free name. The caller must occupy it immediately.
 func (ss *semaphores) getOrCreate(name string, cow *copyOnWrite) *semaphore {
-	ss.held++
+	ss.used++
 	s, kept := ss.all.get(name)
 	if kept {
+		s.used = true
 		cow.saveSemaphore(s)
 		return s
 	}
-	s = &semaphore{name: name, changed: cow.newChange()}
+	s = &semaphore{name: name, used: true, changed: cow.newChange()}
 	ss.all.set(name, s)
 	return s
 }
 
-// free marks s as idle, and evicts the oldest idle semaphore if the ring is full. s must have no
-// holders or waiters.
+// free marks s as idle, and evicts the oldest idle semaphore if the ring is full. s must not be
+// occupied.
 func (ss *semaphores) free(s *semaphore) {
-	ss.held--
+	ss.used--
+	s.used = false
 	if s.idle {
 		return
 	}
@@ -152,22 +207,25 @@ func (ss *semaphores) free(s *semaphore) {
 	oldest := ss.idle[ss.oldestIdle]
 	ss.idle[ss.oldestIdle] = s
 	ss.oldestIdle = (ss.oldestIdle + 1) % ss.maxIdle
-	if oldest.idle = false; !oldest.held() {
+	if oldest.idle = false; !oldest.used {
 		ss.all.delete(oldest.name)
 	}
 }
 
 // append adds a semaphore whose name sorts after all others. It is invisible to get and len until
 // buildIndex is called.
-func (ss *semaphores) append(s *semaphore) { ss.all.append(s.name, s) }
+func (ss *semaphores) append(s *semaphore) {
+	s.used = true
+	ss.all.append(s.name, s)
+}
 
 // buildIndex must be called once, after the last append.
 func (ss *semaphores) buildIndex() {
 	ss.all.buildIndex()
-	ss.held = ss.all.len()
+	ss.held, ss.used = ss.all.len(), ss.all.len()
 }
 
-// ascend visits the held semaphores with names of at least from, in order, until visit returns false.
+// ascend visits the semaphores in use with names of at least from, in order, until visit returns false.
 func (ss *semaphores) ascend(from string, visit func(string, *semaphore) bool) {
-	ss.all.ascend(from, func(name string, s *semaphore) bool { return !s.held() || visit(name, s) })
+	ss.all.ascend(from, func(name string, s *semaphore) bool { return !s.used || visit(name, s) })
 }

@@ -13,7 +13,8 @@ import (
 // This file implements commands on semaphores whose holders have lock options. See [group].
 
 // MaxEffects is the maximum number of holds that one entry ends or grants, beyond one of each per
-// command. Processing that many takes about a millisecond. The rest is deferred to the next entry,
+// command. Each name of a multi-lock counts, as does each reservation that is made or rolled back.
+// Processing that many takes about a millisecond. The rest is deferred to the next entry,
 // so that admitting ten thousand queued readers does not delay other requests.
 const MaxEffects = 256
 
@@ -51,23 +52,33 @@ func (s *semaphore) isFinished(h *hold) bool {
 	return m != nil && m.finished
 }
 
-// decideGroup is decide for a semaphore that is held by a group. If it reclaims expired holds, it
-// returns the first one.
-func (st *state) decideGroup(c *Command, s *semaphore) (Result, *hold) {
-	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) {
-		if s.isFinished(h) {
-			return Result{Err: sema.ErrAttemptFinished}, nil
-		}
-		return st.claimOnRetry(s, h), nil
+// findGrant returns the result for an attempt that already has a hold of s, which outlived its client's
+// record.
+func (st *state) findGrant(c *Command, s *semaphore) (r Result, found bool) {
+	switch h := st.findAttempt(s, c.Attempt); {
+	case h == nil || retryIsNew(c):
+		return Result{}, false
+	case s.isFinished(h):
+		return Result{Err: sema.ErrAttemptFinished}, true
+	default:
+		return st.claimOnRetry(s, h), true
+	}
+}
+
+// decideShared is decide for a semaphore that is held by a group, or is in use but not held. If it
+// reclaims expired holds, it returns the first one.
+func (st *state) decideShared(c *Command, s *semaphore) (Result, *hold) {
+	if r, found := st.findGrant(c, s); found {
+		return r, nil
 	}
 	sawExpired := c.Token != 0 && !c.Wait
-	mustRetry := s.group.firstElapsed(st.clock) != nil // this entry had no budget left to remove them all
+	mustRetry := s.group != nil && s.group.firstElapsed(st.clock) != nil // this entry had no budget left to remove them all
 	switch {
 	case (s.queue.len() == 0 || failpoint.On(failpoint.Overtaking)) && s.fits(c.Terms):
 		if c.Token == NoHold {
 			break
 		}
-		if err := st.checkHoldQuota(c, false); err != nil {
+		if err := st.checkHoldQuota(c, 1, 0); err != nil {
 			return Result{Err: err}, nil
 		}
 		st.cow.saveSemaphore(s)
@@ -76,11 +87,12 @@ func (st *state) decideGroup(c *Command, s *semaphore) (Result, *hold) {
 		return st.wait(s, c), nil
 	case sawExpired && st.budget > 0:
 		if h := s.find(c.Token); h != nil && h.deadline == c.Deadline && h.expired(st.clock) {
-			terms := termsOf(c.Terms)
+			terms := c.Terms
 			if t := s.queue.head(); t != nil {
-				terms = termsOf(t.terms)
+				terms = t.terms()
 			}
-			if first, r, ended := st.evictBlockers(s, terms); ended {
+			if blockers := s.expiredBlockers(terms, st.clock, st.budget); len(blockers) > 0 {
+				first, r := st.evict(blockers)
 				return r, &first
 			}
 		}
@@ -90,53 +102,57 @@ func (st *state) decideGroup(c *Command, s *semaphore) (Result, *hold) {
 	if mustRetry || c.Token == NoHold && s.queue.len() == 0 && s.fits(c.Terms) {
 		return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
 	}
-	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}, nil
+	return Result{Info: st.blockerInfo(s)}, nil
 }
 
-// evictBlockers reclaims the expired holds that block a request with the given lock options. It returns
-// the first hold that it ended, if any.
-func (st *state) evictBlockers(s *semaphore, terms sema.Terms) (first hold, r Result, ended bool) {
-	blockers := s.group.blockers(terms, st.clock, st.budget)
-	if len(blockers) == 0 {
-		return hold{}, Result{}, false
-	}
-	for _, m := range blockers {
-		st.recordEnd(s, m.token, false)
-	}
+// evict reclaims expired holds, and returns the first. The others use the entry's budget, and remain if it
+// runs out.
+func (st *state) evict(blockers []blocker) (first hold, r Result) {
+	s := blockers[0].in
+	st.recordEnd(s, blockers[0].token, false)
 	first, r = st.forceEnd(s, blockers[0].token)
-	for _, m := range blockers[1:] {
-		st.endExtra(s, m)
+	for _, b := range blockers[1:] {
+		if h := b.in.find(b.token); h != nil && st.budget > 0 { // a multi-lock can block several names
+			st.recordEnd(b.in, b.token, false)
+			st.endExtra(b.in, h)
+		}
 	}
 	r.Info.Waiting = s.queue.len()
-	return first, r, true
+	return first, r
 }
 
-// endExtra ends a hold in addition to the command's own effect. It charges the entry's budget and
-// reports the hold in [Result.More].
-func (st *state) endExtra(s *semaphore, m *member) {
-	st.budget--
-	before := len(st.extra)
-	_, r := st.end(s, m.token)
-	st.extra = slices.Insert(st.extra, before, Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted})
+// endExtra ends a hold in addition to the command's own effect. It charges the entry's budget for each name,
+// and reports the hold in [Result.More].
+func (st *state) endExtra(s *semaphore, h *hold) {
+	for range st.partsOf(s, h) {
+		st.budget--
+	}
+	before, allowance := len(st.extra), st.allowance
+	_, r := st.end(s, h.token)
+	st.allowance = allowance
+	st.extra = slices.Insert(st.extra, before,
+		Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Stopped: r.Stopped, Granted: r.Granted})
 }
 
 // finish releases a hold before the end of its minimum hold time. The hold keeps its permits until
 // then, and cannot be renewed.
 func (st *state) finish(s *semaphore, m *member) Result {
-	if !m.finished {
+	until := m.until
+	if m.finished {
+		return Result{Finished: true, Deadline: until}
+	}
+	if failpoint.On(failpoint.LongLeast) {
+		until = until.Add(time.Hour)
+	}
+	for s := range st.partsOf(s, &m.hold) {
 		st.recordChange(s)
 		st.cow.saveSemaphore(s)
 		st.size -= s.group.fences.sharedBytes
-		m = s.group.change(m.token, func(m *member) {
-			if failpoint.On(failpoint.LongLeast) {
-				m.until = m.until.Add(time.Hour)
-			}
-			m.finished, m.deadline = true, m.until
-		})
+		s.group.change(m.token, func(m *member) { m.finished, m.until, m.deadline = true, until, until })
 		st.size += s.group.fences.sharedBytes
 		st.finished++
 	}
-	return Result{Finished: true, Deadline: m.deadline}
+	return Result{Finished: true, Deadline: until}
 }
 
 // removeElapsed removes a semaphore's finished holds whose minimum hold time has elapsed, as far as the
@@ -148,7 +164,7 @@ func (st *state) removeElapsed(name string) {
 		if m == nil {
 			return
 		}
-		st.endExtra(s, m)
+		st.endExtra(s, &m.hold)
 	}
 }
 
@@ -162,9 +178,17 @@ func (st *state) beginEntry(budget int) {
 	}
 	queues := st.unserved
 	st.unserved = nil
+	if st.tickets.multi > 0 {
+		for _, s := range queues {
+			st.reconsider(s)
+		}
+		st.allowance = 0
+		st.settle()
+		return
+	}
 	slices.SortFunc(queues, func(a, b *semaphore) int { return cmp.Compare(a.queue.first.number, b.queue.first.number) })
 	for _, s := range slices.Compact(queues) {
-		if st.budget == 0 {
+		if st.budget <= 0 {
 			st.unserved = append(st.unserved, s)
 			continue
 		}
@@ -180,12 +204,12 @@ func (st *state) beginEntry(budget int) {
 // endEntry reports whether any grant was deferred to the next entry.
 func (st *state) endEntry() (unserved bool) {
 	if len(st.unserved) > 0 { // the waiters may have left or become blocked since
-		st.unserved = slices.DeleteFunc(st.unserved, func(s *semaphore) bool { return s.queue.len() == 0 || !s.fits(s.queue.first.terms) })
+		st.unserved = slices.DeleteFunc(st.unserved, (*semaphore).settled)
 	}
 	return len(st.unserved) > 0
 }
 
-// Unserved reports whether a waiter could be granted a hold now but was deferred by [MaxEffects].
+// Unserved reports whether a waiter could be granted a hold or a reservation now but was deferred by [MaxEffects].
 // The next entry continues the work, so the leader proposes one if there is no other traffic.
 // Unserved takes no lock.
 func (m *Machine) Unserved() bool { return m.unserved.Load() }

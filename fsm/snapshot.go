@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/protoenc"
 )
 
@@ -28,12 +29,12 @@ const (
 	// bufferBytes is the size of reads from and writes to the disk.
 	bufferBytes = 64 << 10
 
-	stateRecord, semaphoreRecord, clientRecord, ticketRecord, trailerRecord = 1, 2, 3, 4, 15
+	stateRecord, semaphoreRecord, clientRecord, ticketRecord, multiLockRecord, trailerRecord = 1, 2, 3, 4, 5, 15
 )
 
 // A capture is the state as of one entry, which can be written while later entries are applied. It
 // shares semaphores and clients with the live state, and reads the ones modified since from the copies
-// that [copyOnWrite] saved. Tickets are immutable.
+// that [copyOnWrite] saved. Tickets and multi-locks are immutable.
 type capture struct {
 	clock      Time
 	wallOffset int64
@@ -45,6 +46,7 @@ type capture struct {
 	clients    [2]tree[sema.ClientID, *client] // young, old
 	lastTicket uint64
 	tickets    tree[uint64, *ticket]
+	multiLocks tree[uint64, *multiLock]
 
 	mu           *sync.RWMutex // the machine's lock; guards the fields below and all shared values
 	state        *state        // nil once released
@@ -70,6 +72,7 @@ func (st *state) capture(mu *sync.RWMutex) *capture {
 		clients:    [2]tree[sema.ClientID, *client]{st.clients.young.capture(), st.clients.old.capture()},
 		lastTicket: st.tickets.last,
 		tickets:    st.tickets.byNumber.Copy(),
+		multiLocks: st.multiLocks.capture(),
 	}
 	st.cow.addCapture(c)
 	return c
@@ -145,6 +148,10 @@ func (c *capture) write(to io.Writer) error {
 	}
 	writeTree(w, c.tickets, func(page []entry[uint64, *ticket]) []entry[uint64, *ticket] { return page },
 		func(_ int, r entry[uint64, *ticket]) { w.add(ticketRecord, r.value.append) })
+	writeTree(w, c.multiLocks, func(page []entry[uint64, *multiLock]) []entry[uint64, *multiLock] { return page },
+		func(_ int, r entry[uint64, *multiLock]) {
+			w.add(multiLockRecord, func(b []byte) []byte { return r.value.append(b, r.key) })
+		})
 	length, sum := w.length, w.sum
 	w.record(trailerRecord, func(b []byte) []byte { return appendTrailer(b, length, sum) })
 	if w.err != nil {
@@ -219,7 +226,15 @@ func (h *holders) write(w *recordWriter, name string) {
 	write()
 }
 
-func (h *hold) append(b []byte) []byte {
+// append encodes a hold without lock options.
+func (h *hold) append(b []byte) []byte { return h.appendCutoff(h.appendBase(b)) }
+
+func (h *hold) appendCutoff(b []byte) []byte {
+	b = protoenc.Uint(b, 12, uint64(h.state.cutoff()))
+	return protoenc.Bool(b, 13, h.state.has(revokedFlag))
+}
+
+func (h *hold) appendBase(b []byte) []byte {
 	b = protoenc.Uint(b, 1, h.token)
 	b = protoenc.String(b, 2, h.owner)
 	b = protoenc.Uint(b, 3, uint64(h.timeout))
@@ -228,7 +243,7 @@ func (h *hold) append(b []byte) []byte {
 	b = protoenc.Uint(b, 6, uint64(h.updated))
 	b = appendClient(b, 7, h.client)
 	b = protoenc.Uint(b, 8, h.seq)
-	b = protoenc.Bool(b, 9, h.claimed)
+	b = protoenc.Bool(b, 9, h.state.has(claimedFlag))
 	return protoenc.String(b, 10, h.account.name())
 }
 
@@ -239,8 +254,7 @@ const membersPerRecord = 32
 // append encodes m. A member that shares its fence omits it if prev, the preceding member of the
 // group or nil, shares the same one.
 func (m *member) append(b []byte, prev *member) []byte {
-	b = m.hold.append(b)
-	return appendMessage(b, 11, func(b []byte) []byte {
+	b = appendMessage(m.appendBase(b), 11, func(b []byte) []byte {
 		b = appendMessage(b, 1, func(b []byte) []byte { return appendTerms(b, &m.terms) })
 		b = protoenc.Uint(b, 2, uint64(m.until))
 		b = protoenc.Bool(b, 3, m.finished)
@@ -251,6 +265,7 @@ func (m *member) append(b []byte, prev *member) []byte {
 		var numbers [maxFenceIDs]uint64
 		return appendNumbers(b, 5, fenceNumbers(numbers[:0], m.fence))
 	})
+	return m.appendCutoff(b)
 }
 
 // repeatsFence reports whether m shares one copy of its fence with prev, which may be nil.
@@ -279,18 +294,29 @@ func (o *outcome) append(b []byte) []byte {
 }
 
 func (t *ticket) append(b []byte) []byte {
+	name, terms := t.request()
 	b = protoenc.Uint(b, 1, t.number)
-	b = protoenc.String(b, 2, t.name)
+	b = protoenc.String(b, 2, name)
 	b = protoenc.String(b, 3, t.owner)
 	b = protoenc.Uint(b, 4, uint64(t.timeout))
 	b = protoenc.Uint(b, 5, uint64(t.since))
 	b = appendClient(b, 6, t.attempt.client)
 	b = protoenc.Uint(b, 7, t.attempt.seq)
 	b = protoenc.String(b, 8, t.account.name())
-	if t.terms != nil {
-		b = appendMessage(b, 9, func(b []byte) []byte { return appendTerms(b, t.terms) })
+	if terms == nil {
+		return b
 	}
-	return b
+	b = appendMessage(b, 9, func(b []byte) []byte { return appendTerms(b, terms) })
+	if failpoint.On(failpoint.ReservationsLost) {
+		return b
+	}
+	return protoenc.Uint(b, 10, uint64(t.options.reserved))
+}
+
+func (ml *multiLock) append(b []byte, token uint64) []byte {
+	b = protoenc.Uint(b, 1, token)
+	b = protoenc.String(b, 2, ml.parts[0].Name)
+	return appendMessage(b, 3, func(b []byte) []byte { return appendTerms(b, &ml.terms) })
 }
 
 func appendTrailer(b []byte, length uint64, sum uint32) []byte {

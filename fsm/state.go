@@ -17,12 +17,16 @@ type state struct {
 	semaphores semaphores
 	clients    clients
 	tickets    tickets
+	multiLocks orderedMap[uint64, *multiLock] // the granted multi-locks, by token
 	cow        copyOnWrite
 	accounts   accounts
 	attempts   map[memberAttempt]uint64 // token by attempt, for the members of groups
 	held       int                      // number of holds
 	finished   int                      // number of released holds that are kept until their deadline
-	unserved   []*semaphore             // semaphores with grants deferred to the next entry; see [state.beginEntry]
+	reserved   int                      // number of reservations
+	movable    tree[uint64, *semaphore] // queues to serve before the command ends, by the number of their head
+	allowance  int                      // changes that the current command may make beyond the budget; see [changesPerName]
+	unserved   []*semaphore             // semaphores with work deferred to the next entry; see [state.beginEntry]
 	budget     int                      // remaining extra grants and removals for this entry; see [MaxEffects]
 	extra      []Effect                 // extra effects of the current command; see [Result.More]
 	size       uint64                   // memory of all holds and tickets; see [state.bytes]
@@ -35,6 +39,8 @@ func newState() *state {
 		semaphores: newSemaphores(),
 		clients:    newClients(),
 		tickets:    newTickets(),
+		multiLocks: newOrderedMap(lessNumber[*multiLock]),
+		movable:    newNumberTree[*semaphore](),
 		accounts:   accounts{},
 		attempts:   map[memberAttempt]uint64{},
 	}
@@ -62,16 +68,9 @@ func (st *state) trackWallClock(s Stamp) {
 // wall converts cluster time to wall-clock time.
 func (st *state) wall(t Time) int64 { return int64(t) + st.wallOffset }
 
-// grant creates a hold with the next token and charges it to chargeTo, which may be nil. It returns the hold and,
-// if terms is not nil, its member. The caller must have saved the semaphore for copyOnWrite, and checked that enough
-// permits are free and that no waiter comes first.
-func (st *state) grant(
-	s *semaphore, owner string, timeout time.Duration, to attemptID, chargeTo *account, terms *sema.Terms,
-) (*hold, *member) {
-	st.recordChange(s)
+// newHold returns a hold with the next token that is charged to chargeTo. chargeTo and terms may be nil.
+func (st *state) newHold(owner string, timeout time.Duration, to attemptID, chargeTo *account, terms *sema.Terms) hold {
 	st.lastToken++
-	st.held++
-	st.accounts.add(chargeTo, 1, 0)
 	now := st.wall(st.clock)
 	h := hold{
 		token:    st.lastToken,
@@ -83,6 +82,22 @@ func (st *state) grant(
 		client:   to.client,
 		seq:      to.seq,
 		account:  chargeTo,
+	}
+	if terms != nil && terms.AtMost > 0 {
+		h.state.setCutoff(st.clock.Add(terms.AtMost))
+	}
+	return h
+}
+
+// addHold adds a new hold to a semaphore. It returns the stored hold and, if terms is not nil, its member. The
+// caller must have saved the semaphore for copyOnWrite, and checked that enough permits are free and that no
+// waiter comes first.
+func (st *state) addHold(s *semaphore, h hold, terms *sema.Terms) (*hold, *member) {
+	st.recordChange(s)
+	st.held++
+	st.accounts.add(h.account, 1, 0)
+	if !s.held() {
+		st.semaphores.held++
 	}
 	if terms != nil {
 		m := st.grantMember(s, h, *terms)
@@ -107,6 +122,21 @@ func (st *state) deadline(timeout time.Duration) Time {
 // end removes the hold with this token, which must exist, and grants to the waiters that then fit. It
 // returns the removed hold and a Result that reports the removal and the first grant.
 func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
+	if st.multiLocks.len() > 0 {
+		if h := s.find(token); st.multiOf(h) != nil {
+			return st.endMulti(s, h, st.multiOf(h))
+		}
+	}
+	ended, r = st.removeHold(s, token)
+	if failpoint.On(failpoint.LostTicket) && ended.token%5 == 0 && s.queue.len() > 1 && s.queue.first.multi() == nil {
+		st.dequeue(s, s.queue.first)
+	}
+	st.grantWaiters(s, &r)
+	return ended, r
+}
+
+// removeHold removes a hold from one semaphore, and leaves its queue to the caller.
+func (st *state) removeHold(s *semaphore, token uint64) (ended hold, r Result) {
 	st.recordChange(s)
 	st.cow.saveSemaphore(s)
 	if s.group != nil {
@@ -116,31 +146,24 @@ func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
 		st.size -= s.sizeOf(&ended)
 	}
 	st.held--
+	if !s.held() {
+		st.semaphores.held--
+	}
 	st.accounts.add(ended.account, -1, 0)
-	ended.account = nil // a hold in an outcome is not charged to an account
-	r.Ended, r.Held = ended.token, st.since(ended.created)
-	if s.queue.len() == 0 {
-		if !s.held() {
-			st.semaphores.free(s)
-		}
-		return ended, r
-	}
-	if failpoint.On(failpoint.LostTicket) && ended.token%5 == 0 && s.queue.len() > 1 {
-		st.dequeue(s, s.queue.first)
-	}
-	st.grantWaiters(s, &r)
+	r.Ended, r.Held, r.Stopped = ended.token, st.since(ended.created), st.stoppedBy(&ended, r.Finished)
+	ended.account, ended.state = nil, ended.state&claimedFlag // a hold in an outcome has no account or cutoff
 	return ended, r
 }
 
 // grantWaiters grants to waiters in FIFO order for as long as they fit. The first grant is reported in
-// r. Further grants use the entry's budget, and are deferred when it runs out. The caller must have
-// saved the semaphore for copyOnWrite.
+// r. Further grants use the entry's budget, and are deferred when it runs out. Anything that involves a
+// multi-lock is left to [state.settle]. The caller must have saved the semaphore for copyOnWrite.
 func (st *state) grantWaiters(s *semaphore, r *Result) {
-	for t := st.head(s); t != nil && s.fits(t.terms); t = st.head(s) {
+	for t := st.head(s); t != nil && t.multi() == nil && s.fits(t.terms()); t = st.head(s) {
 		switch {
 		case r.Granted == nil:
 			r.Granted = st.grantTicket(s, t)
-		case st.budget == 0:
+		case st.budget <= 0:
 			st.unserved = append(st.unserved, s)
 			return
 		default:
@@ -148,20 +171,26 @@ func (st *state) grantWaiters(s *semaphore, r *Result) {
 			st.extra = append(st.extra, Effect{Granted: st.grantTicket(s, t)})
 		}
 	}
+	st.reconsider(s)
 }
 
 // head returns the next ticket to grant, or nil if the queue is empty.
 func (st *state) head(s *semaphore) *ticket {
-	if failpoint.On(failpoint.LineForgotten) && st.termParity.Odd() && s.queue != nil {
-		return s.queue.last
+	if failpoint.On(failpoint.LineForgotten) && st.termParity.Odd() && s.queue.len() > 0 {
+		return s.queue.first.prev
 	}
 	return s.queue.head()
 }
 
-// grantTicket turns a ticket into a hold and records the outcome of its attempt.
+// grantTicket turns the ticket of a request for one name into a hold.
 func (st *state) grantTicket(s *semaphore, t *ticket) *Grant {
 	st.dequeue(s, t)
-	h, m := st.grant(s, t.owner, t.timeout, t.attempt, t.account, t.terms)
+	h, m := st.addHold(s, st.newHold(t.owner, t.timeout, t.attempt, t.account, t.terms()), t.terms())
+	return st.completeTicket(t, s, h, m)
+}
+
+// completeTicket records the outcome of a ticket that was granted h. m is the hold's member, or nil.
+func (st *state) completeTicket(t *ticket, s *semaphore, h *hold, m *member) *Grant {
 	st.clients.recordGrant(t.attempt, h.token, &st.cow)
 	return &Grant{Attempt: sema.Attempt{Client: t.attempt.client, Seq: t.attempt.seq},
 		Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, Waited: st.since(t.since)}
@@ -184,10 +213,25 @@ func (st *state) memberInfo(status sema.Status, s *semaphore, h *hold, m *member
 	if m == nil {
 		m = s.member(h.token)
 	}
+	if m == nil && h.state&^claimedFlag == 0 {
+		return info
+	}
+	var sharing sema.Sharing
 	if m != nil {
-		info.SetSharing(m.sharing(s.group.len()))
+		sharing = m.sharing(s.group.len())
 		info.SetPermitUsage(s.group.usage())
 	}
+	if ml := st.multiOf(h); ml != nil {
+		if sharing.Also = ml.others(s.name); m == nil {
+			sharing.Holders = 1
+			info.SetPermitUsage(1, 1)
+		}
+		if status == sema.Acquired {
+			sharing.AlsoSlots, sharing.AlsoFences = st.otherSlotsAndFences(s, h, ml)
+		}
+	}
+	info.SetSharing(sharing)
+	describeCutoff(&info, h, st.clock, st.wallOffset)
 	return info
 }
 

@@ -52,12 +52,15 @@ func (m *Machine) countBytes(ctx context.Context, w *heavyHitters) error {
 
 func (m *Machine) countHolds(ctx context.Context, w *heavyHitters) error {
 	group := "" // the name of the last group visited
-	_, _, err := m.scan(ctx, "", position{}, func(s *semaphore, h *hold, m *member) bool {
+	_, _, err := m.scan(ctx, "", position{}, func(s *semaphore, h *hold, member *member) bool {
 		size := s.sizeOf(h)
-		if m != nil {
-			size = m.size()
+		if member != nil {
+			size = member.size()
 		}
-		if m != nil && s.name != group { // charge the group's overhead to its first holder
+		if ml := m.state.multiOf(h); ml != nil && ml.parts[0].Name == s.name {
+			size += ml.size()
+		}
+		if member != nil && s.name != group { // charge the group's overhead to its first holder
 			group = s.name
 			size += groupBytes + textBytes(s.name)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// MaxShown is the maximum number of holders, and of waiters, that a watcher receives per
+	// MaxShown is the maximum number of holders, of waiters, and of reservations that a watcher receives per
 	// semaphore.
 	MaxShown = 100
 	// A Watch buffers up to maxChangedBytes of changes. Each change counts as changeBytes plus the
@@ -34,7 +34,7 @@ type Watch struct {
 
 // Changes lists what has changed since the last [Watch.Take].
 type Changes struct {
-	// Held lists changed names that were held before the change. A name may appear twice, and also
+	// Held lists changed names that were held or reserved before the change. A name may appear twice, and also
 	// in Free.
 	Held []string
 	// Free lists changed names that were free before the change. If such a name is free now, it was
@@ -116,7 +116,7 @@ func (w *Watch) add(bytes int) bool {
 	return !w.changes.Lost
 }
 
-// recordChange must be called before a holder or waiter is added to or removed from s.
+// recordChange must be called before a holder, waiter or reservation of s is added, removed or revoked.
 func (st *state) recordChange(s *semaphore) {
 	if w := st.watch; w != nil && s.watchRound != w.round {
 		w.record(s)
@@ -128,7 +128,7 @@ func (w *Watch) record(s *semaphore) {
 	if !w.add(len(s.name)) {
 		return
 	}
-	if s.held() {
+	if s.occupied() {
 		w.changes.Held = append(w.changes.Held, s.name)
 	} else {
 		w.changes.Free = append(w.changes.Free, s.name)
@@ -136,8 +136,8 @@ func (w *Watch) record(s *semaphore) {
 	w.signal()
 }
 
-// recordEnd records a hold that is about to be reclaimed or force-released. A finished hold that
-// reaches the end of its minimum hold time does not count as expired.
+// recordEnd records a hold that is about to be reclaimed or force-released, once for each name. A finished
+// hold that reaches the end of its minimum hold time does not count as expired.
 func (st *state) recordEnd(s *semaphore, token uint64, forced bool) {
 	w := st.watch
 	if w == nil {
@@ -147,13 +147,18 @@ func (st *state) recordEnd(s *semaphore, token uint64, forced bool) {
 	if !forced && s.isFinished(h) {
 		return
 	}
-	bytes := changeBytes + len(s.name) + len(h.owner)
-	if m := s.member(token); m != nil {
-		bytes += termsBytes + len("9999,")*len(m.slots)
-	}
-	if w.add(bytes) {
-		ended := sema.EndedHold{Info: st.info(sema.ForcedReleased, s, h), Forced: forced, At: timeOf(st.wall(st.clock))}
-		w.changes.Ended = append(w.changes.Ended, ended)
+	for s := range st.partsOf(s, h) {
+		bytes := changeBytes + len(s.name) + len(h.owner)
+		if m := s.member(token); m != nil {
+			bytes += termsBytes + len("9999,")*len(m.slots)
+		}
+		if ml := st.multiOf(h); ml != nil {
+			bytes += int(ml.size())
+		}
+		if w.add(bytes) {
+			ended := sema.EndedHold{Info: st.info(sema.ForcedReleased, s, s.find(token)), Forced: forced, At: timeOf(st.wall(st.clock))}
+			w.changes.Ended = append(w.changes.Ended, ended)
+		}
 	}
 }
 
@@ -165,11 +170,14 @@ type semaphoreView struct {
 
 func (st *state) view(s *semaphore) semaphoreView {
 	l := semaphoreView{
-		Semaphore: sema.Semaphore{Name: s.name, Line: s.queue.show(MaxShown), Waiting: s.queue.len(), Holding: 1},
-		holders:   st.holders(s, 0, MaxShown),
+		Semaphore: sema.Semaphore{Name: s.name, Line: s.queue.show(MaxShown), Waiting: s.queue.len(),
+			Reservations: st.showReservations(s, MaxShown), Reserved: s.queue.reservations().len()},
+		holders: st.holders(s, 0, MaxShown),
 	}
 	if s.group != nil {
 		l.Holding = s.group.len()
+	} else if s.held() {
+		l.Holding = 1
 	}
 	return l
 }
@@ -177,7 +185,7 @@ func (st *state) view(s *semaphore) semaphoreView {
 // cost returns the size of l in the units of maxReadCost. 32 slots take about as many bytes as a
 // holder.
 func (l *semaphoreView) cost() int {
-	return 1 + min(l.Holding, MaxShown) + len(l.Line) + l.holders.slots/32
+	return 1 + min(l.Holding, MaxShown) + len(l.Line) + len(l.Reservations) + l.holders.slots/32
 }
 
 func describeViews(views []semaphoreView) []sema.Semaphore {

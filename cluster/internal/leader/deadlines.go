@@ -55,13 +55,16 @@ func (ds *deadlines) next() (at fsm.Time, ok bool) {
 	return ds.heap.order[0].at, true
 }
 
-func (ds *deadlines) remove(token uint64) {
+// remove removes a lock, and reports whether the heap had it.
+func (ds *deadlines) remove(token uint64) bool {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	if slot, known := ds.byToken[token]; known {
+	slot, known := ds.byToken[token]
+	if known {
 		ds.heap.remove(int(ds.heap.slots.at(slot).index))
 		ds.drop(slot)
 	}
+	return known
 }
 
 // takeDue removes and returns up to limit locks whose deadline has passed.

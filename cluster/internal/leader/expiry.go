@@ -15,23 +15,18 @@ const deadlinePage = 1024
 const maxExpiries = 256
 
 // watchDeadlines builds the heaps and then runs until the term ends. It expires a lock at its deadline
-// if it has waiters or was released during its minimum hold time, and otherwise after the retention
-// period. It also requests clock entries.
+// if it has waiters or a cutoff, or was released during its minimum hold time, and otherwise after the
+// retention period. It also requests clock entries.
 func (l *Leader) watchDeadlines() {
 	l.continueGrants()
 	for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
 		next = l.env.Machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {
-			if d.Finished {
-				l.releasedDeadlines.add(d)
+			if d.Finished || d.Limited {
+				l.finalDeadlines.add(d)
 			} else {
 				l.deadlines.add(d)
 			}
-			switch {
-			case d.Waiting && d.Beside:
-				l.sharedQueues.add(d.Name)
-			case d.Waiting:
-				l.contendedDeadlines.add(d)
-			}
+			l.trackBlocked(d)
 		})
 	}
 	timer := time.NewTimer(0)
@@ -42,12 +37,12 @@ func (l *Leader) watchDeadlines() {
 			return
 		case <-timer.C:
 		case <-l.contendedDeadlines.changed:
-		case <-l.releasedDeadlines.changed:
+		case <-l.finalDeadlines.changed:
 		}
 		wait := ClockTick
 		if l.clock.mayExpire() && !failpoint.On(failpoint.NoExpiry) {
 			l.expireDue(l.contendedDeadlines, 0, func(d fsm.Deadline) bool { return d.Waiting && !d.Beside })
-			l.expireDue(l.releasedDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished })
+			l.expireDue(l.finalDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished || d.Limited })
 			l.evictBlockers()
 			l.expireDue(l.deadlines, l.retention(), func(fsm.Deadline) bool { return true })
 			wait = min(l.untilDeadline(), l.requestClockEntry())
@@ -60,7 +55,7 @@ func (l *Leader) watchDeadlines() {
 // be read that often to detect a pause.
 func (l *Leader) untilDeadline() time.Duration {
 	wait, now := ClockTick, l.clock.now()
-	for _, deadlines := range []*deadlines{l.contendedDeadlines, l.releasedDeadlines} {
+	for _, deadlines := range []*deadlines{l.contendedDeadlines, l.finalDeadlines} {
 		if at, ok := deadlines.next(); ok {
 			wait = min(wait, max(time.Millisecond, time.Duration(at-now)))
 		}
@@ -102,17 +97,18 @@ func (l *Leader) retention() time.Duration {
 // trackResult updates the leader's deadline heaps and waiters with the result of a command.
 func (l *Leader) trackResult(c *fsm.Command, r *fsm.Result) {
 	for _, also := range r.More.All() {
-		l.trackEnd(also.Ended, also.Finished)
+		l.trackEnd(also.Ended)
 		l.trackGrant(also.Granted)
+		l.trackBlocked(also.Blocked)
 	}
-	l.trackEnd(r.Ended, r.Finished)
-	if r.Finished && r.Ended == 0 {
-		l.trackEnd(c.Token, false)
-		l.releasedDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})
+	l.trackEnd(r.Ended)
+	if r.Finished && r.Ended == 0 || c.Kind == fsm.Revoke && r.Err == nil {
+		l.deadlines.remove(c.Token)
+		l.finalDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})
 	}
 	l.rescanAfterEviction(c, r)
 	if r.Err == nil && c.Kind == fsm.Acquire && r.Info.Status == sema.Acquired {
-		l.deadlines.add(fsm.Deadline{Name: r.Info.Name, Token: r.Info.Token, At: r.Deadline})
+		l.trackLock(&r.Info, r.Deadline)
 	}
 	if c.Kind == fsm.Acquire && r.Ticket != 0 {
 		l.trackContended(&r.Info, r.Deadline)
@@ -123,17 +119,24 @@ func (l *Leader) trackResult(c *fsm.Command, r *fsm.Result) {
 	}
 }
 
-// trackEnd removes a lock that has ended from the heaps, unless token is 0. finished is true if the
-// lock had been released during its minimum hold time.
-func (l *Leader) trackEnd(token uint64, finished bool) {
-	switch {
-	case token == 0:
-	case finished:
-		l.releasedDeadlines.remove(token)
-	default:
-		l.deadlines.remove(token)
-		l.contendedDeadlines.remove(token)
+// trackLock adds a granted lock to the heaps. Any one name identifies a multi-lock.
+func (l *Leader) trackLock(lock *sema.Info, deadline fsm.Time) {
+	heap := l.deadlines
+	if lock.HasDetails() && lock.Cutoff().Reason != 0 {
+		heap = l.finalDeadlines
 	}
+	heap.add(fsm.Deadline{Name: lock.Name, Token: lock.Token, At: deadline})
+}
+
+// trackEnd removes a lock that has ended from the heaps, unless token is 0.
+func (l *Leader) trackEnd(token uint64) {
+	if token == 0 {
+		return
+	}
+	if !l.deadlines.remove(token) {
+		l.finalDeadlines.remove(token)
+	}
+	l.contendedDeadlines.remove(token)
 }
 
 // trackGrant tracks a lock that was granted to a waiter, and responds to the waiting call. g may be
@@ -142,18 +145,25 @@ func (l *Leader) trackGrant(g *fsm.Grant) {
 	if g == nil {
 		return
 	}
-	l.deadlines.add(fsm.Deadline{Name: g.Info.Name, Token: g.Info.Token, At: g.Deadline})
+	l.trackLock(&g.Info, g.Deadline)
 	if g.Info.Waiting > 0 {
 		l.trackContended(&g.Info, g.Deadline)
 	}
 	l.waiters.Granted(g)
 }
 
-// trackContended records that a lock has waiters.
+// trackContended records that a lock or reservation has waiters.
 func (l *Leader) trackContended(lock *sema.Info, deadline fsm.Time) {
-	if !lock.HasTerms() {
-		l.contendedDeadlines.add(fsm.Deadline{Name: lock.Name, Token: lock.Token, At: deadline})
-		return
+	l.trackBlocked(fsm.Deadline{Name: lock.Name, Token: lock.Token, At: deadline, Waiting: true,
+		Beside: lock.HasTerms() || lock.Token == 0})
+}
+
+// trackBlocked records that a name has waiters, if it does.
+func (l *Leader) trackBlocked(d fsm.Deadline) {
+	switch {
+	case d.Waiting && d.Beside:
+		l.sharedQueues.add(d.Name)
+	case d.Waiting:
+		l.contendedDeadlines.add(d)
 	}
-	l.sharedQueues.add(lock.Name)
 }

@@ -29,8 +29,8 @@ func (l *Leader) Gauges() Gauges {
 	}
 }
 
-// TrackedDeadlines returns the number of locks in the deadline heap.
-func (l *Leader) TrackedDeadlines() int { return l.deadlines.len() }
+// TrackedDeadlines returns the number of locks in the deadline heaps.
+func (l *Leader) TrackedDeadlines() int { return l.deadlines.len() + l.finalDeadlines.len() }
 
 // monotonicZero returns the wall time at which the monotonic clock was zero.
 func monotonicZero(c host.Clock) time.Time { return c.Wall().Add(-c.Monotonic()) }

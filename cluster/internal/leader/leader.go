@@ -42,16 +42,16 @@ type Leader struct {
 	level    atomic.Int32             // the feature level that all members support
 	outdated atomic.Pointer[[]string] // see SetOutdated; nil until it is called
 
-	deadlines *deadlines // of all locks
+	deadlines *deadlines // of all locks but those in finalDeadlines
 	// contendedDeadlines has only the locks with waiters, which are expired at their deadline. Other
 	// locks are expired when a client tries to acquire them, or after the retention period.
 	contendedDeadlines *deadlines
-	// releasedDeadlines has the locks that were released during their minimum hold time. No client
-	// returns for them, so they are removed at their deadline.
-	releasedDeadlines *deadlines
-	sharedQueues      sharedQueues
-	expiredScan       expiredScan
-	expired           atomic.Int64 // see Gauges.Expired
+	// finalDeadlines has the locks that have a cutoff or were released during their minimum hold time.
+	// They are meant to end, so they are removed at their deadline.
+	finalDeadlines *deadlines
+	sharedQueues   sharedQueues
+	expiredScan    expiredScan
+	expired        atomic.Int64 // see Gauges.Expired
 
 	waiters *waiters.Registry
 }
@@ -85,7 +85,7 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 				lease:              newLease(consensus.LeaseDuration(env.ElectionTimeout), env.Clock),
 				deadlines:          newDeadlines(),
 				contendedDeadlines: newDeadlines(),
-				releasedDeadlines:  newDeadlines(),
+				finalDeadlines:     newDeadlines(),
 				waiters: waiters.New(waiters.Config{
 					Linger: env.WaiterLinger, Grace: env.WaiterGrace,
 					Silence: r.Silence, ElectionTimeout: env.ElectionTimeout, Tracer: env.Tracer,

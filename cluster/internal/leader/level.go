@@ -24,10 +24,17 @@ func (l *Leader) checkLevel(c *fsm.Command) error {
 	case c.Level() <= known:
 		return nil
 	case outdated == nil: // the cluster has only just started, so callers should retry
-		return fmt.Errorf("%w: not all nodes have reported yet whether they support more than exclusive locks", sema.ErrOverloaded)
+		return fmt.Errorf("%w: not all nodes have reported yet whether they support %s", sema.ErrOverloaded, featuresOf(c))
 	}
-	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s",
-		sema.ErrUpgrading, strings.Join(*outdated, ", "))
+	return fmt.Errorf("%w: until then, %s are not available: %s", sema.ErrUpgrading, featuresOf(c), strings.Join(*outdated, ", "))
+}
+
+// featuresOf names the features that came with the command's level.
+func featuresOf(c *fsm.Command) string {
+	if c.Level() == fsm.LevelMulti {
+		return "multi-locks, a maximum hold time and revocation"
+	}
+	return "permits, shared locks and a minimum hold time"
 }
 
 // Level returns the feature level up to which commands are proposed.

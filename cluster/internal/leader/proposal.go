@@ -14,6 +14,8 @@ import (
 // A proposal is one or more commands that go into the same log entry, in order.
 type proposal struct {
 	commands []fsm.Command // at most MaxProposalCommands, or maxEntryCommands in a bulk renewal
+	// extraNames is the number of names, beyond one per command, that multi-locks add to the commands.
+	extraNames int
 	// claimed is set by the proposer when it adds the proposal to an entry, or by the caller when it gives up.
 	// Whichever sets it first wins.
 	claimed atomic.Bool
@@ -44,6 +46,10 @@ func newProposal(commands ...fsm.Command) *proposal {
 
 // last returns the proposal's last command. If the proposal has an acquire, this is it.
 func (p *proposal) last() *fsm.Command { return &p.commands[len(p.commands)-1] }
+
+// weight returns how much of an entry's maxEntryCommands the proposal takes. Counting every name bounds both
+// the entry's size and the time to apply it.
+func (p *proposal) weight() int { return min(len(p.commands)+p.extraNames, maxEntryCommands) }
 
 // isLate reports whether the caller's deadline has passed, so that proposing the command is pointless.
 func (p *proposal) isLate(now time.Time) bool {

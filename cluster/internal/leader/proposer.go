@@ -38,6 +38,7 @@ func (l *Leader) enqueue(p *proposal) error {
 		if err := l.checkLevel(&p.commands[i]); err != nil {
 			return err
 		}
+		p.extraNames += l.env.Machine.Names(&p.commands[i]) - 1
 	}
 	n := int64(len(p.commands))
 	queued := l.queued.Add(n)
@@ -202,17 +203,17 @@ func (l *Leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 	now := time.Now()
 	size := 0
 	for p := first; p != nil; {
-		if size += len(p.commands); size > maxEntryCommands {
+		if size += p.weight(); size > maxEntryCommands {
 			left = p
 			break
 		}
 		l.queued.Add(-int64(len(p.commands)))
 		switch {
 		case !p.claim(): // the caller gave up
-			size -= len(p.commands)
+			size -= p.weight()
 			l.countPending(p, -1)
 		case p.isLate(now): // the caller's deadline has passed
-			size -= len(p.commands)
+			size -= p.weight()
 			l.countPending(p, -1)
 			p.resolve(nil, context.DeadlineExceeded)
 		case reclaimsExpired(p.last()):

@@ -178,6 +178,9 @@ func (r *renewal) collect(ctx context.Context) {
 		outcome := transport.TouchOutcome{Err: err}
 		if err == nil {
 			outcome = transport.TouchOutcome{ExpiresAt: results[i].Info.ExpiresAt, Err: results[i].Err}
+			if info := &results[i].Info; info.HasDetails() {
+				outcome.Cutoff = info.Cutoff().Reason
+			}
 		}
 		r.outcomes = append(r.outcomes, outcome)
 	}

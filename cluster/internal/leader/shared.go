@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// sharedQueues is the set of lock names that have waiters and whose holders use lock options, such as
+// sharedQueues is the set of lock names that have waiters and are reserved or held with lock options, such as
 // permits. One expiry may not free enough permits for the next waiter, so the leader scans these names
 // once per tick instead of waiting for a single deadline.
 type sharedQueues struct {

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/telemetry/histogram"
 )
@@ -28,11 +29,13 @@ const (
 	endSwept           // expired for the whole retention period
 	endForced          // by an administrator
 	endUndone          // its client left before it received the grant
+	endRevoked         // released or expired after a revocation
+	endMaximum         // released or expired after its maximum hold time
 	endCauses
 )
 
 // EndCauseNames are the metric labels of the reasons for which a lock ends.
-var EndCauseNames = [endCauses]string{"released", "expired", "swept", "forced", "undone"}
+var EndCauseNames = [endCauses]string{"released", "expired", "swept", "forced", "undone", "revoked", "maximum"}
 
 // NewWriteHistogram returns a histogram for the durations of disk writes and commits.
 func NewWriteHistogram() *histogram.Histogram {
@@ -74,9 +77,12 @@ func (s *Stats) countCommand(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 	for _, also := range r.More.All() {
 		if also.Ended != 0 {
 			s.Held.Observe(int64(also.Held))
-			if also.Finished {
+			switch {
+			case also.Stopped != 0:
+				t.ended[cutoffCause(also.Stopped)]++
+			case also.Finished:
 				t.ended[endReleased]++
-			} else {
+			default:
 				t.ended[endExpired]++
 			}
 		}
@@ -90,16 +96,25 @@ func (s *Stats) countCommand(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 // endCause returns the reason for which a command ended a lock.
 func endCause(c *fsm.Command, r *fsm.Result) int {
 	switch {
-	case c.Kind == fsm.Release && c.Token != 0, c.Kind == fsm.Expire && r.Finished:
-		return endReleased
 	case c.Kind == fsm.ForceRelease:
 		return endForced
-	case c.Kind == fsm.Expire && r.Granted == nil && !c.Wait:
+	case r.Stopped != 0:
+		return cutoffCause(r.Stopped)
+	case c.Kind == fsm.Release && c.Token != 0, c.Kind == fsm.Expire && r.Finished:
+		return endReleased
+	case c.Kind == fsm.Expire && r.Granted == nil && r.Info.Waiting == 0 && !c.Wait:
 		return endSwept
 	case c.Kind == fsm.Expire, c.Kind == fsm.Acquire:
 		return endExpired
 	}
 	return endUndone
+}
+
+func cutoffCause(reason sema.CutoffReason) int {
+	if reason == sema.Revoked {
+		return endRevoked
+	}
+	return endMaximum
 }
 
 func (s *Stats) countEntry(e *entry, results []fsm.Result) {

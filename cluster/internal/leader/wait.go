@@ -174,7 +174,7 @@ func (l *Leader) watchQueues() {
 		}
 		if now.Sub(lastReport) >= positionPeriod {
 			lastReport = now
-			for name, watching := range l.waiters.WatchedQueues() {
+			for name, watching := range l.waiters.WatchedQueues(l.env.Machine.QueueOf) {
 				l.reportPositions(name, watching)
 			}
 		}

@@ -17,6 +17,7 @@ type Call struct {
 	started        *transport.Started
 	id             sema.Attempt // see AttemptID
 	wantsPositions bool         // the caller wants every change of its queue position
+	multi          bool         // the call is for a multi-lock, which can be in the queue of any of its names
 	forwarder      string       // the member that forwarded the call; empty if the client called this node
 	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a
 	// grant until that goroutine calls [Registry.Finish], so the grant can be revoked if the goroutine
@@ -26,6 +27,7 @@ type Call struct {
 	// The remaining fields are guarded by Registry.mu.
 	state        waitState
 	position     int        // the last queue position that was reported
+	queue        string     // and the name of that queue
 	arrived      time.Time  // when a forwarded call was registered
 	disconnected bool       // the call was ended because its forwarder is silent
 	gone         error      // why the caller gave up, if it did so while the acquire was pending
@@ -46,6 +48,7 @@ const (
 func (c *Call) Init(s *transport.Started, blocking bool) {
 	c.started, c.id, c.blocking = s, AttemptID(s.Attempt), blocking
 	c.wantsPositions, c.forwarder = s.Positions, s.Forwarder
+	c.multi = s.Terms != nil && s.Terms.Also.Len() > 0
 }
 
 // enterQueue records that the attempt is queued behind holder. Registry.mu must be held.
@@ -61,7 +64,7 @@ func (c *Call) enterQueue(holder *sema.Info, tracer trace.Tracer) {
 
 // reportPosition reports a queue position to the caller. Registry.mu must be held.
 func (c *Call) reportPosition(p sema.Place) {
-	c.position = p.Position
+	c.position, c.queue = p.Position, p.Holder.Name
 	if by, ok := c.started.By.(transport.PlaceAsker); ok {
 		by.Placed(p)
 	}

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,7 +36,9 @@ type Registry struct {
 	mu        sync.Mutex
 	byAttempt map[sema.Attempt]*waiter
 	// watchedQueues counts, by lock name, the calls that want their queue position reported.
+	// watchedMulti has those of multi-locks instead.
 	watchedQueues map[string]int
+	watchedMulti  map[sema.Attempt]struct{}
 	// gone lists the attempts whose clients will not resume, and lingering those whose clients may. Both are ordered
 	// by due time. An entry is ignored if its client has resumed since.
 	gone, lingering []departure
@@ -91,6 +94,7 @@ func New(c Config) *Registry {
 		forwarders:      forwarders{silence: c.Silence, limit: max(c.ElectionTimeout, minSilence), calls: map[string]int{}},
 		byAttempt:       map[sema.Attempt]*waiter{},
 		watchedQueues:   map[string]int{},
+		watchedMulti:    map[sema.Attempt]struct{}{},
 		graceEnds:       time.Now().Add(c.Grace),
 		seen:            map[sema.Attempt]bool{},
 		unclaimedGrants: map[sema.Attempt]sema.Info{},
@@ -123,7 +127,9 @@ func (ws *Registry) Register(name string, call *Call) bool {
 	w.call = call
 	w.pending++
 	ws.forwarders.add(call)
-	if call.wantsPositions {
+	if call.wantsPositions && call.multi {
+		ws.watchedMulti[call.id] = struct{}{}
+	} else if call.wantsPositions {
 		ws.watchedQueues[name]++
 	}
 	return true
@@ -134,7 +140,9 @@ func (ws *Registry) detach(w *waiter) *Call {
 	call := w.call
 	w.call = nil
 	ws.forwarders.remove(call)
-	if call.wantsPositions {
+	if call.wantsPositions && call.multi {
+		delete(ws.watchedMulti, call.id)
+	} else if call.wantsPositions {
 		if ws.watchedQueues[w.name]--; ws.watchedQueues[w.name] == 0 {
 			delete(ws.watchedQueues, w.name)
 		}
@@ -332,11 +340,18 @@ func (ws *Registry) Withdrawn(a sema.Attempt, r *fsm.Result) {
 	}
 }
 
-// WatchedQueues returns, by lock name, the number of calls that want their queue position reported.
-func (ws *Registry) WatchedQueues() map[string]int {
+// WatchedQueues returns, by lock name, the number of calls that want their queue position reported. queueOf
+// returns the name that a multi-lock is waiting for, or "".
+func (ws *Registry) WatchedQueues(queueOf func(sema.Attempt) string) map[string]int {
 	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	return maps.Clone(ws.watchedQueues)
+	watched, multi := maps.Clone(ws.watchedQueues), slices.Collect(maps.Keys(ws.watchedMulti))
+	ws.mu.Unlock()
+	for _, id := range multi {
+		if name := queueOf(id); name != "" {
+			watched[name]++
+		}
+	}
+	return watched
 }
 
 // ReportPositions reports changed queue positions to the calls that want them. It returns the number of calls among
@@ -350,7 +365,7 @@ func (ws *Registry) ReportPositions(holder sema.Info, places []fsm.Place) (watch
 			continue
 		}
 		watching++
-		if w.call.state == waitQueued && w.call.position != p.Position {
+		if w.call.state == waitQueued && (w.call.position != p.Position || w.call.queue != holder.Name) {
 			w.call.reportPosition(sema.Place{Position: p.Position, Holder: holder})
 		}
 	}
