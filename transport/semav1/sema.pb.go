@@ -773,7 +773,8 @@ type Sharing struct {
 	// The smallest permit limit of all holders. 0 if they are all shared.
 	PermitLimit uint32 `protobuf:"varint,7,opt,name=permit_limit,json=permitLimit,proto3" json:"permit_limit,omitempty"`
 	// The slots and the fence of each name in terms.extra.also, separated by semicolons. Set only in the
-	// response to an acquire or renewal.
+	// response to an acquire or renewal. Empty if all of these names are exclusive: each then has slot 0,
+	// and the token as its fence.
 	AlsoSlots     string `protobuf:"bytes,8,opt,name=also_slots,json=alsoSlots,proto3" json:"also_slots,omitempty"`
 	AlsoFences    string `protobuf:"bytes,9,opt,name=also_fences,json=alsoFences,proto3" json:"also_fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
