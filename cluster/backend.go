@@ -20,6 +20,7 @@ type backend struct{ *Node }
 var (
 	_ transport.Saver       = backend{}
 	_ transport.Forcer      = backend{}
+	_ transport.Revoker     = backend{}
 	_ transport.Membership  = backend{}
 	_ transport.Starter     = backend{}
 	_ transport.WaitStarter = backend{}
@@ -27,7 +28,8 @@ var (
 )
 
 // Backend returns the node's low-level API, which takes explicit fencing tokens and attempts
-// (idempotency keys). It is for programs that serve the node over their own protocol.
+// (idempotency keys). It is for programs that serve the node over their own protocol. The result also
+// implements [transport.Revoker] and the other optional interfaces.
 func (n *Node) Backend() transport.Backend { return backend{n} }
 
 // leading returns the state of the current term as leader, or an error for the caller if this node does not lead.
@@ -140,6 +142,19 @@ func (b backend) ForceRelease(ctx context.Context, req transport.ForceReleaseReq
 	return info, err
 }
 
+// Revoke implements [transport.Revoker].
+func (b backend) Revoke(ctx context.Context, req transport.RevokeRequest) (sema.Info, error) {
+	if err := req.Validate(); err != nil {
+		return sema.Info{}, err
+	}
+	info, err := b.propose(ctx, fsm.Command{Kind: fsm.Revoke, Name: req.Name, Token: req.Token, Timeout: req.Grace})
+	if err == nil {
+		b.counters.Revocations.Add(1)
+		b.log.Info("lock revoked", "name", info.Name, "owner", info.Owner, "token", info.Token, "grace", req.Grace)
+	}
+	return info, err
+}
+
 func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	if err := req.Validate(); err != nil {
 		return transport.GetResult{}, err
@@ -155,7 +170,8 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	if !held {
 		return transport.GetResult{}, sema.ErrNotFound
 	}
-	got := transport.GetResult{Info: desc.Info, Line: desc.Line, Holders: desc.Holders}
+	got := transport.GetResult{Info: desc.Info, Line: desc.Line, Holders: desc.Holders, Reservations: desc.Reservations,
+		Reserved: desc.Reserved}
 	if req.Holders > 0 {
 		if l := b.leader.Load(); l != nil && !l.MayExpire() { // an acquire would not reclaim anything yet
 			desc.ExpiresIn = max(desc.ExpiresIn, leader.ClockTick)
@@ -181,7 +197,7 @@ func (b backend) List(ctx context.Context, req transport.ListRequest) (transport
 		return b.listWithin(req, limit), nil
 	}
 	read := b.machine.ListHolders(req.Prefix, req.After, limit, req.Line, req.Holders)
-	page := transport.ListResult{Infos: read.Infos, Lines: read.Lines, Holders: read.Holders}
+	page := transport.ListResult{Infos: read.Infos, Lines: read.Lines, Holders: read.Holders, Reservations: read.Reservations}
 	if read.More {
 		page.Next = read.Infos[len(read.Infos)-1].Name
 	}
@@ -211,26 +227,25 @@ func (b backend) listWithin(req transport.ListRequest, limit int) (page transpor
 		page.Infos = append(page.Infos, read.Infos...)
 		limit -= len(read.Infos)
 		slots += read.Slots
-		for name, line := range read.Lines {
-			if page.Lines == nil {
-				page.Lines = map[string][]sema.Ticket{}
-			}
-			page.Lines[name] = line
-			limit -= len(line)
-		}
-		for name, holders := range read.Holders {
-			if page.Holders == nil {
-				page.Holders = map[string][]sema.Info{}
-			}
-			page.Holders[name] = holders
-			limit -= len(holders)
-		}
+		limit -= addLists(&page.Lines, read.Lines) + addLists(&page.Holders, read.Holders) + addLists(&page.Reservations, read.Reservations)
 		if read.More {
 			page.Next = page.Infos[len(page.Infos)-1].Name
 			return page
 		}
 	}
 	return page
+}
+
+// addLists copies the lists in from to a map that may be nil, and returns their combined length.
+func addLists[T any](to *map[string][]T, from map[string][]T) (items int) {
+	for name, list := range from {
+		if *to == nil {
+			*to = map[string][]T{}
+		}
+		(*to)[name] = list
+		items += len(list)
+	}
+	return items
 }
 
 // readError returns the caller's error for a failed read. A read changes nothing, so its outcome is

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/semanode/sema"
@@ -105,8 +106,20 @@ func (b backend) forceNext(
 	results, err := l.SubmitAll(ctx, ends)
 	for i := range results {
 		if results[i].Ended != 0 {
-			ended++
+			ended += namesWithPrefix(&results[i].Info, req.Prefix)
 		}
 	}
 	return ended, next, more, err
+}
+
+// namesWithPrefix returns how many names of a lock start with prefix, given that info.Name does. A multi-lock
+// ends as a whole, but CountHolds has counted each of these names.
+func namesWithPrefix(info *sema.Info, prefix string) uint64 {
+	n := uint64(1)
+	for p := range info.Sharing().Also.All() {
+		if strings.HasPrefix(p.Name, prefix) {
+			n++
+		}
+	}
+	return n
 }

@@ -87,6 +87,7 @@ func (c *Collector) work(out writer) {
 	for how := range t.Ended {
 		out.counter(descEnded, t.Ended[how].Load(), leader.EndCauseNames[how])
 	}
+	out.counter(descRevocations, c.Counters.Revocations.Load())
 	out.seconds(descWaited, t.Waited)
 	out.seconds(descHeld, t.Held)
 	out.histogram(descEntrySize, t.EntryCommands, 1)
@@ -158,6 +159,8 @@ func (c *Collector) leader(out writer, g leader.Gauges) {
 	out.gauge(descNames, float64(counts.Names))
 	out.gauge(descFinished, float64(counts.Finished))
 	out.gauge(descTickets, float64(counts.Tickets))
+	out.gauge(descMultiLocks, float64(counts.MultiLocks))
+	out.gauge(descReservations, float64(counts.Reservations))
 	if g.Expired >= 0 {
 		out.gauge(descExpired, float64(g.Expired))
 	}

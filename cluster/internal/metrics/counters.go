@@ -14,6 +14,7 @@ type Counters struct {
 	Clients, Peers, InProcess *transport.Calls     // by type of caller; nil if metrics are off
 	LogWrites, TermWrites     *histogram.Histogram // nil if metrics are off
 	LeaderChanges             atomic.Uint64
+	Revocations               atomic.Uint64
 	Snapshots                 SnapshotCounters
 	DiskBytes                 atomic.Int64 // size of the log, term and vote; -1 if unknown
 }

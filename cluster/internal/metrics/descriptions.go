@@ -25,8 +25,10 @@ var (
 	descGrants = describe("grants_total", "Locks granted, either immediately or to the first waiter in a queue.", "to")
 	descEnded  = describe("holds_ended_total", "Locks that ended, by cause: released (by the holder, "+
 		"or after the minimum hold time), expired (reclaimed for a waiter or a new acquire), "+
-		"swept (after the retention period), forced (by an administrator) or undone "+
+		"swept (after the retention period), forced (by an administrator), revoked or maximum (released or expired "+
+		"after a revocation or the maximum hold time), or undone "+
 		"(the client left before it learned of the grant).", "how")
+	descRevocations = describe("revocations_total", "Successful revocation requests, including repeated ones.")
 	descWaited      = describe("wait_seconds", "Wall-clock time spent in a queue before the grant.")
 	descHeld        = describe("hold_seconds", "Wall-clock time from the grant of a lock to its end.")
 	descEntrySize   = describe("entry_commands", "Commands per log entry proposed by this node.")
@@ -61,10 +63,12 @@ var (
 
 	descHolds = describe("holds", "Locks held, including released ones within their minimum hold time. "+
 		"Each holder of a name counts once.")
-	descNames    = describe("held_names", "Names with at least one holder.")
-	descFinished = describe("finished_holds", "Released locks that are kept until their minimum hold time ends.")
-	descTickets  = describe("tickets", "Waiters in all queues.")
-	descExpired  = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
+	descNames        = describe("held_names", "Names with at least one holder.")
+	descFinished     = describe("finished_holds", "Released locks that are kept until their minimum hold time ends.")
+	descTickets      = describe("tickets", "Waiters in all queues.")
+	descMultiLocks   = describe("multi_locks", "Multi-locks held. Each of their names also counts in sema_holds.")
+	descReservations = describe("reservations", "Names reserved by waiting multi-locks. Each reservation counts once.")
+	descExpired      = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
 		"or less often if counting would take more than 1% of the time.")
 	descQueue      = describe("queue_commands", "Commands in the proposal queue.")
 	descQueueMax   = describe("queue_limit_commands", "Capacity of the proposal queue. Further commands are rejected.")

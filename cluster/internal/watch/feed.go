@@ -28,8 +28,8 @@ const (
 	// changeBytes is the size at which a message is sent.
 	changeBytes = 64 << 10
 	// statePageBytes is the size at which a page of the initial state ends. One semaphore takes at
-	// most about 380 kB, so a page and the changes sent with it fit in [transport.MaxMessageBytes].
-	statePageBytes = transport.MaxMessageBytes / 4
+	// most about 700 kB, so a page and the changes sent with it fit in [transport.MaxMessageBytes].
+	statePageBytes = transport.MaxMessageBytes / 8
 )
 
 // A changeFeed distributes changes to all subscribers. At each flush it reads the state of every
@@ -43,7 +43,7 @@ type changeFeed struct {
 	// message is therefore always newer than the pages that were read before it.
 	reading   sync.Mutex
 	lastToken uint64          // the newest fencing token at the last flush
-	early     map[string]bool // names that were reported as held with a token above lastToken
+	early     map[string]bool // names that were reported as in use, but may have been free at the last flush
 
 	mu          sync.Mutex   // guards the fields below
 	subscribers []subscriber // copied on removal, because wakeAll reads it without the lock
@@ -140,7 +140,7 @@ func (f *changeFeed) flush() {
 		for len(names) > 0 {
 			read := f.machine.Semaphores(names)
 			for _, s := range read {
-				if s.Holding > 0 || wereHeld || early[s.Name] {
+				if !s.Free() || wereHeld || early[s.Name] {
 					m.encoded = f.appendState(m.encoded, s)
 					add(s.Name, false)
 				}
@@ -157,7 +157,7 @@ func (f *changeFeed) flush() {
 
 // appendState encodes a semaphore that was just read. f.reading is held.
 func (f *changeFeed) appendState(dst transport.EncodedChange, s sema.Semaphore) transport.EncodedChange {
-	if s.Holding > 0 && s.Holders[0].Token > f.lastToken {
+	if !s.Free() && (len(s.Holders) == 0 || s.Holders[0].Token > f.lastToken) {
 		f.early[s.Name] = true
 	}
 	return transport.AppendChange(dst, sema.Change{Semaphores: []sema.Semaphore{s}})
