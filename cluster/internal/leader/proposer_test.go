@@ -15,7 +15,8 @@ import (
 
 // testLeader returns a leader without a proposer. The test takes proposals out of the queue itself.
 func testLeader(queue int) *Leader {
-	return &Leader{env: NewEnv(Config{Log: hclog.NewNullLogger(), Stats: new(Stats)}), queue: make(chan *proposal, queue), ended: make(chan struct{})}
+	env := NewEnv(Config{Machine: fsm.New(), Log: hclog.NewNullLogger(), Stats: new(Stats)})
+	return &Leader{env: env, queue: make(chan *proposal, queue), ended: make(chan struct{})}
 }
 
 func TestFullQueueIsOverloaded(t *testing.T) {
