@@ -163,3 +163,55 @@ func ExampleClient_TryLock_onceAnHour() {
 	}
 	// Output: reporting
 }
+
+// A deployment takes its environment and one of eight runners together, for at most an hour.
+func ExampleClient_Lock_multiLock() {
+	endpoint, stop := startExampleCluster()
+	defer stop()
+	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	ctx := context.Background()
+	lock, err := c.Lock(ctx, "env/prod", client.LockOptions{Also: []sema.Part{{Name: "runners", Permits: 8}}, AtMost: time.Hour})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer lock.Unlock(ctx)
+	runners, _ := lock.Part("runners")
+	fmt.Println("deploying to", lock.Name(), "on runner", runners.Slots[0])
+	// Output: deploying to env/prod on runner 0
+}
+
+// An administrator stops a holder, and waits until it has released its lock.
+func ExampleClient_Revoke() {
+	endpoint, stop := startExampleCluster()
+	defer stop()
+	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	ctx := context.Background()
+	lock, err := c.Lock(ctx, "migration", client.LockOptions{Timeout: 6 * time.Second})
+	if err != nil {
+		log.Fatal(err)
+	}
+	stopped := make(chan error, 1)
+	go func() { // the holder, which is usually another process
+		<-lock.Context().Done() // at its next renewal
+		stopped <- errors.Join(context.Cause(lock.Context()), lock.Unlock(ctx))
+	}()
+
+	if _, err := c.Revoke(ctx, "migration", lock.Token(), time.Minute); err != nil {
+		log.Fatal(err)
+	}
+	if err := c.AwaitEnd(ctx, "migration", lock.Token(), nil); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(<-stopped)
+	// Output: sema: lock revoked
+}

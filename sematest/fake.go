@@ -3,9 +3,9 @@
 //	locks := sematest.New(t)
 //
 // The fake implements [sema.Service]. Its Client field is a real client, so Lock, TryLock and the
-// other methods behave as they do with a cluster, including permits, shared locks and minimum hold
-// times. The fake uses no network or files and starts instantly, so each test can have its own. It
-// runs the same state machine as a real node and passes [testcluster.TestService].
+// other methods behave as they do with a cluster, including permits, shared locks, multi-locks, hold
+// times and revocation. The fake uses no network or files and starts instantly, so each test can have
+// its own. It runs the same state machine as a real node and passes [testcluster.TestService].
 //
 // # Time
 //
@@ -31,6 +31,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
@@ -74,6 +75,9 @@ func (f *Fake) NewClient() *client.Client {
 // [sema.Isolate] until the work returns. Advance does not affect the test's own timers and
 // contexts; see the package documentation.
 //
+// If such a lock was revoked or reaches its maximum hold time, Advance cancels its context. The lock
+// expires between two thirds of a TTL and one TTL after its renewals end, unless it is released.
+//
 // [sema.Isolate]: https://pkg.go.dev/github.com/semanode/sema#Isolate
 func (f *Fake) Advance(d time.Duration) {
 	f.tb.Helper()
@@ -84,8 +88,22 @@ func (f *Fake) Advance(d time.Duration) {
 	f.node.Advance(d)
 }
 
-// Lose revokes the lock on a semaphore, as a cluster does when a holder stops renewing. If there
-// are several holders, it revokes the oldest. The context of a [client.Lock], or of the work in
+// RevokeHolder revokes the lock on a semaphore, or the oldest if there are several. Unlike
+// [client.Client.Revoke], it does not wait for a renewal: the context of a [client.Lock], or of the work in
+// sema.Isolate, is canceled with cause sema.ErrRevoked before RevokeHolder returns. The lock stays held until
+// it is released or expires, and can be renewed for grace. RevokeHolder fails the test if the semaphore is
+// not held.
+func (f *Fake) RevokeHolder(name string, grace time.Duration) {
+	f.tb.Helper()
+	if err := sema.ValidateGrace(grace); err != nil {
+		f.tb.Errorf("sematest: RevokeHolder(%q): %v", name, err)
+	} else if f.node.RevokeHolder(name, grace).Token == 0 {
+		f.tb.Errorf("sematest: RevokeHolder(%q): the lock is not held", name)
+	}
+}
+
+// Lose ends the lock on a semaphore, as a cluster does when a holder stops renewing. If there
+// are several holders, it ends the oldest. The context of a [client.Lock], or of the work in
 // sema.Isolate, is canceled with cause sema.ErrLost before Lose returns and before another client
 // can acquire the lock. Lose fails the test if the semaphore is not held.
 func (f *Fake) Lose(name string) {

@@ -183,8 +183,9 @@ func TestMisuseFailsTheTest(t *testing.T) {
 	c := &errorCounter{TB: t}
 	f := sematest.New(c)
 	f.Lose("free")
+	f.RevokeHolder("free", 0)
 	f.Advance(-time.Second)
-	if c.n != 2 {
-		t.Errorf("got %d errors, want 2", c.n)
+	if c.n != 3 {
+		t.Errorf("got %d errors, want 3", c.n)
 	}
 }

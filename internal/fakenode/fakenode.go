@@ -7,8 +7,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/lease/autorenew"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -37,13 +38,17 @@ type Node struct {
 	intercept Intercept
 	requests  []any
 	machine   *fsm.Machine
+	changes   *fsm.Watch
 	began     time.Time
 	waiters   map[sema.Attempt]*waiter   // keyed by attemptKey
 	renewed   map[uint64]*autorenew.Mark // the marks of held locks, by token
 	watchers  map[*watcher]struct{}
 }
 
-var _ transport.Backend = (*Node)(nil)
+var (
+	_ transport.Backend = (*Node)(nil)
+	_ wire.Revoker      = (*Node)(nil)
+)
 
 // Intercept sets the function that handles subsequent requests. A nil function removes it.
 func (n *Node) Intercept(by Intercept) {
@@ -60,19 +65,20 @@ func (n *Node) Requests() []any {
 }
 
 // Holder returns the current lock on name, or the oldest if there are several. It returns the zero Info
-// if the semaphore is free.
+// if the semaphore has no holder.
 func (n *Node) Holder(name string) sema.Info {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.sweep(name)
 	d, held := n.state().Describe(name, fsm.Wanted{})
-	if held {
-		d.Info.Status = sema.Acquired
+	if !held || d.Info.Token == 0 {
+		return sema.Info{}
 	}
+	d.Info.Status = sema.Acquired
 	return d.Info
 }
 
-// End revokes the lock that Holder returns, without notifying its owner.
+// End force-releases the lock that Holder returns, without notifying its owner.
 func (n *Node) End(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -113,7 +119,7 @@ func (n *Node) state() *fsm.Machine {
 	if n.machine == nil {
 		n.machine, n.began = fsm.New(), time.Now()
 		n.waiters, n.renewed = map[sema.Attempt]*waiter{}, map[uint64]*autorenew.Mark{}
-		n.watchers = map[*watcher]struct{}{}
+		n.changes, n.watchers = n.machine.Watch(), map[*watcher]struct{}{}
 		n.command(fsm.Mark(fsm.Level)) // as the leader of a new cluster does
 	}
 	return n.machine
@@ -127,21 +133,24 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 	if err != nil {
 		return fsm.Result{Err: err}
 	}
-	notifyWatchers := n.trackChange(c)
 	results, ok := machine.Apply(&raft.Log{Type: raft.LogCommand, Term: 1, Data: data}).([]fsm.Result)
 	if !ok {
 		panic(fmt.Sprintf("fakenode: %v", machine.Err()))
 	}
 	r := results[0]
-	notifyWatchers(r)
+	changes := n.changes.Take()
+	changed := append(changes.Held, changes.Free...)
+	n.notifyWatchers(changed, changes.Ended)
 	for _, e := range append([]fsm.Effect{{Ended: r.Ended, Granted: r.Granted}}, r.More.All()...) {
 		delete(n.renewed, e.Ended)
 		if e.Granted != nil {
 			n.notifyGranted(e.Granted)
 		}
 	}
-	if r.Ended != 0 || r.Finished || r.Granted != nil || r.More != nil || c.Kind == fsm.Release && c.Token == 0 {
-		n.notifyWaiters(c.Name)
+	if appended := r.Ticket != 0 && c.Kind == fsm.Acquire && r.Ended == 0 && r.Granted == nil && r.More == nil; !appended {
+		for _, name := range changed {
+			n.notifyWaiters(name)
+		}
 	}
 	return r
 }
@@ -187,7 +196,7 @@ func (n *Node) TouchAll(ctx context.Context, req transport.TouchAllRequest) (out
 	err = n.serve(ctx, req, func() error {
 		for _, h := range req.Holds {
 			r := n.command(fsm.Command{Kind: fsm.Touch, Name: h.Name, Token: h.Token, Attempt: req.Attempt})
-			outcomes = append(outcomes, transport.TouchOutcome{ExpiresAt: r.Info.ExpiresAt, Err: r.Err})
+			outcomes = append(outcomes, transport.TouchOutcome{ExpiresAt: r.Info.ExpiresAt, Err: r.Err, Cutoff: r.Info.Cutoff().Reason})
 		}
 		return nil
 	})
@@ -212,6 +221,11 @@ func (n *Node) ForceRelease(ctx context.Context, req transport.ForceReleaseReque
 	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.ForceRelease, Name: req.Name, Token: req.Token})
 }
 
+// Revoke implements [wire.Revoker].
+func (n *Node) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
+	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.Revoke, Name: req.Name, Token: req.Token, Timeout: req.Grace})
+}
+
 // Get implements [transport.Backend].
 func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport.GetResult, err error) {
 	err = n.serve(ctx, req, func() error {
@@ -221,7 +235,7 @@ func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport
 		if !held {
 			return sema.ErrNotFound
 		}
-		got = transport.GetResult{Info: d.Info, Line: d.Line, Holders: d.Holders}
+		got = transport.GetResult{Info: d.Info, Line: d.Line, Holders: d.Holders, Reservations: d.Reservations, Reserved: d.Reserved}
 		if req.Holders > 0 && n.Ages { // without Ages, an acquire never reclaims an expired lock
 			got.ExpiresIn = &d.ExpiresIn
 		}
@@ -233,17 +247,24 @@ func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport
 // List implements [transport.Backend].
 func (n *Node) List(ctx context.Context, req transport.ListRequest) (page transport.ListResult, err error) {
 	err = n.serve(ctx, req, func() error {
-		var names []string
 		limit := cmp.Or(req.Limit, transport.DefaultPageSize)
-		n.state().Deadlines("", math.MaxInt, func(d fsm.Deadline) { names = append(names, d.Name) })
-		for _, name := range names {
-			n.sweep(name)
+		for _, d := range n.deadlines() {
+			n.sweep(d.Name)
 		}
 		got := n.state().ListHolders(req.Prefix, req.After, limit, req.Line, req.Holders)
-		page = transport.ListResult{Infos: got.Infos, Lines: got.Lines, Holders: got.Holders}
+		page = transport.ListResult{Infos: got.Infos, Lines: got.Lines, Holders: got.Holders, Reservations: got.Reservations}
 		if got.More {
 			page.Next = got.Infos[len(got.Infos)-1].Name
 		}
+		page.Infos = slices.DeleteFunc(page.Infos, func(info sema.Info) bool {
+			if len(req.Within) == 0 || slices.ContainsFunc(req.Within, func(p string) bool { return strings.HasPrefix(info.Name, p) }) {
+				return false
+			}
+			delete(page.Lines, info.Name)
+			delete(page.Holders, info.Name)
+			delete(page.Reservations, info.Name)
+			return true
+		})
 		return nil
 	})
 	return page, err

@@ -1,6 +1,7 @@
 package fakenode
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/semanode/sema"
@@ -59,7 +60,7 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPositio
 			}
 			n.waiters[by] = w
 		}
-		if n.expire(req.Name); len(w.granted) > 0 {
+		if n.expire(n.queueOf(req)); len(w.granted) > 0 {
 			place = sema.Place{} // granted without waiting
 		}
 		return nil
@@ -75,10 +76,7 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPositio
 		case info := <-w.granted:
 			return info, nil
 		case <-w.changed:
-		case <-n.nextDeadline(req.Name):
-			n.mu.Lock()
-			n.expire(req.Name)
-			n.mu.Unlock()
+		case <-n.expireBlockers(req):
 		case place := <-w.moved:
 			if onPosition != nil {
 				onPosition(place)
@@ -87,6 +85,12 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPositio
 			return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
 		}
 	}
+}
+
+// queueOf returns the name in whose queue req waits, which for a multi-lock need not be its first name.
+// n.mu must be held.
+func (n *Node) queueOf(req transport.AcquireRequest) string {
+	return cmp.Or(n.machine.QueueOf(attemptKey(req.Attempt)), req.Name)
 }
 
 func attemptKey(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
@@ -114,46 +113,30 @@ func (n *Node) semaphore(name string) sema.Semaphore {
 	if !held {
 		return sema.Semaphore{Name: name}
 	}
-	return sema.Semaphore{Name: name, Holders: d.Holders, Holding: max(1, d.Info.Sharing().Holders), Line: d.Line, Waiting: d.Info.Waiting}
+	s := sema.Semaphore{Name: name, Line: d.Line, Waiting: d.Info.Waiting, Reservations: d.Reservations, Reserved: d.Reserved}
+	if d.Info.Token != 0 {
+		s.Holders, s.Holding = d.Holders, max(1, d.Info.Sharing().Holders)
+	}
+	return s
 }
 
-// trackChange records the state of a semaphore before command c is applied. The returned function must
-// be called with the command's result, and notifies watchers of any change. n.mu must be held.
-func (n *Node) trackChange(c fsm.Command) (done func(fsm.Result)) {
-	if len(n.watchers) == 0 || c.Kind == fsm.Touch {
-		return func(fsm.Result) {}
-	}
-	before := n.semaphore(c.Name)
-	return func(r fsm.Result) {
-		var ended []sema.EndedHold
-		for _, e := range append([]fsm.Effect{{Ended: r.Ended, Finished: r.Finished}}, r.More.All()...) {
-			at := slices.IndexFunc(before.Holders, func(h sema.Info) bool { return h.Token == e.Ended })
-			if at >= 0 && c.Kind != fsm.Release && !e.Finished {
-				now := n.began.Add(time.Duration(n.now()))
-				ended = append(ended, sema.EndedHold{Info: before.Holders[at], Forced: c.Kind == fsm.ForceRelease, At: now})
-			}
-		}
-		if len(ended) == 0 && equal(before, n.semaphore(c.Name)) {
-			return
-		}
-		for w := range n.watchers {
-			if !strings.HasPrefix(c.Name, w.prefix) {
+// notifyWatchers passes the changes of one command to the watchers. n.mu must be held.
+func (n *Node) notifyWatchers(changed []string, ended []sema.EndedHold) {
+	for w := range n.watchers {
+		for _, name := range changed {
+			if !strings.HasPrefix(name, w.prefix) {
 				continue
 			}
 			if w.changed == nil {
 				w.changed = map[string]bool{}
 			}
-			w.changed[c.Name] = true
-			w.ended = append(w.ended, ended...)
+			w.changed[name] = true
 			signal(w.wake)
 		}
+		for _, e := range ended {
+			if strings.HasPrefix(e.Name, w.prefix) {
+				w.ended = append(w.ended, e)
+			}
+		}
 	}
-}
-
-func equal(a, b sema.Semaphore) bool {
-	return a.Holding == b.Holding && a.Waiting == b.Waiting &&
-		slices.EqualFunc(a.Holders, b.Holders, func(a, b sema.Info) bool {
-			return a.Token == b.Token && a.Sharing().Finished == b.Sharing().Finished
-		}) &&
-		slices.EqualFunc(a.Line, b.Line, func(a, b sema.Ticket) bool { return a.Owner == b.Owner && a.Since.Equal(b.Since) })
 }
