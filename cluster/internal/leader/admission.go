@@ -77,7 +77,7 @@ func (l *Leader) admit(call *transport.Call, done preparation, a *admission) dec
 func (l *Leader) admitAcquire(call *transport.Call, done preparation, a *admission) decision {
 	c, machine := &a.command, l.env.Machine
 	var view fsm.View
-	if !c.Wait {
+	if !c.Wait && (c.Terms == nil || c.Level() <= l.Level()) { // unsupported options are an error even if the lock is busy
 		view = machine.LookAsNow(c.Name, c.Terms, l.clock.now)
 	}
 	// An attempt stays pending until it is applied, so this must be read before any call of KnowsAttempt.
