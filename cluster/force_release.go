@@ -100,23 +100,29 @@ func (b backend) forceNext(
 		return 0, next, more, err
 	}
 	ends := make([]fsm.Command, len(found))
+	names := make([]uint64, len(found))
 	for i, h := range found {
 		ends[i] = fsm.Command{Kind: fsm.ForceRelease, Name: h.Name, Token: h.Token}
+		names[i] = b.namesWithPrefix(&ends[i], req.Prefix)
 	}
 	results, err := l.SubmitAll(ctx, ends)
 	for i := range results {
 		if results[i].Ended != 0 {
-			ended += namesWithPrefix(&results[i].Info, req.Prefix)
+			ended += names[i]
 		}
 	}
 	return ended, next, more, err
 }
 
-// namesWithPrefix returns how many names of a lock start with prefix, given that info.Name does. A multi-lock
-// ends as a whole, but CountHolds has counted each of these names.
-func namesWithPrefix(info *sema.Info, prefix string) uint64 {
+// namesWithPrefix returns how many of the names that a forced release frees start with prefix, given that its own
+// name does. A multi-lock ends as a whole, but CountHolds has counted each of these names.
+func (b backend) namesWithPrefix(end *fsm.Command, prefix string) uint64 {
 	n := uint64(1)
-	for p := range info.Sharing().Also.All() {
+	if b.machine.Names(end) == 1 {
+		return n
+	}
+	desc, _ := b.machine.Describe(end.Name, fsm.Wanted{Token: end.Token})
+	for p := range desc.Info.Sharing().Also.All() {
 		if strings.HasPrefix(p.Name, prefix) {
 			n++
 		}
