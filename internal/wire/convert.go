@@ -264,7 +264,8 @@ func TouchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
 func OutcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
 	m := &semav1.TouchAllResponse{Outcomes: make([]*semav1.TouchOutcome, len(outcomes))}
 	for i, o := range outcomes {
-		m.Outcomes[i] = &semav1.TouchOutcome{Error: codeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt), Cutoff: semav1.CutoffReason(o.Cutoff)}
+		m.Outcomes[i] = &semav1.TouchOutcome{Error: codeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt),
+			Cutoff: semav1.CutoffReason(o.Cutoff)}
 		if o.Err != nil {
 			m.Outcomes[i].Cutoff = reasonOf(o.Err)
 		}

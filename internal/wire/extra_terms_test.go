@@ -25,7 +25,10 @@ func also(names ...string) sema.Parts {
 
 // An older node skips the extra terms. It must then find no TTL, and its rejection must name the feature.
 func TestOlderNodeRejectsExtraTerms(t *testing.T) {
-	for feature, terms := range map[string]sema.Terms{"multi-locks": {Also: also("b")}, "maximum hold time": {Permits: 2, AtMost: time.Hour}} {
+	for feature, terms := range map[string]sema.Terms{
+		"multi-locks":       {Also: also("b")},
+		"maximum hold time": {Permits: 2, AtMost: time.Hour},
+	} {
 		c := Call{Method: MethodAcquire, Name: "a", Owner: "me", Timeout: time.Minute, Terms: &terms}
 		m := acquireToWire(&c)
 		if req, err := AcquireFromWire(m); err != nil || req.Timeout != time.Minute || *req.Terms != terms {
@@ -116,7 +119,8 @@ func TestMentionsOtherNames(t *testing.T) {
 func TestFitListCountsReservations(t *testing.T) {
 	reservations := make([]sema.Reservation, 100)
 	for i := range reservations {
-		reservations[i] = sema.Reservation{Owner: strings.Repeat("o", sema.MaxOwnerBytes), WaitingFor: strings.Repeat("n", sema.MaxNameBytes)}
+		reservations[i] = sema.Reservation{Owner: strings.Repeat("o", sema.MaxOwnerBytes),
+			WaitingFor: strings.Repeat("n", sema.MaxNameBytes)}
 	}
 	page := ListResult{Reservations: map[string][]sema.Reservation{}}
 	for i := range 20 {
@@ -126,7 +130,8 @@ func TestFitListCountsReservations(t *testing.T) {
 	m := ListResultToWire(page)
 	FitList(m)
 	got := ListResultFromWire(m)
-	if size := proto.Size(m); size > MaxMessageBytes || len(got.Reservations) != len(got.Infos) || got.Next != got.Infos[len(got.Infos)-1].Name {
+	size := proto.Size(m)
+	if size > MaxMessageBytes || len(got.Reservations) != len(got.Infos) || got.Next != got.Infos[len(got.Infos)-1].Name {
 		t.Errorf("got %d bytes, %d names, %d with reservations, next %q", size, len(got.Infos), len(got.Reservations), got.Next)
 	}
 	if !reflect.DeepEqual(got.Reservations["00"], reservations) {
