@@ -43,8 +43,8 @@ func TestCodecMatchesSchema(t *testing.T) {
 			t.Fatalf("the generated encoder's bytes decode to\n%+v, %v, want\n%+v", got, err, batch)
 		}
 	}))
-	t.Run("snapshot", func(t *testing.T) {
-		snapshot := snapshotOf(t, withAccounts(t))
+	for _, m := range []*fsm.Machine{withAccounts(t), withMultiLocks(t).m} {
+		snapshot := snapshotOf(t, m)
 		message := decodeSnapshot(t, snapshot)
 		if err := checkUnknownFields(message.ProtoReflect()); err != nil {
 			t.Fatal(err)
@@ -55,13 +55,14 @@ func TestCodecMatchesSchema(t *testing.T) {
 		if got := snapshotOf(t, restore(t, snapshotFile(t, message))); string(got) != string(snapshot) {
 			t.Fatalf("the generated encoder's bytes restore to\n%x, want\n%x", got, snapshot)
 		}
-	})
+	}
 }
 
 func sameBatch(a, b fsm.Batch) bool {
 	return a.Stamp == b.Stamp && slices.EqualFunc(a.Commands, b.Commands, func(a, b fsm.Command) bool {
 		same := (a.Account == nil) == (b.Account == nil) && (a.Account == nil || *a.Account == *b.Account)
-		a.Account, b.Account = nil, nil
+		same = same && termsOf(a.Terms) == termsOf(b.Terms)
+		a.Account, b.Account, a.Terms, b.Terms = nil, nil, nil, nil
 		return same && a == b
 	})
 }
@@ -72,7 +73,7 @@ func drawBatch(t *rapid.T) fsm.Batch {
 	moment := rapid.Map(rapid.Int64Range(0, math.MaxInt64), func(n int64) fsm.Time { return fsm.Time(n) })
 	commands := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) fsm.Command {
 		return fsm.Command{
-			Kind:     fsm.Kind(rapid.IntRange(1, 6).Draw(t, "kind")),
+			Kind:     fsm.Kind(rapid.IntRange(1, int(fsm.Revoke)).Draw(t, "kind")),
 			Name:     text(sema.MaxNameBytes).Draw(t, "name"),
 			Owner:    text(sema.MaxOwnerBytes).Draw(t, "owner"),
 			Timeout:  time.Duration(rapid.Int64().Draw(t, "timeout")),
@@ -85,6 +86,7 @@ func drawBatch(t *rapid.T) fsm.Batch {
 			},
 			Wait:    rapid.Bool().Draw(t, "wait"),
 			Account: drawAccount(t),
+			Terms:   drawTerms(t),
 		}
 	}), 0, 4)
 	return fsm.Batch{
@@ -101,6 +103,21 @@ func drawAccount(t *rapid.T) *fsm.Account {
 	limit := rapid.Uint32()
 	return &fsm.Account{Identity: rapid.StringN(1, -1, 64).Draw(t, "identity"), Holds: limit.Draw(t, "holds"), Tickets: limit.Draw(t, "tickets"),
 		AllHolds: limit.Draw(t, "all holds"), AllNames: limit.Draw(t, "all names")}
+}
+
+// drawTerms draws valid lock options, or none.
+func drawTerms(t *rapid.T) *sema.Terms {
+	mode := func() sema.Terms { return *rapid.SampledFrom(someTerms).Draw(t, "mode") }
+	if rapid.Bool().Draw(t, "exclusive") {
+		return nil
+	}
+	terms, parts := mode(), parseParts(numberedNames(rapid.IntRange(0, sema.MaxParts-1).Draw(t, "names")))
+	for i := range parts {
+		m := mode()
+		parts[i].Permits, parts[i].Weight, parts[i].Shared = m.Permits, m.Weight, m.Shared
+	}
+	terms.AtMost, terms.Also = time.Duration(rapid.Int64Range(0, int64(sema.MaxTimeout)).Draw(t, "at most")), sema.NewParts(parts...)
+	return terms.Pointer()
 }
 
 // fataler is the part of *testing.T and *rapid.T that the helpers need.
@@ -125,6 +142,14 @@ func batchMessage(b fsm.Batch) *logv1.Batch {
 		if a := c.Account; a != nil {
 			m.Account = &logv1.Account{Identity: a.Identity, Holds: a.Holds, Tickets: a.Tickets, AllHolds: a.AllHolds, AllNames: a.AllNames}
 		}
+		if t := c.Terms; t != nil {
+			m.Terms = &logv1.Terms{Permits: uint32(t.Permits), Weight: uint32(t.Weight), Shared: t.Shared,
+				AtLeast: int64(t.AtLeast), AtMost: int64(t.AtMost)}
+			for p := range t.Also.All() {
+				m.Terms.Also = append(m.Terms.Also,
+					&logv1.Part{Name: p.Name, Permits: uint32(p.Permits), Weight: uint32(p.Weight), Shared: p.Shared})
+			}
+		}
 		message.Commands = append(message.Commands, m)
 	}
 	return message
@@ -147,6 +172,14 @@ func generatedBatch(t fataler, body []byte) fsm.Batch {
 		copy(c.Attempt.Client[:], m.Client)
 		if a := m.Account; a != nil {
 			c.Account = &fsm.Account{Identity: a.Identity, Holds: a.Holds, Tickets: a.Tickets, AllHolds: a.AllHolds, AllNames: a.AllNames}
+		}
+		if t := m.Terms; t != nil {
+			var parts []sema.Part
+			for _, p := range t.Also {
+				parts = append(parts, sema.Part{Name: p.Name, Permits: int(p.Permits), Weight: int(p.Weight), Shared: p.Shared})
+			}
+			c.Terms = &sema.Terms{Permits: int(t.Permits), Weight: int(t.Weight), Shared: t.Shared,
+				AtLeast: time.Duration(t.AtLeast), AtMost: time.Duration(t.AtMost), Also: sema.NewParts(parts...)}
 		}
 		b.Commands = append(b.Commands, c)
 	}
@@ -185,7 +218,7 @@ func TestAppendBatchRejectsUndecodableBatch(t *testing.T) {
 		"too many commands": {Commands: make([]fsm.Command, fsm.MaxCommands+1)},
 		"negative clock":    {Stamp: fsm.Stamp{Clock: -1}},
 		"no kind":           command(func(c *fsm.Command) { c.Kind = 0 }),
-		"unknown kind":      command(func(c *fsm.Command) { c.Kind = 8 }),
+		"unknown kind":      command(func(c *fsm.Command) { c.Kind = fsm.Revoke + 1 }),
 		"long name":         command(func(c *fsm.Command) { c.Name = strings.Repeat("n", sema.MaxNameBytes+1) }),
 		"name not UTF-8":    command(func(c *fsm.Command) { c.Name = "\xff" }),
 		"long owner":        command(func(c *fsm.Command) { c.Owner = strings.Repeat("o", sema.MaxOwnerBytes+1) }),

@@ -4,14 +4,19 @@ import (
 	"context"
 	"fmt"
 	"math"
+
+	"github.com/semanode/sema"
 )
 
 // NewWithIdle returns a machine that keeps n free semaphores in memory.
 func NewWithIdle(n int) *Machine {
 	m := New()
-	m.state.semaphores.maxIdle = n
+	m.KeepIdle(n)
 	return m
 }
+
+// KeepIdle makes an empty machine keep n free semaphores in memory.
+func (m *Machine) KeepIdle(n int) { m.state.semaphores.maxIdle = n }
 
 // NewWithEffects returns a machine that uses n instead of MaxEffects.
 func NewWithEffects(n int) *Machine {
@@ -31,10 +36,13 @@ func (m *Machine) Recount() uint64 {
 			n += accountBytes
 		}
 	}
-	for _, s := range st.semaphores.all.byKey {
-		if !s.held() {
-			continue
+	mode := func(t sema.Terms) uint64 {
+		if t.Shared {
+			return termsBytes
 		}
+		return termsBytes + 2*uint64(max(1, t.Weight))
+	}
+	for _, s := range st.semaphores.all.byKey {
 		if s.group != nil {
 			n += groupBytes + textBytes(s.name)
 		}
@@ -52,16 +60,24 @@ func (m *Machine) Recount() uint64 {
 			} else {
 				n += holdBytes + textBytes(s.name)
 			}
+			if ml, ok := st.multiLocks.get(h.token); ok {
+				n += partBytes + textBytes(s.name)
+				if ml.parts[0].Name == s.name {
+					n += multiBytes
+				}
+			}
 			on(h.account)
 			return true
 		})
 		for t := s.queue.head(); t != nil; t = t.next {
 			n += ticketBytes + textBytes(t.owner)
-			if terms := t.terms(); terms != nil {
-				n += termsBytes
-				if !terms.Shared {
-					n += 2 * uint64(max(1, terms.Weight))
+			if ml := t.multi(); ml != nil {
+				n += multiBytes + uint64(len(ml.parts)-1)*(holdBytes+sema.MaxOwnerBytes)
+				for _, p := range ml.parts {
+					n += partBytes + 2*textBytes(p.Name) + mode(p.Terms())
 				}
+			} else if terms := t.terms(); terms != nil {
+				n += mode(*terms)
 			}
 			on(t.account)
 		}

@@ -149,7 +149,7 @@ func applies(t *testing.T, before, data []byte, term uint64) {
 func seedEntries(f *testing.F) (entries [][]byte) {
 	named := fsm.Command{Name: "ä/1", Owner: "x", Timeout: 1e9, Token: 2, Deadline: 70e9, Attempt: acquire("", 2, 4).Attempt}
 	var all []fsm.Command
-	for kind := fsm.Acquire; kind <= fsm.Cancel; kind++ {
+	for kind := fsm.Acquire; kind <= fsm.Revoke; kind++ {
 		named.Kind = kind
 		all = append(all, named)
 	}
@@ -160,6 +160,7 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 		entryOf(f, at(1), waiting("b", 5, 1), waiting("ä/1", 2, 4), waiting("b", 0, 0), cancel("ä/1", 4, 8)).Data,
 		entryOf(f, at(1), fsm.Command{Kind: fsm.Release, Name: "ä/1", Token: 2}, fsm.Command{Kind: fsm.ForceRelease, Name: "b", Token: 3},
 			fsm.Command{Kind: fsm.Expire, Name: "c", Token: 4}).Data,
+		entryOf(f, at(1), multiAcquire("x", 1, parseParts("new/2 b")...), multiAcquire("y", 2, parseParts("x y/shared")...)).Data,
 		entryOf(f, at(1), onAccount(acquire("new", 5, 1), "a", 2), onAccount(waiting("b", 5, 2), "a", 2), onAccount(waiting("b", 5, 3), "a", 2)).Data)
 	invalid := invalidEntries(f)
 	for _, name := range slices.Sorted(maps.Keys(invalid)) {
@@ -172,7 +173,8 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 
 func seedSnapshots(f *testing.F) [][]byte {
 	few, _ := withHolds(f, 3)
-	seeds := [][]byte{snapshotOf(f, fsm.New()), snapshotOf(f, fullMachine(f)), snapshotOf(f, withoutQueues(f)), snapshotOf(f, few), snapshotOf(f, withAccounts(f))}
+	seeds := [][]byte{snapshotOf(f, fsm.New()), snapshotOf(f, fullMachine(f)), snapshotOf(f, withoutQueues(f)), snapshotOf(f, few),
+		snapshotOf(f, withAccounts(f)), snapshotOf(f, withMultiLocks(f).m)}
 	for _, name := range slices.Sorted(maps.Keys(contradictorySnapshots)) {
 		s := decodeSnapshot(f, seeds[1])
 		contradictorySnapshots[name].change(s)

@@ -80,7 +80,7 @@ func TestTooNewIsDistinctFromCorrupt(t *testing.T) {
 	records := marshal(t, &logv1.Snapshot{State: decodeSnapshot(t, snapshotOf(t, fullMachine(t))).State})
 	for name, file := range map[string][]byte{
 		"version 2":             sealedWithHeader("SEMASNAP\x00\x00\x00\x02", records),
-		"unknown record":        sealedSnapshot(append(bytes.Clone(records), 5<<3|2, 0)),
+		"unknown record":        sealedSnapshot(append(bytes.Clone(records), 6<<3|2, 0)),
 		"unknown feature level": snapshotFile(t, &logv1.Snapshot{State: &logv1.State{Level: fsm.Level + 1}}),
 	} {
 		if err := fsm.CheckSnapshot(bytes.NewReader(file)); !errors.Is(err, fsm.ErrTooNew) {
@@ -102,6 +102,10 @@ func TestEveryFieldHasAFeatureLevel(t *testing.T) {
 		"Account": fsm.LevelAccounts,
 		"Terms":   fsm.LevelTerms, "Permits": fsm.LevelTerms, "Weight": fsm.LevelTerms, "Shared": fsm.LevelTerms, "AtLeast": fsm.LevelTerms,
 		"MinLevel": fsm.LevelFences,
+		"AtMost":   fsm.LevelMulti, "Also": fsm.LevelMulti,
+	}
+	if c := (fsm.Command{Kind: fsm.Revoke}); c.Level() != fsm.LevelMulti {
+		t.Errorf("a Revoke has level %d, want %d", c.Level(), fsm.LevelMulti)
 	}
 	var c fsm.Command
 	var terms sema.Terms
@@ -123,6 +127,8 @@ func TestEveryFieldHasAFeatureLevel(t *testing.T) {
 // setNonZero gives a field a value that is valid for MinLevel and is not the zero value.
 func setNonZero(v reflect.Value) {
 	switch {
+	case v.Type() == reflect.TypeFor[sema.Parts]():
+		v.Set(reflect.ValueOf(sema.NewParts(sema.Part{Name: "x"})))
 	case v.CanInt():
 		v.SetInt(fsm.LevelFences)
 	case v.CanUint():

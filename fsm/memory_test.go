@@ -78,6 +78,15 @@ func TestBytesMatchesHeapForGroups(t *testing.T) {
 		"readers of one name":   func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) },
 		"one holder per name":   func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i), i, false) },
 		"four holders per name": func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
+		"multi-locks of two names": func(i int) fsm.Command {
+			return multiAcquire("owner", i, sema.Part{Name: typicalName(2 * i)}, sema.Part{Name: typicalName(2*i + 1)})
+		},
+		"multi-locks of shared names": func(i int) fsm.Command {
+			return multiAcquire("owner", i, parseParts("a/shared b/shared c/shared")...)
+		},
+		"reservations behind a lock": func(i int) fsm.Command {
+			return multiAcquire("owner", i, sema.Part{Name: typicalName(2 * i)}, sema.Part{Name: typicalName(2*i + 1)}, sema.Part{Name: "a"})
+		},
 		"readers behind a lock": func(i int) fsm.Command {
 			if i == 0 {
 				return withTerms(sema.Terms{}, "a", i, false)
@@ -90,7 +99,8 @@ func TestBytesMatchesHeapForGroups(t *testing.T) {
 			fill(t, m, many, command)
 			used, reported := float64(heap()-before), float64(m.Bytes())
 			t.Logf("%.0f bytes each on the heap, %.0f reported", used/many, reported/many)
-			if d := 100 * (reported/used - 1); (d > limit || d < -limit) && name != "readers behind a lock" {
+			// A waiter is charged for its future hold.
+			if d := 100 * (reported/used - 1); d < -limit || d > limit && !strings.HasSuffix(name, "behind a lock") {
 				t.Errorf("the reported size differs from the heap by %+.0f%%", d)
 			}
 			runtime.KeepAlive(m)
@@ -168,11 +178,15 @@ func TestKnowsAttemptAndClient(t *testing.T) {
 // A snapshot that exceeds the memory limit is not restored, wherever in the file it reaches the limit.
 // The error reports the size of the whole state.
 func TestMemoryLimitRejectsSnapshot(t *testing.T) {
-	full := withAccounts(t)
+	testMemoryLimit(t, withAccounts(t), 7)
+	testMemoryLimit(t, withMultiLocks(t).m, 149)
+}
+
+func testMemoryLimit(t *testing.T, full *fsm.Machine, step uint64) {
 	snapshot, needed := snapshotOf(t, full), full.Bytes()
 	m := held(t, "a")
 	before := snapshotOf(t, m)
-	for allowed := uint64(1); allowed < needed; allowed += 7 {
+	for allowed := uint64(1); allowed < needed; allowed += step {
 		m.SetMemoryLimit(allowed)
 		var limitErr *fsm.MemoryLimitError
 		if err := m.Restore(readCloser(snapshot)); !errors.As(err, &limitErr) || *limitErr != (fsm.MemoryLimitError{Needed: needed, Allowed: allowed}) {

@@ -60,7 +60,8 @@ func withoutQueues(tb testing.TB) *fsm.Machine {
 
 // snapshotFile encodes the message with the generated encoder, and adds a matching header and trailer.
 func snapshotFile(t fataler, message *logv1.Snapshot) []byte {
-	return sealedSnapshot(marshal(t, &logv1.Snapshot{State: message.State, Semaphores: message.Semaphores, Clients: message.Clients, Tickets: message.Tickets}))
+	return sealedSnapshot(marshal(t, &logv1.Snapshot{State: message.State, Semaphores: message.Semaphores, Clients: message.Clients,
+		Tickets: message.Tickets, MultiLocks: message.MultiLocks}))
 }
 
 // sealedSnapshot returns a snapshot of these records with a matching header and trailer.
@@ -80,6 +81,7 @@ func sealedWithHeader(header string, records []byte) []byte {
 func TestSnapshotFormat(t *testing.T) {
 	golden(t, "testdata/snapshot-v1.golden", snapshotOf(t, withoutQueues(t)))
 	golden(t, "testdata/snapshot-v1-lines.golden", snapshotOf(t, fullMachine(t)))
+	golden(t, "testdata/snapshot-v1-multi.golden", snapshotOf(t, withMultiLocks(t).m))
 }
 
 // The entry format must not change either. Without waits, the bytes are those of the versions that
@@ -89,6 +91,10 @@ func TestEntryFormat(t *testing.T) {
 	second.Token, second.Deadline = 300, 1<<40
 	golden(t, "testdata/entry-v1.golden", entryOf(t, at(time.Hour), acquire("a", 1, 1), second).Data)
 	golden(t, "testdata/entry-v1-wait.golden", entryOf(t, at(time.Hour), waiting("a", 1, 1), cancel("ä/1", 2, 1000)).Data)
+	multi := multiAcquire("owner", 1, parseParts("a/2 b c/4*2 d/shared")...)
+	holdTimes(time.Second, time.Hour)(&multi)
+	revoke := fsm.Command{Kind: fsm.Revoke, Name: "b", Token: 7, Timeout: time.Minute}
+	golden(t, "testdata/entry-v1-multi.golden", entryOf(t, at(time.Hour), multi, revoke).Data)
 }
 
 func golden(t *testing.T, file string, got []byte) {

@@ -32,7 +32,7 @@ func watch(m *fsm.Machine) *watcher {
 // readAll replaces the tracked state with a full read.
 func (w *watcher) readAll() { w.tracked = everything(w.m) }
 
-// everything returns all holders and waiters, without the fields that renewals change.
+// everything returns all holders and waiters, without the fields that renewals and the clock change.
 func everything(m *fsm.Machine) map[string]sema.Semaphore {
 	all := map[string]sema.Semaphore{}
 	for last, more := "", true; more; {
@@ -48,6 +48,9 @@ func everything(m *fsm.Machine) map[string]sema.Semaphore {
 func untouched(s sema.Semaphore) sema.Semaphore {
 	for i := range s.Holders {
 		s.Holders[i].ExpiresAt, s.Holders[i].UpdatedAt, s.Holders[i].Expired = time.Time{}, time.Time{}, false
+		cutoff := s.Holders[i].Cutoff()
+		cutoff.In = 0
+		s.Holders[i].SetCutoff(cutoff)
 	}
 	return s
 }
@@ -69,7 +72,7 @@ func (w *watcher) readNames(names []string, wereHeld bool) {
 	for len(names) > 0 {
 		read := w.m.Semaphores(names)
 		for _, s := range read {
-			if s.Holding > 0 {
+			if !s.Free() {
 				w.tracked[s.Name] = untouched(s)
 			} else if wereHeld {
 				delete(w.tracked, s.Name)
@@ -180,7 +183,7 @@ func TestWatchReportsEndedHolds(t *testing.T) {
 		}
 	}
 	want := []string{"forced 2 true at 1s, of 0", "expired 3 false at 10s, of 0", "taken 4 false at 10s, of 0",
-		"shared 5 false at 10s, of 2", "shared 6 false at 10s, of 2"}
+		"shared 5 false at 10s, of 2", "shared 6 false at 10s, of 1"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("ended\n%q, want\n%q", got, want)
 	}
