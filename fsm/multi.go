@@ -239,5 +239,10 @@ func (m *Machine) Names(c *Command) int {
 	if t := m.state.tickets.byAttempt[idOf(c.Attempt)]; t != nil {
 		return t.names()
 	}
+	if s, ok := m.state.semaphores.get(c.Name); ok && c.Token == 0 {
+		if h := m.state.findAttempt(s, c.Attempt); h != nil && h.state.has(multiFlag) {
+			return len(m.state.multiOf(h).parts)
+		}
+	}
 	return 1
 }
