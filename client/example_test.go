@@ -196,22 +196,24 @@ func ExampleClient_Revoke() {
 	defer c.Close()
 
 	ctx := context.Background()
-	lock, err := c.Lock(ctx, "migration", client.LockOptions{Timeout: 6 * time.Second})
+	hold, err := c.Acquire(ctx, "migration", "host-3", time.Minute) // usually in another process
 	if err != nil {
 		log.Fatal(err)
 	}
-	stopped := make(chan error, 1)
-	go func() { // the holder, which is usually another process
-		<-lock.Context().Done() // at its next renewal
-		stopped <- errors.Join(context.Cause(lock.Context()), lock.Unlock(ctx))
-	}()
+	if _, err := c.Revoke(ctx, "migration", hold.Token, 0); err != nil {
+		log.Fatal(err)
+	}
 
-	if _, err := c.Revoke(ctx, "migration", lock.Token(), time.Minute); err != nil {
+	// The holder's next renewal fails, so it stops its work and releases the lock.
+	if _, err := c.Touch(ctx, "migration"); errors.Is(err, sema.ErrRevoked) {
+		fmt.Println(err)
+		if err := c.Release(ctx, "migration"); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	if err := c.AwaitEnd(ctx, "migration", hold.Token, nil); err != nil {
 		log.Fatal(err)
 	}
-	if err := c.AwaitEnd(ctx, "migration", lock.Token(), nil); err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(<-stopped)
-	// Output: sema: lock revoked
+	// Output: renewal rejected: the lock was revoked
 }
