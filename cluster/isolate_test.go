@@ -54,3 +54,29 @@ func TestIsolateCallsOnOneNodeDoNotShareLock(t *testing.T) {
 		}
 	})
 }
+
+func TestIsolateOnEmbeddedNodeReportsCutoff(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		node := startHarness(t, 1, nil).leader()
+		ctx := testContext(t)
+		opts := sema.IsolateOptions{Timeout: 3 * time.Second, AtMost: 2 * time.Second, Also: []sema.Part{{Name: "b"}}}
+		for _, want := range []error{sema.ErrMaxHoldTime, sema.ErrRevoked} {
+			_, err := sema.Isolate(ctx, node, "a", "me", func(work context.Context, hold sema.Info) (int, error) {
+				if want == sema.ErrRevoked {
+					if _, err := node.Client().Revoke(ctx, "b", hold.Token, 0); err != nil {
+						return 0, err
+					}
+				}
+				<-work.Done()
+				_, err := node.Get(ctx, "b") // still held
+				return 0, err
+			}, opts)
+			if !errors.Is(err, want) || err.Error() != want.Error() {
+				t.Errorf("Isolate returned %v, want only %v", err, want)
+			}
+			if info, err := node.Get(ctx, "b"); !errors.Is(err, sema.ErrNotFound) {
+				t.Errorf("Isolate did not release the lock: %+v, %v", info, err)
+			}
+		}
+	})
+}
