@@ -2,11 +2,15 @@
 // Client for the HTTP API of the server that delivered the UI.
 
 /**
+ * @typedef {{name: string, permits?: number, weight?: number, shared?: boolean}} Part
+ * @typedef {{reason: 'maximum' | 'revoked', at: string, renewableFor: string}} Cutoff
  * @typedef {{owner: string, holderToken: string, timeout: string, expiresAt: string, createdAt: string, slots?: number[],
- *   permits?: number, weight?: number, shared?: boolean, finished?: boolean, expired?: boolean}} Holder
- * @typedef {{position: number, owner: string, since: string}} Waiter
+ *   permits?: number, weight?: number, shared?: boolean, finished?: boolean, expired?: boolean, also?: Part[],
+ *   cutoff?: Cutoff}} Holder
+ * @typedef {{position: number, owner: string, since: string, names?: number}} Waiter
+ * @typedef {{owner: string, since: string, waitingFor: string, weight?: number, shared?: boolean}} Reservation
  * @typedef {{name: string, holders: Holder[], holding: number, line?: Waiter[], waiting: number,
- *   permitsInUse?: number, permitLimit?: number}} Semaphore
+ *   permitsInUse?: number, permitLimit?: number, reservations?: Reservation[], reserved?: number}} Semaphore
  * @typedef {{name: string, owner: string, holderToken: string, forced?: boolean, at: string}} Ended
  * @typedef {{restart?: boolean, semaphores?: Semaphore[], ended?: Ended[], synced?: boolean}} Change
  * @typedef {{semaphores: Semaphore[], next?: string}} Page

@@ -17,6 +17,8 @@ export function askToRelease(name, holder) {
   asked = { name, token: holder.holderToken };
   setText(byID('release-name'), readable(name));
   setText(byID('release-owner'), readable(holder.owner));
+  setText(byID('release-also'), (holder.also ?? []).map((part) => readable(part.name)).join('\n'));
+  byID('release-also').hidden = byID('release-also-title').hidden = !holder.also;
   byID('release-error').hidden = true;
   byID('release-warning').hidden = false;
   confirm.hidden = confirm.disabled = false;

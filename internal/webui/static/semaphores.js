@@ -113,7 +113,7 @@ export class Semaphores {
         synced = false;
       }
       for (const semaphore of change.semaphores ?? []) {
-        if (semaphore.holding > 0 || semaphore.waiting > 0) {
+        if (semaphore.holding > 0 || semaphore.waiting > 0 || semaphore.reserved) {
           told.set(semaphore.name, semaphore);
         } else {
           told.delete(semaphore.name);
@@ -182,11 +182,13 @@ export class Semaphores {
     this.#changed();
   }
 
-  /** Copies the expiry of each known holder, which the stream does not update. @param {Semaphore} asked */
+  /** Copies the expiry and cutoff of each known holder, which the stream does not update. @param {Semaphore} asked */
   #renew(asked) {
     for (const holder of this.held.get(asked.name)?.holders ?? []) {
       const renewed = asked.holders.find((h) => h.holderToken === holder.holderToken);
-      if (renewed) {
+      const outdated = holder.cutoff?.reason === 'revoked' && renewed?.cutoff?.reason !== 'revoked'; // the stream was faster
+      if (renewed && !outdated) {
+        holder.cutoff = renewed.cutoff;
         holder.expiresAt = renewed.expiresAt;
         holder.expired = renewed.expired;
       }

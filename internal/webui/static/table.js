@@ -3,9 +3,9 @@
 
 import { byID, element, readable, setText, syncChildren } from './dom.js';
 import { askToRelease } from './release.js';
-import { between, clock, duration, now } from './time.js';
+import { between, clock, duration, now, parseDuration } from './time.js';
 
-/** @import { Holder, Semaphore, Waiter } from './api.js' */
+/** @import { Holder, Part, Reservation, Semaphore, Waiter } from './api.js' */
 /** @import { Semaphores } from './semaphores.js' */
 
 /** @type {Set<string>} names whose details are shown */
@@ -64,7 +64,7 @@ function createRow(name, redraw) {
   head.scope = 'row';
   head.setAttribute('role', 'rowheader');
   const holder = cell('holder', 'Held by');
-  holder.append(element('bdi'), element('span', 'others'));
+  holder.append(element('bdi'), element('span', 'others'), element('div', 'notes'));
   const row = element('tr', '', head, holder, cell('time', 'Held for'), cell('time', 'Time left'), cell('waiting', 'Waiting'));
   row.setAttribute('role', 'row');
   return row;
@@ -77,11 +77,74 @@ function updateRow(row, s) {
   const oldest = s.holders[0];
   setText(holder.children[0], readable(oldest?.owner ?? ''));
   setText(holder.children[1], s.holding > 1 ? `and ${(s.holding - 1).toLocaleString()} more` : '');
+  holder.dataset.label = oldest ? 'Held by' : '';
+  drawNotes(holder.children[2], summaryNotes(s));
   setText(held, oldest ? duration(between(oldest.createdAt)) : '');
   setText(left, oldest ? timeLeft(oldest) : '');
   left.classList.toggle('overdue', Boolean(oldest) && isOverdue(oldest));
   const longest = s.line?.[0];
   setText(waiting, s.waiting === 0 ? '' : `${s.waiting.toLocaleString()}${longest ? `, for ${duration(between(longest.since))}` : ''}`);
+}
+
+/**
+ * A line of small text. Its odd pieces are names or owners.
+ * @typedef {{className: string, pieces: string[]}} Note
+ */
+
+/** @param {string} className @param {...string} pieces @returns {Note} */
+const note = (className, ...pieces) => ({ className, pieces });
+
+/** @param {Element} parent @param {Note[]} notes */
+function drawNotes(parent, notes) {
+  /** @param {Note} n */
+  const create = (n) => element('small', n.className, ...n.pieces.map((text, i) => (i % 2 ? element('bdi', '', readable(text)) : text)));
+  syncChildren(parent, notes, (n) => JSON.stringify(n), create, () => {});
+}
+
+/** Returns the notes for a collapsed row: those of the oldest holder and the oldest reservation. @param {Semaphore} s */
+function summaryNotes(s) {
+  const notes = s.holders.length > 0 ? holderNotes(s.holders[0], 3) : [];
+  const revoked = s.holders.slice(1).filter((h) => h.cutoff?.reason === 'revoked' && !h.finished).length;
+  if (revoked > 0) {
+    notes.push(note('revoked', `${revoked} of the others revoked`));
+  }
+  const first = s.reservations?.[0];
+  if (first) {
+    const others = (s.reserved ?? 1) - 1;
+    const more = others > 0 ? ` (and for ${others.toLocaleString()} more)` : '';
+    notes.push(note('reserved', 'reserved for ', first.owner, ', which is waiting for ', first.waitingFor, more));
+  }
+  return notes;
+}
+
+/** @param {Holder} holder @param {number} maxNames how many other names of a multi-lock to list */
+function holderNotes(holder, maxNames) {
+  const notes = [];
+  if (holder.cutoff && !holder.finished) {
+    const stopsBy = `stops by ${clock(lastLeaseEnd(holder))}`;
+    notes.push(holder.cutoff.reason === 'revoked' ? note('revoked', `revoked, ${stopsBy}`) : note('', `maximum hold time, ${stopsBy}`));
+  }
+  if (holder.also?.length) {
+    const listed = holder.also.slice(0, maxNames);
+    const pieces = listed.flatMap((part, i) => [i === 0 ? 'also holds ' : `${mode(listed[i - 1])}, `, part.name]);
+    const rest = holder.also.length - listed.length;
+    notes.push(note('', ...pieces, mode(listed[listed.length - 1]) + (rest > 0 ? ` and ${rest} more` : '')));
+  }
+  return notes;
+}
+
+/** Describes a mode other than exclusive. @param {Part} part */
+function mode(part) {
+  if (part.shared) {
+    return ' (shared)';
+  }
+  return part.permits ? ` (${part.weight ?? 1} of ${part.permits} permits)` : '';
+}
+
+/** Returns when a lease ends at the latest. A renewal just before the cutoff gives a full TTL. @param {Holder} holder */
+function lastLeaseEnd({ cutoff, expiresAt, timeout }) {
+  const current = Date.parse(expiresAt);
+  return !cutoff || cutoff.renewableFor === '0s' ? current : Math.max(current, Date.parse(cutoff.at) + parseDuration(timeout));
 }
 
 /** @param {Holder} holder */
@@ -98,7 +161,7 @@ function timeLeft(holder) {
 function createDetails() {
   const inside = cell('', '');
   inside.colSpan = 5;
-  inside.append(element('ul', 'holders'), element('ol', 'line'), element('p', 'rest'));
+  inside.append(element('ul', 'holders'), element('ul', 'reservations'), element('ol', 'line'), element('p', 'rest'));
   const row = element('tr', 'details', inside);
   row.setAttribute('role', 'row');
   return row;
@@ -106,11 +169,13 @@ function createDetails() {
 
 /** @param {HTMLTableRowElement} row @param {Semaphore} s */
 function updateDetails(row, s) {
-  const [holders, line, rest] = row.cells[0].children;
+  const [holders, reservations, line, rest] = row.cells[0].children;
   syncChildren(holders, s.holders, (h) => h.holderToken, (h) => createHolder(s.name, h), updateHolder);
+  syncChildren(reservations, s.reservations ?? [], (r) => `${r.since} ${r.owner}`, createReservation, updateReservation);
   syncChildren(line, s.line ?? [], (w) => `${w.since} ${w.owner}`, createWaiter, updateWaiter);
   const unseen = [
     [s.holding - s.holders.length, 'more holding'],
+    [(s.reserved ?? 0) - (s.reservations?.length ?? 0), 'more reserved'],
     [s.waiting - (s.line?.length ?? 0), 'more waiting'],
   ].filter(([n]) => Number(n) > 0);
   const facts = unseen.map(([n, what]) => `${n.toLocaleString()} ${what}`);
@@ -126,7 +191,7 @@ function createHolder(name, holder) {
   release.type = 'button';
   release.setAttribute('aria-label', `Force-release ${readable(name)}, held by ${readable(holder.owner)}`);
   release.addEventListener('click', () => askToRelease(name, holder));
-  return element('li', '', element('div', '', element('bdi', '', readable(holder.owner)), element('small')), release);
+  return element('li', '', element('div', '', element('bdi', '', readable(holder.owner)), element('small'), element('div', 'notes')), release);
 }
 
 /** @param {HTMLLIElement} item @param {Holder} holder */
@@ -140,10 +205,22 @@ function updateHolder(item, holder) {
   }
   facts.push(`token ${holder.holderToken}`);
   setText(item.children[0].children[1], facts.join(' · '));
+  drawNotes(item.children[0].children[2], holderNotes(holder, Infinity));
+}
+
+/** @param {Reservation} reservation */
+const createReservation = (reservation) => element('li', '', element('div', '', element('bdi', '', readable(reservation.owner)), element('div', 'notes')));
+
+/** @param {HTMLLIElement} item @param {Reservation} reservation */
+function updateReservation(item, { weight, shared, since, waitingFor }) {
+  const what = shared ? 'reserved (shared)' : weight ? `reserved ${weight} permits` : 'reserved';
+  drawNotes(item.children[0].children[1], [note('reserved', `${what}, waiting for `, waitingFor, ` · requested at ${clock(since)}`)]);
 }
 
 /** @param {Waiter} waiter */
 const createWaiter = (waiter) => element('li', '', element('bdi', '', readable(waiter.owner)), element('small'));
 
 /** @param {HTMLLIElement} item @param {Waiter} waiter */
-const updateWaiter = (item, waiter) => setText(item.children[1], `waiting for ${duration(between(waiter.since))}`);
+function updateWaiter(item, waiter) {
+  setText(item.children[1], `waiting for ${duration(between(waiter.since))}${waiter.names ? ` · multi-lock of ${waiter.names} names` : ''}`);
+}

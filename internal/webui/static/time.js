@@ -36,6 +36,12 @@ export function duration(ms) {
   return next && rest > 0 ? `${text} ${rest} ${next[0]}` : text;
 }
 
+/** @type {Record<string, number>} */
+const goUnits = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+
+/** Converts a duration from the API, such as "1m30s", to ms. @param {string} text */
+export const parseDuration = (text) => [...text.matchAll(/([\d.]+)([^\d.]+)/g)].reduce((sum, [, n, unit]) => sum + Number(n) * (goUnits[unit] ?? 0), 0);
+
 const sameDay = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' });
 const anyDay = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 
