@@ -232,6 +232,7 @@ func checkDocumentedErrors(h *harness) {
 		{"POST", "/v1/touch", "", `{"name": "a", "token": "1"}`, []error{sema.ErrNotFound, sema.ErrAttemptFinished, sema.ErrUpgrading}},
 		{"POST", "/v1/release", "", `{"name": "a", "token": "1"}`, []error{sema.ErrNotFound, sema.ErrAttemptFinished, sema.ErrUpgrading}},
 		{"POST", "/v1/force-release", "", `{"name": "a", "token": "1"}`, []error{sema.ErrAttemptFinished, sema.ErrUpgrading}},
+		{"POST", "/v1/revoke", "", `{"name": "a", "token": "1"}`, []error{sema.ErrAttemptFinished}},
 		{"GET", "/v1/get", "?name=a", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/list", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/status", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},

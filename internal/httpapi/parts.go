@@ -44,7 +44,8 @@ func (ps partsRequest) toParts() (sema.Parts, error) {
 	parts := make([]sema.Part, len(ps))
 	for i, p := range ps {
 		parts[i] = sema.Part(p)
-		if err := errors.Join(sema.ValidateName(p.Name), parts[i].Terms().Validate()); err != nil {
+		mode := sema.Terms{Permits: p.Permits, Weight: p.Weight, Shared: p.Shared}
+		if err := errors.Join(sema.ValidateName(p.Name), mode.Validate()); err != nil {
 			return sema.Parts{}, inPart(i, err)
 		}
 	}

@@ -78,6 +78,7 @@ func FuzzRequest(f *testing.F) {
 	for _, body := range []string{
 		`{"name": "nightly", "owner": "host-a", "timeout": "1m", "wait": "PT10M", "attempt": "x"}`,
 		`{"name": "gpu", "permits": 4, "weight": 2, "shared": false, "atLeast": "5s"}`,
+		`{"name": "a", "atMost": "1h", "also": [ {"name": "b", "permits": 2} , {"shared": true}]}`, `{"also": [null, []]}`, `{"also": null}`,
 		`{"name":"a\\","token":"\u0031","lowestOpen":7 }`, `{"lowestOpen":18446744073709551616}`, `{"lowestOpen":null,"token":1}`,
 		`{"name":"\",:}","owner":{"a":["}",{}]}}`, `{ }`, `{"name":"a","n\u0061me":"b"}`,
 		`{"name": null, "timeout": null}`, `{"Name": "a"}`, `{"name": "a"} {}`, `{"name": "\ud800"}`, "{\"name\": \"\xff\"}", `[]`,

@@ -108,12 +108,19 @@ func TestScreens(t *testing.T) {
 	for i := range 2500 {
 		many = append(many, hold(fmt.Sprintf("job/%05d", i), fmt.Sprintf("worker-%d", i%40), time.Duration(i)*time.Second, time.Minute))
 	}
+	deploy := hold("env/prod", "ci-runner-17", 4*time.Minute, 52*time.Second)
+	deploy["holders"].([]object)[0]["also"] = []object{{"name": "runners", "permits": 8}, {"name": "schema", "shared": true}}
+	deploy["holders"].([]object)[0]["cutoff"] = object{"reason": "revoked", "at": ago(-time.Minute), "renewableFor": "1m0s"}
+	deploy["waiting"], deploy["line"] = 1, []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 2}}
+	multi := []object{deploy, {"name": "db/main", "holders": []object{}, "holding": 0, "waiting": 0, "reserved": 1,
+		"reservations": []object{{"owner": "migration", "since": ago(time.Minute), "waitingFor": "env/prod"}}}}
 	long := strings.Repeat("a-very-long-name-without-any-blanks/", 7)
 	gone := node("n3", "unreachable", 0)
 	gone["error"] = "rpc error: code = Unavailable desc = connection error: dial tcp 10.0.0.3:7373: connect: connection refused"
 	for name, s := range map[string]scene{
 		"busy":    {status: healthy, semaphores: busy, ended: ended},
 		"details": {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
+		"multi":   {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
 		"empty":   {status: healthy},
 		"many":    {status: healthy, semaphores: many, click: `document.getElementById('more').scrollIntoView()`},
 		"long": {status: object{"nodes": []object{node("n1", "leader", 182734)}}, ended: []object{{"name": long, "owner": long, "holderToken": "1", "forced": true, "at": ago(0)}},
