@@ -20,8 +20,6 @@ type revokedJSON struct {
 	holderJSON
 }
 
-var errCannotRevoke = &requestError{http.StatusNotImplemented, "UPGRADING", "this server cannot revoke locks: send the request to a node"}
-
 // revoke ends the renewals of a lock. It does not wait for the holder to stop.
 func (a *api) revoke(r *http.Request, req *revokeRequest) (response, error) {
 	in := wire.RevokeRequest{Name: req.Name, Token: uint64(req.Token), Grace: time.Duration(req.Grace)}
@@ -31,7 +29,7 @@ func (a *api) revoke(r *http.Request, req *revokeRequest) (response, error) {
 	op := a.newOperation(a.Backend(r))
 	revoker, ok := op.backend.(wire.Revoker)
 	if !ok {
-		return response{}, errCannotRevoke
+		return response{}, wire.TooOldToRevoke("this server")
 	}
 	info, err := invoke(r.Context(), &op, revoker.Revoke, in)
 	return response{status: http.StatusOK, body: revokedJSON{info.Name, holderToJSON(info)}}, op.result(err)

@@ -41,6 +41,14 @@ func (b uiBackend) ForceRelease(ctx context.Context, req transport.ForceReleaseR
 	return info, err
 }
 
+func (b uiBackend) Revoke(ctx context.Context, req transport.RevokeRequest) (sema.Info, error) {
+	info, err := b.client.Revoke(ctx, req.Name, req.Token, req.Grace)
+	if err == nil && info.Timeout == 0 { // a response was lost, and the lock has ended since
+		return sema.Info{}, sema.ErrNotHeld
+	}
+	return info, err
+}
+
 func (b uiBackend) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
 	for change, err := range b.client.Watch(ctx, req.Prefix) {
 		if err == nil {

@@ -45,6 +45,29 @@ func TestUIBackendDoesNotGuessTheOutcomeOfARelease(t *testing.T) {
 	}
 }
 
+func TestUIBackendRevokes(t *testing.T) {
+	t.Parallel()
+	node := new(fakenode.Node)
+	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
+	defer local.Stop()
+	c := client.NewLocal(local, nil)
+	defer c.Close()
+	held, err := c.Acquire(t.Context(), "a", "owner", time.Hour)
+	must(t, err)
+	req := transport.RevokeRequest{Name: "a", Token: held.Token}
+	if info, err := newUIBackend(c).Revoke(t.Context(), req); err != nil || info.Cutoff().Reason != sema.Revoked {
+		t.Errorf("got %+v, %v; want a revoked lock", info.Cutoff(), err)
+	}
+	node.End("a")
+	node.Intercept(func(context.Context, any, func() error) error {
+		node.Intercept(nil)
+		return fakenode.ErrLost
+	})
+	if _, err := newUIBackend(c).Revoke(t.Context(), req); !errors.Is(err, sema.ErrNotHeld) {
+		t.Errorf("after a lost response: got %v, want %v", err, sema.ErrNotHeld)
+	}
+}
+
 // No browser is opened without a desktop, for example over SSH.
 func TestBrowserOpenerRequiresDesktop(t *testing.T) {
 	for _, tc := range []struct{ system, variable, want string }{
