@@ -67,7 +67,7 @@ func inPart(i int, err error) error {
 	return err
 }
 
-// partJSON describes another name of a multi-lock. Only an acquire or renewal reports Slots and Fence.
+// partJSON describes another name of a multi-lock. See [sema.Info.Parts] for when Slots and Fence are set.
 type partJSON struct {
 	Name    string `json:"name"`
 	Permits int    `json:"permits,omitempty"`

@@ -20,7 +20,7 @@ func TestMultiLockHasOneTokenAndLease(t *testing.T) {
 		held := h.want(200, "POST", "/v1/acquire", `{"name": "a"`+options+`,
 			"also": [{"name": "pool", "permits": 8, "weight": 2}, {"name": "c", "shared": true}]}`)
 		h.contains(held, `"token":"2"`, `"also":[{"name":"pool","permits":8,"weight":2,"slots":[1,2],"fence":"2,1"},{"name":"c","shared":true,`)
-		h.contains(h.want(200, "GET", "/v1/get?name=c", ""), `"also":[{"name":"a"},{"name":"pool","permits":8,"weight":2}]`)
+		h.contains(h.want(200, "GET", "/v1/get?name=c", ""), `"also":[{"name":"a",`, `{"name":"pool","permits":8,"weight":2}]`)
 		h.contains(h.want(200, "POST", "/v1/touch", lockOf(held, "c", "")), `"name":"c"`, `{"name":"a","slots":[0],"fence":"2"}`)
 		h.want(200, "POST", "/v1/revoke", lockOf(held, "pool", ""))
 		h.want(409, "POST", "/v1/touch", lockOf(held, "a", ""))
