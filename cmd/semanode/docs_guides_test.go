@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema"
 )
 
 // The console sessions in the README and the tutorial print the documented output on a new cluster.
@@ -53,7 +55,7 @@ func newRecipe(t *testing.T) recipe {
 	r := recipe{newDocRunner(t), startLocks(t)}
 	r.env = []string{endpointsEnv + "=" + r.locks.endpoints, "CUDA_VISIBLE_DEVICES="}
 	const job = `echo "started $CUDA_VISIBLE_DEVICES"; while [ ! -e finish ] && [ -e "$0" ]; do sleep 0.03; done; [ ! -e fail ]`
-	for _, name := range []string{"lead.sh", "train.sh", "deploy.sh", "migrate.sh"} {
+	for _, name := range []string{"lead.sh", "train.sh", "deploy.sh", "migrate.sh", "crawl.sh", "reindex.sh", "transfer.sh"} {
 		r.program(name, job)
 	}
 	r.program("server.sh", "echo serving")
@@ -147,4 +149,38 @@ func TestMigrationRecipeStartsServersAfterMigration(t *testing.T) {
 	// A replica does not start its server if the migration fails.
 	must(t, os.WriteFile(filepath.Join(r.dir, "fail"), nil, 0o600))
 	r.wantResult(r.start("migrate.sh"), 1, "started \n")
+}
+
+func TestHangingJobRecipeSetsMaximum(t *testing.T) {
+	r := newRecipe(t)
+	job := r.startRunning("crawl.sh")
+	if got := r.locks.get("crawl").Cutoff().Reason; got != sema.MaxHoldTime {
+		t.Errorf("the cutoff is %v, want the maximum hold time", got)
+	}
+	r.finishJobs()
+	r.wantResult(job, 0, "started \n")
+}
+
+func TestTakeoverRecipeRunsAfterHolderHasStopped(t *testing.T) {
+	r := newRecipe(t)
+	token := r.locks.acquire("reindex").Token
+	takeover := r.start("reindex.sh")
+	takeover.waitForStderr("waiting for the holder to stop")
+	_, err := r.locks.ReleaseToken(testContext(t), "reindex", token)
+	must(t, err)
+	takeover.waitForStdout("started")
+	r.finishJobs()
+	if got := takeover.result(); got.code != 0 {
+		t.Errorf("the takeover failed: %+v", got)
+	}
+}
+
+func TestTransferRecipeRunsOppositeTransfersInTurn(t *testing.T) {
+	r := newRecipe(t)
+	first := r.startRunning("transfer.sh")
+	second := r.begin(strings.NewReplacer("alice", "bob", "bob", "alice").Replace(r.block("recipes.md", "transfer.sh")))
+	r.locks.waiting("account/bob", 1)
+	r.finishJobs()
+	r.wantResult(first, 0, "started \n")
+	r.wantResult(second, 0, "started \n")
 }

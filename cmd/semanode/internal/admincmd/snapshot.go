@@ -161,7 +161,7 @@ func printBackup(p output.Printer, b backupJSON) error {
 	for _, s := range *b.Semaphores {
 		if s.WaitingFor != "" {
 			row("", "", output.Quote(s.Name), output.Quote(s.Owner), "", "",
-				fmt.Sprintf("reserved, waits for %q", s.WaitingFor), strconv.Itoa(s.Waiting))
+				"reserved, waits for "+output.Quote(s.WaitingFor), strconv.Itoa(s.Waiting))
 		} else if s.Holders == nil {
 			row(output.Terms(sema.Terms{}), "0", output.Quote(s.Name), output.Quote(s.Owner),
 				s.Token, s.Timeout, s.Left, strconv.Itoa(s.Waiting))

@@ -2,7 +2,6 @@ package lockcmd
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -61,7 +60,7 @@ func alsoToJSON(info sema.Info) (parts []partJSON) {
 
 // describePart returns a name of a multi-lock and its mode, with its slots and fence if they are known.
 func describePart(p sema.HeldPart) string {
-	text := strconv.Quote(p.Name) + ", " + output.Terms(p.Terms()) + describeSlots(p.Slots)
+	text := escape.Quote(p.Name) + ", " + output.Terms(p.Terms()) + describeSlots(p.Slots)
 	if p.Fence != "" {
 		text += ", fence " + p.Fence
 	}
@@ -85,7 +84,7 @@ func quoteNames(info sema.Info) string { return quoteParts(info.Parts()) }
 func quoteParts(parts []sema.HeldPart) string {
 	var names []string
 	for _, p := range parts {
-		names = append(names, strconv.Quote(p.Name))
+		names = append(names, escape.Quote(p.Name))
 	}
 	return strings.Join(names, ", ")
 }
@@ -117,5 +116,5 @@ type reservationJSON struct {
 }
 
 func reservedFor(owner, waitingFor string) string {
-	return fmt.Sprintf("reserved for %s, who waits for %q", escape.Field(owner), waitingFor)
+	return fmt.Sprintf("reserved for %s, who waits for %s", escape.Field(owner), escape.Quote(waitingFor))
 }
