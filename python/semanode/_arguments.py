@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from datetime import timedelta
 
 from semanode._errors import InvalidRequest
+from semanode._model import Part
 
 Seconds = float | timedelta
 """A duration: a number of seconds, or a timedelta."""
@@ -36,6 +38,23 @@ def duration(argument: str, value: Seconds) -> timedelta:
         return timedelta(seconds=seconds(argument, value))
     except OverflowError:
         raise InvalidRequest(f"{argument} is too large: {value}") from None
+
+
+def at_most(value: Seconds | None) -> timedelta:
+    """Return a maximum hold time, or zero for none. A computed 0 is rejected, because it would remove the limit."""
+    if value is None:
+        return timedelta()
+    if (result := duration("at_most", value)) <= timedelta():
+        raise InvalidRequest(f"at_most must be more than 0, or None, not {value}")
+    return result
+
+
+def also(value: Iterable[Part | str]) -> tuple[Part, ...]:
+    """Return the other names of a multi-lock. A string stands for an exclusive lock."""
+    if isinstance(value, str) or not isinstance(value, Iterable):
+        raise InvalidRequest(f"also must be a list of names or Part objects, not {type(value).__name__}")
+    parts = (item if isinstance(item, Part) else Part(item) for item in value)
+    return tuple(Part(text("a name in also", p.name), p.permits, p.weight, p.shared) for p in parts)
 
 
 def wait(argument: str, value: Seconds | None) -> float | None:

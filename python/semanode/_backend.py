@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Protocol
 
 from semanode._limits import Limits
-from semanode._model import Change, ClusterStatus, Hold, Semaphore, Status, Terms
+from semanode._model import Change, ClusterStatus, Hold, Part, Semaphore, Status, Terms
 
 CALL_TIME = 10.0
 """How long a call is retried by default, in seconds."""
@@ -22,6 +22,16 @@ class Request:
     owner: str
     ttl: timedelta
     terms: Terms = Terms()
+
+    @property
+    def parts(self) -> tuple[Part, ...]:
+        """All names with their modes, in the order in which the cluster reserves them."""
+        return Part(self.name, self.terms.permits, self.terms.weight, self.terms.shared), *self.terms.also
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of `parts`."""
+        return (self.name, *(part.name for part in self.terms.also)) if self.terms.also else (self.name,)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,14 +84,14 @@ class Backend(Protocol):
 
         The cluster keeps the queue position for a few seconds after the call, so that the attempt can be sent again.
         After `OutcomeUnknown`, send the attempt again or undo it. `NotHeld` means that the attempt was undone, or that
-        its lock has already ended.
+        its lock has already ended. `RenewalRejected` means that its lock is past its cutoff and must be undone.
         """
 
     async def undo(self, name: str, attempt: Attempt, within: float = CALL_TIME) -> None:
         """Remove an attempt's queue position or lock, ignoring the minimum hold time. It can never acquire again."""
 
     async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
-        """Restart the TTL of a lock. Raises `NotHeld` if the lock has ended."""
+        """Restart the TTL of a lock. Raises `NotHeld` if it has ended, and `RenewalRejected` after its cutoff."""
 
     async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
         """Release a lock. Raises `NotHeld` if the lock had ended before the call.
@@ -92,6 +102,9 @@ class Backend(Protocol):
 
     async def force_release(self, name: str, token: int) -> Hold:
         """Release another client's lock, and return it."""
+
+    async def revoke(self, name: str, token: int, grace: timedelta) -> Hold:
+        """End the renewals of a lock after the grace period, unless they end earlier, and return the lock."""
 
     async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
         """Return the holders of a name and its first `line` waiters."""

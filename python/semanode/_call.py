@@ -19,6 +19,7 @@ from semanode._errors import (
     LimitReached,
     NotHeld,
     OutcomeUnknown,
+    RenewalRejected,
     SemaError,
     Unauthenticated,
     Unavailable,
@@ -168,6 +169,11 @@ def read_response(response: Response, text: bytes, call: Call[T]) -> T:
     after = int(header) if header.isdecimal() and len(header) < 10 else 0
     if code == "LIMIT":
         raise LimitReached(message, name=call.name, retry_after=timedelta(seconds=after) if after else None)
+    if code in ("NOT_HELD", "ATTEMPT_FINISHED") and (reason := body["error"].get("reason")):
+        raise RenewalRejected(message, name=call.name, reason=_wire.to_reason(reason))
+    if feature := _unsupported_feature(code, message, call):
+        hint = f"the node does not support {feature}: upgrade all nodes of the cluster"
+        raise Upgrading(hint, name=call.name)
     if code in _ERRORS:
         raise _ERRORS[code](message, name=call.name)
     no_effect = code in ("NOT_LEADER", "OVERLOADED", "CLOSED") and not call.wait  # a waiter may be in the queue
@@ -178,6 +184,17 @@ def read_response(response: Response, text: bytes, call: Call[T]) -> T:
         everywhere=code == "OVERLOADED",
         retry_after=after,
     )
+
+
+def _unsupported_feature(code: str, message: str, call: Call[Any]) -> str:
+    """Return the feature because of which an older node has rejected a request, or "" for any other error."""
+    if code == "NO_SUCH_PATH" and call.path == "/v1/revoke":
+        return "revocation"
+    if code == "INVALID":  # the code and the field are the same as for an invalid value
+        for key, feature in ("atMost", "a maximum hold time (at_most)"), ("also", "multi-locks (also)"):
+            if f'there is no field "{key}"' in message or f'unknown field "{key}"' in message:
+                return feature
+    return ""
 
 
 async def read_events(response: Response) -> AsyncGenerator[tuple[str, bytes], None]:

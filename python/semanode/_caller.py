@@ -112,10 +112,10 @@ def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
     entries = [
         entry
         for entry in in_context()
-        if entry.lease.request.name == name
+        if name in entry.lease.request.names
         and entry.caller[:2] == caller[:2]
         and entry.caller.task in (caller.task, None)  # None: the holder started the caller's event loop
     ]
     if blocking and caller.task:  # the wait stops every task of the event loop
-        entries += [entry for entry in list(caller.thread.task_entries) if entry.lease.request.name == name]
+        entries += [entry for entry in list(caller.thread.task_entries) if name in entry.lease.request.names]
     return list(dict.fromkeys(entry.lease for entry in entries))

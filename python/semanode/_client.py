@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
@@ -14,9 +15,9 @@ from semanode._arguments import Seconds
 from semanode._backend import Backend, Request
 from semanode._cluster import Cluster
 from semanode._credentials import Path
-from semanode._errors import InvalidRequest, LockHeld, LockLost, Unavailable
+from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
 from semanode._lock import Lock, Options
-from semanode._model import Terms
+from semanode._model import Part, Terms, blocker, describe_blocker
 from semanode._results import Answer, Stream
 from semanode._session import Deadline, Session
 
@@ -26,6 +27,9 @@ if TYPE_CHECKING:
 F = TypeVar("F", bound=Callable[..., Any])
 
 DEFAULT_TTL = 30
+FIRST_POLL_PAUSE, MAX_POLL_PAUSE = 0.01, 0.5
+REPEATED_REVOKE_PAUSE = 2.0
+"""The pause between polls by revocation, each of which is written to the log and audited."""
 
 
 class Client:
@@ -90,6 +94,8 @@ class Client:
         weight: int = 1,
         shared: bool = False,
         at_least: Seconds = 0,
+        at_most: Seconds | None = None,
+        also: Iterable[Part | str] = (),
         ttl: Seconds | None = None,
         reentrant: bool = False,
         wind_down: Seconds = 0,
@@ -107,6 +113,8 @@ class Client:
             weight: How many permits this holder takes.
             shared: Acquire a shared (read) lock.
             at_least: The minimum hold time, which applies even if the lock is released earlier.
+            at_most: The maximum hold time. After it, the work is stopped with `LockRevoked` and renewal ends.
+            also: Further names to acquire together with `name`, all or none. A string is an exclusive `Part`.
             reentrant: Let a thread or task that holds the lock through this client enter it again.
             wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
             on_lost: Called with the error, in a thread of its own, when the lock is lost.
@@ -120,22 +128,34 @@ class Client:
             raise InvalidRequest(f"wind_down must be between 0 and half the TTL, not {wind_down:g} s", name=name)
         if on_lost is not None and (not callable(on_lost) or inspect.iscoroutinefunction(on_lost)):
             raise InvalidRequest("on_lost must be a plain function: in a coroutine, use lost.wait_async()", name=name)
-        request = Request(name, owner, ttl, Terms(permits, weight, shared, _arguments.duration("at_least", at_least)))
+        times = _arguments.duration("at_least", at_least), _arguments.at_most(at_most)
+        request = Request(name, owner, ttl, Terms(permits, weight, shared, *times, _arguments.also(also)))
         return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost))
 
-    def synchronized(self, name: str | Callable[..., str], **options: Any) -> Callable[[F], F]:
+    def synchronized(
+        self,
+        name: str | Callable[..., str],
+        *,
+        also: Iterable[Part | str] | Callable[..., Iterable[Part | str]] = (),
+        **options: Any,
+    ) -> Callable[[F], F]:
         """Return a decorator that computes the lock name from the arguments of each call.
 
         `name` is a format string with the function's parameter names, such as "accounts/{account.id}", or a function
-        that takes the same arguments. `options` are those of `lock`. Use `current_lock` to get the token.
+        that takes the same arguments. Likewise, `also` has format strings as its names, or is a function that returns
+        the list. `options` are those of `lock`. Use `current_lock` to get the token.
         """
         template = self.lock("" if callable(name) else name, **options)._options
+        parts = () if callable(also) else _arguments.also(also)
 
         def decorator(function: F) -> F:
             name_of = name if callable(name) else _decorator.name_template(name, function)
+            also_of = also if callable(also) else _decorator.parts_template(parts, function)
 
             def lock_for(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Lock:
                 request = replace(template.request, name=_arguments.text("name", name_of(*args, **kwargs)))
+                if others := _arguments.also(also_of(*args, **kwargs)):
+                    request = replace(request, terms=replace(request.terms, also=others))
                 return Lock(self, replace(template, request=request))
 
             return _decorator.decorate(function, lock_for)
@@ -143,11 +163,11 @@ class Client:
         return decorator
 
     def get(self, name: str, *, line: int = 0) -> Answer[Semaphore]:
-        """Return the holders of a lock and the first `line` waiters in its queue."""
+        """Return the holders and reservations of a lock, and the first `line` waiters in its queue."""
         return Answer(partial(self._session().backend.get, _arguments.text("name", name), line))
 
     def list(self, prefix: str = "", *, line: int = 0) -> Stream[Semaphore]:
-        """Iterate over the held locks whose names begin with `prefix`, in name order."""
+        """Iterate over the held or reserved locks whose names begin with `prefix`, in name order."""
         return Stream(_list(self._session().backend, _arguments.text("prefix", prefix), line))
 
     def watch(self, prefix: str = "") -> Stream[Change]:
@@ -163,8 +183,24 @@ class Client:
         return Answer(partial(_wait_until_free, self._session().backend, name, deadline))
 
     def force_release(self, name: str, token: int) -> Answer[Hold]:
-        """Release another client's lock by its token, and return it. Raises `NotHeld` if it had already ended."""
+        """Release another client's lock by its token, and return it. Raises `NotHeld` if it had already ended.
+
+        The holder may still be working when the next client acquires the lock. `revoke` prevents that.
+        """
         return Answer(partial(self._session().backend.force_release, _arguments.text("name", name), token))
+
+    def revoke(self, name: str, token: int, *, grace: Seconds = 0, wait: Seconds | None = 0) -> Answer[Hold]:
+        """Ask a holder to stop, end its renewals after `grace`, and return its lock. This never shortens a lease.
+
+        Raises `NotHeld` if the lock had already ended. Unless `wait` is 0, the call then waits until the holder has
+        released the lock or its lease has ended, and raises `LockHeld` after `wait` seconds. None has no limit.
+        """
+        name, grace, wait = (
+            _arguments.text("name", name),
+            _arguments.duration("grace", grace),
+            _arguments.wait("wait", wait),
+        )
+        return Answer(partial(_revoke, self._session().backend, name, token, grace, wait))
 
     def status(self) -> Answer[ClusterStatus]:
         """Return the nodes of the cluster and its leader. This works without a leader."""
@@ -187,7 +223,7 @@ async def _list(backend: Backend, prefix: str, line: int) -> AsyncGenerator[Sema
 
 async def _wait_until_free(backend: Backend, name: str, deadline: Deadline) -> None:
     """Poll, because a watch would need a connection for each waiter and does not report expiry."""
-    pause = 0.01
+    pause = FIRST_POLL_PAUSE
     expiry: dict[Hold, float] = {}  # a renewal changes the Hold
     while True:
         sent = backend.clock()
@@ -205,10 +241,45 @@ async def _wait_until_free(backend: Backend, name: str, deadline: Deadline) -> N
         if free:
             return
         if deadline.passed():
-            holder = next((hold for hold in semaphore.holders if not hold.expired), semaphore.holders[0])
-            raise LockHeld(f"held by {holder.owner!r}", name=name, holder=holder, waiting=semaphore.waiting)
+            holder = blocker(semaphore)
+            raise LockHeld(describe_blocker(name, holder), name=name, holder=holder, waiting=semaphore.waiting)
         await asyncio.sleep(min(pause, deadline.left()))
-        pause = min(2 * pause, 0.5)
+        pause = min(2 * pause, MAX_POLL_PAUSE)
+
+
+async def _revoke(backend: Backend, name: str, token: int, grace: timedelta, wait: float | None) -> Hold:
+    hold = revoked = await backend.revoke(name, token, grace)
+    if wait == 0:
+        return revoked
+    deadline, pause = Deadline.after(wait), FIRST_POLL_PAUSE
+    while not hold.finished:
+        if deadline.passed():
+            raise LockHeld(f"revoked, but still held by {hold.owner!r}", name=name, holder=hold)
+        await asyncio.sleep(min(pause, deadline.left()))
+        pause = min(2 * pause, MAX_POLL_PAUSE)
+        try:
+            if listed := await _find_holder(backend, name, token, deadline):
+                hold = listed
+            else:  # a repeated revocation changes nothing, and returns the lock
+                hold, pause = await backend.revoke(name, token, grace), REPEATED_REVOKE_PAUSE
+        except NotHeld:
+            break
+        except (Unavailable, OutcomeUnknown):
+            if deadline.passed():
+                raise
+    return revoked
+
+
+async def _find_holder(backend: Backend, name: str, token: int, deadline: Deadline) -> Hold | None:
+    """Return a lock, or raise `NotHeld`. Return None if the caller may not read it, or the list of holders is cut."""
+    try:
+        semaphore = await backend.get(name, 0, deadline.within())
+    except Denied:
+        return None
+    hold = next((hold for hold in semaphore.holders if hold.token == token), None)
+    if hold is None and semaphore.holding == len(semaphore.holders):
+        raise NotHeld("the lock has ended", name=name)
+    return hold
 
 
 def _lifetime(hold: Hold) -> float:

@@ -68,7 +68,14 @@ class Cluster:
         return True
 
     async def force_release(self, name: str, token: int) -> Hold:
-        call = Call("POST", "/v1/force-release", _hold(name, token), _wire.to_hold, name, self.limits.calls)
+        return await self._end_hold("/v1/force-release", name, token)
+
+    async def revoke(self, name: str, token: int, grace: timedelta) -> Hold:
+        return await self._end_hold("/v1/revoke", name, token, grace=_wire.duration(grace))
+
+    async def _end_hold(self, path: str, name: str, token: int, **fields: object) -> Hold:
+        """Send a request that ends another client's lock, so that its retry may find the lock gone."""
+        call = Call("POST", path, _hold(name, token) | fields, _wire.to_hold, name, self.limits.calls)
         try:
             return await self._send(call)
         except NotHeld:

@@ -9,13 +9,16 @@ from dataclasses import dataclass, replace
 from urllib.parse import unquote
 
 from semanode._backend import Request
+from semanode._caller import Caller, blocked_by
 from semanode._errors import Denied, LockHeld, NotHeld, SelfDeadlock
 from semanode._lease import Lease
-from semanode._model import Hold, Semaphore, Terms, fit_together
+from semanode._model import Hold, Part, Semaphore, Terms, fit_together
 from semanode._session import Deadline, Grant, Session
 
 CHECK_INTERVAL = 1.0
 CHECK_TIME = 1.0
+CHECK_WAITERS = 100
+"""How far into a queue the check looks for a waiting multi-lock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +28,19 @@ class Enclosing:
     They may belong to another cluster, or may have been released by force, so the cluster has to confirm them.
     """
 
+    wanted: Part
+    """The name, and the mode in which the caller requests it."""
     leases: Sequence[Lease]
     commands: Sequence[tuple[int, str]]
     """The token and owner of each `semanode lock` command that runs this program."""
 
     def __bool__(self) -> bool:
         return bool(self.leases or self.commands)
+
+    def held_through(self, lease: Lease) -> Hold:
+        """Return a lease's lock with the mode that it has for this name, which may not be its first."""
+        part = next(part for part in lease.request.parts if part.name == self.wanted.name)
+        return replace(lease.hold, name=part.name, terms=part.terms)
 
     def __contains__(self, hold: Hold) -> bool:
         key = hold.token, hold.owner, hold.created_at
@@ -39,7 +49,16 @@ class Enclosing:
         )
 
 
-def enclosing_commands(name: str) -> list[tuple[int, str]]:
+def find_enclosing(caller: Caller, request: Request, *, blocking: bool) -> list[Enclosing]:
+    """Return the enclosing locks for each name of a request that has any."""
+    found = (
+        Enclosing(part, blocked_by(caller, part.name, blocking=blocking), _enclosing_commands(part.name))
+        for part in request.parts
+    )
+    return [enclosing for enclosing in found if enclosing]
+
+
+def _enclosing_commands(name: str) -> list[tuple[int, str]]:
     """Return the token and owner of each lock of this name that `semanode lock` has put into the environment."""
     entries = [[unquote(part) for part in entry.split("/")] for entry in os.environ.get("SEMA_HOLDS", "").split()]
     if os.environ.get("SEMA_NAME") == name:
@@ -48,7 +67,7 @@ def enclosing_commands(name: str) -> list[tuple[int, str]]:
     return list(dict.fromkeys((int(token), owner) for _, token, owner in valid))
 
 
-async def acquire(session: Session, request: Request, deadline: Deadline, enclosing: Enclosing) -> Grant:
+async def acquire(session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]) -> Grant:
     """Acquire a lock like `Session.acquire`, but raise `SelfDeadlock` instead of waiting for an enclosing lock."""
     if deadline.passed():
         try:
@@ -77,42 +96,61 @@ async def acquire(session: Session, request: Request, deadline: Deadline, enclos
         raise deadlock or timeout from None
 
 
-async def _check(session: Session, request: Request, enclosing: Enclosing) -> SelfDeadlock | None:
-    enclosing = replace(enclosing, leases=[lease for lease in enclosing.leases if lease.grant and not lease.lost])
+async def _check(session: Session, request: Request, enclosing: Sequence[Enclosing]) -> SelfDeadlock | None:
+    for of_name in enclosing:
+        if deadlock := await _check_name(session, request, of_name):
+            return deadlock
+    return None
+
+
+async def _check_name(session: Session, request: Request, enclosing: Enclosing) -> SelfDeadlock | None:
+    enclosing = replace(enclosing, leases=[lease for lease in enclosing.leases if lease.grant and not lease.lapsed])
     if not enclosing:
         return None
+    name = enclosing.wanted.name
     try:
         try:
-            semaphore = await session.backend.get(request.name, 0, CHECK_TIME)
+            semaphore = await session.backend.get(name, CHECK_WAITERS if request.terms.also else 0, CHECK_TIME)
         except Denied:
-            semaphore = Semaphore(request.name, holding=-1)
+            semaphore = Semaphore(name, holding=-1)
         own = [hold for hold in semaphore.holders if hold in enclosing]
         if semaphore.holding != len(semaphore.holders):  # the list is incomplete
-            own = await _confirm_by_renewal(session, request, enclosing)
+            own = await _confirm_by_renewal(session, enclosing)
     except Exception:  # without a response, only the leases of this client are known to be in this cluster
-        semaphore, own = Semaphore(request.name), [lease.hold for lease in enclosing.leases if lease.session is session]
+        semaphore = Semaphore(name)
+        own = [enclosing.held_through(lease) for lease in enclosing.leases if lease.session is session]
     if not own:
         return None
-    if not fit_together([request.terms, *(hold.terms for hold in own)]):
+    if not fit_together([enclosing.wanted, *(hold.terms for hold in own)]):
         text = "the caller already holds the lock and would wait for itself"
-    elif semaphore.waiting and semaphore.holding == len(own):
+    elif semaphore.holding == len(own) and not semaphore.reserved and _is_behind_a_waiter(request, semaphore):
         text = "the caller already holds the lock and would queue behind a request that waits for it"
     else:
         return None
-    return SelfDeadlock(f"{text} (held by {own[0].owner!r})", name=request.name, holder=own[0])
+    return SelfDeadlock(f"{text} (held by {own[0].owner!r})", name=name, holder=own[0])
 
 
-async def _confirm_by_renewal(session: Session, request: Request, enclosing: Enclosing) -> list[Hold]:
+def _is_behind_a_waiter(request: Request, semaphore: Semaphore) -> bool:
+    """Report whether a request that fits beside the holders has to wait for the head of the queue.
+
+    A multi-lock that still waits for an earlier name may be older than the head, and then goes ahead of it.
+    """
+    if not request.terms.also:
+        return semaphore.waiting > 0
+    return any((waiter.owner, waiter.names) == (request.owner, len(request.names)) for waiter in semaphore.line[1:])
+
+
+async def _confirm_by_renewal(session: Session, enclosing: Enclosing) -> list[Hold]:
     """Return the enclosing locks that are still held. A renewal needs no permission to read."""
-    known = {lease.hold.token: lease.request.terms for lease in enclosing.leases}
+    known = {lease.hold.token: enclosing.held_through(lease).terms for lease in enclosing.leases}
     own = []
     for token in [*known, *(token for token, _ in enclosing.commands)]:
         try:
-            hold = await session.backend.renew(request.name, token, CHECK_TIME)
-        except NotHeld:
+            hold = await session.backend.renew(enclosing.wanted.name, token, CHECK_TIME)
+        except NotHeld:  # this includes a lock after its cutoff, which ends by itself
             continue
         if hold in enclosing:
             # The response lacks the permit limit of a command. Assume that it equals the caller's.
-            assumed = Terms(request.terms.permits, len(hold.slots) or 1, shared=not hold.slots)
+            assumed = Terms(enclosing.wanted.permits, len(hold.slots) or 1, shared=not hold.slots)
             own.append(replace(hold, terms=known.get(token, assumed)))
     return own

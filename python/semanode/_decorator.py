@@ -9,10 +9,12 @@ import inspect
 import re
 import string
 import sys
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from semanode._errors import InvalidRequest
+from semanode._model import Part
 
 if TYPE_CHECKING:
     from semanode._lock import Lock
@@ -154,3 +156,9 @@ def name_template(template: str, function: Callable[..., Any]) -> Callable[..., 
         return template.format_map(bound.arguments)
 
     return name
+
+
+def parts_template(parts: Sequence[Part], function: Callable[..., Any]) -> Callable[..., list[Part]]:
+    """The same as `name_template`, for the other names of a multi-lock."""
+    templates = [(part, name_template(part.name, function)) for part in parts]
+    return lambda *args, **kwargs: [replace(part, name=name_of(*args, **kwargs)) for part, name_of in templates]

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from semanode._model import Hold
+    from semanode._model import CutoffReason, Hold
 
 
 class SemaError(Exception):
@@ -62,8 +62,24 @@ class LockLost(SemaError):
     """The lock was lost, or may have been lost, before the work finished. Another client may hold it now."""
 
 
+class LockRevoked(LockLost):
+    """The lock was revoked, or has reached its maximum hold time, so the work must stop.
+
+    No other client is granted the lock until its holder releases it or its lease ends.
+    """
+
+    def __init__(self, message: str, *, reason: CutoffReason, name: str = "", nodes: Sequence[str] = ()) -> None:
+        super().__init__(message, name=name, nodes=nodes)
+        self.reason = reason
+        """Equal to "revoked" or "maximum"."""
+
+
 class NotHeld(SemaError):
     """The caller does not hold the lock, or no longer holds it."""
+
+
+class RenewalRejected(LockRevoked, NotHeld):
+    """A renewal came after the lock's cutoff. The holder should stop its work and then release the lock."""
 
 
 class InvalidRequest(SemaError, ValueError):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from semanode._backend import Outcome, Request
@@ -11,7 +11,7 @@ from semanode._deadlock import Enclosing
 from semanode._errors import OutcomeUnknown, SemaError, Unavailable
 from semanode._lease import Lease
 from semanode._lock import Lock, Options
-from semanode._model import Hold, Status
+from semanode._model import Hold, Status, blocker, describe_blocker
 from semanode._session import Deadline, Grant, Session
 
 if TYPE_CHECKING:
@@ -37,7 +37,9 @@ class ReportingLock(Lock):
 
     # The rest runs on the I/O thread.
 
-    async def _acquire(self, session: Session, request: Request, deadline: Deadline, enclosing: Enclosing) -> Grant:
+    async def _acquire(
+        self, session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]
+    ) -> Grant:
         holder = None
         try:  # a try without waiting returns the status that the specification reports
             while isinstance(result := await session.try_once(request, deadline), Outcome):
@@ -51,17 +53,17 @@ class ReportingLock(Lock):
             if deadline.passed():
                 raise
             self._report(self._describe_error(error))
-        reporter = asyncio.create_task(self._keep_reporting(session, holder))
+        reporter = asyncio.create_task(self._keep_reporting(session, request, holder))
         try:
             return await super()._acquire(session, request, deadline, enclosing)
         finally:
             reporter.cancel()
 
-    async def _keep_reporting(self, session: Session, holder: Hold | None) -> None:
+    async def _keep_reporting(self, session: Session, request: Request, holder: Hold | None) -> None:
         while True:
             await asyncio.sleep(self._interval)
             try:
-                holder = next(iter((await session.backend.get(self.name, 0)).holders), holder)
+                holder = await _find_blocker(session, request) or holder
             except Unavailable as error:
                 self._report(self._describe_error(error))
                 continue
@@ -75,12 +77,23 @@ class ReportingLock(Lock):
 
     def _describe(self, status: Status, holder: Hold | None) -> str:
         owner = repr(holder.owner) if holder else "another client"
+        name = holder.name if holder else self.name
         if status is Status.OWNED_BY_SOMEONE_ELSE:
             since = f" since {holder.created_at:%H:%M:%S}Z" if holder and holder.created_at else ""
-            return f"{self.name!r} is held by {owner}{since}; waiting in the queue, next report in {self._interval:g} s"
+            state = describe_blocker(name, holder)
+            return f"{name!r} is {state}{since}; waiting in the queue, next report in {self._interval:g} s"
         if status is Status.FORCED_RELEASED:
-            return f"{self.name!r} was held by {owner} and has expired; retrying now"
+            return f"{name!r} was held by {owner} and has expired; retrying now"
         return f"{self.name!r} was released in the meantime; retrying now"
 
     def _describe_error(self, error: SemaError) -> str:
         return f"could not acquire {self.name!r} yet, still trying: {error}"
+
+
+async def _find_blocker(session: Session, request: Request) -> Hold | None:
+    """Return a holder of the name for which a request waits. A multi-lock's reservation shows which name that is."""
+    semaphore = await session.backend.get(request.name, 0)
+    for reservation in semaphore.reservations:
+        if reservation.owner == request.owner and reservation.waiting_for in request.names:
+            return blocker(await session.backend.get(reservation.waiting_for, 0))
+    return blocker(semaphore)

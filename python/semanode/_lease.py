@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
 from semanode import _clock, _log, _process, _runtime
 from semanode._backend import Request
-from semanode._errors import LockLost, NotHeld, SemaError
-from semanode._model import Hold
+from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
+from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
 from semanode._promise import DONE, Promise
 from semanode._session import UNDO_PATIENCE, Grant, Session
 
@@ -45,11 +46,15 @@ class Lease:
         self.acquired = _runtime.Job(partial(self._acquire, acquire, renew))
         """The creator starts this job. It is done when the lock is held or the acquire has failed."""
         self.ended: Promise[bool] = Promise()
-        """Resolves when renewal stops: with True if the lock was lost."""
+        """Resolves with True when the holder must stop its work, or with False when it releases the lock."""
         self._process = _process.current()
         self._ttl = request.ttl.total_seconds()
         self._duration = _clock.lease_duration(self._ttl) - wind_down
         self._lost = False
+        self._cutoff: CutoffReason | None = None
+        """Why the holder must stop although its lease is still valid. Renewal continues until it is rejected."""
+        self._maximum = math.inf
+        """The time of `_clock.now` at which the maximum hold time ends."""
         self._released = False
         self._confirmed = False
         self._cause: Exception | None = None
@@ -68,21 +73,39 @@ class Lease:
 
     @property
     def lost(self) -> bool:
-        """Whether the holder must stop its work. Once this is true, it stays true.
+        """Whether the holder must stop its work. Once this is true, it stays true."""
+        return self.lapsed or self._cutoff is not None
 
-        It reads the clock, because the I/O thread may not have run since the lease lapsed.
-        """
-        if self.grant and not self._released and _clock.now() >= self.grant.since + self._duration:
-            self._lost = True
+    @property
+    def lapsed(self) -> bool:
+        """Whether the holder can no longer rely on having the lock. A cutoff alone does not cause that."""
+        self._read_clock()
         return self._lost or self.inherited
+
+    def _read_clock(self) -> None:
+        """Record the deadlines that have passed, because the I/O thread may not have run since then."""
+        if self.grant and not self._released and not self._lost:
+            now, end = _clock.now(), self.grant.since + self._duration
+            if not self._cutoff and min(now, end) >= self._maximum:
+                self._cutoff = CutoffReason.MAXIMUM
+            if now >= end:
+                self._lost = True
 
     @property
     def was_intact(self) -> bool:
-        """After `release`: whether the lock was held the whole time. Only the cluster can vouch for a lapsed lease."""
-        return self._confirmed or not self.lost
+        """After `release`: whether the lock was held the whole time, and its holder never had to stop.
+
+        Only the cluster can vouch for a lapsed lease.
+        """
+        return not self._cutoff and (self._confirmed or not self.lapsed)
 
     def loss(self) -> LockLost:
         """Return the error for a lost lock."""
+        if self._cutoff and not self.inherited:
+            text = describe_cutoff(self._cutoff)
+            if self.lapsed and not self._confirmed:
+                text += ", and its lease has ended: another client may hold it now"
+            return LockRevoked(text, reason=self._cutoff, name=self.request.name)
         if self.inherited:
             text = "the lock belongs to the parent process"
         elif isinstance(self._cause, NotHeld):
@@ -96,7 +119,7 @@ class Lease:
 
     def release(self) -> Promise[bool]:
         """Stop renewal and release the lock. `was_intact` is valid once the promise is done."""
-        if self.lost:
+        if self.lapsed:
             self._lost = True
         self._released = True
         released = DONE if self.inherited else _runtime.clean_up(self._release, RELEASE_PATIENCE)
@@ -118,28 +141,45 @@ class Lease:
 
     def lose(self, cause: NotHeld) -> None:
         """Record that the cluster has ended the lock. Only the I/O thread may call this."""
+        self._read_clock()
         self._cause, self._lost = cause, True
         self._stop()
+
+    def note_cutoff(self, cutoff: Cutoff | None) -> None:
+        """Record the cutoff in a response that has just arrived. Only the I/O thread may call this."""
+        if cutoff is None or self._released or self.lost:
+            return
+        if cutoff.reason is CutoffReason.REVOKED or not cutoff.renewable_for:
+            self._cutoff = cutoff.reason
+            self.ended.resolve(True)
+        else:
+            self._maximum = min(self._maximum, _clock.now() + cutoff.renewable_for.total_seconds())
 
     # The rest runs on the I/O thread.
 
     async def _acquire(self, acquire: Callable[[], Awaitable[Grant]], renew: bool) -> None:
         self.grant = await acquire()
+        self.note_cutoff(self.hold.cutoff)
         if renew:
             renewing.add(self)
             self._tick()
 
     def _tick(self) -> None:
-        """Report a lapsed lease, or start a renewal after a third of the TTL, and schedule the next tick."""
+        """Report a loss, start a renewal after a third of the TTL, and schedule the next tick."""
         assert self.grant
-        if self.lost or self._released:
+        if self.lapsed or self._released:
             self._stop()
             return
         loop = asyncio.get_running_loop()
         due, end = self.grant.since + self._ttl / 3, self.grant.since + self._duration
         if not self._renewal and _clock.now() >= due:
             self._renewal = loop.create_task(self._renew(self.grant, end))
-        self._timer = loop.call_later(_clock.timer_delay(end if self._renewal else min(due, end)), self._tick)
+        wake = end if self._renewal else min(due, end)
+        if self._cutoff:
+            self.ended.resolve(True)
+        else:
+            wake = min(wake, self._maximum)
+        self._timer = loop.call_later(_clock.timer_delay(wake), self._tick)
 
     async def _renew(self, grant: Grant, end: float) -> None:
         """Retry one renewal until it succeeds or `_stop` cancels it."""
@@ -149,14 +189,19 @@ class Lease:
                 # The call fails just before the lease lapses, so that LockLost can name the nodes.
                 hold = await self.session.backend.renew(self.request.name, grant.hold.token, (end - since) * 0.9)
                 break
+            except RenewalRejected as error:  # the lock stays held until the holder releases it or the lease ends
+                self.note_cutoff(Cutoff(error.reason))
+                self._stop()
+                return
             except NotHeld as error:
                 self.lose(error)
                 return
             except Exception as error:
                 self._cause = error
                 await asyncio.sleep(min(self._ttl / 20, 5))
-        if not self.lost:  # a late response does not revive the lease
+        if not self.lapsed:  # a late response does not revive the lease
             self.grant, self._cause = Grant(replace(hold, terms=grant.hold.terms), since, grant.attempt), None
+            self.note_cutoff(hold.cutoff)
         self._renewal = None
         if self._timer:
             self._timer.cancel()
@@ -169,7 +214,7 @@ class Lease:
         if self._renewal:
             self._renewal.cancel()
         self._timer = self._renewal = None
-        self.ended.resolve(self._lost)
+        self.ended.resolve(self._lost or self._cutoff is not None)
 
     async def _release(self) -> None:
         self._stop()

@@ -7,8 +7,9 @@ import os
 import socket
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from functools import partial
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -21,7 +22,7 @@ from semanode._deadlock import Enclosing
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
 from semanode._lease import Lease
 from semanode._loss import CancelOnLoss, LossEvent, call_on_loss
-from semanode._model import Hold
+from semanode._model import HeldPart, Hold
 from semanode._promise import DONE, Promise
 from semanode._results import Answer
 from semanode._session import Deadline, Grant, Session
@@ -51,7 +52,8 @@ class Lock:
 
     If the lock is lost, an `async with` block is cancelled and raises `LockLost`. A `with` block cannot be interrupted,
     so it should call `check`, or use `lost` or the `on_lost` callback. It raises `LockLost` at its end if another client
-    may have held the lock in the meantime.
+    may have held the lock in the meantime. A revocation and the end of the maximum hold time are reported in the same
+    ways, as `LockRevoked`.
     """
 
     def __init__(self, client: Client, options: Options) -> None:
@@ -70,7 +72,7 @@ class Lock:
 
     @property
     def name(self) -> str:
-        """The name of the lock."""
+        """The name of the lock, or the first name of a multi-lock."""
         return self._options.request.name
 
     # The state of the caller's entry.
@@ -106,6 +108,15 @@ class Lock:
         """The numbers of the permits that the caller holds, starting at 0."""
         return self.hold.slots
 
+    @property
+    def parts(self) -> tuple[HeldPart, ...]:
+        """All names of the lock with their slots and fences, in the order of the request."""
+        return self.hold.parts
+
+    def part(self, name: str) -> HeldPart:
+        """Return the slots and the fence of one name of a multi-lock. Raises `KeyError` for any other name."""
+        return {part.name: part for part in self.parts}[name]
+
     def owned(self) -> bool:
         """Report whether the calling thread or task holds the lock through this object and has not lost it."""
         caller = Caller.current()
@@ -116,9 +127,9 @@ class Lock:
         return self.owned()
 
     def locked(self) -> bool:
-        """Report whether any client holds the lock or waits for it. Expired holders do not count.
+        """Report whether any client holds, has reserved or waits for any name of the lock.
 
-        This sends a request, and the result may be out of date at once.
+        Expired holders do not count. This sends a request for each name, and the result may be out of date at once.
         """
         return self._locked().result()
 
@@ -127,7 +138,15 @@ class Lock:
         return await self._locked()
 
     def _locked(self) -> Answer[bool]:
-        return Answer(partial(self._client._session().backend.locked, self.name))
+        backend = self._client._session().backend
+
+        async def locked() -> bool:
+            for name in self._options.request.names:
+                if await backend.locked(name):
+                    return True
+            return False
+
+        return Answer(locked)
 
     # Explicit acquire and release.
 
@@ -242,8 +261,7 @@ class Lock:
                     return Entry(self, outer.lease, caller, frame, outer.siblings)
         if not request.owner:
             request = Request(request.name, f"{socket.gethostname()}:{os.getpid()}", request.ttl, request.terms)
-        leases = _caller.blocked_by(caller, self.name, blocking=blocking)
-        enclosing = Enclosing(leases, _deadlock.enclosing_commands(self.name))
+        enclosing = _deadlock.find_enclosing(caller, request, blocking=blocking)
         acquire = partial(self._acquire, session, request, Deadline.after(wait), enclosing)
         return Entry(self, Lease(session, request, acquire, wind_down=self._options.wind_down), caller, frame, set())
 
@@ -251,9 +269,13 @@ class Lock:
         if not outer._options.reentrant or outer.name != self.name:
             return False
         held, wanted = outer._options.request.terms, self._options.request.terms
-        return wanted.at_least <= held.at_least and replace(wanted, at_least=held.at_least) == held
+        if wanted.at_least > held.at_least or wanted.at_most and not timedelta() < held.at_most <= wanted.at_most:
+            return False
+        return replace(wanted, at_least=held.at_least, at_most=held.at_most) == held
 
-    async def _acquire(self, session: Session, request: Request, deadline: Deadline, enclosing: Enclosing) -> Grant:
+    async def _acquire(
+        self, session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]
+    ) -> Grant:
         """Acquire on the I/O thread. A subclass may extend this and `_wait_for` to report progress."""
         if enclosing:
             return await _deadlock.acquire(session, request, deadline, enclosing)

@@ -3,24 +3,41 @@
 from __future__ import annotations
 
 import asyncio
+import bisect
+import itertools
 from collections.abc import AsyncGenerator, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from operator import attrgetter
 from typing import NoReturn
 
 from semanode import _clock, _limits
 from semanode._attempts import MAX_OPEN
 from semanode._backend import CALL_TIME, Attempt, Outcome, Request
-from semanode._errors import InvalidRequest, NotHeld
-from semanode._model import Change, ClusterStatus, EndedHold, Hold, NodeStatus, Semaphore, Status, Waiter
-from semanode._semaphore import MAX_LISTED, AttemptID, Held, SemaphoreState, Ticket, validate, validate_text
+from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
+from semanode._model import (
+    Change,
+    ClusterStatus,
+    Cutoff,
+    CutoffReason,
+    EndedHold,
+    Hold,
+    NodeStatus,
+    Semaphore,
+    Status,
+    blocker,
+    describe_cutoff,
+)
+from semanode._semaphore import MAX_LISTED, MAX_TTL, AttemptID, Held, SemaphoreState, Ticket, validate, validate_text
 
 MAX_ENDED = 1000
 """How many ended locks are kept for a watcher. A watcher that falls further behind restarts."""
 PAGE = 1000
 LINGER = timedelta(seconds=5)
 """How long a queue position is kept between two requests of its waiter."""
+
+_by_number = attrgetter("number")
 
 
 @dataclass(slots=True)
@@ -66,6 +83,11 @@ class Memory:
         self._semaphores: dict[str, SemaphoreState] = {}
         self._clients: dict[str, _Client] = {}
         self._listeners: set[_Listener] = set()
+        self._tickets: dict[AttemptID, Ticket] = {}
+        self._waiting_multi_locks: set[Ticket] = set()
+        self._unserved: set[SemaphoreState] = set()
+        """The names whose queues may be able to move."""
+        self._ticket_numbers = itertools.count(1)
         self._last_token = 0
         self._limits: _limits.Limits | None = None
 
@@ -81,25 +103,33 @@ class Memory:
         """Return the time of the cluster."""
         return self._epoch + timedelta(seconds=self.clock())
 
-    def advance(self, by: timedelta, keep: Collection[int] = ()) -> None:
-        """Move the clock forward. The locks with the tokens in `keep` are renewed meanwhile."""
+    def advance(self, by: timedelta, keep: Collection[int] = ()) -> dict[int, Cutoff | None]:
+        """Move the clock forward, and renew the locks with the tokens in `keep` for as long as they can be renewed.
+
+        Returns the cutoffs of those locks, which their holders would have seen meanwhile.
+        """
         if by < timedelta():
             raise InvalidRequest(f"time cannot move backward: {by}")
         self._offset += by.total_seconds()
-        for semaphore in self._semaphores.values():
+        now, cutoffs = self.now(), {}
+        for name, semaphore in self._semaphores.items():
             for held in semaphore.holds:
-                if held.hold.token in keep and not held.finished:
-                    self._renew(held)
-        for name in list(self._semaphores):
-            self._settle(name)
+                if held.token in keep and not held.finished:
+                    last = min(now, held.cutoff[1]) if held.cutoff else now
+                    if last > now - by or held.renewable(now):
+                        held.renew(last)
+                    cutoffs[held.token] = held.describe(name, now).cutoff
+        self._settle_all(self._semaphores)
+        return cutoffs
 
     def lose(self, name: str, token: int = 0) -> Hold:
         """End a lock as if it had expired. Without a token, end the oldest one."""
         held = self._find(name, token) if token else self._settle(name).first()
         if held is None:
             raise NotHeld("the lock is not held", name=name)
-        self._end(name, held, forced=False)
-        return held.hold
+        self._end(held, forced=False)
+        self._serve()
+        return held.describe(name, self.now())
 
     # The methods of a Backend.
 
@@ -116,15 +146,16 @@ class Memory:
         validate(request)
         name, by = request.name, (attempt.client, attempt.number)
         self._admit(name, attempt)
-        if outcome := self._decided(name, by, waits=wait > 0):
+        if outcome := self._decided(request, by, waits=wait > 0):
             return outcome
         if wait <= 0:
             return self._try(request, by)
-        ticket = self._ticket(name, by)
+        ticket = self._tickets.get(by)
         if ticket is None:
-            ticket = Ticket(request, by, self.now())
-            self._settle(name).queue.append(ticket)
-            self._notify(name)
+            ticket = self._tickets[by] = Ticket(request, by, self.now(), next(self._ticket_numbers))
+            if request.terms.also:
+                self._waiting_multi_locks.add(ticket)
+            self._enqueue(ticket)
         ticket.calls += 1
         try:
             return await self._wait(ticket, wait)
@@ -138,53 +169,70 @@ class Memory:
         if attempt.number >= client.lowest_open:
             self._admit(name, attempt).outcomes.setdefault(attempt.number, (Status.RELEASED_IN_THE_MEAN_TIME, None))
         semaphore, by = self._settle(name), (attempt.client, attempt.number)
-        semaphore.queue = [t for t in semaphore.queue if t.attempt != by]
-        semaphore.holds = [h for h in semaphore.holds if h.attempt != by or h.finished]
-        self._notify(name)
-        self._settle(name)
+        if (ticket := self._tickets.get(by)) and ticket.request.name == name:
+            self._leave(ticket)
+        for held in [h for h in semaphore.holds if h.attempt == by and not h.finished]:
+            self._remove(held)
+        self._serve()
 
     async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
         held = self._find(name, token)
         if held is None or held.finished:
             raise _not_held(name)
-        self._renew(held)
-        return held.hold
+        now = self.now()
+        if held.cutoff and not held.renewable(now):
+            reason = held.cutoff[0]
+            raise RenewalRejected(f"renewal rejected: {describe_cutoff(reason)}", reason=reason, name=name)
+        held.renew(now)
+        return held.describe(name, now, own=True)
 
     async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
         held = self._find(name, token)
         if held is None:
             raise _not_held(name)
         if held.until <= self.now():
-            self._settle(name).holds.remove(held)
-            self._settle(name)
+            self._remove(held)
         elif not held.finished:
             held.finished, held.deadline = True, held.until
-            held.hold = replace(held.hold, expires_at=held.until)
-        self._notify(name)
+            for part in held.parts:
+                self._change(part)
+        self._serve()
         return True
 
     async def force_release(self, name: str, token: int) -> Hold:
         held = self._find(name, token)
         if held is None:
             raise _not_held(name)
-        self._end(name, held, forced=True)
-        return held.hold
+        self._end(held, forced=True)
+        self._serve()
+        return held.describe(name, self.now())
+
+    async def revoke(self, name: str, token: int, grace: timedelta) -> Hold:
+        if not timedelta() <= grace <= MAX_TTL:
+            raise InvalidRequest(f"invalid grace {grace}: must be between 0 and 7 days", name=name)
+        held, now = self._find(name, token), self.now()
+        if held is None:
+            raise _not_held(name)
+        held.cutoff = CutoffReason.REVOKED, min(now + grace, held.cutoff[1]) if held.cutoff else now + grace
+        for part in held.parts:
+            self._change(part)
+        return held.describe(name, now)
 
     async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
         validate_text("name", name, 512)
         semaphore = self._describe(name, line)
+        requested = semaphore.waiting or semaphore.reserved
         if not semaphore.holding:
-            return replace(semaphore, free=True)
+            return replace(semaphore, free=not requested)
         left = max(timedelta(), max(held.deadline for held in self._semaphores[name].holds) - self.now())
-        return replace(semaphore, free=not left and not semaphore.waiting, expires_in=left)
+        return replace(semaphore, free=not left and not requested, expires_in=left)
 
     async def locked(self, name: str) -> bool:
         return not (await self.get(name, 0)).free
 
     async def list(self, prefix: str, after: str, line: int) -> tuple[list[Semaphore], str]:
-        for name in list(self._semaphores):
-            self._settle(name)
-        names = sorted(n for n, s in self._semaphores.items() if s.holds and n.startswith(prefix) and n > after)
+        self._settle_all(self._semaphores)
+        names = sorted(n for n, s in self._semaphores.items() if s.in_use and n.startswith(prefix) and n > after)
         page = names[:PAGE]
         return [self._describe(n, line) for n in page], page[-1] if len(names) > PAGE else ""
 
@@ -193,7 +241,7 @@ class Memory:
             while True:
                 listener.names.clear()
                 listener.ended.clear()
-                held = sorted(n for n, s in self._semaphores.items() if s.holds and n.startswith(prefix))
+                held = sorted(n for n, s in self._semaphores.items() if s.in_use and n.startswith(prefix))
                 change = Change(True, tuple(self._describe(n, MAX_LISTED) for n in held), synced=True)
                 while len(change.ended) <= MAX_ENDED:
                     if change != Change():
@@ -224,87 +272,154 @@ class Memory:
             raise _finished(name)
         return client
 
-    def _decided(self, name: str, by: AttemptID, *, waits: bool) -> Outcome | None:
+    def _decided(self, request: Request, by: AttemptID, *, waits: bool) -> Outcome | None:
         """Return the result of an attempt that has one already."""
+        name = request.name
         semaphore = self._settle(name)
         for held in semaphore.holds:
             if held.attempt == by and not held.finished:
                 held.unclaimed = None
-                return Outcome(Status.ACQUIRED, held.hold)
+                return Outcome(Status.ACQUIRED, held.describe(name, self.now(), own=True))
         status, hold = self._clients[by[0]].outcomes.get(by[1], (None, None))
         rejected = status is Status.OWNED_BY_SOMEONE_ELSE
         if status is Status.ACQUIRED or (rejected or status is Status.RELEASED_IN_THE_MEAN_TIME) and waits:
             raise _finished(name)
         if rejected:
-            return self._refuse(name) if semaphore.holds else Outcome(Status.RELEASED_IN_THE_MEAN_TIME, None, 0)
+            busy = next((n for n in request.names if self._settle(n).in_use), None)
+            return self._refuse(busy) if busy else Outcome(Status.RELEASED_IN_THE_MEAN_TIME, None, 0)
         return None if status is None else Outcome(status, hold, len(semaphore.queue))
 
     def _try(self, request: Request, by: AttemptID) -> Outcome:
-        """Decide an acquire that does not wait."""
-        semaphore = self._settle(request.name)
-        if not semaphore.queue:
-            if semaphore.fits(request.terms):
-                return Outcome(Status.ACQUIRED, self._grant(request, by).hold)
-            expired = semaphore.expired_blockers(request.terms, self.now())
-            for held in expired:
-                self._end(request.name, held, forced=False)
-            if expired:
-                self._record(by, Status.FORCED_RELEASED, expired[0].hold)
-                return Outcome(Status.FORCED_RELEASED, expired[0].hold)
-        self._record(by, Status.OWNED_BY_SOMEONE_ELSE, None)
-        return self._refuse(request.name)
+        """Decide an acquire that does not wait. It reclaims expired locks only if nothing else is in its way."""
+        self._settle_all(request.names)
+        now, expired = self.now(), dict[Held, str]()
+        for part in request.parts:
+            semaphore = self._state(part.name)
+            blockers = semaphore.expired_blockers(part, now)
+            if semaphore.queue or not semaphore.fits(part, blockers):
+                self._record(by, Status.OWNED_BY_SOMEONE_ELSE, None)
+                return self._refuse(part.name)
+            for held in blockers:
+                expired.setdefault(held, part.name)
+        if not expired:
+            return Outcome(Status.ACQUIRED, self._grant(request, by, now).describe(request.name, now, own=True))
+        for held in expired:
+            self._end(held, forced=False)
+        self._serve()
+        hold = next(held.describe(name, now) for held, name in expired.items())
+        self._record(by, Status.FORCED_RELEASED, hold)
+        return Outcome(Status.FORCED_RELEASED, hold)
 
     def _refuse(self, name: str) -> Outcome:
-        semaphore = self._settle(name)
+        semaphore, now = self._state(name), self.now()
         first = semaphore.first()
-        return Outcome(Status.OWNED_BY_SOMEONE_ELSE, first.hold if first else None, len(semaphore.queue))
+        holder = first.describe(name, now) if first else blocker(semaphore.describe(0, now))
+        return Outcome(Status.OWNED_BY_SOMEONE_ELSE, holder, len(semaphore.queue))
 
     async def _wait(self, ticket: Ticket, wait: float) -> Outcome:
-        name, end = ticket.request.name, _clock.monotonic() + wait
-        with self._listen(name) as listener:
-            while self._ticket(name, ticket.attempt):
+        request, end = ticket.request, _clock.monotonic() + wait
+        with self._listen("" if request.terms.also else request.name) as listener:
+            self._settle(request.name)
+            while ticket.attempt in self._tickets:
                 left = end - _clock.monotonic()
                 if left <= 0:
-                    return self._refuse(name)
-                await listener.wait(min([left, *((at - self.now()).total_seconds() for at in self._timers(name))]))
-        return self._decided(name, ticket.attempt, waits=True) or self._refuse(name)
+                    return self._refuse(ticket.wanted.name)
+                timers = ((at - self.now()).total_seconds() for at in self._timers(request.name))
+                await listener.wait(min([left, *timers]))
+                self._settle(request.name)
+        return self._decided(request, ticket.attempt, waits=True) or self._refuse(request.name)
+
+    def _related(self, names: Iterable[str]) -> Iterator[SemaphoreState]:
+        """Yield these names and all that may affect them, which are those of the waiting multi-locks."""
+        others = (name for ticket in self._waiting_multi_locks for name in ticket.request.names)
+        return map(self._state, dict.fromkeys([*names, *others]))
 
     def _timers(self, name: str) -> Iterator[datetime]:
         """Yield the future times at which the queue may move without a request."""
-        semaphore, now = self._semaphores[name], self.now()
-        times: Iterable[datetime | None] = [
-            *(h.deadline for h in semaphore.holds),
-            *(h.unclaimed and h.unclaimed + LINGER for h in semaphore.holds),
-            *(t.left + LINGER for t in semaphore.queue if t.left and not t.calls),
-        ]
-        return (at for at in times if at and at > now)
+        now = self.now()
+        for semaphore in self._related([name]):
+            times = [
+                *(h.deadline for h in semaphore.holds),
+                *(h.unclaimed + LINGER for h in semaphore.holds if h.unclaimed),
+                *(t.left + LINGER for t in semaphore.queue if t.left and not t.calls),
+            ]
+            yield from (at for at in times if at > now)
 
     def _settle(self, name: str) -> SemaphoreState:
-        """Remove finished locks and departed waiters, then grant to the front of the queue."""
-        semaphore, now = self._semaphores.setdefault(name, SemaphoreState()), self.now()
-        cutoff = now - LINGER
-        departed = [t for t in semaphore.queue if not t.calls and t.left and t.left <= cutoff]
-        over = [h for h in semaphore.holds if h.finished and h.until <= now or h.unclaimed and h.unclaimed <= cutoff]
-        if departed or over:
-            semaphore.queue = [t for t in semaphore.queue if t not in departed]
-            semaphore.holds = [h for h in semaphore.holds if h not in over]
-            self._notify(name)
-        while semaphore.queue:
-            ticket = semaphore.queue[0]
-            for held in semaphore.expired_blockers(ticket.request.terms, now):
-                semaphore.holds.remove(held)
-                self._report_end(held, forced=False)
-            if not semaphore.fits(ticket.request.terms):
-                break
-            semaphore.queue.pop(0)
-            self._grant(ticket.request, ticket.attempt).unclaimed = None if ticket.calls else now
-        return semaphore
+        """Return the current state of a name."""
+        self._settle_all([name])
+        return self._state(name)
 
-    def _grant(self, request: Request, by: AttemptID) -> Held:
+    def _settle_all(self, names: Iterable[str]) -> None:
+        """Remove the locks and waiters whose time is up, and serve the queues."""
+        now = self.now()
+        absent_since = now - LINGER
+        for semaphore in self._related(names):
+            for ticket in [t for t in semaphore.queue if not t.calls and t.left and t.left <= absent_since]:
+                self._leave(ticket)
+            for held in list(semaphore.holds):
+                if held.finished and held.until <= now or held.unclaimed and held.unclaimed <= absent_since:
+                    self._remove(held)
+                elif held.deadline <= now and not held.renewable(now):
+                    self._end(held, forced=False)
+            self._unserved.add(semaphore)
+        self._serve()
+
+    def _serve(self) -> None:
+        """Move the heads of the queues that have changed, the oldest ticket first, until none can move."""
+        now = self.now()
+        while movable := {semaphore for semaphore in self._unserved if semaphore.can_move(now)}:
+            self._unserved = movable
+            semaphore = min(movable, key=lambda s: s.queue[0].number)
+            head = semaphore.queue[0]
+            if semaphore.fits(head.wanted):
+                self._reserve(head, now)
+            elif later := semaphore.later_reservation():
+                self._roll_back(later, later.request.names.index(semaphore.name))
+                self._enqueue(later)
+            else:
+                for held in semaphore.expired_blockers(head.wanted, now):
+                    self._end(held, forced=False)
+        self._unserved.clear()
+
+    def _enqueue(self, ticket: Ticket) -> None:
+        bisect.insort(self._change(ticket.wanted.name).queue, ticket, key=_by_number)
+
+    def _reserve(self, ticket: Ticket, now: datetime) -> None:
+        """Reserve the name for which a ticket is queued, and queue it for the next. The last name grants all."""
+        if ticket.reserved == len(ticket.request.terms.also):
+            self._leave(ticket)
+            self._grant(ticket.request, ticket.attempt, now).unclaimed = None if ticket.calls else now
+            return
+        semaphore = self._state(ticket.wanted.name)
+        self._roll_back(ticket, ticket.reserved)
+        bisect.insort(semaphore.reservations, ticket, key=_by_number)
+        ticket.reserved += 1
+        self._enqueue(ticket)
+
+    def _roll_back(self, ticket: Ticket, keep: int) -> None:
+        """Take a ticket out of its queue, and end all its reservations but the first `keep`."""
+        self._change(ticket.wanted.name).queue.remove(ticket)
+        while ticket.reserved > keep:
+            ticket.reserved -= 1
+            self._change(ticket.wanted.name).reservations.remove(ticket)
+        for name in ticket.request.names[:keep]:  # these reservations now wait for another name
+            self._change(name)
+
+    def _leave(self, ticket: Ticket) -> None:
+        self._roll_back(ticket, 0)
+        del self._tickets[ticket.attempt]
+        self._waiting_multi_locks.discard(ticket)
+
+    def _grant(self, request: Request, by: AttemptID, now: datetime) -> Held:
         self._last_token += 1
-        held = self._semaphores[request.name].grant(request, by, self._last_token, self.now())
-        self._record(by, Status.ACQUIRED, held.hold)
-        self._notify(request.name)
+        token, terms = self._last_token, request.terms
+        parts = {part.name: self._state(part.name).assign(part, token) for part in request.parts}
+        cutoff = (CutoffReason.MAXIMUM, now + terms.at_most) if terms.at_most else None
+        held = Held(request, by, token, parts, now, now, now + max(request.ttl, terms.at_least), cutoff)
+        for name in parts:
+            self._change(name).holds.append(held)
+        self._record(by, Status.ACQUIRED, None)
         return held
 
     def _record(self, by: AttemptID, status: Status, hold: Hold | None) -> None:
@@ -312,51 +427,40 @@ class Memory:
         if number >= self._clients[client].lowest_open:
             self._clients[client].outcomes[number] = (status, hold)
 
-    def _renew(self, held: Held) -> None:
-        now = self.now()
-        held.deadline = max(held.deadline, now + held.hold.timeout)
-        held.unclaimed = None
-        held.hold = replace(held.hold, expires_at=held.deadline, updated_at=now)
+    def _remove(self, held: Held) -> None:
+        for name in held.parts:
+            self._change(name).holds.remove(held)
 
-    def _end(self, name: str, held: Held, *, forced: bool) -> None:
-        """End a lock that its holder has not released."""
-        self._semaphores[name].holds.remove(held)
-        self._report_end(held, forced=forced)
-        self._settle(name)
-
-    def _report_end(self, held: Held, *, forced: bool) -> None:
-        hold = held.hold
-        if forced or not held.finished:
-            ended = EndedHold(hold.name, hold.owner, hold.token, forced, self.now())
-            for listener in self._listeners:
-                if hold.name.startswith(listener.prefix) and len(listener.ended) <= MAX_ENDED:
-                    listener.ended.append(ended)
-        self._notify(hold.name)
+    def _end(self, held: Held, *, forced: bool) -> None:
+        """Remove a lock that its holder has not released, and report that to the watchers."""
+        self._remove(held)
+        if held.finished and not forced:
+            return
+        for name, listener in itertools.product(held.parts, self._listeners):
+            if name.startswith(listener.prefix) and len(listener.ended) <= MAX_ENDED:
+                listener.ended.append(EndedHold(name, held.request.owner, held.token, forced, self.now()))
 
     def _find(self, name: str, token: int) -> Held | None:
         validate_text("name", name, 512)
         if token < 1:
             raise InvalidRequest(f"invalid token {token}: must be the token of a lock", name=name)
-        return next((h for h in self._settle(name).holds if h.hold.token == token), None)
-
-    def _ticket(self, name: str, by: AttemptID) -> Ticket | None:
-        return next((t for t in self._settle(name).queue if t.attempt == by), None)
+        return next((h for h in self._settle(name).holds if h.token == token), None)
 
     def _describe(self, name: str, line: int) -> Semaphore:
-        semaphore, now = self._settle(name), self.now()
-        return Semaphore(
-            name,
-            tuple(replace(h.hold, expired=h.deadline <= now) for h in semaphore.holds[:MAX_LISTED]),
-            len(semaphore.holds),
-            tuple(Waiter(i, t.request.owner, t.since) for i, t in enumerate(semaphore.queue[:line], 1)),
-            len(semaphore.queue),
-            *semaphore.usage(),
-        )
+        return self._settle(name).describe(line, self.now())
 
-    def _notify(self, name: str) -> None:
+    def _state(self, name: str) -> SemaphoreState:
+        if name not in self._semaphores:
+            self._semaphores[name] = SemaphoreState(name)
+        return self._semaphores[name]
+
+    def _change(self, name: str) -> SemaphoreState:
+        """Return the state of a name that is about to change. Its listeners wake up, and `_serve` checks its queue."""
         for listener in self._listeners:
             if name.startswith(listener.prefix):
                 listener.notify(name)
+        self._unserved.add(semaphore := self._state(name))
+        return semaphore
 
     @contextmanager
     def _listen(self, prefix: str) -> Iterator[_Listener]:

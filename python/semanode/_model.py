@@ -17,9 +17,52 @@ class Status(enum.Enum):
     FORCED_RELEASED = "FORCED_RELEASED"
 
 
+class CutoffReason(enum.StrEnum):
+    """Why the cluster stops renewing a lock."""
+
+    MAXIMUM = "maximum"
+    """The lock was acquired with `at_most`."""
+    REVOKED = "revoked"
+    """The lock was revoked. This takes precedence if it also has a maximum hold time."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cutoff:
+    """When the cluster stops renewing a lock. The lock then lasts until it is released or its TTL has passed."""
+
+    reason: CutoffReason
+    at: datetime | None = field(default=None, compare=False)
+    """The time on the cluster's wall clock, which is only informational."""
+    renewable_for: timedelta = field(default=timedelta(), compare=False)
+    """The time that was left when the response was created."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """One name of a multi-lock, and the mode in which it is acquired. See `Terms` for the other fields."""
+
+    name: str
+    permits: int = 1
+    weight: int = 1
+    shared: bool = False
+
+    @property
+    def terms(self) -> Terms:
+        """The mode, as the options of a lock with this name alone."""
+        return Terms(self.permits, self.weight, self.shared)
+
+
+@dataclass(frozen=True, slots=True)
+class HeldPart(Part):
+    """One name of a granted lock. See `Hold` for the slots and the fence."""
+
+    slots: tuple[int, ...] = ()
+    fence: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The sharing options of a lock. The defaults describe an exclusive lock."""
+    """The options of a lock. The defaults describe an exclusive lock."""
 
     permits: int = 1
     """The permit limit: how many permits all holders together may take."""
@@ -29,9 +72,13 @@ class Terms:
     """Whether this is a shared (read) lock, which any number of other shared holders may have concurrently."""
     at_least: timedelta = timedelta()
     """The minimum hold time: the lock stays held this long even if it is released earlier."""
+    at_most: timedelta = timedelta()
+    """The maximum hold time, after which the cluster rejects renewals. Zero means that there is none."""
+    also: tuple[Part, ...] = ()
+    """The other names of a multi-lock. `permits`, `weight` and `shared` do not apply to them."""
 
 
-def fit_together(holders: Collection[Terms]) -> bool:
+def fit_together(holders: Collection[Terms | Part]) -> bool:
     """Report whether all of these may hold one lock concurrently. The smallest permit limit applies."""
     limits = [terms.permits for terms in holders if not terms.shared]
     return not limits or sum(terms.weight for terms in holders) <= min(limits)
@@ -58,6 +105,32 @@ class Hold:
     terms: Terms = Terms()
     expired: bool = field(default=False, compare=False)
     """Its deadline has passed, but it was not reclaimed yet. Older nodes never set it. Comparisons ignore it."""
+    finished: bool = field(default=False, compare=False)
+    """Its holder has released it, and it lasts only because of its minimum hold time."""
+    cutoff: Cutoff | None = None
+    """When renewals end, if the lock has a maximum hold time or was revoked."""
+    also: tuple[HeldPart, ...] = ()
+    """The other names of a multi-lock. Only its holder gets their slots and fences."""
+    waiting_for: str = ""
+    """Set in `LockHeld.holder` if the name is only reserved: the name for which the owner waits. The token is 0."""
+
+    @property
+    def parts(self) -> tuple[HeldPart, ...]:
+        """All names of the lock, starting with `name`."""
+        terms = self.terms
+        return HeldPart(self.name, terms.permits, terms.weight, terms.shared, self.slots, self.fence), *self.also
+
+
+@dataclass(frozen=True, slots=True)
+class Reservation:
+    """The permits that a waiting multi-lock has set aside on one name. They count like those of a holder."""
+
+    owner: str
+    since: datetime
+    """When the wait began."""
+    waiting_for: str
+    """The name in whose queue the multi-lock is."""
+    terms: Terms = Terms()
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +141,8 @@ class Waiter:
     """The queue position. The waiter at position 1 is served next."""
     owner: str
     since: datetime
+    names: int = 1
+    """The number of names in the request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +166,34 @@ class Semaphore:
     """Whether an exclusive acquire would succeed. It is None from `list` and `watch`, and from older nodes."""
     expires_in: timedelta | None = field(default=None, compare=False)
     """The time until every holder has expired, unless one renews. It is None without holders, or if `free` is None."""
+    reservations: tuple[Reservation, ...] = field(default=(), compare=False)
+    """Up to 100 reservations of waiting multi-locks, oldest first. A reserved name may have no holder."""
+    reserved: int = field(default=0, compare=False)
+    """The number of reservations."""
+
+
+def blocker(semaphore: Semaphore) -> Hold | None:
+    """Return the holder to name in a refusal. For a name that is only reserved, describe its oldest reservation."""
+    if semaphore.holders:
+        return next((hold for hold in semaphore.holders if not hold.expired), semaphore.holders[0])
+    for first in semaphore.reservations:
+        return Hold(semaphore.name, first.owner, 0, timedelta(), created_at=first.since, waiting_for=first.waiting_for)
+    return None
+
+
+def describe_cutoff(reason: CutoffReason) -> str:
+    """Describe why a holder must stop."""
+    return "the lock has reached its maximum hold time" if reason is CutoffReason.MAXIMUM else "the lock was revoked"
+
+
+def describe_blocker(name: str, holder: Hold | None) -> str:
+    """Describe why a request for `name` was refused. The holder may have another name of a multi-lock."""
+    if holder is None:
+        return "held by another client"
+    subject = "" if holder.name == name else f"{holder.name!r} is "
+    if holder.waiting_for:
+        return f"{subject}reserved for {holder.owner!r}, which is waiting for {holder.waiting_for!r}"
+    return f"{subject}held by {holder.owner!r}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,10 @@
 
 Waiters for one name join one at a time, because concurrent requests could arrive in any order. Only shared waiters
 that follow each other join concurrently, since they are granted together.
+
+Multi-locks share a local queue only if they list the same names in the same order. The cluster serves such requests in
+order too, so the local queue adds no dependency. If a multi-lock shared the queue of its first name, it could keep
+requests for that name out of the cluster while it waits for another name, whose holder may be one of them.
 """
 
 from __future__ import annotations
@@ -63,7 +67,7 @@ class Ticket:
 
 
 class Queue:
-    """The waiters of this process for one name."""
+    """The waiters of this process for one name, or for one list of names."""
 
     def __init__(self, limits: Limits) -> None:
         self.limits = limits
@@ -116,13 +120,13 @@ _queues: dict[Hashable, Queue] = {}
 
 @contextmanager
 def enter(backend: Backend, request: Request) -> Iterator[Ticket]:
-    """Put a request into the local queue for its name. Clients with the same settings share the queue."""
+    """Put a request into the local queue for its names. Clients with the same settings share the queue."""
     limits = backend.limits
-    key = limits, backend.identity, request.name
+    key = limits, backend.identity, request.names
     queue = _queues.get(key)
     if queue is None:
         queue = _queues[key] = Queue(limits)
-    ticket = Ticket(queue, request.terms.shared)
+    ticket = Ticket(queue, request.terms.shared and all(part.shared for part in request.terms.also))
     queue.add(ticket)
     try:
         yield ticket

@@ -5,13 +5,14 @@ from __future__ import annotations
 import enum
 import inspect
 import math
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from semanode import _arguments, _clock, _process, _runtime
+from semanode._arguments import Seconds
 from semanode._backend import CALL_TIME, Backend, Outcome, Request
 from semanode._client import Client
 from semanode._credentials import Path
@@ -19,7 +20,7 @@ from semanode._errors import Denied, InvalidRequest, NotHeld, OutcomeUnknown
 from semanode._isolate import ReportingLock
 from semanode._lease import Lease
 from semanode._lock import Lock, Options
-from semanode._model import Hold, Status
+from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._promise import Promise
 from semanode._results import Answer
 from semanode._session import Deadline, Grant, Session
@@ -83,6 +84,10 @@ class SemaphoreInfo:
     update_date_utc: datetime
     token: int = 0
     """The fencing token if the caller holds the semaphore, and otherwise 0."""
+    parts: tuple[HeldPart, ...] = field(default=(), compare=False, repr=False)
+    """All names with their slots and fences, in the result of a successful acquire."""
+    cutoff: Cutoff | None = field(default=None, compare=False, repr=False)
+    """When renewals end, if the lock has a maximum hold time or was revoked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +101,8 @@ class _Own:
     """A time by which it has certainly expired, unless it is renewed."""
     maybe_released: bool = False
     """A release that was sent during the lease had an unknown outcome."""
+    also: tuple[str, ...] = ()
+    """The other names of a multi-lock, each of which has its own record."""
 
 
 class SemaphoreService:
@@ -136,12 +143,21 @@ class SemaphoreService:
     def __getstate__(self) -> dict[str, Any]:
         return {**vars(self), "_own_by_process": {}}
 
-    async def acquire_semaphore_async(self, name: str, owner: str, timeout: timedelta) -> SemaphoreInfo:
+    async def acquire_semaphore_async(
+        self,
+        name: str,
+        owner: str,
+        timeout: timedelta,
+        *,
+        at_most: Seconds | None = None,
+        also: Iterable[Part | str] = (),
+    ) -> SemaphoreInfo:
         """Try once to acquire a semaphore. The caller holds it only if the status is ACQUIRED.
 
         `timeout` is the TTL, counted from before this call. The lock is not renewed: use `touch_semaphore_async`.
+        `at_most` and `also` are those of `Client.lock`. Any name of a multi-lock renews or releases all of them.
         """
-        session, request = self.client._session(), _request(name, owner, timeout)
+        session, request = self.client._session(), _request(name, owner, timeout, at_most, also)
         lease = Lease(session, request, partial(_try_once, session, request), renew=False)
         try:
             await lease.acquired.start()
@@ -156,7 +172,10 @@ class SemaphoreService:
         return self._to_info(Outcome(Status.ACQUIRED, lease.hold), request)
 
     async def touch_semaphore_async(self, name: str) -> None:
-        """Renew the lock. Raises `NotHeld` if it has ended, in which case the work must stop."""
+        """Renew the lock. Raises `NotHeld` if it has ended, in which case the work must stop.
+
+        After a revocation or the maximum hold time, the error is a `RenewalRejected`: stop, and then release the lock.
+        """
         own = self._own.get(name := _arguments.text("name", name))
         if own is None:
             raise _not_acquired(name, "touch")
@@ -196,20 +215,21 @@ class SemaphoreService:
             if isinstance(error, NotHeld):
                 self._forget(name, own.token)
             elif isinstance(error, OutcomeUnknown) and valid and self._own.get(name) is own:
-                self._own[name] = replace(own, maybe_released=True)
+                self._store(name, replace(own, maybe_released=True))
             released.reject(error)
         else:
             self._forget(name, own.token)
             released.resolve(None)
 
     async def get_semaphore_async(self, name: str) -> SemaphoreInfo | None:
-        """Return the holder of a semaphore, or None if it is free."""
-        holders = (await self.client.get(name)).holders
+        """Return the holder of a semaphore, or the multi-lock that has reserved it, or None if it is free."""
+        semaphore = await self.client.get(name)
         own = self._own.get(name)
-        for hold in holders:
+        for hold in semaphore.holders:
             if own and hold.token == own.token:
                 return self._to_info(Outcome(Status.ACQUIRED, hold))
-        return self._to_info(Outcome(Status.OWNED_BY_SOMEONE_ELSE, holders[0])) if holders else None
+        other = semaphore.holders[0] if semaphore.holders else blocker(semaphore)
+        return self._to_info(Outcome(Status.OWNED_BY_SOMEONE_ELSE, other)) if other else None
 
     @overload
     async def isolate_work_async(
@@ -220,6 +240,9 @@ class SemaphoreService:
         work_async: Callable[[], Awaitable[T]],
         notify: Callable[[str], None] | None = None,
         sleep_between_attempts: timedelta = timedelta(seconds=15),
+        *,
+        at_most: Seconds | None = None,
+        also: Iterable[Part | str] = (),
     ) -> T: ...
 
     @overload
@@ -231,6 +254,9 @@ class SemaphoreService:
         work_async: Callable[[], T],
         notify: Callable[[str], None] | None = None,
         sleep_between_attempts: timedelta = timedelta(seconds=15),
+        *,
+        at_most: Seconds | None = None,
+        also: Iterable[Part | str] = (),
     ) -> T: ...
 
     async def isolate_work_async(
@@ -241,11 +267,15 @@ class SemaphoreService:
         work_async: Callable[[], Any],
         notify: Callable[[str], None] | None = None,
         sleep_between_attempts: timedelta = timedelta(seconds=15),
+        *,
+        at_most: Seconds | None = None,
+        also: Iterable[Part | str] = (),
     ) -> Any:
         """Acquire a semaphore, run the work, release the semaphore, and return the result of the work.
 
         `timeout` is the TTL. It limits the wait only if the service was created with `give_up_after_timeout=True`.
         The lock is renewed during the work. If it is lost, the work is cancelled and `LockLost` is raised.
+        `at_most` and `also` are those of `Client.lock`. The work gets slots and fences from `current_lock`.
 
         While another owner holds the semaphore, the call waits in its queue. `notify` gets a line of text at once, and
         another one after each `sleep_between_attempts`.
@@ -253,11 +283,11 @@ class SemaphoreService:
         interval = _arguments.seconds("sleep_between_attempts", sleep_between_attempts)
         if interval < 0:
             raise InvalidRequest(f"sleep_between_attempts must be 0 or more, not {sleep_between_attempts}")
-        request = _request(semaphore_name, owner, timeout)
+        request = _request(semaphore_name, owner, timeout, at_most, also)
         options = Options(request, wait=request.ttl.total_seconds() if self._give_up else None)
         lock = ReportingLock(self.client, options, notify, interval) if notify else Lock(self.client, options)
         async with lock:
-            self._own[request.name] = _Own(lock.token, math.inf, math.inf)
+            self._store(request.name, _Own(lock.token, math.inf, math.inf, also=request.names[1:]))
             try:
                 result = work_async()
                 return await result if inspect.isawaitable(result) else result
@@ -293,6 +323,8 @@ class SemaphoreService:
             create_date_utc=created,
             update_date_utc=hold.updated_at or created,
             token=hold.token if outcome.status is Status.ACQUIRED else 0,
+            parts=hold.parts if request and outcome.status is Status.ACQUIRED else (),
+            cutoff=hold.cutoff,
         )
 
     def _remember(self, hold: Hold, since: float) -> None:
@@ -303,17 +335,26 @@ class SemaphoreService:
                 if old.forget_after <= now:
                     self._forget(name, old.token)
             self._prune_at = 1000 + 2 * len(own)
-        own[hold.name] = _Own(hold.token, since + _clock.lease_duration(ttl), now + 2 * ttl)
+        also = tuple(part.name for part in hold.also)
+        self._store(hold.name, _Own(hold.token, since + _clock.lease_duration(ttl), now + 2 * ttl, also=also))
+
+    def _store(self, name: str, own: _Own) -> None:
+        """Record a lock under each of its names."""
+        self._own[name] = own
+        for other in own.also:
+            self._own[other] = replace(own, also=tuple(n for n in (name, *own.also) if n != other))
 
     def _forget(self, name: str, token: int) -> None:
         if (own := self._own.get(name)) and own.token == token:
             self._own.pop(name, None)
+            for other in own.also:
+                self._forget(other, token)
 
 
-def _request(name: str, owner: str, timeout: timedelta) -> Request:
-    return Request(
-        _arguments.text("name", name), _arguments.text("owner", owner or ""), _arguments.duration("timeout", timeout)
-    )
+def _request(name: str, owner: str, timeout: timedelta, at_most: Seconds | None, also: Iterable[Part | str]) -> Request:
+    name, owner = _arguments.text("name", name), _arguments.text("owner", owner or "")
+    terms = Terms(at_most=_arguments.at_most(at_most), also=_arguments.also(also))
+    return Request(name, owner, _arguments.duration("timeout", timeout), terms)
 
 
 def _not_acquired(name: str, verb: str) -> NotHeld:

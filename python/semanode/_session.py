@@ -13,8 +13,17 @@ from functools import partial
 from semanode import _clock, _log, _queue, _runtime
 from semanode._attempts import Attempts
 from semanode._backend import CALL_TIME, Attempt, Backend, Outcome, Request
-from semanode._errors import LimitReached, LockHeld, NotHeld, OutcomeUnknown, SemaError, Unavailable
-from semanode._model import Hold, Status
+from semanode._errors import (
+    LimitReached,
+    LockHeld,
+    LockRevoked,
+    NotHeld,
+    OutcomeUnknown,
+    RenewalRejected,
+    SemaError,
+    Unavailable,
+)
+from semanode._model import Hold, Status, describe_blocker
 from semanode._promise import Promise
 
 MAX_WAIT_PER_REQUEST = 20.0
@@ -98,10 +107,8 @@ class Session:
                 result = await self._wait(acquire, ticket)
         if isinstance(result, Grant):
             return result
-        holder = repr(result.hold.owner) if result.hold else "another client"
-        raise LockHeld(
-            f"held by {holder}", name=request.name, holder=result.hold, waiting=result.waiting, nodes=result.nodes
-        )
+        text = describe_blocker(request.name, result.hold)
+        raise LockHeld(text, name=request.name, holder=result.hold, waiting=result.waiting, nodes=result.nodes)
 
     async def try_once(self, request: Request, deadline: Deadline) -> Grant | Outcome:
         """Make one attempt without waiting. The outcome of a refusal may have any status but ACQUIRED."""
@@ -187,6 +194,9 @@ class Session:
                 acquire.needs_undo = True
                 result = await self._refresh(acquire, Grant(outcome.hold, since, attempt))
                 acquire.needs_undo = False
+        except RenewalRejected as error:  # the lock is still held, and another attempt could end in the same way
+            await self.undo(acquire.request, attempt)
+            raise LockRevoked(error.args[0], reason=error.reason, name=error.name, nodes=error.nodes) from None
         except NotHeld:
             result, acquire.needs_undo = Outcome(Status.RELEASED_IN_THE_MEAN_TIME), False
         except BaseException as error:
@@ -215,6 +225,8 @@ class Session:
             except (Unavailable, OutcomeUnknown):
                 if acquire.deadline.passed():
                     raise
+            except RenewalRejected:
+                raise
             except NotHeld:
                 acquire.expired_grants += 1
                 if acquire.expired_grants < MAX_EXPIRED_GRANTS:

@@ -9,7 +9,22 @@ from typing import Any, TypeVar
 
 from semanode._backend import Outcome
 from semanode._errors import InvalidRequest
-from semanode._model import Change, ClusterStatus, EndedHold, Hold, NodeStatus, Semaphore, Status, Terms, Waiter
+from semanode._model import (
+    Change,
+    ClusterStatus,
+    Cutoff,
+    CutoffReason,
+    EndedHold,
+    HeldPart,
+    Hold,
+    NodeStatus,
+    Part,
+    Reservation,
+    Semaphore,
+    Status,
+    Terms,
+    Waiter,
+)
 
 T = TypeVar("T")
 
@@ -44,19 +59,52 @@ def to_duration(text: str) -> timedelta:
 
 
 def from_terms(terms: Terms) -> dict[str, object]:
-    """Return the request fields for the sharing options, without those that have their default."""
-    if terms.permits == 0 or terms.weight == 0:  # nodes would treat 0 as the default, 1
-        raise InvalidRequest("permits and weight must be 1 or more")
-    fields: dict[str, object] = {}
-    if terms.permits != 1:
-        fields["permits"] = terms.permits
-    if terms.weight != 1:
-        fields["weight"] = terms.weight
-    if terms.shared:
-        fields["shared"] = True
+    """Return the request fields for the lock options, without those that have their default."""
+    fields = _from_mode(terms)
     if terms.at_least:
         fields["atLeast"] = duration(terms.at_least)
+    if terms.at_most:
+        fields["atMost"] = duration(terms.at_most)
+    if terms.also:
+        fields["also"] = [_from_mode(part) | {"name": part.name} for part in terms.also]
     return fields
+
+
+def _from_mode(mode: Terms | Part) -> dict[str, object]:
+    if mode.permits == 0 or mode.weight == 0:  # nodes would treat 0 as the default, 1
+        raise InvalidRequest("permits and weight must be 1 or more")
+    fields: dict[str, object] = {}
+    if mode.permits != 1:
+        fields["permits"] = mode.permits
+    if mode.weight != 1:
+        fields["weight"] = mode.weight
+    if mode.shared:
+        fields["shared"] = True
+    return fields
+
+
+def _to_mode(of: dict[str, Any]) -> tuple[int, int, bool]:
+    return of.get("permits", 1), of.get("weight", 1), of.get("shared", False)
+
+
+def _to_terms(of: dict[str, Any]) -> Terms:
+    return Terms(
+        *_to_mode(of),
+        at_least=to_duration(of["atLeast"]) if "atLeast" in of else timedelta(),
+        at_most=to_duration(of["atMost"]) if "atMost" in of else timedelta(),
+        also=tuple(Part(part["name"], *_to_mode(part)) for part in of.get("also", ())),
+    )
+
+
+def to_reason(text: object) -> CutoffReason:
+    """Read the reason for a cutoff. One from a later version counts as a revocation, so that the holder stops."""
+    return CutoffReason.MAXIMUM if text == "maximum" else CutoffReason.REVOKED
+
+
+def _to_cutoff(of: dict[str, Any] | None) -> Cutoff | None:
+    if not of:
+        return None
+    return Cutoff(to_reason(of["reason"]), _time(of.get("at")), to_duration(of.get("renewableFor", "0s")))
 
 
 def _time(text: str | None) -> datetime | None:
@@ -75,10 +123,14 @@ def to_hold(of: dict[str, Any], name: str = "") -> Hold:
         updated_at=_time(of.get("updatedAt")),
         slots=tuple(of.get("slots", ())),
         fence=of.get("fence", ""),
-        terms=Terms(
-            of.get("permits", 1), of.get("weight", 1), of.get("shared", False), to_duration(of.get("atLeast", "0s"))
-        ),
+        terms=_to_terms(of),
         expired=of.get("expired", False),
+        finished=of.get("finished", False),
+        cutoff=_to_cutoff(of.get("cutoff")),
+        also=tuple(
+            HeldPart(part["name"], *_to_mode(part), tuple(part.get("slots", ())), part.get("fence", ""))
+            for part in of.get("also", ())
+        ),
     )
 
 
@@ -104,6 +156,7 @@ def to_outcome(of: dict[str, Any]) -> Outcome:
             expires_at=_time(of.get("holderExpiresAt")),
             created_at=_time(of.get("holderCreatedAt")),
             updated_at=_time(of.get("holderUpdatedAt")),
+            waiting_for=of.get("waitingFor", ""),
         )
     return Outcome(status, holder, of.get("waiting", 0))
 
@@ -111,7 +164,10 @@ def to_outcome(of: dict[str, Any]) -> Outcome:
 def to_semaphore(of: dict[str, Any]) -> Semaphore:
     """Read the holders and the queue of a name."""
     name = of["name"]
-    line = tuple(Waiter(w["position"], w["owner"], datetime.fromisoformat(w["since"])) for w in of.get("line", ()))
+    line = tuple(
+        Waiter(w["position"], w["owner"], datetime.fromisoformat(w["since"]), w.get("names", 1))
+        for w in of.get("line", ())
+    )
     return Semaphore(
         name=name,
         holders=tuple(to_hold(h, name) for h in of["holders"]),
@@ -122,6 +178,11 @@ def to_semaphore(of: dict[str, Any]) -> Semaphore:
         permit_limit=of.get("permitLimit", 0),
         free=of.get("free"),
         expires_in=to_duration(of["expiresIn"]) if "expiresIn" in of else None,
+        reservations=tuple(
+            Reservation(r["owner"], datetime.fromisoformat(r["since"]), r["waitingFor"], _to_terms(r))
+            for r in of.get("reservations", ())
+        ),
+        reserved=of.get("reserved", 0),
     )
 
 

@@ -54,12 +54,15 @@ class FakeCluster:
     def advance(self, by: Seconds) -> None:
         """Move the cluster's clock forward. The test's own clocks and timers do not change.
 
-        Locks that are being renewed stay held. Others expire, and end when another client requests them.
+        Locks that are being renewed stay held. Others expire, and end when another client requests them. The
+        holder of a lock that passes its maximum hold time gets `LockRevoked`.
         """
         duration = _arguments.duration("by", by)
 
         async def advance() -> None:
-            self._memory.advance(duration, keep=self._leases())
+            leases = self._leases()
+            for token, cutoff in self._memory.advance(duration, keep=leases).items():
+                leases[token].note_cutoff(cutoff)
 
         Answer(advance).result()
 
@@ -78,6 +81,21 @@ class FakeCluster:
             return self._memory.lose(name, holders[0].token)
 
         return Answer(lose).result()
+
+    def revoke(self, name: str, grace: Seconds = 0) -> Hold:
+        """Revoke the oldest lock of a name. Unlike `Client.revoke`, this notifies the holder before it returns."""
+        duration = _arguments.duration("grace", grace)
+
+        async def revoke() -> Hold:
+            holders = (await self._memory.get(name, 0)).holders
+            if not holders:
+                raise NotHeld("the lock is not held, so it cannot be revoked", name=name)
+            hold = await self._memory.revoke(name, holders[0].token, duration)
+            if lease := self._leases().get(hold.token):
+                lease.note_cutoff(hold.cutoff)
+            return hold
+
+        return Answer(revoke).result()
 
     def _leases(self) -> dict[int, Lease]:
         return {lease.hold.token: lease for lease in renewing if lease.session.backend is self._memory}

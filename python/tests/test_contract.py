@@ -15,9 +15,9 @@ import pytest
 from semanode import _settings
 from semanode._backend import Attempt, Backend, Outcome, Request
 from semanode._cluster import Cluster
-from semanode._errors import InvalidRequest, NotHeld
+from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
 from semanode._memory import Memory
-from semanode._model import EndedHold, Semaphore, Status, Terms
+from semanode._model import EndedHold, Part, Semaphore, Status, Terms
 
 T = TypeVar("T")
 
@@ -452,3 +452,106 @@ async def test_undo_ends_a_minimum_hold_time_after_later_attempts(backend: Backe
 async def test_status_names_the_leader(backend: Backend) -> None:
     status = await until("a leader", backend.status, lambda status: status.leader is not None)
     assert status.cluster_id and status.leader in status.nodes and status.leader.state == "leader"
+
+
+async def test_maximum_ends_renewals_but_not_the_lease(backend: Backend, anna: Caller, ben: Caller) -> None:
+    hold = (await anna.acquire(Terms(at_most=SHORT))).hold
+    assert hold and hold.cutoff and hold.cutoff.reason == "maximum" and hold.cutoff.renewable_for <= SHORT
+    with pytest.raises(RenewalRejected) as rejected:
+        await until("a renewal is rejected", lambda: backend.renew(anna.name, hold.token), lambda _: False)
+    assert rejected.value.reason == "maximum"
+    assert (await ben.acquire()).status is Status.OWNED_BY_SOMEONE_ELSE
+    assert await backend.release(anna.name, hold.token)
+
+
+async def test_revocation_ends_renewals_after_its_grace_period(backend: Backend, anna: Caller, ben: Caller) -> None:
+    token = await anna.hold()
+    revoked = await backend.revoke(anna.name, token, LONG)
+    assert revoked.cutoff and (revoked.owner, revoked.cutoff.reason) == ("anna", "revoked")
+    assert (await backend.renew(anna.name, token)).cutoff == revoked.cutoff
+    assert (await backend.get(anna.name, 0)).holders[0].cutoff == revoked.cutoff
+    await backend.revoke(anna.name, token, NO_WAIT)
+    await backend.revoke(anna.name, token, LONG)  # a cutoff is never postponed
+    with pytest.raises(RenewalRejected, match="revoked"):
+        await backend.renew(anna.name, token)
+    assert (await ben.acquire()).status is Status.OWNED_BY_SOMEONE_ELSE
+    await backend.release(anna.name, token)
+    with pytest.raises(NotHeld):
+        await backend.revoke(anna.name, token, NO_WAIT)
+
+
+async def test_revoked_lock_is_reclaimed_at_its_deadline(backend: Backend, anna: Caller) -> None:
+    await backend.revoke(anna.name, await anna.hold(timeout=SHORT), NO_WAIT)
+    await until("the lock is gone", lambda: backend.get(anna.name, 0), lambda s: not s.holders)
+
+
+async def test_multi_lock_takes_all_names_or_none(backend: Backend, anna: Caller, ben: Caller) -> None:
+    a, b = anna.name, f"{anna.name}/b"
+    terms, blocker = Terms(also=(Part(b, permits=3, weight=2),)), await ben.hold(name=b)
+    refused = (await anna.acquire(terms)).hold
+    assert refused and (refused.name, refused.owner) == (b, "ben") and not await backend.locked(a)
+    await backend.release(b, blocker)
+
+    hold = (await anna.acquire(terms)).hold
+    assert hold and [(p.name, p.slots) for p in hold.parts] == [(a, (0,)), (b, (0, 1))]
+    assert (await backend.renew(b, hold.token)).parts == hold.parts[::-1]
+    seen = (await backend.get(b, 0)).holders[0]
+    assert (seen.token, seen.terms) == (hold.token, Terms(3, 2, also=(Part(a),)))
+    await backend.release(b, hold.token)
+    assert not await backend.locked(a)
+
+
+async def test_older_multi_lock_rolls_back_a_later_reservation(backend: Backend, anna: Caller, ben: Caller) -> None:
+    a, b, gate = (f"{anna.name}/{suffix}" for suffix in ("a", "b", "gate"))
+
+    async def waiting_for(name: str) -> list[tuple[str, str]]:
+        return [(r.owner, r.waiting_for) for r in (await backend.get(name, 0)).reservations]
+
+    closed = await ben.hold(name=gate)
+    older = asyncio.create_task(anna.acquire(Terms(also=(Part(gate), Part(b))), name=a, wait=LONG_WAIT))
+    await until("anna has reserved a", lambda: waiting_for(a), [("anna", gate)].__eq__)
+    later = asyncio.create_task(ben.acquire(Terms(also=(Part(a),)), name=b, wait=LONG_WAIT))
+    await until("ben has reserved b", lambda: waiting_for(b), [("ben", a)].__eq__)
+
+    state = await backend.get(a, 1)
+    assert (state.holding, state.reserved, state.free, state.line[0].names) == (0, 1, False, 2)
+    assert [(s.name, s.reserved) for s in (await backend.list(f"{anna.name}/", "", 0))[0]] == [
+        (a, 1),
+        (b, 1),
+        (gate, 0),
+    ]
+    watch = backend.watch(b)
+    assert [r.owner for s in (await anext(watch)).semaphores for r in s.reservations] == ["ben"]
+    await watch.aclose()
+    refused = (await anna.acquire(name=b)).hold
+    assert refused and (refused.owner, refused.token, refused.waiting_for) == ("ben", 0, a)
+
+    await backend.release(gate, closed)
+    token = token_of(await older)
+    assert [w.owner for w in (await backend.get(b, 1)).line] == ["ben"]
+    await backend.release(a, token)
+    await backend.release(a, token_of(await later))
+
+
+async def test_undo_frees_reservations(backend: Backend, anna: Caller, ben: Caller) -> None:
+    b, attempt = f"{anna.name}/b", anna.attempt()
+    await ben.hold(name=b)
+    await anna.acquire(Terms(also=(Part(b),)), wait=SHORT, attempt=attempt)
+    waiter = await start_waiter(ben)
+    await backend.undo(anna.name, attempt)
+    token_of(await waiter)
+    assert not (await backend.get(b, 0)).waiting
+
+
+async def test_waiting_multi_lock_reclaims_expired_locks(anna: Caller, ben: Caller) -> None:
+    b, c = f"{anna.name}/b", f"{anna.name}/c"
+    await ben.hold(Terms(also=(Part(b),)), name=c, timeout=SHORT)
+    token_of(await anna.acquire(Terms(also=(Part(b),)), wait=LONG_WAIT))
+    await anna.hold(name=c)
+
+
+@pytest.mark.parametrize("names", [["x", "x"], [str(i) for i in range(32)], [c * 500 for c in "vwxyz"], [""]])
+async def test_invalid_multi_lock_reserves_nothing(backend: Backend, anna: Caller, names: list[str]) -> None:
+    with pytest.raises(InvalidRequest, match="also"):
+        await anna.acquire(Terms(also=tuple(map(Part, names))), wait=SHORT)
+    assert not await backend.locked(anna.name)

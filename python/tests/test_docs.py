@@ -18,6 +18,8 @@ EXPECTED_OUTPUT = {
     "Quick start": "writing under token",
     "Locks": "closing under accounts/7",
     "Lock loss": "importing under token",
+    "Maximum hold time and revocation": "stopped: revoked",
+    "Multi-locks": "deploying on runner 0",
     "Servers": "200 {'closed under': ",
     "Inspecting locks": "the leader is n",
     "Testing your code": "1 passed",

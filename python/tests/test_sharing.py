@@ -61,6 +61,8 @@ ERRORS = [kind for kind in vars(semanode).values() if isinstance(kind, type) and
 @pytest.mark.parametrize("kind", ERRORS)
 def test_errors_survive_pickling(kind) -> None:
     extra = {"holder": HOLD, "waiting": 3} if issubclass(kind, semanode.LockHeld) else {}
+    if issubclass(kind, semanode.LockRevoked):
+        extra = {"reason": semanode.CutoffReason.REVOKED}
     error = kind("text", name="a", nodes=["n1: refused"], **extra)
     error.add_note("note")
     for restored in round_trip(error), copy.copy(error):
