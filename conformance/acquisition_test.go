@@ -104,6 +104,11 @@ func (a *acquisition) forceRelease() {
 	a.scene.must(a.scene.cluster.Observer().ForceRelease(a.scene.ctx, a.Name, a.token()))
 }
 
+// revoke ends the renewals of the lock after the grace period, as an administrator would.
+func (a *acquisition) revoke(grace time.Duration) {
+	a.scene.must(a.scene.cluster.Observer().Revoke(a.scene.ctx, a.Name, a.token(), grace))
+}
+
 func (a *acquisition) awaitAcquired() *acquisition { return a.await(a.acquired, "enter its block") }
 func (a *acquisition) awaitLost() *acquisition     { return a.await(a.lost, "report the loss") }
 func (a *acquisition) awaitEnded() *acquisition    { return a.await(a.ended, "end") }

@@ -17,26 +17,36 @@ import (
 // checkNoLeaks requires that all acquisitions end and leave no holder or waiter behind. The drivers are still running,
 // so a client may clean up in the background.
 func (s *scene) checkNoLeaks() {
-	checked := make(map[string]bool)
 	for _, a := range s.allAcquisitions() {
 		a.awaitEnded()
-		if !checked[a.Name] {
-			checked[a.Name] = true
-			s.awaitFree(a.Name)
-		}
+	}
+	for _, name := range s.names() {
+		s.awaitFree(name)
 	}
 }
 
+// names returns the names of all acquisitions.
+func (s *scene) names() (names []string) {
+	for _, a := range s.allAcquisitions() {
+		for _, part := range a.Parts() {
+			names = append(names, part.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // checkHistory checks mutual exclusion, rising tokens, FIFO order, and that a loss is reported before the next grant.
+// Tokens rise across all names. The other checks apply to each name, on which a multi-lock counts as a lock of its own.
 func (s *scene) checkHistory() error {
-	h, strict := s.history(), history.Limits{}
+	strict := history.Limits{}
+	reports := []history.Report{history.TokensRise(s.history(""), strict)}
+	for _, name := range s.names() {
+		h := s.history(name)
+		reports = append(reports, history.Exclusion(h, strict), history.FIFO(h, nil, strict), history.ToldInTime(h, strict))
+	}
 	var errs []error
-	for _, report := range []history.Report{
-		history.Exclusion(h, strict),
-		history.TokensRise(h, strict),
-		history.FIFO(h, nil, strict),
-		history.ToldInTime(h, strict),
-	} {
+	for _, report := range reports {
 		if !report.OK() {
 			errs = append(errs, errors.New(report.String()))
 		}
@@ -44,20 +54,25 @@ func (s *scene) checkHistory() error {
 	return errors.Join(errs...)
 }
 
-// history converts the observations. Every timestamp errs in the client's favor, so scheduling delays can hide a
-// violation but cannot create one.
-func (s *scene) history() history.History {
+// history converts the observations for one name or, if name is empty, for the first name of every acquisition. Every
+// timestamp errs in the client's favor, so scheduling delays can hide a violation but cannot create one.
+func (s *scene) history(name string) history.History {
 	var h history.History
 	for _, a := range s.allAcquisitions() {
-		o := a.observations()
+		parts := a.Parts()
+		i := slices.IndexFunc(parts, func(p protocol.Part) bool { return name == "" || p.Name == name })
+		if i < 0 {
+			continue
+		}
+		part, o := parts[i], a.observations()
 		op := history.Op{
 			ID:      len(h.Ops) + 1,
 			Client:  a.Client,
 			Kind:    history.Wait,
-			Name:    a.Name,
+			Name:    part.Name,
 			Owner:   a.ID, // the checks need a unique owner, and some scenarios share one
 			Timeout: a.TTL.Duration(),
-			Terms:   sema.Terms{Permits: a.Permits, AtLeast: a.AtLeast.Duration()},
+			Terms:   sema.Terms{Permits: part.Permits, AtLeast: a.AtLeast.Duration()},
 			Start:   s.offset(o.started),
 		}
 		if o.queued != 0 {
@@ -66,16 +81,16 @@ func (s *scene) history() history.History {
 		token := o.acquired.Token
 		if token != 0 {
 			op.Outcome, op.End = history.OK, s.offset(o.acquired.At)
-			op.Info = sema.Info{Status: sema.Acquired, Name: a.Name, Owner: a.ID, Token: token}
+			op.Info = sema.Info{Status: sema.Acquired, Name: part.Name, Owner: a.ID, Token: token}
 			h.Holds = append(h.Holds, history.Hold{
-				Op: op.ID, Client: a.Client, Name: a.Name, Owner: a.ID, Token: token,
+				Op: op.ID, Client: a.Client, Name: part.Name, Owner: a.ID, Token: token,
 				From: op.End, Until: s.offset(o.heldUntil()), Lost: o.ended.Outcome == protocol.Lost,
 			})
 		}
 		h.Ops = append(h.Ops, op)
 		if o.forced != 0 {
 			h.Ops = append(h.Ops, history.Op{
-				ID: op.ID + 1, Client: "administrator", Kind: history.Force, Name: a.Name, Token: token,
+				ID: op.ID + 1, Client: "administrator", Kind: history.Force, Name: part.Name, Token: token,
 				Start: s.offset(o.forced),
 			})
 		}

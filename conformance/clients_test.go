@@ -24,6 +24,8 @@ type options struct {
 	tryOnce bool
 	permits int
 	atLeast time.Duration
+	atMost  time.Duration
+	also    []protocol.Part
 	owner   string // the acquisition's ID if empty
 	object  string
 }
@@ -56,6 +58,8 @@ func (c *client) acquire(name string, opts options) *acquisition {
 		TTL:     protocol.ToMicros(cmp.Or(opts.ttl, longTTL)),
 		Permits: opts.permits,
 		AtLeast: protocol.ToMicros(opts.atLeast),
+		AtMost:  protocol.ToMicros(opts.atMost),
+		Also:    opts.also,
 		Object:  opts.object,
 	}
 	if opts.tryOnce || opts.wait > 0 {

@@ -30,9 +30,11 @@ func (s *scene) lockState(name string) nodes.Lock {
 	return s.awaitLock(name, "any state", func(nodes.Lock) bool { return true })
 }
 
-// awaitFree waits until a lock has neither holders nor waiters.
+// awaitFree waits until a lock has no holders, reservations or waiters.
 func (s *scene) awaitFree(name string) {
-	s.awaitLock(name, "it free: it has leaked", func(l nodes.Lock) bool { return len(l.Holders)+len(l.Queue) == 0 })
+	s.awaitLock(name, "it free: it has leaked", func(l nodes.Lock) bool {
+		return len(l.Holders)+len(l.Reservations)+len(l.Queue) == 0
+	})
 }
 
 // awaitQueued waits until the acquisition is in the cluster's queue. From then on, the FIFO check applies to it.
@@ -44,6 +46,17 @@ func (a *acquisition) awaitQueued() *acquisition {
 		return slices.Contains(l.Queue, nodes.Waiter{Owner: a.Owner})
 	})
 	a.update(func(o *observations) { o.queued = protocol.Now() })
+	return a
+}
+
+// awaitReserved waits until a multi-lock has the only reservation of its first name and is queued for the given name.
+func (a *acquisition) awaitReserved(waitingFor string) *acquisition {
+	a.scene.awaitLock(a.Name, a.ID+" reserving it and waiting for "+waitingFor, func(l nodes.Lock) bool {
+		if closed(a.ended) {
+			a.scene.must(a.endedEarly("wait"))
+		}
+		return slices.Equal(l.Reservations, []nodes.Reservation{{Owner: a.Owner, WaitingFor: waitingFor}})
+	})
 	return a
 }
 

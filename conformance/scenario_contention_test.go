@@ -15,11 +15,11 @@ const (
 	maxWork          = 30 * time.Millisecond
 )
 
-// workers returns functions that use one client to acquire and release the lock repeatedly.
-func (c *client) workers(opts options) []func() {
+// workers returns functions that use one client to acquire and release a lock repeatedly.
+func (c *client) workers(name string, opts options) []func() {
 	return slices.Repeat([]func(){func() {
 		for range roundsPerWorker {
-			a := c.acquire(job, opts).awaitAcquired()
+			a := c.acquire(name, opts).awaitAcquired()
 			c.scene.sleep(c.scene.random(maxWork))
 			a.release()
 		}
@@ -30,7 +30,7 @@ func (c *client) workers(opts options) []func() {
 func contention(permits int) func(*scene) {
 	return func(s *scene) {
 		opts := options{permits: permits}
-		s.concurrently(slices.Concat(s.newClient().workers(opts), s.newClientIn(s.startDriver()).workers(opts))...)
+		s.concurrently(slices.Concat(s.newClient().workers(job, opts), s.newClientIn(s.startDriver()).workers(job, opts))...)
 	}
 }
 
@@ -45,7 +45,7 @@ func contentionAcrossFailover(s *scene) {
 		s.must(s.cluster.Kill(s.ctx))
 		last.release()
 	}
-	s.concurrently(append(c.workers(options{}), killLeader)...)
+	s.concurrently(append(c.workers(job, options{}), killLeader)...)
 }
 
 // fifo: waiters of the same client, of different clients and over HTTP get the lock in the order of their arrival.
@@ -89,7 +89,7 @@ func copiedClient(s *scene) {
 // sharedLockObject: each block on a shared lock object is a separate acquire with its own token.
 func sharedLockObject(s *scene) {
 	c := s.newClient()
-	s.concurrently(c.workers(options{object: "mutex"})...)
+	s.concurrently(c.workers(job, options{object: "mutex"})...)
 
 	pool := options{object: "pool", permits: 2}
 	first := c.acquire(job, pool).awaitAcquired()

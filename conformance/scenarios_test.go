@@ -40,6 +40,15 @@ var scenarios = []scenario{
 	{name: "ReleaseRetriedAfterLoss", run: releaseRetriedAfterLoss},
 	{name: "ForcedRelease", run: forcedRelease},
 
+	{name: "MaximumHold", run: maximumHold, requires: features{protocol.FeatureCutoff}},
+	{name: "Revocation", run: revocation(0), requires: features{protocol.FeatureCutoff}},
+	{name: "RevocationWithGrace", run: revocation(longTTL), requires: features{protocol.FeatureCutoff}},
+	{name: "RevocationDuringPartition", run: revocationDuringPartition},
+
+	{name: "MultiLockAcrossFailover", run: multiLockAcrossFailover, target: nodes.Leader, requires: features{protocol.FeatureMulti}},
+	{name: "MultiLockOppositeOrders", run: multiLockOppositeOrders, requires: features{protocol.FeatureMulti}},
+	{name: "MultiLockAllOrNothing", run: multiLockAllOrNothing, requires: features{protocol.FeatureMulti}},
+
 	{name: "ExpiredGrant", run: expiredGrant},
 	{name: "LostAcquireRequest", run: lostAcquire(stallRequests)},
 	{name: "LostAcquireResponse", run: lostAcquire(stallResponses)},

@@ -43,10 +43,21 @@ type Command struct {
 	Wait    *Micros `json:"wait,omitempty"` // nil waits without limit, zero tries once
 	Permits int     `json:"permits,omitempty"`
 	AtLeast Micros  `json:"atLeast,omitempty"` // minimum hold time
+	AtMost  Micros  `json:"atMost,omitempty"`  // maximum hold time; requires FeatureCutoff
+	Also    []Part  `json:"also,omitempty"`    // further names; requires FeatureMulti
 	Object  string  `json:"object,omitempty"`  // acquires with the same value share a lock object; requires FeatureShare
 
 	PPM int `json:"ppm,omitempty"` // slew: parts per million by which the clock runs slow
 }
+
+// Part is one name of a multi-lock.
+type Part struct {
+	Name    string `json:"name"`
+	Permits int    `json:"permits,omitempty"`
+}
+
+// Parts returns all names of an acquire in order.
+func (c Command) Parts() []Part { return append([]Part{{c.Name, c.Permits}}, c.Also...) }
 
 // EventType is the type of an event.
 type EventType string
@@ -71,6 +82,7 @@ type Event struct {
 	At    Micros `json:"at,omitempty"`           // acquired, ended: read inside the block, at its start or its end
 
 	Outcome   Outcome `json:"outcome,omitempty"`   // ended
+	Reason    Reason  `json:"reason,omitempty"`    // ended: set if the outcome is Lost because of a cutoff
 	Confirmed Micros  `json:"confirmed,omitempty"` // ended: read before the last successful check of the lock
 	Error     string  `json:"error,omitempty"`     // ended: for the log only
 
@@ -91,6 +103,15 @@ const (
 	Failed      Outcome = "failed"      // any other error
 )
 
+// Reason is the cause that the client reported for stopping a block whose lock was still held.
+type Reason string
+
+// The reasons.
+const (
+	Maximum Reason = "maximum" // the maximum hold time has passed
+	Revoked Reason = "revoked" // the lock was revoked
+)
+
 // Feature is an optional capability of a driver. The suite skips scenarios that require a missing one.
 type Feature string
 
@@ -101,4 +122,6 @@ const (
 	FeatureSlew      Feature = "slew"       // the driver can slew the clock that the client reads
 	FeatureCopy      Feature = "copy"       // a client can be copied
 	FeatureShare     Feature = "share"      // concurrent blocks can share a lock object
+	FeatureCutoff    Feature = "cutoff"     // the client supports a maximum hold time and reports revocations
+	FeatureMulti     Feature = "multi"      // the client supports multi-locks
 )

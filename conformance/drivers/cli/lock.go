@@ -53,6 +53,7 @@ func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 	ended := protocol.Event{Outcome: outcome(cmd.ProcessState), Confirmed: last, At: last, Error: stderr.String()}
 	switch {
 	case ended.Outcome == protocol.Lost:
+		ended.Reason = reason(ended.Error)
 		a.Lost()
 	case last == 0 && cmd.ProcessState.ExitCode() == exitTerminated && stderr.Len() == 0:
 		// If semanode itself is interrupted, it prints a message. Without one, the exit code is the command's.
@@ -77,6 +78,15 @@ func (c cli) args(cmd protocol.Command) []string {
 	if cmd.AtLeast != 0 {
 		args = append(args, "--at-least", cmd.AtLeast.Duration().String())
 	}
+	if cmd.AtMost != 0 {
+		args = append(args, "--at-most", cmd.AtMost.Duration().String())
+	}
+	for _, part := range cmd.Also {
+		args = append(args, "--also", part.Name)
+		if part.Permits != 0 {
+			args = append(args, "--permits", strconv.Itoa(part.Permits))
+		}
+	}
 	return append(args, "--", c.self, blockArg)
 }
 
@@ -95,6 +105,17 @@ func outcome(state *os.ProcessState) protocol.Outcome {
 		return protocol.Canceled
 	}
 	return protocol.Failed
+}
+
+// reason reads the cause of a loss from the error message, because the exit code is the same for all causes.
+func reason(message string) protocol.Reason {
+	switch {
+	case strings.Contains(message, "maximum hold time"):
+		return protocol.Maximum
+	case strings.Contains(message, "revoked"):
+		return protocol.Revoked
+	}
+	return ""
 }
 
 func failed(err error) protocol.Event {

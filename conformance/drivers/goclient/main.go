@@ -17,7 +17,7 @@ import (
 
 func main() {
 	server := protocol.Server{
-		Features: []protocol.Feature{protocol.FeatureInProcess, protocol.FeatureCancel},
+		Features: []protocol.Feature{protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			c, err := client.New(client.Config{Endpoints: endpoints})
 			return goClient{c}, err
@@ -34,7 +34,7 @@ type goClient struct{ client *client.Client }
 func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 	lock, err := c.acquire(ctx, a.Command)
 	if err != nil {
-		return protocol.Event{Outcome: outcome(err), Error: err.Error()}
+		return protocol.Event{Outcome: outcome(err), Reason: reason(err), Error: err.Error()}
 	}
 	a.Acquired(lock.Token(), protocol.Now())
 	ended := protocol.Event{Confirmed: work(lock, a), At: protocol.Now()}
@@ -42,7 +42,7 @@ func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Eve
 	// A Go program learns of a loss from the lock's context or from Unlock.
 	err = errors.Join(context.Cause(lock.Context()), lock.Unlock(context.WithoutCancel(ctx)))
 	if ended.Outcome = outcome(err); err != nil {
-		ended.Error = err.Error()
+		ended.Reason, ended.Error = reason(err), err.Error()
 	}
 	return ended
 }
@@ -53,6 +53,10 @@ func (c goClient) acquire(ctx context.Context, cmd protocol.Command) (*client.Lo
 		Timeout: cmd.TTL.Duration(),
 		Permits: cmd.Permits,
 		AtLeast: cmd.AtLeast.Duration(),
+		AtMost:  cmd.AtMost.Duration(),
+	}
+	for _, part := range cmd.Also {
+		opts.Also = append(opts.Also, sema.Part{Name: part.Name, Permits: part.Permits})
 	}
 	if cmd.Wait != nil {
 		if *cmd.Wait == 0 {
@@ -81,6 +85,16 @@ func work(lock *client.Lock, a *protocol.Acquisition) (confirmed protocol.Micros
 		case <-time.After(protocol.CheckInterval):
 		}
 	}
+}
+
+func reason(err error) protocol.Reason {
+	switch {
+	case errors.Is(err, sema.ErrMaxHoldTime): // also matches ErrRevoked
+		return protocol.Maximum
+	case errors.Is(err, sema.ErrRevoked):
+		return protocol.Revoked
+	}
+	return ""
 }
 
 func outcome(err error) protocol.Outcome {

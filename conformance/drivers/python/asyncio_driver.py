@@ -46,10 +46,12 @@ class AsyncioDriver(Driver):
 async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
     async with acquisition.lock:
         acquisition.entered()
-        while not leave.is_set():
-            acquisition.check()  # only records the time: after a loss, the client has to cancel this task
-            await asyncio.sleep(CHECK_INTERVAL)
-        acquisition.leaving()
+        try:
+            while not leave.is_set():
+                acquisition.check()  # only records the time: after a loss, the client has to cancel this task
+                await asyncio.sleep(CHECK_INTERVAL)
+        finally:
+            acquisition.leaving()
 
 
 def _report(acquisition: Acquisition, task: asyncio.Task[None]) -> None:

@@ -2,6 +2,7 @@
 
 import abc
 import copy
+from typing import Any
 
 import semanode
 
@@ -13,6 +14,8 @@ class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
     features: tuple[str, ...] = ("in-process", "slew", "copy", "share")
+    if hasattr(semanode, "Part"):  # earlier packages lack both features
+        features += ("cutoff", "multi")
 
     def __init__(self) -> None:
         self._clients: dict[str, semanode.Client] = {}
@@ -50,6 +53,11 @@ class Driver(abc.ABC):
                     raise ValueError(f"unsupported command {op!r}")
 
     def _lock(self, command: Command) -> semanode.Lock:
+        optional: dict[str, Any] = {}
+        if "atMost" in command:
+            optional["at_most"] = command["atMost"] / 1e6
+        if "also" in command:
+            optional["also"] = [semanode.Part(**part) for part in command["also"]]
         lock = self._clients[command["client"]].lock(
             command["name"],
             owner=command["owner"],
@@ -57,6 +65,7 @@ class Driver(abc.ABC):
             wait=command["wait"] / 1e6 if "wait" in command else None,
             permits=command.get("permits", 1),
             at_least=command.get("atLeast", 0) / 1e6,
+            **optional,
         )
         return self._shared_locks.setdefault(command["object"], lock) if "object" in command else lock
 

@@ -1,6 +1,7 @@
 """The conformance drivers for the Python client. Usage: main.py threads|asyncio
 
-They use only the API of the first released package, so that the suite can run against every release.
+Apart from optional features, they use only the API of the first released package, so that the suite can run against
+every release.
 """
 
 import os

@@ -61,7 +61,15 @@ class Acquisition:
 
     def ended(self, error: BaseException | None) -> None:
         text = repr(error) if error else ""
-        emit("ended", id=self.id, outcome=_outcome(error), confirmed=self._confirmed, at=self._left, error=text)
+        emit(
+            "ended",
+            id=self.id,
+            outcome=_outcome(error),
+            reason=getattr(error, "reason", ""),
+            confirmed=self._confirmed,
+            at=self._left,
+            error=text,
+        )
 
 
 def _outcome(error: BaseException | None) -> str:

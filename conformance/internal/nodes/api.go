@@ -20,8 +20,15 @@ import (
 
 // Lock is the state of a lock in the cluster.
 type Lock struct {
-	Holders []Holder `json:"holders"`
-	Queue   []Waiter `json:"line"`
+	Holders      []Holder      `json:"holders"`
+	Queue        []Waiter      `json:"line"`
+	Reservations []Reservation `json:"reservations"`
+}
+
+// Reservation is a multi-lock that has reserved a lock and waits for another.
+type Reservation struct {
+	Owner      string `json:"owner"`
+	WaitingFor string `json:"waitingFor"`
 }
 
 // Holder is a client that holds a lock.
@@ -66,6 +73,12 @@ func (n *Node) Release(ctx context.Context, name string, token uint64) error {
 // ForceRelease is like Release, for another client's lock.
 func (n *Node) ForceRelease(ctx context.Context, name string, token uint64) error {
 	return n.end(ctx, "force-release", name, token)
+}
+
+// Revoke ends the renewals of a lock after the grace period. It retries across leader changes.
+func (n *Node) Revoke(ctx context.Context, name string, token uint64, grace time.Duration) error {
+	request := fields{"name": name, "token": strconv.FormatUint(token, 10), "grace": grace.String()}
+	return poll.Until(ctx, func(ctx context.Context) error { return n.call(ctx, "revoke", request, nil) })
 }
 
 func (n *Node) end(ctx context.Context, path, name string, token uint64) error {

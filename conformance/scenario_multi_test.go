@@ -1,0 +1,56 @@
+//go:build linux
+
+package conformance
+
+import (
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// also returns the options of a multi-lock with these further exclusive names.
+func also(names ...string) (opts options) {
+	for _, name := range names {
+		opts.also = append(opts.also, protocol.Part{Name: name})
+	}
+	return opts
+}
+
+// multiLockOppositeOrders: multi-locks in opposite orders all make progress, beside a plain lock of the same client.
+func multiLockOppositeOrders(s *scene) {
+	c := s.newClient()
+	s.concurrently(slices.Concat(c.workers("a", also("b")), c.workers("b", also("a")), c.workers("b", options{}))...)
+}
+
+// multiLockAllOrNothing: a multi-lock that gives up leaves nothing behind, and each name has its own mode.
+func multiLockAllOrNothing(s *scene) {
+	c, pool := s.newClient(), []protocol.Part{{Name: "pool", Permits: 2}}
+	first := c.acquire("a", options{also: pool}).awaitAcquired()
+	second := c.acquire("b", options{also: pool}).awaitAcquired()
+
+	c.acquire("c", options{also: pool, tryOnce: true}).awaitOutcome(protocol.Busy)
+	c.acquire("c", options{also: pool, wait: time.Second}).awaitOutcome(protocol.Busy)
+	s.awaitFree("c")
+
+	first.release()
+	second.release()
+}
+
+// multiLockAcrossFailover: the leader is killed while each of two multi-locks has reserved a name that the other needs.
+// Both keep their reservations and their order, so the older one rolls the later one back.
+func multiLockAcrossFailover(s *scene) {
+	c := s.newClient()
+	gate := s.rival("gate").awaitAcquired()
+	older := c.acquire("a", also("gate", "b")).awaitReserved("gate")
+	later := c.acquire("b", also("a")).awaitReserved("a")
+
+	s.must(s.cluster.Kill(s.ctx))
+	older.awaitReserved("gate")
+	later.awaitReserved("a")
+
+	gate.release()
+	s.requireHolder(older.awaitAcquired())
+	older.release()
+	later.release()
+}
