@@ -494,7 +494,8 @@ async def test_multi_lock_takes_all_names_or_none(backend: Backend, anna: Caller
 
     hold = (await anna.acquire(terms)).hold
     assert hold and [(p.name, p.slots) for p in hold.parts] == [(a, (0,)), (b, (0, 1))]
-    assert (await backend.renew(b, hold.token)).parts == hold.parts[::-1]
+    renewed = await backend.renew(b, hold.token)
+    assert (renewed.slots, renewed.fence, renewed.also) == ((0, 1), hold.also[0].fence, hold.parts[:1])
     seen = (await backend.get(b, 0)).holders[0]
     assert (seen.token, seen.terms) == (hold.token, Terms(3, 2, also=(Part(a),)))
     await backend.release(b, hold.token)
