@@ -37,8 +37,8 @@ type Check func(tb testing.TB, open func() sema.Service)
 //	})
 //
 // If the Service implements [sema.Waiter], [sema.Forker] or [sema.Sharer], those interfaces are
-// tested too. TestService detects them with type assertions, so it skips any method that a wrapper
-// hides.
+// tested too, including multi-locks and the maximum hold time. So is a Revoke method like that of the
+// Go client. TestService detects them with type assertions, so it skips any method that a wrapper hides.
 //
 // To find out which checks a Service fails without failing the test, call check with a testing.TB
 // that only records failures.

@@ -81,6 +81,10 @@ var flaws = []struct {
 	{"permits are ignored", "share/the smallest permit limit applies"},
 	{"shared locks are exclusive", "share/readers and writers exclude each other"},
 	{"minimum hold time is ignored", "share/a released lock lasts exactly its minimum hold time"},
+
+	{"further names are ignored", "multi/a rejected request takes no name"},
+	{"maximum hold time is ignored", "cutoff/renewals end at the maximum hold time, but the lease continues"},
+	{"revocation ends the lease", "cutoff/a revocation ends renewals after its grace period, but not the lease"},
 }
 
 // Every flaw is detected by its check. The long tier runs all checks on all flaws, to verify that every

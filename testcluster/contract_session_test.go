@@ -8,6 +8,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // sessionFlaws are the flaws of the optional interfaces, which fake does not implement.
@@ -17,6 +18,7 @@ var sessionFlaws = []flaw{
 	"canceled waiter stays queued", "canceled waiter keeps its grant", "waiter gets no position updates",
 	"get omits the queue length", "fork shares its parent's locks", "fork lacks optional interfaces", "fork uses different semaphores",
 	"permits are ignored", "shared locks are exclusive", "minimum hold time is ignored",
+	"further names are ignored", "maximum hold time is ignored", "revocation ends the lease",
 }
 
 // flawedSession is a Session with a flaw.
@@ -24,6 +26,7 @@ type flawedSession struct {
 	*session.Session
 	flaw  flaw
 	queue *sharedQueue
+	node  expiringNode
 }
 
 // sharedQueue is the state that all users of a flawed session share.
@@ -39,7 +42,7 @@ func flawedSessions(f flaw) func() sema.Service {
 	if f == "waiter is served before the deadline" {
 		node.early = 100 * time.Millisecond
 	}
-	return func() sema.Service { return flawedSession{session.New(node, sema.ClientID{}), f, queue} }
+	return func() sema.Service { return flawedSession{session.New(node, sema.ClientID{}), f, queue, node} }
 }
 
 // AcquireWait implements [sema.Waiter].
@@ -160,13 +163,25 @@ func (l flawedSession) WithTerms(t sema.Terms) sema.Service {
 		t.Shared = false
 	case "minimum hold time is ignored":
 		t.AtLeast = 0
+	case "further names are ignored":
+		t.Also = sema.Parts{}
+	case "maximum hold time is ignored":
+		t.AtMost = 0
 	}
 	return l.Session.WithTerms(t)
 }
 
+// Revoke is like the Go client's.
+func (l flawedSession) Revoke(ctx context.Context, name string, token uint64, grace time.Duration) (sema.Info, error) {
+	if l.flaw == "revocation ends the lease" {
+		defer l.node.End(name)
+	}
+	return l.node.Revoke(ctx, wire.RevokeRequest{Name: name, Token: token, Grace: grace})
+}
+
 // Fork implements [sema.Forker].
 func (l flawedSession) Fork() sema.Service {
-	fork := flawedSession{l.Session.Fork().(*session.Session), l.flaw, l.queue}
+	fork := flawedSession{l.Session.Fork().(*session.Session), l.flaw, l.queue, l.node}
 	switch l.flaw {
 	case "fork shares its parent's locks":
 		return l

@@ -1,10 +1,12 @@
 package testcluster
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/session"
@@ -118,6 +120,17 @@ func TestContractOfAllKindsTogether(t *testing.T) {
 	})
 }
 
+// adapterService hides the optional interfaces other than Sharer. It revokes through the Go client, and the
+// holder observes the result over its own protocol.
+type adapterService struct {
+	sema.Sharer
+	admin *Client
+}
+
+func (s adapterService) Revoke(ctx context.Context, name string, token uint64, grace time.Duration) (sema.Info, error) {
+	return s.admin.Revoke(ctx, name, token, grace)
+}
+
 // The contract holds over every protocol. The calls go to a follower, so they are also forwarded.
 func TestContractOfEveryAdapter(t *testing.T) {
 	testutil.SkipRace(t)
@@ -129,8 +142,9 @@ func TestContractOfEveryAdapter(t *testing.T) {
 			}
 			testContract(t, func(t *testing.T, c *Cluster) func() sema.Service {
 				target := adaptertest.Target{Addr: endpoints([]string{c.Follower().ID()})[0], Dial: c.Client().net.Dial}
+				admin := c.Client()
 				return func() sema.Service {
-					return struct{ sema.Service }{session.New(connect(t, target), sema.ClientID{})} // hides the optional interfaces
+					return adapterService{session.New(connect(t, target), sema.ClientID{}), admin}
 				}
 			})
 		})

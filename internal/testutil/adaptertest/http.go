@@ -12,7 +12,9 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,7 +22,7 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// httpClient translates calls for exclusive locks to the HTTP API.
+// httpClient translates calls to the HTTP API.
 type httpClient struct {
 	to   Target
 	http http.Client
@@ -46,6 +48,15 @@ func (c *httpClient) do(ctx context.Context, call *wire.Call) {
 		fallthrough
 	case wire.MethodAcquire:
 		body["owner"], body["timeout"] = call.Owner, call.Timeout.String()
+		if t := call.Terms; t != nil {
+			body["permits"], body["weight"], body["shared"] = t.Permits, t.Weight, t.Shared
+			body["atLeast"], body["atMost"] = t.AtLeast.String(), t.AtMost.String()
+			var also []map[string]any
+			for p := range t.Also.All() {
+				also = append(also, map[string]any{"name": p.Name, "permits": p.Permits, "weight": p.Weight, "shared": p.Shared})
+			}
+			body["also"] = also
+		}
 		call.Info, call.Err = c.send(ctx, "acquire", body)
 	case wire.MethodTouch:
 		call.Info, call.Err = c.send(ctx, "touch", body)
@@ -64,7 +75,7 @@ func (c *httpClient) do(ctx context.Context, call *wire.Call) {
 
 func (c *httpClient) get(ctx context.Context, name string) (sema.Info, error) {
 	info, err := c.send(ctx, "get?name="+url.QueryEscape(name), nil)
-	if err == nil && info.Token == 0 {
+	if err == nil && info.Token == 0 && info.WaitingFor() == "" {
 		return sema.Info{}, sema.ErrNotFound
 	}
 	return info, err
@@ -72,7 +83,7 @@ func (c *httpClient) get(ctx context.Context, name string) (sema.Info, error) {
 
 // response has the fields of all responses.
 type response struct {
-	Error *struct{ Code, Message string }
+	Error *struct{ Code, Message, Reason string }
 
 	Status                                            sema.Status
 	Name, Owner, Holder, Timeout, HolderTimeout       string
@@ -83,7 +94,14 @@ type response struct {
 	Expired                                           bool
 	Waiting                                           int
 	Holders                                           []response
+	Reservations                                      []response
+	WaitingFor                                        string
+	Cutoff                                            struct{ Reason, RenewableFor string }
+	Slots                                             []int
+	Also                                              []sema.HeldPart
 }
+
+var cutoffReasons = map[string]sema.CutoffReason{"maximum": sema.MaxHoldTime, "revoked": sema.Revoked}
 
 var errorsByCode = map[string]error{"INVALID": sema.ErrInvalid, "NOT_HELD": sema.ErrNotHeld, "DENIED": sema.ErrDenied,
 	"UNAUTHENTICATED": sema.ErrUnauthenticated, "LIMIT": sema.ErrLimit, "ATTEMPT_FINISHED": sema.ErrAttemptFinished}
@@ -113,6 +131,9 @@ func (c *httpClient) send(ctx context.Context, path string, body map[string]any)
 	if err := json.NewDecoder(resp.Body).Decode(&r); err != nil {
 		return sema.Info{}, &sema.OutcomeUnknownError{Cause: err}
 	}
+	if r.Error != nil && r.Error.Code == "NOT_HELD" && r.Error.Reason != "" {
+		return sema.Info{}, &sema.CutoffError{Reason: cutoffReasons[r.Error.Reason]}
+	}
 	if r.Error != nil {
 		return sema.Info{}, fmt.Errorf("%w: %s", cmp.Or(errorsByCode[r.Error.Code], sema.ErrOutcomeUnknown), r.Error.Message)
 	}
@@ -120,8 +141,8 @@ func (c *httpClient) send(ctx context.Context, path string, body map[string]any)
 }
 
 func (r response) info() (sema.Info, error) {
-	if len(r.Holders) > 0 {
-		holder := r.Holders[0]
+	if all := slices.Concat(r.Holders, r.Reservations); len(all) > 0 {
+		holder := all[0]
 		holder.Status, holder.Name, holder.Waiting = sema.OwnedBySomeoneElse, r.Name, r.Waiting
 		return holder.info()
 	}
@@ -132,6 +153,28 @@ func (r response) info() (sema.Info, error) {
 		UpdatedAt: cmp.Or(r.UpdatedAt, r.HolderUpdatedAt), Expired: r.Expired, Waiting: r.Waiting}
 	if r.Status == sema.Acquired { // the response for the caller's own lock omits this time
 		info.UpdatedAt = info.ExpiresAt.Add(-timeout)
+		info.SetSharing(r.sharing())
 	}
-	return info, err
+	info.SetWaitingFor(r.WaitingFor)
+	in, inErr := time.ParseDuration(cmp.Or(r.Cutoff.RenewableFor, "0s"))
+	info.SetCutoff(sema.Cutoff{Reason: cutoffReasons[r.Cutoff.Reason], In: in})
+	return info, errors.Join(err, inErr)
+}
+
+// sharing returns the slots and further names of a grant. The response does not repeat the other options.
+func (r response) sharing() (s sema.Sharing) {
+	var also []sema.Part
+	var slots, fences []string
+	for _, p := range r.Also {
+		also, slots, fences = append(also, p.Part), append(slots, formatSlots(p.Slots)), append(fences, p.Fence)
+	}
+	s.Also, s.AlsoSlots, s.AlsoFences = sema.NewParts(also...), strings.Join(slots, ";"), strings.Join(fences, ";")
+	if s.Shared = len(r.Slots) == 0; !slices.Equal(r.Slots, []int{0}) {
+		s.Slots = formatSlots(r.Slots)
+	}
+	return s
+}
+
+func formatSlots(slots []int) string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(slots), "[]"), " ", ",")
 }

@@ -27,4 +27,6 @@ var Sections = []Section{
 	{"wait", waitChecks},
 	{"fork", forkChecks},
 	{"share", shareChecks},
+	{"multi", multiChecks},
+	{"cutoff", cutoffChecks},
 }
