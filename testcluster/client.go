@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memnet"
@@ -51,6 +53,35 @@ func (c *Cluster) ClientOf(ids ...string) *Client {
 	}
 	c.clients = append(c.clients, cl)
 	return cl
+}
+
+// Revoke revokes the lock on a name, as an administrator would, and returns it. If the name has several
+// holders, it revokes the oldest. The holder can renew for the grace period, and keeps the lock until it
+// releases it or its lease ends. Revoke fails the test if the name has no holder.
+func (c *Cluster) Revoke(name string, grace time.Duration) sema.Info {
+	c.tb.Helper()
+	operator, err := c.operator()
+	if err != nil {
+		c.tb.Fatal(err)
+	}
+	info, err := operator.revokeOldest(context.Background(), name, grace)
+	if err != nil {
+		c.tb.Fatalf("revoking %q: %v", name, err)
+	}
+	return info
+}
+
+func (cl *Client) revokeOldest(ctx context.Context, name string, grace time.Duration) (sema.Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	info, err := cl.Get(ctx, name)
+	switch {
+	case err != nil:
+		return sema.Info{}, err
+	case info.Token == 0: // only reserved
+		return sema.Info{}, sema.ErrNotFound
+	}
+	return cl.Revoke(ctx, name, info.Token, grace)
 }
 
 // newClient creates a client on a new machine with the given name.

@@ -27,6 +27,7 @@
 //	c.Kill("n1"), c.CutPower("n1"), c.Stop("n1"), c.Start("n1"), c.Restart("n1")
 //	c.LoseDisk("n1") // c.Start("n1") then removes the node and adds it again
 //	c.Pause("n1"), c.Resume("n1")
+//	c.Revoke("job", 0)
 //	c.Eventually("a name", func() error { ... })
 //
 // Inside a bubble, the test's goroutines must not wait for anything outside it, such as real

@@ -46,6 +46,9 @@ type ExerciseOptions struct {
 	// StallEvery is the average number of effects between pauses of the holder. A pause comes just
 	// before an effect and lasts up to three TTLs. The default is 5.
 	StallEvery int
+	// RevokeEvery, if not zero, is the average time between revocations of the current holder's lock.
+	// The holder's context is then canceled with [sema.ErrRevoked].
+	RevokeEvery time.Duration
 }
 
 func (o ExerciseOptions) withDefaults() (ExerciseOptions, error) {
@@ -65,9 +68,10 @@ func (o ExerciseOptions) withDefaults() (ExerciseOptions, error) {
 	if o.Faults == nil {
 		o.Faults = Faults()
 	}
-	return o, errors.Join(err, sema.Validate(o.Name, "worker", o.Timeout), o.Terms.Validate(),
+	return o, errors.Join(err, sema.Validate(o.Name, "worker", o.Timeout), o.Terms.ValidateFor(o.Name),
 		within("Workers", o.Workers, 1, maxWorkers), within("StallEvery", o.StallEvery, 1, 1<<20),
-		within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration))
+		within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration),
+		within("RevokeEvery", o.RevokeEvery, 0, maxDuration))
 }
 
 // minSections is the number of sections and accepted effects that a conclusive exercise needs.
@@ -185,6 +189,10 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	nemesis := newNemesis(e.c, e.opts.Faults, e.opts.Seed, e.checker.fault)
 	schedule := DrawSchedule(e.opts.Seed, e.opts.Duration, e.opts.Gap, e.opts.Faults)
 	faults.Go(func() { nemesis.run(schedule, work.Done()) })
+	if e.opts.RevokeEvery > 0 {
+		admin := e.c.Client()
+		faults.Go(func() { e.revokeHolders(work, admin) })
+	}
 	<-time.After(e.opts.Duration)
 	stopWork()
 	faults.Wait()
@@ -197,6 +205,16 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	}
 	report.Trouble = append(append(report.Trouble, nemesis.errs...), e.checkConclusive(report)...)
 	return report
+}
+
+// revokeHolders revokes the oldest holder at random times, until ctx is done.
+func (e *exercise) revokeHolders(ctx context.Context, admin *Client) {
+	chance := rand.New(rand.NewPCG(e.opts.Seed, 6))
+	for sleep(ctx, time.Duration(chance.ExpFloat64()*float64(e.opts.RevokeEvery))) {
+		if info, err := admin.revokeOldest(ctx, e.opts.Name, 0); err == nil { // fails if there is no holder or no leader
+			e.checker.fault(fmt.Sprintf("token %d is revoked", info.Token))
+		}
+	}
 }
 
 // finish waits for the running sections to return, and cancels them if they take too long.
@@ -264,7 +282,7 @@ func (w *sectionWorker) runOnce() {
 	defer cancel()
 	t := w.opts.Terms
 	lock, err := w.client.Lock(ctx, w.opts.Name, client.LockOptions{Owner: w.name, Timeout: w.opts.Timeout, Wait: time.Minute,
-		Permits: t.Permits, Weight: t.Weight, Shared: t.Shared, AtLeast: t.AtLeast})
+		Permits: t.Permits, Weight: t.Weight, Shared: t.Shared, AtLeast: t.AtLeast, AtMost: t.AtMost, Also: slices.Collect(t.Also.All())})
 	if err != nil {
 		return // for example, no leader was elected in time
 	}
