@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
+	"github.com/semanode/sema/testcluster/history"
 )
 
 var (
@@ -34,12 +35,13 @@ type chaosRun struct {
 }
 
 // workloadNames lists the values of the flag -workloads.
-var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http"}
+var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http", "multi-lock", "cutoff"}
 
 // workloads returns the workloads that a run belongs to.
 func (r chaosRun) workloads() (names []string) {
 	w, far := r.opts.Workload, r.opts.MinLatency >= 10*time.Millisecond
-	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0} {
+	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0,
+		w.MultiLocks, w.Cutoffs} {
 		if is {
 			names = append(names, workloadNames[i])
 		}
@@ -92,9 +94,14 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		w.Clients, w.Workers, w.HTTPWorkers, w.Semaphores = 3, 1, 2, 3
 		return w
 	}
+	multi := func(w workload) workload {
+		w.MultiLocks, w.Cutoffs, w.Semaphores = true, true, 8
+		return w
+	}
 	profiles := map[string][]chaosRun{
 		"normal": { // the short runs come first, so that ten hours cover all workloads
 			{"default", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Think: time.Second, Semaphores: 3}}},
+			{"multi-lock", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: multi(workload{Think: time.Second})}},
 			{"http", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: overHTTP(workload{Think: time.Second})}},
 			{"http, far", chaos{Duration: 10 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
 				Workload: overHTTP(workload{})}},
@@ -113,6 +120,11 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			{"five nodes", chaos{Duration: 30 * time.Minute, Gap: 10 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 2 * time.Second}}},
 			idle,
 			{"http, long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second}, Workload: overHTTP(slow)}},
+			{"multi-lock, long", chaos{Duration: 8 * time.Hour, Gap: time.Minute,
+				Options: options{ElectionTimeout: 15 * time.Second}, Workload: multi(slow)}},
+			{"multi-lock, far", chaos{Duration: 20 * time.Minute, Gap: 15 * time.Second, Workload: multi(workload{}),
+				Options: options{Nodes: 5, MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond,
+					ElectionTimeout: 3 * time.Second}}},
 			{"on disk", chaos{Duration: 10 * time.Minute, Gap: 10 * time.Second, Options: options{OnDisk: true, ElectionTimeout: 2 * time.Second}}},
 			idle,
 			{"large", chaos{Duration: 30 * time.Minute, Gap: 20 * time.Second, Options: options{ElectionTimeout: 2 * time.Second}, Workload: workload{Semaphores: 12}, Ballast: 500}},
@@ -122,6 +134,8 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		"quick": { // the default without SEMA_LONG
 			{"quick", chaos{Duration: time.Minute, Gap: 4 * time.Second, MinOps: 3,
 				Workload: workload{Clients: 2, HTTPWorkers: 1, Think: time.Second, Semaphores: 3, Locks: 50}}},
+			{"quick, multi-lock", chaos{Duration: time.Minute, Gap: 10 * time.Second, MinOps: 3,
+				Options: options{ElectionTimeout: 2 * time.Second}, Workload: multi(workload{Clients: 2, Think: time.Second})}},
 			{"quick, extreme", chaos{Duration: 40 * time.Second, Gap: 15 * time.Second, MinOps: 1, Options: options{ElectionTimeout: 2 * time.Second},
 				Workload: workload{Clients: 2, Extreme: true}, Ballast: 20}},
 		},
@@ -131,6 +145,8 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			{"dense, 2 s, large", chaos{Duration: 30 * time.Minute, Gap: 5 * time.Second, Options: options{ElectionTimeout: 2 * time.Second}, Ballast: 500}},
 			{"dense", chaos{Duration: 15 * time.Minute, Gap: 4 * time.Second, Workload: workload{HTTPWorkers: 1, Think: 2 * time.Second, Semaphores: 3}}},
 			{"dense, 10 s, five nodes", chaos{Duration: 2 * time.Hour, Gap: 15 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 10 * time.Second}, Workload: workload{HTTPWorkers: 1, Think: 20 * time.Second, Timeout: 15 * time.Second}}},
+			{"dense, multi-lock", chaos{Duration: 30 * time.Minute, Gap: 4 * time.Second,
+				Options: options{ElectionTimeout: 2 * time.Second}, Workload: multi(workload{})}},
 			{"dense, five nodes", chaos{Duration: 10 * time.Minute, Gap: 3 * time.Second, Options: options{Nodes: 5}, Workload: workload{HTTPWorkers: 1, Think: 2 * time.Second, Timeout: time.Second}}},
 		},
 	}
@@ -251,6 +267,10 @@ func TestChaos(t *testing.T) {
 		}
 	})
 	t.Log(total)
+	if c := total.coverage; total.byWorkload["multi-lock"] >= 5*time.Hour && *chaosFaults == "" && *chaosSchedule == "" &&
+		min(c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots) == 0 {
+		t.Errorf("inconclusive runs: %v; want at least 1 of each", c)
+	}
 	if length >= 50*time.Hour && *chaosWorkloads == "" { // long enough for every fault to have had an effect
 		for name, tally := range total.faults {
 			if tally.Proven == 0 {
@@ -271,6 +291,7 @@ type chaosTotal struct {
 	ops, answered  int
 	holds          int
 	violations     int
+	coverage       history.Coverage
 	faults         map[string]testcluster.Tally
 	injected, done int
 }
@@ -294,6 +315,7 @@ func (c *chaosTotal) add(run chaosRun, r testcluster.ChaosReport, took time.Dura
 	c.ops += r.Ops
 	c.answered += r.Answered
 	c.holds += r.Holds
+	c.coverage.Add(r.Coverage)
 	c.violations += len(r.Violations)
 	for name, tally := range r.Faults {
 		sum := c.faults[name]
@@ -318,6 +340,7 @@ func (c *chaosTotal) String() string {
 	}
 	fmt.Fprintf(&b, "\n%.1f virtual hours, %d calls, %d responses, %d lock handles, %d faults injected, %d with an effect, %d violations (%d CPUs)",
 		lasted.Hours(), c.ops, c.answered, c.holds, c.injected, c.done, c.violations, runtime.GOMAXPROCS(0))
+	fmt.Fprintf(&b, "\n%v", c.coverage)
 	for _, name := range slices.Sorted(maps.Keys(c.faults)) {
 		fmt.Fprintf(&b, "\n  %-20s injected %6d times, %6d with an effect", name, c.faults[name].Injected, c.faults[name].Proven)
 	}

@@ -50,7 +50,7 @@ func (c *Cluster) settle() (applied uint64, err error) {
 	return applied, nil
 }
 
-// awaitEmptyQueues waits until no lock has a waiter.
+// awaitEmptyQueues waits until no semaphore has a waiter or is only reserved.
 func (c *Cluster) awaitEmptyQueues(cl *Client) error {
 	return c.await("every queue is empty", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -61,6 +61,9 @@ func (c *Cluster) awaitEmptyQueues(cl *Client) error {
 				return err
 			}
 			for _, info := range page.Infos {
+				if info.WaitingFor() != "" {
+					return fmt.Errorf("%s is reserved for %s", info.Name, info.Owner)
+				}
 				if info.Waiting > 0 {
 					return fmt.Errorf("%d waiters are queued for %s", info.Waiting, info.Name)
 				}

@@ -33,6 +33,12 @@ type Workload struct {
 	// Exclusive makes every acquire request an exclusive lock. Otherwise half of them do, and the rest
 	// use the same names with a mix of shared locks, permit limits, weights and minimum hold times.
 	Exclusive bool
+	// MultiLocks makes half of the acquires request two to four names, in random order and each in a
+	// random mode. Workers also nest locks, in ascending order of their names.
+	MultiLocks bool
+	// Cutoffs gives a quarter of the acquires a maximum hold time, and makes workers revoke locks. Holders
+	// try to renew for as long as they can, and work until their lease ends.
+	Cutoffs bool
 	// Extreme uses the longest valid names and owners, with awkward characters, and the largest permit
 	// limits and weights. The state is then too large for one message, and workers also watch it.
 	Extreme bool
@@ -64,6 +70,10 @@ func (w Workload) validate() error {
 	if w.Idle && w.HTTPWorkers > 0 {
 		conflict = errors.Join(conflict,
 			errors.New("testcluster: Workload.Idle cannot be combined with Workload.HTTPWorkers, because their calls write to the log"))
+	}
+	if (w.MultiLocks || w.Cutoffs) && (w.Idle || w.Extreme || w.HTTPWorkers > 0) {
+		conflict = errors.Join(conflict,
+			errors.New("testcluster: Workload.MultiLocks and Workload.Cutoffs cannot be combined with Idle, Extreme or HTTPWorkers"))
 	}
 	return errors.Join(conflict, within("Workload.HTTPWorkers", w.HTTPWorkers, 0, maxWorkers),
 		within("Workload.Locks", w.Locks, 0, 1<<20), within("Workload.LockTimeout", w.LockTimeout, sema.MinTimeout, sema.MaxTimeout),

@@ -26,6 +26,8 @@
 //	by the log                no lock, finished or not, lasts too long or expires early; no
 //	                          waiter disappears; no successful release returns "not held"
 //	slots unique              holders have one slot per permit, below their limit, none shared
+//	cutoffs                   renewals end at a revocation or the maximum hold time, and no sooner;
+//	                          the holder is signaled in time
 //
 // A history does not show whether the cluster was available. [Serves] checks that separately, using
 // the health of the nodes. With [Limits.Timing], three more checks apply; see [Timely]:
@@ -72,6 +74,9 @@
 //	forced release T: done              none                         removes T (2)
 //	forced release T: not held          T is not held
 //	forced release T: not found         no holder
+//	touch T: cut off                    T is held
+//	revoke T: done                      highest >= T
+//	revoke T: not held, not found       as for a touch and a get
 //	end of T, seen by no client         T may end                    removes T
 //
 // Notes:
@@ -98,6 +103,11 @@
 // not show, that lock had already ended. One log entry may hand a semaphore from one holder to the
 // next. A response may still report it as free in between, because clients cannot observe the
 // difference.
+//
+// A call on a multi-lock counts as one call on each of its names, with the same token and times. A
+// rejection counts only for the name that it reports, and reservations are not holders. A revocation
+// does not change when a lock may end. Clients cannot observe reservations exactly, so [ByTheLog]
+// checks them in the replayed state after each entry.
 //
 // # Algorithm
 //

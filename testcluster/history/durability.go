@@ -34,7 +34,7 @@ func (e *evidence) checkInLog(f *finding, s *semaphore, g *grant) {
 	if e.log == nil {
 		return
 	}
-	if logged, ok := e.log.grants[g.token]; ok && logged.requester == (requester{s.name, g.owner}) {
+	if logged, ok := e.log.grants[g.token]; ok && logged.includes(requester{s.name, g.owner}) {
 		return
 	}
 	f.add(newViolation(fmt.Sprintf("%s was granted %q, token %d, but the grant is not in the log", g.by.Client, s.name, g.token),
@@ -63,9 +63,9 @@ func endsEarly(op *Op, g *grant) bool {
 func (e *evidence) contradicts(s *semaphore, op *Op, g *grant) bool {
 	other := op.shownToken() != 0 && op.shownToken() != g.token && !fit(s.shownTerms(op), g.terms())
 	switch {
-	case op.Kind == Touch && op.Class == NotHeld:
+	case (op.Kind == Touch || op.Kind == Revoke && g.kept == 0) && op.Class == NotHeld:
 		return op.Token == g.token
-	case op.Kind == Get && op.Class == NotFound, op.Kind == Force && op.Class == NotFound:
+	case (op.Kind == Get || op.Kind == Force || op.Kind == Revoke) && op.Class == NotFound:
 		return true
 	case op.Outcome != OK:
 		return false

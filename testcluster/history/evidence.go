@@ -22,7 +22,7 @@ type evidence struct {
 	log        *replayedLog     // nil without a journal, or if it cannot be replayed
 	logErr     error            // why the journal cannot be replayed
 	seen       map[uint64]*Op   // by token: the first response that described the lock
-	described  map[uint64][]*Op // by token: one response for each name and owner reported for the lock
+	described  map[uint64][]*Op // by token: one response for each request to which the lock was attributed
 
 	overHTTP   []*httpCall             // nil if log is nil
 	leaderless map[string]reachability // Timing.Leaderless, by node
@@ -70,14 +70,21 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 		}
 		return s
 	}
+	multi, calls := findMultiLocks(h.Ops), make([]*Op, 0, len(h.Ops))
 	for i := range h.Ops {
-		op := &h.Ops[i]
-		e.add(op)
-		of(op.Name).ops = append(of(op.Name).ops, op)
+		e.add(&h.Ops[i])
+		for _, op := range multi.split(&h.Ops[i]) {
+			e.indexRequest(op)
+			of(op.Name).ops, calls = append(of(op.Name).ops, op), append(calls, op)
+		}
+	}
+	for _, op := range calls {
+		e.indexResponse(op)
 	}
 	for i := range h.Holds {
-		hold := &h.Holds[i]
-		of(hold.Name).holds = append(of(hold.Name).holds, hold)
+		for _, hold := range multi.splitHold(&h.Holds[i]) {
+			of(hold.Name).holds = append(of(hold.Name).holds, hold)
+		}
 	}
 	e.semaphores = slices.SortedFunc(maps.Values(byName), func(a, b *semaphore) int { return cmp.Compare(a.name, b.name) })
 	for _, s := range e.semaphores {
@@ -104,6 +111,10 @@ func (e *evidence) add(op *Op) {
 	if op.Outcome == OK {
 		e.answered++
 	}
+}
+
+// indexRequest records an acquire of one name.
+func (e *evidence) indexRequest(op *Op) {
 	if op.acquires() {
 		by := requester{op.Name, op.Owner}
 		if other := e.acquires[by]; other != nil {
@@ -113,6 +124,10 @@ func (e *evidence) add(op *Op) {
 		}
 		e.acquires[by] = op
 	}
+}
+
+// indexResponse records the lock that a response describes. All requests must have been indexed.
+func (e *evidence) indexResponse(op *Op) {
 	token := op.shownToken()
 	if token == 0 {
 		return
@@ -120,7 +135,10 @@ func (e *evidence) add(op *Op) {
 	if first := e.seen[token]; first == nil || op.End < first.End {
 		e.seen[token] = op
 	}
-	same := func(other *Op) bool { return other.Name == op.Name && other.Info.Owner == op.Info.Owner }
+	same := func(other *Op) bool {
+		a, b := e.acquires[requester{op.Name, op.Info.Owner}], e.acquires[requester{other.Name, op.Info.Owner}]
+		return other.Info.Owner == op.Info.Owner && (other.Name == op.Name || a != nil && b != nil && a.ID == b.ID)
+	}
 	if !slices.ContainsFunc(e.described[token], same) {
 		e.described[token] = append(e.described[token], op)
 	}

@@ -43,6 +43,11 @@ func (o *Op) request() string {
 	switch {
 	case o.acquires():
 		text += fmt.Sprintf(" as %s for %v", o.Owner, o.Timeout)
+		if whole := o.original(); whole.multi() {
+			text += fmt.Sprintf(" (a multi-lock of %q and %v)", whole.Name, whole.Terms.Also)
+		}
+	case o.Kind == Revoke:
+		text += fmt.Sprintf(", token %d, grace %v", o.Token, o.Grace)
 	case o.Token != 0:
 		text += fmt.Sprintf(", token %d", o.Token)
 	}
@@ -62,6 +67,8 @@ func (o *Op) response() string {
 		return "not held"
 	case o.Class == NotFound:
 		return "not found"
+	case o.Outcome == Failed && o.original().Outcome == OK:
+		return o.whole.response()
 	case o.Outcome == Failed:
 		return "failed: " + cmp.Or(o.Err, "no reason given")
 	case o.Info.Token == 0 && !o.Info.Status.Valid():
@@ -85,6 +92,9 @@ func (h *Hold) String() string {
 	}
 	text := fmt.Sprintf("%s to %s: %s, from call %d: a handle of %q, token %d, %s",
 		clock(h.From), clock(h.Until), h.Client, h.Op, h.Name, h.Token, how)
+	if h.Stopped != 0 {
+		text += fmt.Sprintf(", signaled at %s (%v)", clock(h.StoppedAt), h.Stopped)
+	}
 	if h.Deadline != 0 {
 		text += ", deadline " + clock(h.Deadline)
 	}

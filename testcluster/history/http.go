@@ -89,9 +89,9 @@ type httpCall struct {
 // httpCalls groups the requests by op.
 func (e *evidence) httpCalls() (calls []*httpCall) {
 	granted := map[requester][]uint64{}
-	for _, tokens := range e.log.tokens {
+	for name, tokens := range e.log.tokens {
 		for _, token := range tokens {
-			by := e.log.grants[token].requester
+			by := requester{name, e.log.grants[token].owner}
 			granted[by] = append(granted[by], token)
 		}
 	}

@@ -117,11 +117,13 @@ func (p *constraints) bindResponse(sp span, spurious bool) {
 		p.bindAcquire(sp, spurious)
 	case sp.touched() != 0:
 		p.held(sp, sp.touched())
+	case sp.Kind == Touch && sp.Class == CutOff:
+		p.held(sp, sp.Token)
 	case sp.Kind == Get && sp.Outcome == OK:
 		p.held(sp, shown)
-	case (sp.Kind == Get || sp.Kind == Force) && sp.Class == NotFound:
+	case (sp.Kind == Get || sp.Kind == Force || sp.Kind == Revoke) && sp.Class == NotFound:
 		p.fits(sp, sema.Terms{})
-	case sp.Kind == Release && sp.Outcome == OK, sp.Kind == Touch && sp.Class == NotHeld:
+	case sp.Kind == Release && sp.Outcome == OK, (sp.Kind == Touch || sp.Kind == Revoke) && sp.Class == NotHeld:
 		p.notHeld(sp, sp.Token, false)
 	case sp.Kind == Force && sp.Outcome == OK, sp.Kind != Get && sp.Class == NotHeld:
 		p.notHeld(sp, sp.Token, true)

@@ -2,7 +2,9 @@ package history
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -17,27 +19,38 @@ type logCheck struct {
 	holds       map[uint64]*loggedHold   // by token
 	active      map[string][]*loggedHold // by name, in the order of their grants
 	finished    []*loggedHold            // released, but retained for their minimum hold time
-	terms       map[requester]sema.Terms // as requested
-	queued      map[requester]fsm.Time   // when the requester last joined the queue, in cluster time
-	changed     map[string]fsm.Time      // by name: when a non-exclusive semaphore last lost a holder or a waiter
-	maxOverstay time.Duration            // see Limits.Overstay
-	clock       fsm.Time                 // cluster time at the latest entry
-	storedAt    time.Duration            // when the latest entry with a command was stored
-	pauses      []pause                  // ascending
+	parts       map[requester][]part     // as requested, unless that was a plain exclusive lock
+	waiters     map[requester]*waiter    // the latest of each requester, under each of its names
+	arrivals    int
+	inspected   []string // the names that checkState reads, ascending
+	coverage    Coverage
+	queued      map[requester]fsm.Time // when the requester last joined the queue, in cluster time
+	changed     map[string]fsm.Time    // by name: when a non-exclusive semaphore last lost a holder or a waiter
+	maxOverstay time.Duration          // see Limits.Overstay
+	clock       fsm.Time               // cluster time at the latest entry
+	storedAt    time.Duration          // when the latest entry with a command was stored
+	pauses      []pause                // ascending
 	violations  []string
 }
 
 // loggedHold is a hold as the log grants it.
 type loggedHold struct {
 	token    uint64
-	name     string
-	terms    sema.Terms // as requested
-	slots    []int
+	name     string           // the first name
+	parts    []part           // as requested
+	slots    map[string][]int // by name
+	ttl      time.Duration
+	cutoff   fsm.Time // when renewals end
 	deadline fsm.Time
 	kept     fsm.Time // end of the minimum hold time
 	finished bool     // released before kept
 	ended    bool
 	leases   []lease // one for each change of deadline, in log order
+}
+
+// terms returns the options that one name of the hold was requested with.
+func (h *loggedHold) terms(name string) sema.Terms {
+	return h.parts[max(0, indexOf(h.parts, name))].terms
 }
 
 // lease is the validity that a log entry gave a hold.
@@ -61,7 +74,7 @@ const minPause = time.Second
 
 func newLogCheck(overstay time.Duration) logCheck {
 	return logCheck{maxOverstay: overstay, holds: map[uint64]*loggedHold{}, active: map[string][]*loggedHold{},
-		terms:  map[requester]sema.Terms{},
+		parts: map[requester][]part{}, waiters: map[requester]*waiter{},
 		queued: map[requester]fsm.Time{}, changed: map[string]fsm.Time{}}
 }
 
@@ -85,20 +98,47 @@ func (a *logCheck) running(since fsm.Time) time.Duration {
 	return time.Duration(d)
 }
 
+// addRequest records the names and options of an acquire.
+func (a *logCheck) addRequest(c fsm.Command) {
+	if c.Kind != fsm.Acquire || c.Terms == nil {
+		return
+	}
+	parts := partsOf(c.Name, *c.Terms)
+	for _, p := range parts {
+		a.parts[requester{p.name, c.Owner}] = parts
+	}
+	if len(parts) > 1 || c.Terms.AtMost > 0 {
+		a.inspect(parts)
+	}
+}
+
+// partsOf returns all names of the request that includes the requester's name.
+func (a *logCheck) partsOf(by requester) []part {
+	if parts := a.parts[by]; parts != nil {
+		return parts
+	}
+	return []part{{name: by.name}}
+}
+
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
-	report := func(format string, args ...any) {
-		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ",
-			e.Index, e.Term, clock(e.At))+fmt.Sprintf(format, args...))
-	}
+	report := a.reporter(e)
 	a.storedAt = e.At
-	if c.Kind == fsm.Acquire && c.Terms != nil {
-		a.terms[requester{c.Name, c.Owner}] = *c.Terms
-	}
 	a.checkEffects(c, effects(r), report)
 	switch h := a.holds[r.Info.Token]; {
+	case errors.As(r.Err, new(*sema.CutoffError)):
+		a.coverage.RejectedRenewals++
+		if h := a.holds[c.Token]; c.Kind == fsm.Touch && (h == nil || a.clock < h.cutoff) {
+			report("a renewal of token %d of %q was rejected before its cutoff", c.Token, c.Name)
+		}
 	case r.Err != nil:
+	case c.Kind == fsm.Revoke:
+		if h := a.holds[c.Token]; h != nil {
+			a.coverage.Revocations++
+			h.cutoff = min(h.cutoff, a.clock.Add(c.Timeout))
+			a.inspect(h.parts)
+		}
 	case r.Ticket != 0 && c.Kind == fsm.Acquire:
-		a.queued[requester{c.Name, c.Owner}] = a.clock
+		a.enqueue(requester{c.Name, c.Owner}, r.Ticket)
 	case r.Ticket != 0, c.Kind == fsm.Release && c.Token == 0:
 		a.noteDeparture(c.Name)
 	case r.Finished && r.Ended == 0:
@@ -110,20 +150,43 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	case c.Kind == fsm.Acquire && r.Info.Status == sema.Acquired && h == nil:
 		a.grant(r.Info, r.Deadline, report)
 	case c.Kind == fsm.Touch && h != nil:
-		if r.Deadline < h.deadline {
-			report("a renewal shortened the deadline of token %d of %q by %v", r.Info.Token, c.Name, time.Duration(h.deadline-r.Deadline))
-		}
-		a.setDeadline(h, r.Deadline)
-		a.checkDeadline(h, r.Info.Timeout, report)
+		a.renew(h, r.Deadline, report)
 	}
 	a.checkFinished(c.Name, report)
 }
 
+// enqueue records that an acquire has a ticket, which is not new if the acquire is a retry.
+func (a *logCheck) enqueue(by requester, ticket uint64) {
+	a.queued[by] = a.clock
+	if w := a.waiters[by]; w != nil && w.ticket == ticket {
+		return
+	}
+	a.arrivals++
+	w := &waiter{owner: by.owner, parts: a.partsOf(by), ticket: ticket, arrival: a.arrivals}
+	for _, p := range w.parts {
+		a.waiters[requester{p.name, by.owner}] = w
+	}
+}
+
+// renew checks that a successful renewal precedes the cutoff and gives a whole TTL.
+func (a *logCheck) renew(h *loggedHold, deadline fsm.Time, report reporter) {
+	switch {
+	case a.clock >= h.cutoff:
+		report("token %d of %q was renewed %v after its cutoff", h.token, h.name, time.Duration(a.clock-h.cutoff))
+	case deadline < h.deadline:
+		report("a renewal shortened the deadline of token %d of %q by %v", h.token, h.name, time.Duration(h.deadline-deadline))
+	case deadline < a.clock.Add(h.ttl):
+		report("a renewal of token %d of %q is valid for %v, but the TTL is %v", h.token, h.name, time.Duration(deadline-a.clock), h.ttl)
+	}
+	a.setDeadline(h, deadline)
+	a.checkDeadline(h, report)
+}
+
 // checkFinished checks that released locks end after their minimum hold time: immediately if a command
 // uses their name, and soon otherwise.
-func (a *logCheck) checkFinished(name string, report func(string, ...any)) {
+func (a *logCheck) checkFinished(name string, report reporter) {
 	a.finished = slices.DeleteFunc(a.finished, func(h *loggedHold) bool {
-		late := a.clock >= h.kept && h.name == name || a.running(h.kept) > a.maxOverstay
+		late := a.clock >= h.kept && indexOf(h.parts, name) >= 0 || a.running(h.kept) > a.maxOverstay
 		if late {
 			report("token %d of %q was released, but was still held %v after its minimum hold time",
 				h.token, h.name, time.Duration(a.clock-h.kept))
@@ -134,7 +197,7 @@ func (a *logCheck) checkFinished(name string, report func(string, ...any)) {
 
 // checkEffects checks the locks that a command ended and granted. The ends come before the grants,
 // except for a lock that the same command granted.
-func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report func(string, ...any)) {
+func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report reporter) {
 	due := a.changed[c.Name] // the grants were impossible before this time
 	end := func() {
 		for _, f := range all {
@@ -156,7 +219,7 @@ func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report func(str
 			continue
 		}
 		a.grant(g.Info, g.Deadline, report)
-		if a.holds[f.Ended] == nil {
+		if a.holds[f.Ended] == nil || slices.Contains(a.inspected, g.Info.Name) { // see checkQueue
 			continue
 		}
 		since := max(due, a.queued[requester{g.Info.Name, g.Info.Owner}])
@@ -174,35 +237,48 @@ func grantedBy(f fsm.Effect) uint64 {
 	return f.Granted.Info.Token
 }
 
-// grant checks that a new lock fits within the permit limit and shares no slot.
-func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report func(string, ...any)) {
-	terms := a.terms[requester{info.Name, info.Owner}]
-	h := &loggedHold{token: info.Token, name: info.Name, terms: terms, slots: info.Slots(), kept: a.clock.Add(terms.AtLeast)}
-	a.setDeadline(h, deadline)
-	all := []sema.Terms{terms}
-	for _, other := range a.active[h.name] {
-		all = append(all, other.terms)
-		if intersect(h.slots, other.slots) {
-			report("tokens %d and %d of %q have overlapping slots %v and %v", other.token, h.token, h.name, other.slots, h.slots)
-		}
+// grant checks that a new lock fits within the permit limit of each name and shares no slot.
+func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report reporter) {
+	parts := a.partsOf(requester{info.Name, info.Owner})
+	terms := parts[0].terms
+	h := &loggedHold{token: info.Token, name: parts[0].name, parts: parts, slots: map[string][]int{}, ttl: info.Timeout,
+		kept: a.clock.Add(terms.AtLeast), cutoff: math.MaxInt64}
+	if terms.AtMost > 0 {
+		h.cutoff = a.clock.Add(terms.AtMost)
 	}
-	if !fit(all...) {
-		report("token %d of %q was granted with %d other holders, which exceeds the permit limit", h.token, h.name, len(all)-1)
+	if len(parts) > 1 {
+		a.coverage.MultiLocks++
+	}
+	for _, p := range info.Parts() {
+		h.slots[p.Name] = p.Slots
+	}
+	for _, p := range parts {
+		all := []sema.Terms{p.terms}
+		for _, other := range a.active[p.name] {
+			all = append(all, other.terms(p.name))
+			if own, others := h.slots[p.name], other.slots[p.name]; intersect(own, others) {
+				report("tokens %d and %d of %q have overlapping slots %v and %v", other.token, h.token, p.name, others, own)
+			}
+		}
+		if !fit(all...) {
+			report("token %d of %q was granted with %d other holders, which exceeds the permit limit", h.token, p.name, len(all)-1)
+		}
+		a.active[p.name] = append(a.active[p.name], h)
 	}
 	a.holds[h.token] = h
-	a.active[h.name] = append(a.active[h.name], h)
-	a.checkDeadline(h, info.Timeout, report)
+	a.setDeadline(h, deadline)
+	a.checkDeadline(h, report)
 }
 
-func (a *logCheck) checkDeadline(h *loggedHold, timeout time.Duration, report func(string, ...any)) {
-	if valid := time.Duration(h.deadline - a.clock); valid > max(timeout, time.Duration(h.kept-a.clock)) {
-		report("token %d of %q is valid for another %v, but the requested TTL was %v", h.token, h.name, valid, timeout)
+func (a *logCheck) checkDeadline(h *loggedHold, report reporter) {
+	if valid := time.Duration(h.deadline - a.clock); valid > max(h.ttl, time.Duration(h.kept-a.clock)) {
+		report("token %d of %q is valid for another %v, but the requested TTL was %v", h.token, h.name, valid, h.ttl)
 	}
 }
 
 // end checks that a lock lasted for its minimum hold time, unless it was force-released or its grant
 // was undone.
-func (a *logCheck) end(h *loggedHold, c fsm.Command, report func(string, ...any)) {
+func (a *logCheck) end(h *loggedHold, c fsm.Command, report reporter) {
 	if h.ended {
 		return
 	}
@@ -210,17 +286,22 @@ func (a *logCheck) end(h *loggedHold, c fsm.Command, report func(string, ...any)
 	if early := time.Duration(h.kept - a.clock); early > 0 && !undone {
 		report("token %d of %q freed its permits %v before its minimum hold time ended", h.token, h.name, early)
 	}
+	if early := time.Duration(h.deadline - a.clock); early > 0 && (c.Kind == fsm.Expire || c.Kind == fsm.Acquire || c.Kind == fsm.Revoke) {
+		report("token %d of %q was reclaimed %v before its deadline", h.token, h.name, early)
+	}
 	h.ended = true
-	a.noteDeparture(h.name)
 	is := func(other *loggedHold) bool { return other == h }
-	a.active[h.name] = slices.DeleteFunc(a.active[h.name], is)
+	for _, p := range h.parts {
+		a.noteDeparture(p.name)
+		a.active[p.name] = slices.DeleteFunc(a.active[p.name], is)
+	}
 	a.finished = slices.DeleteFunc(a.finished, is)
 }
 
 // noteDeparture records that a holder or waiter left, so that a blocked request may now fit. An expired
 // non-exclusive lock is not reclaimed while that would admit no waiter.
 func (a *logCheck) noteDeparture(name string) {
-	if all := a.active[name]; len(all) > 0 && !all[0].terms.Exclusive() {
+	if all := a.active[name]; len(all) > 0 && !all[0].terms(name).Exclusive() {
 		a.changed[name] = a.clock
 	}
 }

@@ -21,14 +21,15 @@ const (
 	Get                     // reads the holder through the log
 	Stale                   // reads the holder from a node's local state, which may be out of date
 	Force                   // force-releases the lock Op.Token
+	Revoke                  // revokes the lock Op.Token
 )
 
 var kindTexts = [...]string{Acquire: "acquire", Wait: "wait", Touch: "touch", Release: "release",
-	Get: "get", Stale: "stale get", Force: "forced release"}
+	Get: "get", Stale: "stale get", Force: "forced release", Revoke: "revoke"}
 
 // String returns the name of the kind.
 func (k Kind) String() string {
-	if k < Acquire || k > Force {
+	if k < Acquire || k > Revoke {
 		return fmt.Sprintf("Kind(%d)", uint8(k))
 	}
 	return kindTexts[k]
@@ -65,6 +66,7 @@ const (
 	NotFound          // the semaphore is free
 	HeldByOther       // another client holds it; the details may be out of date
 	Other             // implies nothing about the semaphore
+	CutOff            // renewals of the lock have ended, but its lease continues
 )
 
 // Classify interprets an error from a [sema.Service]. It returns whether the call took effect, and
@@ -76,6 +78,8 @@ func Classify(err error) (Outcome, Class) {
 		return OK, NoError
 	case errors.Is(err, sema.ErrOutcomeUnknown):
 		return Unknown, Other
+	case errors.As(err, new(*sema.CutoffError)):
+		return Failed, CutOff
 	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrLost):
 		return Failed, NotHeld
 	case errors.Is(err, sema.ErrNotFound):
@@ -97,8 +101,9 @@ type Op struct {
 	// be recognized in other responses even if its own response was lost.
 	Owner   string
 	Timeout time.Duration // Acquire, Wait
-	Terms   sema.Terms    // Acquire, Wait
-	Token   uint64        // in the request: Touch, Release, Force
+	Terms   sema.Terms    // Acquire, Wait; in a Release without a token, those of the multi-lock
+	Token   uint64        // in the request: Touch, Release, Force, Revoke
+	Grace   time.Duration // Revoke
 	// Patience is the time until the call's deadline, or zero if unknown. While the cluster is healthy,
 	// a call must not fail sooner.
 	Patience time.Duration
@@ -114,7 +119,15 @@ type Op struct {
 	Err     string    // the error's text
 	Info    sema.Info // from the response
 	Places  []Told    // the queue positions reported to a Wait
+
+	whole *Op // the recorded call, if this op is its effect on one name of a multi-lock
 }
+
+// original returns the call as it was recorded.
+func (o *Op) original() *Op { return cmp.Or(o.whole, o) }
+
+// multi reports whether the request lists several names.
+func (o *Op) multi() bool { return o.Terms.Also != (sema.Parts{}) }
 
 // Told is a queue position that was reported to a client.
 type Told struct {
@@ -148,8 +161,8 @@ func (o *Op) mayEnd(g *grant) bool {
 	switch {
 	case o.Kind != Release && o.Kind != Force || o.Outcome == Failed && o.Class != NotHeld && o.Class != NotFound:
 		return false
-	case o.Kind == Release && o.Token == 0: // any lock of the client
-		return g.by != nil && g.by.Client == o.Client
+	case o.Kind == Release && o.Token == 0: // any lock that the client had requested by then
+		return g.by != nil && g.by.Client == o.Client && (!o.final() || !precedes(o, g.by))
 	}
 	return o.Token == g.token
 }
@@ -194,13 +207,25 @@ type Hold struct {
 	Token  uint64
 	From   time.Duration // when the client got the handle
 	// Until is when the client began to unlock or the handle's context was canceled, whichever came
-	// first.
+	// first. After a signal that sets Stopped, it is when the client's work ended.
 	Until time.Duration
 	// Lost means that the context was canceled because the lock was gone or its deadline had passed.
 	Lost bool
 	// Deadline is the handle's last known local deadline, or zero if unknown. The context of a lost
 	// lock is canceled WindDown before the deadline.
 	Deadline, WindDown time.Duration
+	// Stopped is set if the context was canceled at StoppedAt, before the deadline, because of a revocation
+	// or the maximum hold time. The client may then continue to work until its deadline.
+	Stopped   sema.CutoffReason
+	StoppedAt time.Duration
+}
+
+// workedUntil returns when the client was signaled or began to unlock.
+func (h *Hold) workedUntil() time.Duration {
+	if h.Stopped != 0 {
+		return h.StoppedAt
+	}
+	return h.Until
 }
 
 // History is what the clients observed. It must not be modified once it is checked.

@@ -55,7 +55,7 @@ func (e *evidence) invented(op *Op) (Violation, bool) {
 		return Violation{}, false
 	}
 	switch g, ok := e.log.grants[token]; {
-	case !ok || g.requester != requester{op.Name, owner}:
+	case !ok || !g.includes(requester{op.Name, owner}):
 		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but the log has no such grant", owner, op.Name, token),
 			[]*Op{op, requested}, e.log.describe(token)...), true
 	case g.entry.At > op.End:
@@ -77,7 +77,7 @@ func tokensRise(e *evidence) (f finding) {
 				continue
 			}
 			acquired = append(acquired, op)
-			if other := given[token]; other != nil {
+			if other := given[token]; other != nil && other.original() != op.original() {
 				f.add(newViolation(fmt.Sprintf("token %d was granted to two acquires",
 					token), []*Op{other, op}))
 			}
@@ -126,7 +126,7 @@ func firstComeFirstServed(e *evidence) (f finding) {
 				continue
 			}
 			served = append(served, op)
-			if op.Kind == Wait && len(op.Places) > 0 && e.stayed(op) {
+			if op.Kind == Wait && len(op.Places) > 0 && op.blocksLater() && e.stayed(op) {
 				placed = append(placed, op)
 			}
 		}
@@ -149,6 +149,12 @@ func firstComeFirstServed(e *evidence) (f finding) {
 		}
 	}
 	return f
+}
+
+// blocksLater reports whether a wait keeps all later requests from acquiring its name. A multi-lock does so
+// only for its first name, and only if its reservation leaves no permits.
+func (o *Op) blocksLater() bool {
+	return o.whole == nil || o.Name == o.whole.Name && o.Terms.Exclusive()
 }
 
 // stayed reports whether a wait remained in the queue without interruption, as far as is known.

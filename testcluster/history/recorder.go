@@ -109,6 +109,16 @@ type Held struct {
 	index    int
 }
 
+// Stop records that the handle's context was canceled because of a revocation or the maximum hold time.
+// The client still holds the lock, so it must also call End.
+func (h *Held) Stop(reason sema.CutoffReason) {
+	h.recorder.mu.Lock()
+	defer h.recorder.mu.Unlock()
+	hold := &h.recorder.holds[h.index]
+	hold.Stopped = reason
+	hold.StoppedAt, _ = h.recorder.moment()
+}
+
 // End records that the client is about to unlock, or that the handle's context was canceled.
 // deadline is the handle's last known local deadline (see [Recorder.At]), or zero. Calls to End
 // after the first are ignored.

@@ -1,8 +1,10 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"math"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/testcluster/internal/snapshot"
 )
 
 // Journal is the cluster's complete committed log, in index order, as read from the nodes' disks.
@@ -21,6 +24,8 @@ type Entry struct {
 	Index, Term uint64
 	At          time.Duration // when a node first stored it, as an offset from the start of the history
 	Batch       fsm.Batch
+	// Loaded is set if a node loaded a snapshot of the state after this entry, to restore or send it.
+	Loaded bool
 }
 
 // replayedLog is the result of applying a journal to a state machine.
@@ -43,8 +48,14 @@ type replayedLog struct {
 
 // granted is a hold, and the entry that granted it.
 type granted struct {
-	requester
-	entry Entry
+	requester // with the first name of a multi-lock
+	parts     []part
+	entry     Entry
+}
+
+// includes reports whether the hold belongs to the owner and includes the name.
+func (g granted) includes(r requester) bool {
+	return g.owner == r.owner && indexOf(g.parts, r.name) >= 0
 }
 
 // ending is the command that ended a hold.
@@ -83,8 +94,12 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{}, refused: map[requester]time.Duration{},
 		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{},
 		logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
-	machine := fsm.New()
+	machine, term, reservations := fsm.New(), uint64(0), 0
 	for _, e := range j {
+		if e.Term != term && reservations > 0 {
+			replayed.coverage.Failovers++
+		}
+		term = e.Term
 		data, err := fsm.AppendBatch(nil, e.Batch)
 		if err != nil {
 			return nil, fmt.Errorf("journal entry %d: %w", e.Index, err)
@@ -95,12 +110,30 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 		}
 		replayed.logCheck.advance(machine.Clock())
 		for i, r := range results {
+			replayed.addRequest(e.Batch.Commands[i])
 			replayed.addCommand(e, e.Batch.Commands[i], r)
 			replayed.logCheck.checkCommand(e, e.Batch.Commands[i], r)
+		}
+		if reservations = replayed.checkState(e, machine); reservations > 0 && e.Loaded {
+			replayed.coverage.Snapshots++
+			if machine, err = restored(machine); err != nil {
+				return nil, fmt.Errorf("the snapshot after journal entry %d: %w", e.Index, err)
+			}
+			replayed.checkState(e, machine)
 		}
 	}
 	machine.Tickets(0, math.MaxInt, func(p fsm.Place) { replayed.waiting[p.Number] = true })
 	return replayed, nil
+}
+
+// restored returns a state machine that was restored from a snapshot of m.
+func restored(m *fsm.Machine) (*fsm.Machine, error) {
+	data, err := snapshot.Of(m)
+	if err != nil {
+		return nil, err
+	}
+	m = fsm.New()
+	return m, m.Restore(io.NopCloser(bytes.NewReader(data)))
 }
 
 func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
@@ -123,7 +156,7 @@ func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 			l.queue(by).tickets[r.Ticket] = true
 		}
 	case c.Kind == fsm.Cancel && r.Ticket != 0, c.Kind == fsm.Release && c.Token == 0:
-		if by, ok := l.requested[attempt]; ok && by.name == c.Name {
+		if by, ok := l.requested[attempt]; ok && indexOf(l.partsOf(by), c.Name) >= 0 {
 			l.queue(by).left = true
 		}
 	}
@@ -156,9 +189,12 @@ func effects(r fsm.Result) []fsm.Effect {
 
 func (l *replayedLog) grant(e Entry, info sema.Info) {
 	if _, again := l.grants[info.Token]; !again {
-		by := requester{info.Name, info.Owner}
-		l.grants[info.Token] = granted{requester: by, entry: e}
-		l.tokens[info.Name] = append(l.tokens[info.Name], info.Token)
+		parts := l.partsOf(requester{info.Name, info.Owner})
+		by := requester{parts[0].name, info.Owner}
+		l.grants[info.Token] = granted{requester: by, parts: parts, entry: e}
+		for _, p := range parts {
+			l.tokens[p.name] = append(l.tokens[p.name], info.Token)
+		}
 		l.queue(by).grants++
 	}
 }

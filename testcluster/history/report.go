@@ -37,9 +37,36 @@ type Violation struct {
 // Note explains why a check was skipped or undecided.
 type Note struct{ Verdict, Text string }
 
+// Coverage counts the events in a journal that show whether a run tested multi-locks and cutoffs.
+type Coverage struct {
+	MultiLocks       int // multi-locks that were granted
+	Revocations      int // revocations that took effect
+	RejectedRenewals int // renewals after a cutoff
+	// Failovers and Snapshots count the leader changes and the loaded snapshots at which a waiting
+	// multi-lock had a reservation.
+	Failovers, Snapshots int
+}
+
+// Add adds the counts of other to c.
+func (c *Coverage) Add(other Coverage) {
+	c.MultiLocks += other.MultiLocks
+	c.Revocations += other.Revocations
+	c.RejectedRenewals += other.RejectedRenewals
+	c.Failovers += other.Failovers
+	c.Snapshots += other.Snapshots
+}
+
+// String returns the counts as text.
+func (c Coverage) String() string {
+	return fmt.Sprintf("%d multi-locks, %d revocations, %d renewals rejected; %d failovers and %d loaded snapshots during a reservation",
+		c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots)
+}
+
 // Report is the result of a check.
 type Report struct {
 	Ops, Answered, Holds, Semaphores int // the size of the history; Answered counts calls without an error
+
+	Coverage Coverage // zero without a journal
 
 	Violations []Violation
 	Undecided  []Note // checks that gave up: neither passed nor failed
@@ -54,6 +81,9 @@ func (r Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "calls: %d, successful: %d, lock handles: %d, semaphores: %d, violations: %d, undecided: %d\n",
 		r.Ops, r.Answered, r.Holds, r.Semaphores, len(r.Violations), len(r.Undecided))
+	if r.Coverage != (Coverage{}) {
+		fmt.Fprintln(&b, r.Coverage)
+	}
 	for _, v := range r.Violations {
 		fmt.Fprintf(&b, "\n%s: %s\n", v.Verdict, strings.ReplaceAll(v.Text, "\n", "\n  "))
 		if v.File != "" {
@@ -96,7 +126,7 @@ func (f finding) summarized() finding {
 var verdicts = []verdict{
 	{"enough", enoughCalls}, {"genuine", genuine}, {"tokens rise", tokensRise}, {"exclusion", exclusion}, {"nothing lost", nothingLost},
 	{"told in time", toldInTime}, {"first come, first served", firstComeFirstServed}, {"linearizable", linearizable},
-	{"by the log", byTheLog}, {"slots unique", slotsUnique},
+	{"by the log", byTheLog}, {"slots unique", slotsUnique}, {"cutoffs", cutoffsHold},
 }
 
 // Check runs all checks on a history.
@@ -153,6 +183,10 @@ func Linearizable(h History, j Journal, l Limits) Report { return judge(h, j, l,
 //   - no expired lock remains for long while a client waits for it;
 //   - no grant exceeds a permit limit;
 //   - a released lock lasts for its minimum hold time, and no longer;
+//   - a renewal gives a whole TTL, and succeeds until the lock's cutoff and never after it;
+//   - a multi-lock holds all of its names or none, with one deadline, which a revocation does not change;
+//   - queues are in the order of arrival, and their heads wait only for holders and older requests;
+//   - a waiting multi-lock is in one queue, and has reserved the names before it within their limits;
 //   - no waiter disappears from a queue;
 //   - no successful release returns "not held".
 func ByTheLog(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[8]) }
@@ -161,9 +195,17 @@ func ByTheLog(h History, j Journal, l Limits) Report { return judge(h, j, l, ver
 // its permit limit, and that no two holders have the same slot at the same time.
 func Slots(h History, l Limits) Report { return judge(h, nil, l, verdicts[9]) }
 
+// Cutoffs checks revocation and the maximum hold time. No renewal succeeds once a response has shown that
+// renewals have ended, and none is rejected before the cutoff. A renewal reports an earlier revocation.
+// A lock handle is signaled by its maximum hold time, and never without a reason.
+func Cutoffs(h History, l Limits) Report { return judge(h, nil, l, verdicts[10]) }
+
 func judge(h History, j Journal, l Limits, by ...verdict) Report {
 	e := newEvidence(h, j, l)
 	r := Report{Ops: len(h.Ops), Answered: e.answered, Holds: len(h.Holds), Semaphores: len(e.semaphores)}
+	if e.log != nil {
+		r.Coverage = e.log.coverage
+	}
 	for _, text := range e.flaws {
 		r.Undecided = append(r.Undecided, Note{"recording", text})
 	}

@@ -105,7 +105,9 @@ func expiresInTime(e *evidence) (f finding) {
 	expired := map[nameAt]uint64{} // the token that the leader reclaimed
 	for token, end := range e.log.ended {
 		if h := e.log.holds[token]; h != nil && end.by == fsm.Expire {
-			expired[nameAt{h.name, end.entry.Index}] = token
+			for _, p := range h.parts {
+				expired[nameAt{p.name, end.entry.Index}] = token
+			}
 		}
 	}
 	reported := map[uint64]bool{}
@@ -113,6 +115,8 @@ func expiresInTime(e *evidence) (f finding) {
 		op := &e.history.Ops[i]
 		token, at := op.shownToken(), op.Start // the lock that blocked op, and a time at which it did
 		switch {
+		case op.multi(): // another of its names may have blocked it
+			continue
 		case op.Kind == Acquire && op.Outcome == OK && op.Info.Status == sema.OwnedBySomeoneElse:
 		case op.Kind == Wait && op.acquired() != 0 && len(op.Places) > 0 && e.stayed(op):
 			entry := e.log.grants[token].entry
@@ -124,7 +128,7 @@ func expiresInTime(e *evidence) (f finding) {
 			continue
 		}
 		h := e.log.holds[token]
-		if h == nil || !h.terms.Exclusive() || reported[token] {
+		if h == nil || !h.terms(op.Name).Exclusive() || reported[token] {
 			continue
 		}
 		last := h.lastLease(op.End)
@@ -181,7 +185,7 @@ func respondsInTime(e *evidence) (f finding) {
 		}
 		for _, p := range reachable.during(op.Client, op.Start, op.End) {
 			limit := p.Limit
-			earlyOptions := e.log != nil && op.Terms.Pointer() != nil && op.Start < e.log.optionsAt
+			earlyOptions := e.log != nil && (op.Terms.Pointer() != nil || op.Kind == Revoke) && op.Start < e.log.optionsAt
 			if earlyOptions { // a new cluster rejects lock options until it has raised its feature level
 				p.From = max(p.From, e.log.optionsAt)
 			}

@@ -35,6 +35,7 @@ type Disk struct {
 	writeErr                  error
 	gate                      func(cut <-chan struct{})
 	onStore                   func([]*raft.Log)
+	onOpenSnapshot            func(index uint64)
 	armed                     *armedCut
 	writeback                 time.Duration // see ForgetSync
 }

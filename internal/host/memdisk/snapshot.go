@@ -88,6 +88,11 @@ func (h *handle) Open(id string) (meta *raft.SnapshotMeta, _ io.ReadCloser, err 
 	if err != nil {
 		return nil, nil, err
 	}
+	h.disk.mu.Lock()
+	defer h.disk.mu.Unlock()
+	if h.disk.onOpenSnapshot != nil {
+		h.disk.onOpenSnapshot(meta.Index)
+	}
 	return meta, &reader{h, inner}, nil
 }
 

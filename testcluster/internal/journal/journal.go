@@ -26,6 +26,7 @@ type Journal struct {
 	entries    map[entryID]storedEntry
 	latest     map[string]map[uint64]uint64 // term of the most recently stored entry, by node and index
 	newest     map[string]Newest            // by node
+	loaded     map[uint64]bool              // the indexes of the snapshots that nodes have loaded
 	mismatches []string                     // describes entries that have the same index and term but differ
 }
 
@@ -46,7 +47,8 @@ type storedEntry struct {
 
 // New returns an empty journal whose times count from now.
 func New() *Journal {
-	return &Journal{began: time.Now(), entries: map[entryID]storedEntry{}, latest: map[string]map[uint64]uint64{}, newest: map[string]Newest{}}
+	return &Journal{began: time.Now(), entries: map[entryID]storedEntry{}, latest: map[string]map[uint64]uint64{},
+		newest: map[string]Newest{}, loaded: map[uint64]bool{}}
 }
 
 // Record records that a node's disk has stored entries.
@@ -71,6 +73,13 @@ func (j *Journal) Record(node string, entries []*raft.Log) {
 		}
 		j.newest[node] = Newest{e.Term, j.began.Add(j.entries[id].at)}
 	}
+}
+
+// RecordLoad records that a node has loaded the snapshot with the given index from its disk.
+func (j *Journal) RecordLoad(index uint64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.loaded[index] = true
 }
 
 // Began returns the time from which the times of entries count.
@@ -132,7 +141,7 @@ func (j *Journal) Committed(upTo uint64) (history.Journal, error) {
 			return nil, fmt.Errorf("entry %d, term %d: %w", index, term, err)
 		}
 		batch.Commands = slices.Clone(batch.Commands)
-		log = append(log, history.Entry{Index: index, Term: term, At: e.at, Batch: batch})
+		log = append(log, history.Entry{Index: index, Term: term, At: e.at, Batch: batch, Loaded: j.loaded[index]})
 	}
 	return log, nil
 }

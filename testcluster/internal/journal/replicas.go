@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/snapshot"
 )
 
 // replicaState is a snapshot of a node's state machine, and the index of the last entry in it.
@@ -26,13 +27,13 @@ func replicaStates(replicas map[string]*fsm.Machine) ([]replicaState, error) {
 	for id, machine := range replicas {
 		for { // retry if an entry is applied during the snapshot
 			index := machine.Facts().Index
-			snapshot, err := snapshotOf(machine)
+			data, err := snapshot.Of(machine)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", id, err)
 			}
 			if machine.Facts().Index == index {
 				// Index 0 means that no entry followed a restore, so the node must have the final state.
-				states = append(states, replicaState{id, cmp.Or(index, math.MaxUint64), snapshot})
+				states = append(states, replicaState{id, cmp.Or(index, math.MaxUint64), data})
 				break
 			}
 		}
@@ -66,7 +67,7 @@ func (j *Journal) CompareReplicas(log history.Journal, replicas map[string]*fsm.
 			replayed.Apply(&raft.Log{Type: raft.LogCommand, Index: e.Index, Term: e.Term, Data: data})
 			last = e.Index
 		}
-		want, err := snapshotOf(replayed)
+		want, err := snapshot.Of(replayed)
 		if err != nil {
 			return err
 		}
@@ -77,25 +78,3 @@ func (j *Journal) CompareReplicas(log history.Journal, replicas map[string]*fsm.
 	}
 	return nil
 }
-
-func snapshotOf(machine *fsm.Machine) ([]byte, error) {
-	snapshot, err := machine.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	defer snapshot.Release()
-	sink := new(memorySink)
-	err = snapshot.Persist(sink)
-	return sink.Bytes(), err
-}
-
-// memorySink is an in-memory [raft.SnapshotSink].
-type memorySink struct{ bytes.Buffer }
-
-var _ raft.SnapshotSink = (*memorySink)(nil)
-
-func (*memorySink) ID() string { return "memory" }
-
-func (*memorySink) Cancel() error { return nil }
-
-func (*memorySink) Close() error { return nil }

@@ -18,6 +18,8 @@ type Config struct {
 	Think       time.Duration
 	Timeout     time.Duration
 	Exclusive   bool
+	MultiLocks  bool
+	Cutoffs     bool
 	Extreme     bool
 	Locks       int
 	LockTimeout time.Duration

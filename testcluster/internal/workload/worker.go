@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema"
@@ -64,13 +66,21 @@ func (w *Worker) pause(mean time.Duration) bool {
 func (w *Worker) cycle() {
 	name := w.Name(w.chance.IntN(w.Semaphores))
 	timeout := w.Timeout + time.Duration(w.chance.Int64N(int64(3*w.Timeout)))
+	if w.Cutoffs && w.chance.IntN(8) == 0 {
+		w.revoke(name)
+		return
+	}
+	if w.MultiLocks && w.chance.IntN(10) == 0 {
+		w.nest(timeout)
+		return
+	}
 	switch p := w.chance.IntN(100); {
 	case p < 25:
 		w.poll(name, timeout)
 	case p < 45:
 		w.wait(name, timeout)
 	case p < 70:
-		w.lock(name, timeout)
+		w.lock(w.newAcquire(history.Wait, name, timeout), nil)
 	case p < 79:
 		w.get(name)
 	case p < 82:
@@ -89,6 +99,9 @@ func (w *Worker) cycle() {
 // begin records the start of a call, and returns a context with a random timeout for it.
 func (w *Worker) begin(op history.Op) (context.Context, context.CancelFunc, *history.Call) {
 	op.Client, op.Patience = w.id, 2*time.Second+time.Duration(w.chance.Int64N(int64(10*time.Second)))
+	if op.Kind == history.Wait {
+		op.Patience += w.extraWait(op)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), op.Patience)
 	return ctx, cancel, w.rec.Begin(op)
 }
@@ -107,7 +120,14 @@ func (w *Worker) newAcquire(kind history.Kind, name string, timeout time.Duratio
 	if w.Extreme {
 		owner = Padded(owner, sema.MaxOwnerBytes)
 	}
-	return history.Op{Kind: kind, Name: name, Owner: owner, Timeout: timeout, Terms: w.terms[w.chance.IntN(len(w.terms))]}
+	terms := w.terms[w.chance.IntN(len(w.terms))]
+	if w.MultiLocks && w.chance.IntN(2) == 0 {
+		terms.Also = w.otherParts(name)
+	}
+	if w.Cutoffs && w.chance.IntN(4) == 0 {
+		terms.AtMost = timeout/4 + time.Duration(w.chance.Int64N(int64(2*timeout)))
+	}
+	return history.Op{Kind: kind, Name: name, Owner: owner, Timeout: timeout, Terms: terms}
 }
 
 func (w *Worker) poll(name string, timeout time.Duration) {
@@ -130,6 +150,9 @@ func (w *Worker) wait(name string, timeout time.Duration) {
 // afterAcquire holds a granted lock for a while. It may renew it, and usually releases it. After an
 // unknown outcome, it usually releases the lock in case it was granted.
 func (w *Worker) afterAcquire(op history.Op, info sema.Info, outcome history.Outcome) {
+	if op.Terms.Also.Len() > 0 || op.Terms.AtMost > 0 { // these options are random, and rarely used again
+		defer delete(w.svcs, op.Terms)
+	}
 	switch {
 	case outcome == history.Unknown && w.chance.IntN(3) > 0:
 		w.release(op, 0)
@@ -139,7 +162,7 @@ func (w *Worker) afterAcquire(op history.Op, info sema.Info, outcome history.Out
 	}
 	op.Token = info.Token
 	w.remember(op)
-	for w.chance.IntN(3) > 0 && w.pause(op.Timeout/2) {
+	for (op.Terms.AtMost > 0 || w.chance.IntN(3) > 0) && w.pause(op.Timeout/2) {
 		if w.touch(op) == history.Failed {
 			return
 		}
@@ -163,14 +186,19 @@ func (w *Worker) touch(op history.Op) history.Outcome {
 }
 
 func (w *Worker) release(acquired history.Op, token uint64) {
-	ctx, cancel, call := w.begin(history.Op{Kind: history.Release, Name: acquired.Name, Token: token})
+	op := history.Op{Kind: history.Release, Name: acquired.Name, Token: token}
+	if token == 0 {
+		op.Terms.Also = acquired.Terms.Also
+	}
+	ctx, cancel, call := w.begin(op)
 	defer cancel()
 	RecordResult(call, sema.Info{}, w.service(acquired.Terms).Release(ctx, acquired.Name))
 }
 
-// lock acquires a lock handle and keeps it until it is lost or a random time has passed.
-func (w *Worker) lock(name string, timeout time.Duration) {
-	op := w.newAcquire(history.Wait, name, timeout)
+// lock acquires a lock handle and keeps it until it is lost or its work has ended. The work is inner or, if
+// that is nil, takes a random time. Under a maximum hold time it hangs.
+func (w *Worker) lock(op history.Op, inner func()) {
+	name, timeout := op.Name, op.Timeout
 	ctx, cancel, call := w.begin(op)
 	defer cancel()
 	ctx, release := context.WithCancel(context.WithoutCancel(ctx)) // the handle must outlive the call's timeout
@@ -178,7 +206,8 @@ func (w *Worker) lock(name string, timeout time.Duration) {
 	defer context.AfterFunc(w.stop, release)()
 	opts := client.LockOptions{Owner: op.Owner, Timeout: timeout,
 		Permits: op.Terms.Permits, Weight: op.Terms.Weight, Shared: op.Terms.Shared, AtLeast: op.Terms.AtLeast,
-		Wait: 15 * time.Second, WindDown: time.Duration(w.chance.IntN(2)) * timeout / 5,
+		AtMost: op.Terms.AtMost, Also: slices.Collect(op.Terms.Also.All()),
+		Wait: 15*time.Second + w.extraWait(op), WindDown: time.Duration(w.chance.IntN(2)) * timeout / 5,
 		Notify: func(p sema.Place) { call.Placed(p.Position) }}
 	acquire := w.client.Lock
 	if w.chance.IntN(4) == 0 {
@@ -193,11 +222,21 @@ func (w *Worker) lock(name string, timeout time.Duration) {
 	op.Token = lock.Token()
 	w.remember(op)
 	held := w.rec.Hold(history.Hold{Op: call.ID(), Client: w.id, Name: name, Owner: op.Owner, Token: op.Token, WindDown: opts.WindDown})
-	select {
-	case <-lock.Context().Done():
-	case <-time.After(time.Duration(w.chance.ExpFloat64() * float64(timeout))):
+	work, finish := context.WithCancel(context.Background())
+	defer finish()
+	var watcher sync.WaitGroup
+	watcher.Go(func() { w.recordEnd(work, lock, held) })
+	switch {
+	case inner != nil:
+		inner()
+		finish()
+	case op.Terms.AtMost == 0:
+		defer time.AfterFunc(time.Duration(w.chance.ExpFloat64()*float64(timeout)), finish).Stop()
 	}
-	held.End(lock.Context().Err() != nil && w.stop.Err() == nil, w.rec.At(lock.Deadline()))
+	watcher.Wait()
+	if errors.Is(context.Cause(lock.Context()), sema.ErrRevoked) && w.chance.IntN(2) == 0 {
+		w.pause(timeout / 2) // lets the lease expire
+	}
 	ctx, cancelUnlock, call := w.begin(history.Op{Kind: history.Release, Name: name, Token: op.Token})
 	defer cancelUnlock()
 	unlock(ctx, call, lock)
@@ -279,6 +318,9 @@ func (w *Worker) late() {
 		return
 	}
 	op := w.recent[w.chance.IntN(len(w.recent))]
+	if also := slices.Collect(op.Terms.Also.All()); len(also) > 0 {
+		op.Name = also[w.chance.IntN(len(also))].Name
+	}
 	kind := history.Touch
 	if w.chance.IntN(2) == 0 {
 		kind = history.Release
@@ -297,7 +339,7 @@ func (w *Worker) late() {
 // force force-releases the current holder's lock, as an administrator would.
 func (w *Worker) force(name string) {
 	info, outcome := w.get(name)
-	if outcome != history.OK {
+	if outcome != history.OK || info.Token == 0 {
 		return
 	}
 	ctx, cancel, call := w.begin(history.Op{Kind: history.Force, Name: name, Token: info.Token})

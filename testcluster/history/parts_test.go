@@ -1,0 +1,71 @@
+package history_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// Each case adds calls to a history in which alice holds a and b, with token 1 and a maximum hold time
+// of 20 s, from second 1 until at least second 9.
+func TestMultiLocksAndCutoffs(t *testing.T) {
+	const s = time.Second
+	terms := sema.Terms{AtMost: 20 * s, Also: sema.NewParts(sema.Part{Name: "b"})}
+	info := sema.Info{Status: sema.Acquired, Name: "a", Owner: "alice", Token: 1, Timeout: 10 * s}
+	info.SetSharing(sema.Sharing{Terms: terms, Slots: "0", Fence: "1", AlsoSlots: "0", AlsoFences: "1"})
+	grant := history.Op{Client: "alice", Kind: history.Acquire, Name: "a", Owner: "alice", Timeout: 10 * s, Terms: terms, Info: info}
+	bob := history.Op{Client: "bob", Kind: history.Acquire, Name: "b", Owner: "bob", Timeout: 10 * s,
+		Info: sema.Info{Status: sema.Acquired, Name: "b", Owner: "bob", Token: 2}}
+	partial := grant
+	partial.Info.SetSharing(sema.Sharing{Terms: sema.Terms{AtMost: 20 * s}, Slots: "0"})
+	release := history.Op{Client: "alice", Kind: history.Release, Name: "a", Token: 1}
+	touch := history.Op{Client: "alice", Kind: history.Touch, Name: "a", Token: 1, Info: info}
+	cutOff := history.Op{Client: "alice", Kind: history.Touch, Name: "a", Token: 1, Class: history.CutOff}
+	revoke := history.Op{Client: "admin", Kind: history.Revoke, Name: "b", Token: 1}
+	graceful := revoke
+	graceful.Grace = time.Minute
+	getB := history.Op{Client: "bob", Kind: history.Get, Name: "b", Info: sema.Info{Name: "b", Owner: "alice", Token: 1}}
+	handle := func(until time.Duration, stopped sema.CutoffReason) []history.Hold {
+		return []history.Hold{{Op: 1, Client: "alice", Name: "a", Owner: "alice", Token: 1, From: s, Until: until,
+			Stopped: stopped, StoppedAt: until}}
+	}
+	for _, c := range []struct {
+		name  string
+		ops   []history.Op
+		holds []history.Hold
+		want  string // a check that must fail, or empty if all must pass
+	}{
+		{"a release frees every name", []history.Op{grant, getB, touch, release, bob}, nil, ""},
+		{"a revoked holder releases", []history.Op{grant, revoke, cutOff, release, bob}, handle(5*s, sema.Revoked), ""},
+		{"the second name is granted twice", []history.Op{grant, bob}, nil, "exclusion"},
+		{"an earlier release without a token does not hide that",
+			[]history.Op{{Client: "alice", Kind: history.Release, Name: "b"}, grant, bob}, nil, "exclusion"},
+		{"the grant lacks a name", []history.Op{partial}, nil, "genuine"},
+		{"a name stays locked after the release", []history.Op{grant, release, getB}, nil, "linearizable"},
+		{"a revocation shortens the lease", []history.Op{grant, revoke, cutOff, bob}, nil, "exclusion"},
+		{"a renewal follows a revocation", []history.Op{grant, revoke, touch}, nil, "cutoffs"},
+		{"a renewal omits a revocation", []history.Op{grant, graceful, touch}, nil, "cutoffs"},
+		{"a renewal is rejected during the grace period", []history.Op{grant, graceful, cutOff}, nil, "cutoffs"},
+		{"work continues past the maximum", []history.Op{grant}, handle(22*s, 0), "cutoffs"},
+		{"work is stopped before the maximum", []history.Op{grant}, handle(5*s, sema.MaxHoldTime), "cutoffs"},
+		{"work is stopped without a revocation", []history.Op{grant}, handle(5*s, sema.Revoked), "cutoffs"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			for i := range c.ops {
+				op := &c.ops[i]
+				op.ID, op.Start, op.End, op.Outcome = i+1, time.Duration(2*i)*s, time.Duration(2*i+1)*s, history.OK
+				if op.Class != history.NoError {
+					op.Outcome = history.Failed
+				}
+			}
+			report := history.Check(history.History{Ops: c.ops, Holds: c.holds}, nil, history.Limits{})
+			found := slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == c.want })
+			if c.want == "" && !report.OK() || c.want != "" && !found {
+				t.Errorf("want the check %q to fail, or none if that is empty; got %v", c.want, report)
+			}
+		})
+	}
+}
