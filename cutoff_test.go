@@ -104,7 +104,8 @@ func TestIsolateStopsWorkAtCutoff(t *testing.T) {
 		"revoked before the grant arrives": {sema.Revoked, 0, 0, time.Hour, 0,
 			"0s undo", `"job" was acquired but the work did not start: sema: lock revoked`},
 		"renewal after a long wait is rejected": {sema.MaxHoldTime, time.Minute, 0, 0, 0,
-			"1m0s touch, 1m0s undo", `"job" was acquired but the work did not start: renewal rejected: the lock has reached its maximum hold time`},
+			"1m0s touch, 1m0s undo",
+			`"job" was acquired but the work did not start: renewal rejected: the lock has reached its maximum hold time`},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

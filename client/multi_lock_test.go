@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,7 +114,7 @@ func TestListWithin(t *testing.T) {
 			mustAcquire(t, c, name)
 		}
 		page, err := c.List(t.Context(), transport.ListRequest{Within: []string{"a/", "c/"}})
-		if err != nil || !slices.EqualFunc(page.Infos, []string{"a/1", "c/1"}, func(i sema.Info, name string) bool { return i.Name == name }) {
+		if err != nil || len(page.Infos) != 2 || page.Infos[0].Name != "a/1" || page.Infos[1].Name != "c/1" {
 			t.Errorf("List = %+v, %v", page.Infos, err)
 		}
 	})
