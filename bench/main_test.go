@@ -44,17 +44,25 @@ func TestRunWritesDocument(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	nested := 0
 	for name, section := range pg {
 		var cases []workload.Case
 		for _, r := range section.Runs {
-			cases = append(cases, r.Case())
-			if r.Column != report.Ours || r.Errors > 0 || r.CyclesPerSecond <= 0 || r.P99Ms < r.P50Ms {
+			if name == report.Transfers && r.Column == "Sema, nested" {
+				nested++
+			} else {
+				cases = append(cases, r.Case())
+			}
+			if !strings.HasPrefix(r.Column, report.Ours) || r.Errors > 0 || r.CyclesPerSecond <= 0 || r.P99Ms < r.P50Ms {
 				t.Errorf("%+v", r)
 			}
 		}
 		if want := section.Settings.Cases(name); len(cases) != len(want) {
 			t.Errorf("section %s has the cases %v, want %v", name, cases, want)
 		}
+	}
+	if nested != 4 {
+		t.Errorf("got %d runs with nested locks, want 4", nested)
 	}
 	if len(pg) != len(report.Sections())-1 || len(pg[report.Failover].Outages) != 2 {
 		t.Errorf("got %d sections and the outages %+v; want all sections but one, and two outages", len(pg), pg[report.Failover].Outages)

@@ -129,6 +129,9 @@ func (t measurement) measure(ctx context.Context, running peer.Running, variant 
 	if result.Cycles == 0 {
 		return fmt.Errorf("no cycle completed in %v: %v", t.duration, result.ErrorTexts)
 	}
+	if t.Accounts() > 0 && result.Unfinished > 0 { // a deadlock must not pass for a low rate
+		return fmt.Errorf("%d transfers were still waiting %v after the end of the run", result.Unfinished, load.DefaultPatience)
+	}
 	result.Mode, result.Workers = t.Mode, t.Workers
 	run := report.Run{Column: variant.Column, Setup: variant.Note, Clients: t.Clients, Round: t.round, Cores: cores, Result: result}
 	if t.Mode == load.Handoff {

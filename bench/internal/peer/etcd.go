@@ -132,6 +132,8 @@ func (r *etcdRunning) Variants(c workload.Case) []Variant {
 		return []Variant{variant("etcd, Mutex", newEtcdWaiter)}
 	case load.Poll:
 		return []Variant{variant("etcd, txn", newEtcdTxn), variant("etcd, read first", newEtcdReader)}
+	case workload.Transfers, workload.HotTransfers:
+		return []Variant{variant("etcd, nested", etcdTransfers(c.Accounts()))}
 	}
 	return nil
 }

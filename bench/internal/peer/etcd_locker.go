@@ -125,6 +125,14 @@ func newEtcdWaiter(s *concurrency.Session, _ int) (load.Locker, error) {
 	return &etcdMutex{session: own, own: true}, err
 }
 
+// etcdTransfers nests two mutexes. As in newEtcdWaiter, each worker has its own session.
+func etcdTransfers(accounts int) etcdLockerFunc {
+	return func(s *concurrency.Session, worker int) (load.Locker, error) {
+		own, err := concurrency.NewSession(s.Client())
+		return newTransferLocker(nest(&etcdMutex{session: own, own: true}, &etcdMutex{session: own}), accounts, worker), err
+	}
+}
+
 func (l *etcdMutex) TryAcquire(ctx context.Context, name string) (bool, error) {
 	l.name, l.mutex = name, concurrency.NewMutex(l.session, name)
 	err := l.mutex.TryLock(ctx)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -130,6 +131,78 @@ func TestSharedLocksAdmitConcurrentHolders(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Every way to run a transfer must hold exactly two names, and release both.
+func TestTransfersHoldTwoNames(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts Sema and etcd")
+	}
+	c := workload.Case{Mode: workload.HotTransfers, Clients: workload.Shared}
+	var columns []string
+	for _, p := range peer.All(peer.Config{Scratch: t.TempDir()}) {
+		if len(p.Columns(c)) == 0 {
+			continue
+		}
+		columns = append(columns, p.Columns(c)...)
+		if _, err := p.Find(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		running := start(t, p, peer.Options{Single: true})
+		plain := running.Variants(workload.Case{Mode: load.Handoff, Clients: workload.Shared})[0]
+		for _, variant := range running.Variants(c) {
+			t.Run(variant.Column, func(t *testing.T) {
+				transfer, observer, prefix := openOne(t, variant), openOne(t, plain), load.NewPrefix()
+				for range 3 {
+					err := transfer.Lock(t.Context(), prefix)
+					if held := countHeld(t, observer, prefix, c.Accounts()); err != nil || held != 2 {
+						t.Fatalf("after Lock: %d names held, %v; want 2", held, err)
+					}
+					err = transfer.Release(t.Context(), prefix)
+					if held := countHeld(t, observer, prefix, c.Accounts()); err != nil || held != 0 {
+						t.Fatalf("after Release: %d names held, %v; want 0", held, err)
+					}
+				}
+			})
+		}
+	}
+	if want := []string{"Sema", "Sema, nested", "etcd, nested"}; !slices.Equal(columns, want) {
+		t.Errorf("got the columns %q, want %q", columns, want)
+	}
+}
+
+// openOne returns the Locker of a single worker, which is closed at the end of the test.
+func openOne(t *testing.T, variant peer.Variant) load.Locker {
+	t.Helper()
+	access, err := variant.Open(t.Context(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := dial(t, access, 0)
+	t.Cleanup(func() {
+		if err := errors.Join(l.Close(), access.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	return l
+}
+
+// countHeld returns the number of accounts that l cannot acquire.
+func countHeld(t *testing.T, l load.Locker, prefix string, accounts int) (held int) {
+	t.Helper()
+	for i := range accounts {
+		name := fmt.Sprint(prefix, "/", i)
+		free, err := l.TryAcquire(t.Context(), name)
+		if free {
+			err = errors.Join(err, l.Release(t.Context(), name))
+		} else {
+			held++
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return held
 }
 
 // holdTogether checks that the workers in together can hold the lock concurrently, and that worker

@@ -92,7 +92,7 @@ func (r *redisRunning) Variants(c workload.Case) []Variant {
 	plain := func(l redisTry) load.Locker { return &l }
 	waits := c.Mode != load.Cycle && c.Mode != load.Poll
 	switch {
-	case c.Clients.OverHTTP(), c.Clients == workload.Shared && waits:
+	case c.Clients.OverHTTP(), c.Accounts() > 0, c.Clients == workload.Shared && waits:
 		return nil
 	case c.Clients == workload.Shared:
 		return []Variant{{Column: column + ", pipelined", Open: r.pipelined(plain)}}

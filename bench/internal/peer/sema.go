@@ -41,7 +41,9 @@ func OtherSema(column string, cfg Config) Peer {
 
 func (*semaPeer) Name() string { return "sema" }
 
-func (s *semaPeer) Columns(workload.Case) []string { return []string{s.column} }
+func (s *semaPeer) Columns(c workload.Case) []string {
+	return columns((&semaRunning{column: s.column}).Variants(c))
+}
 
 // Find builds semanode from the repository that this module belongs to.
 func (s *semaPeer) Find(ctx context.Context) (About, error) {
@@ -164,13 +166,34 @@ func (r *semaRunning) Variants(c workload.Case) []Variant {
 	if c.Clients.OverHTTP() {
 		return []Variant{httpVariant(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
 	}
-	return []Variant{{Column: r.column, Open: func(ctx context.Context, workers int) (*Access, error) { return r.open(ctx, c, workers) }}}
+	variant := func(column string, locker semaLockerFunc) Variant {
+		return Variant{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {
+			return r.open(ctx, c.Clients.Count(workers), locker)
+		}}
+	}
+	plain := func(cl *client.Client, worker int) load.Locker {
+		return newSemaLocker(cl, worker, termsOf(c.Mode, worker))
+	}
+	if c.Accounts() == 0 {
+		return []Variant{variant(r.column, plain)}
+	}
+	return []Variant{
+		variant(r.column, func(cl *client.Client, worker int) load.Locker {
+			return newTransferLocker(semaMultiLock{newSemaLocker(cl, worker, sema.Terms{})}, c.Accounts(), worker)
+		}),
+		variant(r.column+", nested", func(cl *client.Client, worker int) load.Locker {
+			return newTransferLocker(nest(plain(cl, worker), plain(cl, worker)), c.Accounts(), worker)
+		}),
+	}
 }
 
-// open connects the clients and spreads the workers over them. Each client is configured with all
+// semaLockerFunc returns a worker's Locker. The client may be shared with other workers.
+type semaLockerFunc func(c *client.Client, worker int) load.Locker
+
+// open connects n clients and spreads the workers over them. Each client is configured with all
 // nodes, and finds the leader with its first request.
-func (r *semaRunning) open(ctx context.Context, c workload.Case, workers int) (*Access, error) {
-	clients := make([]*client.Client, c.Clients.Count(workers))
+func (r *semaRunning) open(ctx context.Context, n int, locker semaLockerFunc) (*Access, error) {
+	clients := make([]*client.Client, n)
 	closeAll := func() error {
 		errs := []error{r.crashed()}
 		for _, cl := range clients {
@@ -194,9 +217,7 @@ func (r *semaRunning) open(ctx context.Context, c workload.Case, workers int) (*
 		return nil, errors.Join(err, closeAll())
 	}
 	return &Access{
-		Dial: func(worker int) (load.Locker, error) {
-			return newSemaLocker(clients[worker%len(clients)], worker, termsOf(c.Mode, worker)), nil
-		},
+		Dial:  func(worker int) (load.Locker, error) { return locker(clients[worker%n], worker), nil },
 		Close: closeAll,
 	}, nil
 }

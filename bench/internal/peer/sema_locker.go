@@ -26,7 +26,7 @@ type semaLocker struct {
 	end     context.CancelFunc
 }
 
-func newSemaLocker(c *client.Client, worker int, terms sema.Terms) load.Locker {
+func newSemaLocker(c *client.Client, worker int, terms sema.Terms) *semaLocker {
 	return &semaLocker{client: c, service: c.WithTerms(terms), terms: terms, owner: fmt.Sprintf("worker-%d", worker)}
 }
 
@@ -50,11 +50,14 @@ func (l *semaLocker) TryAcquire(ctx context.Context, name string) (bool, error) 
 	return true, err
 }
 
-// Lock stops waiting when ctx ends. A granted lock outlives ctx.
-func (l *semaLocker) Lock(ctx context.Context, name string) error {
+func (l *semaLocker) Lock(ctx context.Context, name string) error { return l.wait(ctx, name) }
+
+// wait acquires name and also in one request. It stops waiting when ctx ends. A granted lock outlives ctx.
+func (l *semaLocker) wait(ctx context.Context, name string, also ...sema.Part) error {
 	lockCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	stopWatching := context.AfterFunc(ctx, end)
-	lock, err := l.client.Lock(lockCtx, name, client.LockOptions{Owner: l.owner, Permits: l.terms.Permits, Shared: l.terms.Shared})
+	opts := client.LockOptions{Owner: l.owner, Permits: l.terms.Permits, Shared: l.terms.Shared, Also: also}
+	lock, err := l.client.Lock(lockCtx, name, opts)
 	stopWatching()
 	if err != nil {
 		end()
@@ -79,6 +82,20 @@ func (l *semaLocker) Release(ctx context.Context, name string) error {
 	l.end()
 	l.lock = nil
 	return nil
+}
+
+// semaMultiLock locks two names with one request.
+type semaMultiLock struct{ *semaLocker }
+
+func (m semaMultiLock) lockPair(ctx context.Context, a, b string) error {
+	return m.wait(ctx, a, sema.Part{Name: b})
+}
+
+func (m semaMultiLock) releasePair(ctx context.Context) error {
+	if m.lock == nil {
+		return nil
+	}
+	return m.Release(ctx, m.lock.Name())
 }
 
 // semaProbe implements [Probe].

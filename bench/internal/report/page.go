@@ -18,22 +18,23 @@ type Page map[string]Data
 
 // The names of the sections.
 const (
-	Headline = "headline"
-	Cycle    = "cycle"
-	Clients  = "clients"
-	HTTP     = "http"
-	Handoff  = "handoff"
-	Permits  = "permits"
-	Readers  = "readers"
-	Poll     = "poll"
-	Idle     = "idle"
-	Failover = "failover"
-	Rolling  = "rolling"
+	Headline  = "headline"
+	Cycle     = "cycle"
+	Clients   = "clients"
+	HTTP      = "http"
+	Handoff   = "handoff"
+	Permits   = "permits"
+	Readers   = "readers"
+	Transfers = "transfers"
+	Poll      = "poll"
+	Idle      = "idle"
+	Failover  = "failover"
+	Rolling   = "rolling"
 )
 
 // Sections returns the names of all sections.
 func Sections() []string {
-	return []string{Headline, Cycle, Clients, HTTP, Handoff, Permits, Readers, Poll, Idle, Failover, Rolling}
+	return []string{Headline, Cycle, Clients, HTTP, Handoff, Permits, Readers, Transfers, Poll, Idle, Failover, Rolling}
 }
 
 // Cases returns the cases that a section shows.
@@ -59,6 +60,9 @@ func (s Settings) Cases(section string) []workload.Case {
 		return product(load.Cycle, waiters, workload.HTTP, workload.HTTPFollower)
 	case Handoff, Permits, Readers, Poll: // named after their modes
 		return product(load.Mode(section), waiters, workload.PerWorker, workload.Shared)
+	case Transfers:
+		workers := slices.Compact([]int{1, s.Waiters})
+		return append(product(workload.Transfers, workers, workload.Shared), product(workload.HotTransfers, workers, workload.Shared)...)
 	}
 	return nil
 }
@@ -86,7 +90,7 @@ func (s Settings) Shows(section string, c workload.Case, column string) bool {
 	case section == Clients && column == "etcd, Mutex": // slower than "txn", and slow to set up with many clients
 		return false
 	}
-	return column != Baseline
+	return !strings.HasPrefix(column, Baseline)
 }
 
 // Update replaces the given sections with their parts of d, the result of one run.

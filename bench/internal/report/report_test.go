@@ -49,6 +49,9 @@ func data() report.Data {
 			handoff, run("handoff/shared/64", "etcd", "plain", 1, 250), poll,
 			run("permits/each/64", "Sema", "one", 1, 8000), run("permits/each/64", "Redis", "plain", 1, 2000),
 			readers, run("readers/each/64", "Redis", "plain", 1, 1800),
+			run("transfers/shared/1", "Sema", "", 1, 900), run("transfers/shared/1", "Sema, nested", "", 1, 500),
+			run("transfers/shared/1", report.Baseline+", nested", "", 1, 500),
+			run("transfers-hot/shared/64", "Sema", "", 1, 2000), run("transfers-hot/shared/64", "etcd, nested", "", 1, 250),
 			run("cycle/http/64", "Sema", "", 1, 6000), run("cycle/http/64", "etcd, txn", "", 1, 1000),
 			run("cycle/http-follower/64", "Sema", "", 1, 4500), run("cycle/http-follower/64", "etcd, txn", "", 1, 900),
 			each, run("cycle/each/64", "etcd, txn", "", 1, 2000), run("cycle/each/64", "Redis", "", 1, 20_000),
@@ -117,6 +120,11 @@ func TestTables(t *testing.T) {
 		{d.Handoff(), "| shared | Sema | 1,000 | – | 100 | 1.00 / 5.00 / 9.00 |"},
 		{d.Permits(), "|  | Redis | 2,000 | 4.00× |"},
 		{d.Readers(), "| per worker | Sema | 900 | – | 90.0 |"},
+		{d.Transfers(), "| names / workers |  | transfers/s | Sema's ratio | wait p50 / p99, ms |"},
+		{d.Transfers(), "| 1,000 / 1 | Sema | 900 | – | 1.11 / 5.56 |"},
+		{d.Transfers(), "|  | Sema, nested | 500 | 1.80× | 2.00 / 10.0 |"},
+		{d.Transfers(), "| 10 / 64 | Sema | 2,000 | – | 0.500 / 2.50 |"},
+		{d.Transfers(), "|  | etcd, nested | 250 | 8.00× | 4.00 / 20.0 |"},
 		{d.Poll(), "| shared | Sema | 50,000 | – | 0.0200 / 0.100 | 0.0100 |"},
 		{d.OverHTTP(), "|  | etcd, txn | 1,000 | 6.00× | 1.00 / 5.00 |"},
 		{d.Failover(), "| Sema | 1.00 (0.900 to 1.20) | – | 0.0200 | – |"},
@@ -144,7 +152,7 @@ func TestRollingFailover(t *testing.T) {
 // Missing measurements are not shown as zeros.
 func TestNothingMeasured(t *testing.T) {
 	d := report.Data{Settings: report.Settings{Workers: []int{1}, Waiters: 64}}
-	for _, text := range []string{d.CycleRatios(), d.Headline(), d.PerWorker(), d.IdleClients(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Permits(), d.Readers(), d.Poll(), d.Failover(), d.RollingFailover(), d.Details()} {
+	for _, text := range []string{d.CycleRatios(), d.Headline(), d.PerWorker(), d.IdleClients(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Permits(), d.Readers(), d.Transfers(), d.Poll(), d.Failover(), d.RollingFailover(), d.Details()} {
 		if text != "Not measured.\n" {
 			t.Errorf("got %q", text)
 		}

@@ -145,15 +145,21 @@ func (d Data) Latencies() string {
 // the same case. more returns the cells below moreHeads.
 func (d Data) byCase(section, unit string, moreHeads []string, more func(cell) []string) string {
 	t := table{append([]string{"clients", "", unit, "Sema's ratio"}, moreHeads...)}
+	if section == Transfers {
+		t[0][0] = "names / workers"
+	}
 	for _, of := range d.Settings.Cases(section) {
-		clients := clientNames[of.Clients]
-		if section == Clients {
-			clients = count(of.Workers) + strings.TrimPrefix(clients, clientNames[workload.PerWorker])
+		title := clientNames[of.Clients]
+		switch section {
+		case Clients:
+			title = count(of.Workers) + strings.TrimPrefix(title, clientNames[workload.PerWorker])
+		case Transfers:
+			title = count(of.Accounts()) + " / " + count(of.Workers)
 		}
 		for _, column := range d.columns(of) {
 			c := d.best(of, column)
-			t = append(t, append([]string{clients, column, rate(c), d.oursOver(of, column)}, more(c)...))
-			clients = ""
+			t = append(t, append([]string{title, column, rate(c), d.oursOver(of, column)}, more(c)...))
+			title = ""
 		}
 	}
 	return t.String()
@@ -185,6 +191,11 @@ func (d Data) Handoff() string {
 	return d.byCase(Handoff, "grants/s", []string{"to a different worker, %", "wait p50 / p99 / max, ms"}, func(c cell) []string {
 		return []string{stat.Figure(c.sum(passed).Median), latency(c) + " / " + stat.Figure(c.sum(longest).Median)}
 	})
+}
+
+// Transfers returns the results for locking two names at a time.
+func (d Data) Transfers() string {
+	return d.byCase(Transfers, "transfers/s", []string{"wait p50 / p99, ms"}, func(c cell) []string { return []string{latency(c)} })
 }
 
 // Poll returns the rate of rejections, and how many log entries they cost.

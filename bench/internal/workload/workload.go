@@ -11,12 +11,16 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// These modes extend those of package load. As in [load.Handoff], all workers wait for one name.
+// These modes extend those of package load. As in [load.Handoff], workers wait for their locks.
 const (
 	// Permits lets AtATime workers hold a semaphore concurrently.
 	Permits load.Mode = "permits"
 	// Readers lets all workers share a read lock, and adds one worker that takes the write lock.
 	Readers load.Mode = "readers"
+	// Transfers locks two random names out of 1,000, like the accounts of a bank transfer.
+	Transfers load.Mode = "transfers"
+	// HotTransfers is Transfers with 10 names.
+	HotTransfers load.Mode = "transfers-hot"
 )
 
 const (
@@ -25,7 +29,9 @@ const (
 )
 
 // Modes returns all modes.
-func Modes() []load.Mode { return []load.Mode{load.Cycle, load.Handoff, load.Poll, Permits, Readers} }
+func Modes() []load.Mode {
+	return []load.Mode{load.Cycle, load.Handoff, load.Poll, Permits, Readers, Transfers, HotTransfers}
+}
 
 // Clients describes how workers connect to a system.
 type Clients string
@@ -88,10 +94,21 @@ func ParseCase(text string) (Case, error) {
 	return c, nil
 }
 
+// Accounts returns the number of names from which a transfer chooses two, or 0 if c has no transfers.
+func (c Case) Accounts() int {
+	switch c.Mode {
+	case Transfers:
+		return 1000
+	case HotTransfers:
+		return 10
+	}
+	return 0
+}
+
 // Load returns the mode and the number of workers to pass to [load.Run].
 func (c Case) Load() (load.Mode, int) {
 	switch c.Mode {
-	case Permits:
+	case Permits, Transfers, HotTransfers:
 		return load.Handoff, c.Workers
 	case Readers:
 		return load.Handoff, c.Workers + 1
