@@ -33,8 +33,8 @@ func TestMultiLockExportsEveryName(t *testing.T) {
 	l.wantFree("doc")
 
 	// The inner lock has no slots for its second name, and no third name.
-	l.lock("a", flags, self+`"$S" lock b --also doc --shared -- sh -c 'echo ${SEMA_SLOT_2-no} ${SEMA_SLOTS_2-no} ${SEMA_FENCE_3-no}' </dev/stdin`).
-		want(exitOK, "no no no\n")
+	show = "echo ${SEMA_SLOT_2-no} ${SEMA_SLOTS_2-no} ${SEMA_FENCE_3-no}"
+	l.lock("a", flags, self+`"$S" lock b --also doc --shared -- sh -c '`+show+`' </dev/stdin`).want(exitOK, "no no no\n")
 	for inner, name := range map[string]string{"lock doc true": "doc", "lock b --also a true": "a", "acquire b --also doc --wait 1h": "doc"} {
 		l.lock("a", flags, self+`"$S" `+inner+` </dev/stdin`).want(exitSelfDeadlock, "", `"`+name+`" is held by me in an enclosing`)
 	}

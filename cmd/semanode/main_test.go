@@ -59,7 +59,8 @@ func childMain() int {
 // setEnvironment prepares the environment that child processes inherit.
 func setEnvironment() {
 	// The developer's own settings must not change the results or direct commands to a real cluster.
-	inherited := regexp.MustCompile(`^(SEMANODE_\w+|SEMA_(NAME|OWNER|TOKEN|(FENCE|SLOTS?)(_\d+)?|HOLDS)|OTEL_\w+|NOTIFY_SOCKET|(?i:(https?|all)_proxy))=`)
+	inherited := regexp.MustCompile(
+		`^(SEMANODE_\w+|SEMA_(NAME|OWNER|TOKEN|(FENCE|SLOTS?)(_\d+)?|HOLDS)|OTEL_\w+|NOTIFY_SOCKET|(?i:(https?|all)_proxy))=`)
 	for _, entry := range os.Environ() {
 		if m := inherited.FindStringSubmatch(entry); m != nil {
 			os.Unsetenv(m[1])

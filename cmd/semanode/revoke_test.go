@@ -81,7 +81,8 @@ func TestLockStopsCommandAtMaximumHoldTime(t *testing.T) {
 		l := startLocks(t)
 		// With a TTL of an hour, only a release lets the next command start.
 		polite := l.startHandover("polite", []string{"--at-most", d.String(), "--ttl", "1h"}, exitOnTerm)
-		stubborn := l.startHandover("stubborn", []string{"--at-most", d.String(), "--ttl", d.String(), "--wind-down", (d / 2).String()}, ignoreTerm)
+		stubborn := l.startHandover("stubborn",
+			[]string{"--at-most", d.String(), "--ttl", d.String(), "--wind-down", (d / 2).String()}, ignoreTerm)
 		polite.holder.want(exitLost, "ready\ntidied\n", "maximum hold time reached: stopping the command")
 		stubborn.holder.want(exitLost, "ready\n", "maximum hold time reached: stopping the command")
 		polite.next.want(exitOK, "alone\n")
@@ -152,7 +153,8 @@ func TestRevokeReportsOutcome(t *testing.T) {
 	interrupted := start(t, "revoke", "job", "--token", annToken, "--endpoints", l.endpoints)
 	interrupted.waitForStderr("waiting for the holder to stop")
 	interrupted.signal(syscall.SIGINT)
-	if got := interrupted.result(); got.code != exitFailed || !strings.HasSuffix(got.stderr, "interrupted: \"job\" stays revoked, but may still be held\n") {
+	if got := interrupted.result(); got.code != exitFailed ||
+		!strings.HasSuffix(got.stderr, "interrupted: \"job\" stays revoked, but may still be held\n") {
 		t.Errorf("after Ctrl-C: %+v", got)
 	}
 	if got := l.get("job").Cutoff().Reason; got != sema.Revoked {

@@ -26,7 +26,8 @@ func TestWatchDescribesCutoffsAndReservations(t *testing.T) {
 		before, after sema.Semaphore
 		want          string
 	}{
-		{free, held(sema.Cutoff{Reason: sema.MaxHoldTime, At: at, In: 1}), "acquired by ann, maximum hold time, renewals end at 2026-01-02T03:04:05Z"},
+		{free, held(sema.Cutoff{Reason: sema.MaxHoldTime, At: at, In: 1}),
+			"acquired by ann, maximum hold time, renewals end at 2026-01-02T03:04:05Z"},
 		{free, held(sema.Cutoff{}, sema.Part{Name: "b"}, sema.Part{Name: "c"}), `acquired by ann, exclusive, also holds "b", "c"`},
 		{plain, graced, "held by ann, revoked, renewals end at 2026-01-02T04:04:05Z"},
 		{graced, graced, ""},
