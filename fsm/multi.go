@@ -113,7 +113,7 @@ func (st *state) decideMulti(c *Command) (Result, *hold) {
 func (st *state) firstBlocked(ml *multiLock, from int, number uint64) int {
 	for i := from; i < len(ml.parts); i++ {
 		s, ok := st.semaphores.get(ml.parts[i].Name)
-		if !ok || failpoint.On(failpoint.GrantsUnreserved) && i == len(ml.parts)-1 && s.held() {
+		if !ok || failpoint.On(failpoint.GrantsUnreserved) && i == len(ml.parts)-1 && s.group != nil && !ml.parts[i].Terms().Exclusive() {
 			continue
 		}
 		if head := s.queue.head(); head != nil && head.number < number || !s.fits(ml.termsAt(i)) {

@@ -50,10 +50,16 @@ func (s *semaphore) occupied() bool {
 // demand returns what an acquire with options t and the reservations on s together demand of the holders.
 func (s *semaphore) demand(t *sema.Terms) demand {
 	d := demandOf(t)
-	if rs := s.queue.reservations(); rs != nil && !failpoint.On(failpoint.ReservationIgnored) {
+	if rs := s.queue.reservations(); rs != nil && !ignoresReservations(t, rs) {
 		d.weight, d.limit = d.weight+rs.weight, min(d.limit, rs.limit())
 	}
 	return d
+}
+
+// ignoresReservations reports whether to overlook rs. Only a failpoint enables this bug. It spares exclusive
+// locks, because the state cannot represent a second holder beside one.
+func ignoresReservations(t *sema.Terms, rs *reservations) bool {
+	return failpoint.On(failpoint.ReservationIgnored) && t != nil && !t.Exclusive() && rs.limit() > 1
 }
 
 // fits reports whether an acquire with options t can hold the semaphore together with all current

@@ -33,8 +33,7 @@ func TestFailpointsOfMultiLocksAndCutoffs(t *testing.T) {
 		{"a renewal extends one name", failpoint.RenewsOneName, []string{"is off by"}},
 		{"a release leaves one name locked", failpoint.ReleasesOneName, []string{"were granted and have not ended"}},
 		{"the last name is granted although it is taken", failpoint.GrantsUnreserved, []string{"exceeds the permit limit"}},
-		{"snapshots omit reservations", failpoint.ReservationsLost,
-			[]string{"want one queue", "no holder or older request blocks it", "the snapshot after journal entry"}},
+		{"snapshots omit reservations", failpoint.ReservationsLost, []string{"its restored snapshot has"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			failpoint.Set(c.what)

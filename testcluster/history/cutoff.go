@@ -47,7 +47,8 @@ func (g *grant) checkRenewals(f *finding, calls []*Op) {
 				case earlier.Class == CutOff || earlier.Grace == 0:
 					f.add(newViolation(fmt.Sprintf("token %d was renewed after its renewals had ended", g.token), []*Op{g.by, earlier, op}))
 				case reason != sema.Revoked:
-					f.add(newViolation(fmt.Sprintf("a renewal of token %d did not report its revocation", g.token), []*Op{g.by, earlier, op}))
+					f.add(newViolation(fmt.Sprintf("a renewal of token %d did not report its revocation", g.token),
+						[]*Op{g.by, earlier, op}))
 				}
 			}
 		}

@@ -119,7 +119,9 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 			if machine, err = restored(machine); err != nil {
 				return nil, fmt.Errorf("the snapshot after journal entry %d: %w", e.Index, err)
 			}
-			replayed.checkState(e, machine)
+			if n := replayed.checkState(e, machine); n != reservations {
+				replayed.reporter(e)("the state has %d reservations, but its restored snapshot has %d", reservations, n)
+			}
 		}
 	}
 	machine.Tickets(0, math.MaxInt, func(p fsm.Place) { replayed.waiting[p.Number] = true })
