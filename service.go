@@ -65,6 +65,8 @@ type Waiter interface {
 type Place struct {
 	Position int  // 1 is the head of the queue
 	Holder   Info // the current holder
+	// Deadlock is not nil while the leader suspects that the waiter is part of a deadlock.
+	Deadlock *Deadlock
 }
 
 // Forker is a [Service] that can create independent copies of itself. [Isolate] uses one fork per

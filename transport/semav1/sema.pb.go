@@ -1161,7 +1161,10 @@ type WaitRequest struct {
 	// Report changes of the queue position, at most once per second.
 	Positions bool `protobuf:"varint,5,opt,name=positions,proto3" json:"positions,omitempty"`
 	// Absent for an exclusive lock.
-	Terms         *Terms `protobuf:"bytes,6,opt,name=terms,proto3" json:"terms,omitempty"`
+	Terms *Terms `protobuf:"bytes,6,opt,name=terms,proto3" json:"terms,omitempty"`
+	// The locks under which this request runs: their holder will not release them before it completes. At most
+	// 32. The leader uses them only to report deadlocks, and older nodes ignore them.
+	Under         []*Hold `protobuf:"bytes,7,rep,name=under,proto3" json:"under,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1238,6 +1241,13 @@ func (x *WaitRequest) GetTerms() *Terms {
 	return nil
 }
 
+func (x *WaitRequest) GetUnder() []*Hold {
+	if x != nil {
+		return x.Under
+	}
+	return nil
+}
+
 // WaitResponse contains a position while the call waits. The last message contains info.
 type WaitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1247,7 +1257,9 @@ type WaitResponse struct {
 	// request arrived.
 	Info *Info `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
 	// The current holder. Set together with position.
-	Holder        *Info `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
+	Holder *Info `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
+	// Set together with position while the leader suspects that the request is part of a deadlock.
+	Deadlock      *Deadlock `protobuf:"bytes,4,opt,name=deadlock,proto3" json:"deadlock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1303,6 +1315,128 @@ func (x *WaitResponse) GetHolder() *Info {
 	return nil
 }
 
+func (x *WaitResponse) GetDeadlock() *Deadlock {
+	if x != nil {
+		return x.Deadlock
+	}
+	return nil
+}
+
+// Deadlock describes requests that wait for each other's locks, judging by the nesting that they declare.
+type Deadlock struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the leader first reported it.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	Waiters       []*DeadlockWaiter      `protobuf:"bytes,2,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deadlock) Reset() {
+	*x = Deadlock{}
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deadlock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deadlock) ProtoMessage() {}
+
+func (x *Deadlock) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
+func (*Deadlock) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Deadlock) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Deadlock) GetWaiters() []*DeadlockWaiter {
+	if x != nil {
+		return x.Waiters
+	}
+	return nil
+}
+
+type DeadlockWaiter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Owner string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The names of the locks under which the request runs.
+	Holds         []string `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
+	WaitingFor    string   `protobuf:"bytes,3,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeadlockWaiter) Reset() {
+	*x = DeadlockWaiter{}
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeadlockWaiter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeadlockWaiter) ProtoMessage() {}
+
+func (x *DeadlockWaiter) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeadlockWaiter.ProtoReflect.Descriptor instead.
+func (*DeadlockWaiter) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *DeadlockWaiter) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *DeadlockWaiter) GetHolds() []string {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+func (x *DeadlockWaiter) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
 type TouchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1315,7 +1449,7 @@ type TouchRequest struct {
 
 func (x *TouchRequest) Reset() {
 	*x = TouchRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1461,7 @@ func (x *TouchRequest) String() string {
 func (*TouchRequest) ProtoMessage() {}
 
 func (x *TouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1474,7 @@ func (x *TouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchRequest.ProtoReflect.Descriptor instead.
 func (*TouchRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TouchRequest) GetName() string {
@@ -1373,7 +1507,7 @@ type TouchResponse struct {
 
 func (x *TouchResponse) Reset() {
 	*x = TouchResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1519,7 @@ func (x *TouchResponse) String() string {
 func (*TouchResponse) ProtoMessage() {}
 
 func (x *TouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1532,7 @@ func (x *TouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchResponse.ProtoReflect.Descriptor instead.
 func (*TouchResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TouchResponse) GetInfo() *Info {
@@ -1420,7 +1554,7 @@ type TouchAllRequest struct {
 
 func (x *TouchAllRequest) Reset() {
 	*x = TouchAllRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1432,7 +1566,7 @@ func (x *TouchAllRequest) String() string {
 func (*TouchAllRequest) ProtoMessage() {}
 
 func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1445,7 +1579,7 @@ func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllRequest.ProtoReflect.Descriptor instead.
 func (*TouchAllRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TouchAllRequest) GetHolds() []*Hold {
@@ -1473,7 +1607,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1619,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1632,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Hold) GetName() string {
@@ -1525,7 +1659,7 @@ type TouchAllResponse struct {
 
 func (x *TouchAllResponse) Reset() {
 	*x = TouchAllResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1671,7 @@ func (x *TouchAllResponse) String() string {
 func (*TouchAllResponse) ProtoMessage() {}
 
 func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1684,7 @@ func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllResponse.ProtoReflect.Descriptor instead.
 func (*TouchAllResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TouchAllResponse) GetOutcomes() []*TouchOutcome {
@@ -1574,7 +1708,7 @@ type TouchOutcome struct {
 
 func (x *TouchOutcome) Reset() {
 	*x = TouchOutcome{}
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1720,7 @@ func (x *TouchOutcome) String() string {
 func (*TouchOutcome) ProtoMessage() {}
 
 func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1733,7 @@ func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOutcome.ProtoReflect.Descriptor instead.
 func (*TouchOutcome) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TouchOutcome) GetError() ErrorCode {
@@ -1636,7 +1770,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1782,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1795,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReleaseRequest) GetName() string {
@@ -1695,7 +1829,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1841,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1854,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReleaseResponse) GetReleased() bool {
@@ -1742,7 +1876,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1888,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1901,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ForceReleaseRequest) GetName() string {
@@ -1794,7 +1928,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1940,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1953,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForceReleaseResponse) GetInfo() *Info {
@@ -1848,7 +1982,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1994,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +2007,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetRequest) GetName() string {
@@ -1932,15 +2066,17 @@ type GetResponse struct {
 	// The holders were cut short to fit in a message. Continue with holders_after.
 	Truncated bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The oldest 100 reservations and their total number. Set only if the request's holders is not 0.
-	Reservations  []*Reservation `protobuf:"bytes,6,rep,name=reservations,proto3" json:"reservations,omitempty"`
-	Reserved      uint32         `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	Reservations []*Reservation `protobuf:"bytes,6,rep,name=reservations,proto3" json:"reservations,omitempty"`
+	Reserved     uint32         `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// The suspected deadlocks that involve this name. Set only by the leader, if the request's holders is not 0.
+	Deadlocks     []*Deadlock `protobuf:"bytes,8,rep,name=deadlocks,proto3" json:"deadlocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2088,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2101,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetResponse) GetInfo() *Info {
@@ -2017,6 +2153,13 @@ func (x *GetResponse) GetReserved() uint32 {
 	return 0
 }
 
+func (x *GetResponse) GetDeadlocks() []*Deadlock {
+	if x != nil {
+		return x.Deadlocks
+	}
+	return nil
+}
+
 type ListRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
@@ -2041,7 +2184,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2053,7 +2196,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2066,7 +2209,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -2138,7 +2281,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2293,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2306,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListResponse) GetInfos() []*Info {
@@ -2211,7 +2354,7 @@ type Reservations struct {
 
 func (x *Reservations) Reset() {
 	*x = Reservations{}
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2366,7 @@ func (x *Reservations) String() string {
 func (*Reservations) ProtoMessage() {}
 
 func (x *Reservations) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2379,7 @@ func (x *Reservations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservations.ProtoReflect.Descriptor instead.
 func (*Reservations) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Reservations) GetName() string {
@@ -2263,7 +2406,7 @@ type Holders struct {
 
 func (x *Holders) Reset() {
 	*x = Holders{}
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2418,7 @@ func (x *Holders) String() string {
 func (*Holders) ProtoMessage() {}
 
 func (x *Holders) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2431,7 @@ func (x *Holders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holders.ProtoReflect.Descriptor instead.
 func (*Holders) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Holders) GetName() string {
@@ -2315,7 +2458,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2327,7 +2470,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2340,7 +2483,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Line) GetName() string {
@@ -2367,7 +2510,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2522,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2535,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StatusRequest) GetNodeOnly() bool {
@@ -2415,7 +2558,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2570,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2583,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StatusResponse) GetClusterId() string {
@@ -2493,7 +2636,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2648,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2661,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Node) GetId() string {
@@ -2627,7 +2770,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2639,7 +2782,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2652,7 +2795,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Room) GetState() uint64 {
@@ -2731,7 +2874,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2886,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2899,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -2811,7 +2954,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2966,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2979,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *JoinResponse) GetIndex() uint64 {
@@ -2855,7 +2998,7 @@ type FindMemberRequest struct {
 
 func (x *FindMemberRequest) Reset() {
 	*x = FindMemberRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +3010,7 @@ func (x *FindMemberRequest) String() string {
 func (*FindMemberRequest) ProtoMessage() {}
 
 func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +3023,7 @@ func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberRequest.ProtoReflect.Descriptor instead.
 func (*FindMemberRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FindMemberRequest) GetId() string {
@@ -2900,7 +3043,7 @@ type FindMemberResponse struct {
 
 func (x *FindMemberResponse) Reset() {
 	*x = FindMemberResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3055,7 @@ func (x *FindMemberResponse) String() string {
 func (*FindMemberResponse) ProtoMessage() {}
 
 func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3068,7 @@ func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberResponse.ProtoReflect.Descriptor instead.
 func (*FindMemberResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FindMemberResponse) GetMember() string {
@@ -2949,7 +3092,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3104,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3117,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -3006,7 +3149,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3161,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3174,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
 }
 
 type TransferLeadershipRequest struct {
@@ -3044,7 +3187,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3199,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3212,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TransferLeadershipRequest) GetId() string {
@@ -3089,7 +3232,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3101,7 +3244,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3114,7 +3257,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TransferLeadershipResponse) GetId() string {
@@ -3133,7 +3276,7 @@ type ExchangeRequest struct {
 
 func (x *ExchangeRequest) Reset() {
 	*x = ExchangeRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3288,7 @@ func (x *ExchangeRequest) String() string {
 func (*ExchangeRequest) ProtoMessage() {}
 
 func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3301,7 @@ func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExchangeRequest) GetCalls() []*Call {
@@ -3193,7 +3336,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3205,7 +3348,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3218,7 +3361,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Call) GetId() uint64 {
@@ -3368,7 +3511,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3523,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3536,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
@@ -3417,7 +3560,7 @@ type ChargedCall struct {
 
 func (x *ChargedCall) Reset() {
 	*x = ChargedCall{}
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3572,7 @@ func (x *ChargedCall) String() string {
 func (*ChargedCall) ProtoMessage() {}
 
 func (x *ChargedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3585,7 @@ func (x *ChargedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargedCall.ProtoReflect.Descriptor instead.
 func (*ChargedCall) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ChargedCall) GetAccount() []byte {
@@ -3549,7 +3692,7 @@ type ExchangeResponse struct {
 
 func (x *ExchangeResponse) Reset() {
 	*x = ExchangeResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3704,7 @@ func (x *ExchangeResponse) String() string {
 func (*ExchangeResponse) ProtoMessage() {}
 
 func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3717,7 @@ func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ExchangeResponse) GetAnswers() []*Answer {
@@ -3614,7 +3757,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3769,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3782,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -3770,7 +3913,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3925,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3938,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Leader) GetId() string {
@@ -3839,7 +3982,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3994,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4007,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -3926,7 +4069,7 @@ type Full struct {
 
 func (x *Full) Reset() {
 	*x = Full{}
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4081,7 @@ func (x *Full) String() string {
 func (*Full) ProtoMessage() {}
 
 func (x *Full) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4094,7 @@ func (x *Full) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Full.ProtoReflect.Descriptor instead.
 func (*Full) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Full) GetOf() string {
@@ -4009,7 +4152,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4021,7 +4164,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4034,7 +4177,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Limit) GetOf() string {
@@ -4069,7 +4212,7 @@ type FieldViolation struct {
 
 func (x *FieldViolation) Reset() {
 	*x = FieldViolation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4224,7 @@ func (x *FieldViolation) String() string {
 func (*FieldViolation) ProtoMessage() {}
 
 func (x *FieldViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4237,7 @@ func (x *FieldViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldViolation.ProtoReflect.Descriptor instead.
 func (*FieldViolation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FieldViolation) GetField() string {
@@ -4200,18 +4343,28 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\aattempt\x18\x04 \x01(\v2\x10.sema.v1.AttemptR\aattempt\x12$\n" +
 	"\x05terms\x18\x06 \x01(\v2\x0e.sema.v1.TermsR\x05terms\"4\n" +
 	"\x0fAcquireResponse\x12!\n" +
-	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\"\xdc\x01\n" +
+	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\"\x81\x02\n" +
 	"\vWaitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12*\n" +
 	"\aattempt\x18\x04 \x01(\v2\x10.sema.v1.AttemptR\aattempt\x12\x1c\n" +
 	"\tpositions\x18\x05 \x01(\bR\tpositions\x12$\n" +
-	"\x05terms\x18\x06 \x01(\v2\x0e.sema.v1.TermsR\x05terms\"t\n" +
+	"\x05terms\x18\x06 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12#\n" +
+	"\x05under\x18\a \x03(\v2\r.sema.v1.HoldR\x05under\"\xa3\x01\n" +
 	"\fWaitResponse\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12!\n" +
 	"\x04info\x18\x02 \x01(\v2\r.sema.v1.InfoR\x04info\x12%\n" +
-	"\x06holder\x18\x03 \x01(\v2\r.sema.v1.InfoR\x06holder\"d\n" +
+	"\x06holder\x18\x03 \x01(\v2\r.sema.v1.InfoR\x06holder\x12-\n" +
+	"\bdeadlock\x18\x04 \x01(\v2\x11.sema.v1.DeadlockR\bdeadlock\"o\n" +
+	"\bDeadlock\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x121\n" +
+	"\awaiters\x18\x02 \x03(\v2\x17.sema.v1.DeadlockWaiterR\awaiters\"]\n" +
+	"\x0eDeadlockWaiter\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05holds\x18\x02 \x03(\tR\x05holds\x12\x1f\n" +
+	"\vwaiting_for\x18\x03 \x01(\tR\n" +
+	"waitingFor\"d\n" +
 	"\fTouchRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12*\n" +
@@ -4249,7 +4402,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04line\x18\x03 \x01(\rR\x04line\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
 	"\aholders\x18\x05 \x01(\rR\aholders\x12#\n" +
-	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xac\x02\n" +
+	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xdd\x02\n" +
 	"\vGetResponse\x12!\n" +
 	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\x12#\n" +
 	"\x04line\x18\x02 \x03(\v2\x0f.sema.v1.TicketR\x04line\x12'\n" +
@@ -4258,7 +4411,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"expires_in\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x1c\n" +
 	"\ttruncated\x18\x05 \x01(\bR\ttruncated\x128\n" +
 	"\freservations\x18\x06 \x03(\v2\x14.sema.v1.ReservationR\freservations\x12\x1a\n" +
-	"\breserved\x18\a \x01(\rR\breserved\"\xbd\x01\n" +
+	"\breserved\x18\a \x01(\rR\breserved\x12/\n" +
+	"\tdeadlocks\x18\b \x03(\v2\x11.sema.v1.DeadlockR\tdeadlocks\"\xbd\x01\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -4469,7 +4623,7 @@ func file_sema_v1_sema_proto_rawDescGZIP() []byte {
 }
 
 var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_sema_v1_sema_proto_goTypes = []any{
 	(Status)(0),                        // 0: sema.v1.Status
 	(CutoffReason)(0),                  // 1: sema.v1.CutoffReason
@@ -4487,165 +4641,172 @@ var file_sema_v1_sema_proto_goTypes = []any{
 	(*AcquireResponse)(nil),            // 13: sema.v1.AcquireResponse
 	(*WaitRequest)(nil),                // 14: sema.v1.WaitRequest
 	(*WaitResponse)(nil),               // 15: sema.v1.WaitResponse
-	(*TouchRequest)(nil),               // 16: sema.v1.TouchRequest
-	(*TouchResponse)(nil),              // 17: sema.v1.TouchResponse
-	(*TouchAllRequest)(nil),            // 18: sema.v1.TouchAllRequest
-	(*Hold)(nil),                       // 19: sema.v1.Hold
-	(*TouchAllResponse)(nil),           // 20: sema.v1.TouchAllResponse
-	(*TouchOutcome)(nil),               // 21: sema.v1.TouchOutcome
-	(*ReleaseRequest)(nil),             // 22: sema.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 23: sema.v1.ReleaseResponse
-	(*ForceReleaseRequest)(nil),        // 24: sema.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil),       // 25: sema.v1.ForceReleaseResponse
-	(*GetRequest)(nil),                 // 26: sema.v1.GetRequest
-	(*GetResponse)(nil),                // 27: sema.v1.GetResponse
-	(*ListRequest)(nil),                // 28: sema.v1.ListRequest
-	(*ListResponse)(nil),               // 29: sema.v1.ListResponse
-	(*Reservations)(nil),               // 30: sema.v1.Reservations
-	(*Holders)(nil),                    // 31: sema.v1.Holders
-	(*Line)(nil),                       // 32: sema.v1.Line
-	(*StatusRequest)(nil),              // 33: sema.v1.StatusRequest
-	(*StatusResponse)(nil),             // 34: sema.v1.StatusResponse
-	(*Node)(nil),                       // 35: sema.v1.Node
-	(*Room)(nil),                       // 36: sema.v1.Room
-	(*JoinRequest)(nil),                // 37: sema.v1.JoinRequest
-	(*JoinResponse)(nil),               // 38: sema.v1.JoinResponse
-	(*FindMemberRequest)(nil),          // 39: sema.v1.FindMemberRequest
-	(*FindMemberResponse)(nil),         // 40: sema.v1.FindMemberResponse
-	(*RemoveRequest)(nil),              // 41: sema.v1.RemoveRequest
-	(*RemoveResponse)(nil),             // 42: sema.v1.RemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 43: sema.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 44: sema.v1.TransferLeadershipResponse
-	(*ExchangeRequest)(nil),            // 45: sema.v1.ExchangeRequest
-	(*Call)(nil),                       // 46: sema.v1.Call
-	(*Cancel)(nil),                     // 47: sema.v1.Cancel
-	(*ChargedCall)(nil),                // 48: sema.v1.ChargedCall
-	(*ExchangeResponse)(nil),           // 49: sema.v1.ExchangeResponse
-	(*Answer)(nil),                     // 50: sema.v1.Answer
-	(*Leader)(nil),                     // 51: sema.v1.Leader
-	(*ErrorDetail)(nil),                // 52: sema.v1.ErrorDetail
-	(*Full)(nil),                       // 53: sema.v1.Full
-	(*Limit)(nil),                      // 54: sema.v1.Limit
-	(*FieldViolation)(nil),             // 55: sema.v1.FieldViolation
-	nil,                                // 56: sema.v1.StatusResponse.AccessEntry
-	(*durationpb.Duration)(nil),        // 57: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
+	(*Deadlock)(nil),                   // 16: sema.v1.Deadlock
+	(*DeadlockWaiter)(nil),             // 17: sema.v1.DeadlockWaiter
+	(*TouchRequest)(nil),               // 18: sema.v1.TouchRequest
+	(*TouchResponse)(nil),              // 19: sema.v1.TouchResponse
+	(*TouchAllRequest)(nil),            // 20: sema.v1.TouchAllRequest
+	(*Hold)(nil),                       // 21: sema.v1.Hold
+	(*TouchAllResponse)(nil),           // 22: sema.v1.TouchAllResponse
+	(*TouchOutcome)(nil),               // 23: sema.v1.TouchOutcome
+	(*ReleaseRequest)(nil),             // 24: sema.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 25: sema.v1.ReleaseResponse
+	(*ForceReleaseRequest)(nil),        // 26: sema.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil),       // 27: sema.v1.ForceReleaseResponse
+	(*GetRequest)(nil),                 // 28: sema.v1.GetRequest
+	(*GetResponse)(nil),                // 29: sema.v1.GetResponse
+	(*ListRequest)(nil),                // 30: sema.v1.ListRequest
+	(*ListResponse)(nil),               // 31: sema.v1.ListResponse
+	(*Reservations)(nil),               // 32: sema.v1.Reservations
+	(*Holders)(nil),                    // 33: sema.v1.Holders
+	(*Line)(nil),                       // 34: sema.v1.Line
+	(*StatusRequest)(nil),              // 35: sema.v1.StatusRequest
+	(*StatusResponse)(nil),             // 36: sema.v1.StatusResponse
+	(*Node)(nil),                       // 37: sema.v1.Node
+	(*Room)(nil),                       // 38: sema.v1.Room
+	(*JoinRequest)(nil),                // 39: sema.v1.JoinRequest
+	(*JoinResponse)(nil),               // 40: sema.v1.JoinResponse
+	(*FindMemberRequest)(nil),          // 41: sema.v1.FindMemberRequest
+	(*FindMemberResponse)(nil),         // 42: sema.v1.FindMemberResponse
+	(*RemoveRequest)(nil),              // 43: sema.v1.RemoveRequest
+	(*RemoveResponse)(nil),             // 44: sema.v1.RemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 45: sema.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 46: sema.v1.TransferLeadershipResponse
+	(*ExchangeRequest)(nil),            // 47: sema.v1.ExchangeRequest
+	(*Call)(nil),                       // 48: sema.v1.Call
+	(*Cancel)(nil),                     // 49: sema.v1.Cancel
+	(*ChargedCall)(nil),                // 50: sema.v1.ChargedCall
+	(*ExchangeResponse)(nil),           // 51: sema.v1.ExchangeResponse
+	(*Answer)(nil),                     // 52: sema.v1.Answer
+	(*Leader)(nil),                     // 53: sema.v1.Leader
+	(*ErrorDetail)(nil),                // 54: sema.v1.ErrorDetail
+	(*Full)(nil),                       // 55: sema.v1.Full
+	(*Limit)(nil),                      // 56: sema.v1.Limit
+	(*FieldViolation)(nil),             // 57: sema.v1.FieldViolation
+	nil,                                // 58: sema.v1.StatusResponse.AccessEntry
+	(*durationpb.Duration)(nil),        // 59: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 60: google.protobuf.Timestamp
 }
 var file_sema_v1_sema_proto_depIdxs = []int32{
-	0,  // 0: sema.v1.Info.status:type_name -> sema.v1.Status
-	57, // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
-	58, // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
-	58, // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
-	58, // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
-	9,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
-	4,  // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
-	1,  // 7: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
-	58, // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
-	57, // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
-	57, // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
-	57, // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
-	6,  // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
-	57, // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
-	57, // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
-	7,  // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
-	58, // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
-	5,  // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
-	5,  // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
-	58, // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
-	5,  // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	57, // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
-	11, // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
-	5,  // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
-	3,  // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	57, // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11, // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
-	5,  // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
-	3,  // 28: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
-	3,  // 29: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
-	11, // 30: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
-	3,  // 31: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
-	19, // 32: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
-	11, // 33: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
-	21, // 34: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
-	2,  // 35: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	58, // 36: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
-	1,  // 37: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
-	11, // 38: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
-	3,  // 39: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
-	3,  // 40: sema.v1.GetResponse.info:type_name -> sema.v1.Info
-	10, // 41: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
-	3,  // 42: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	57, // 43: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
-	8,  // 44: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
-	3,  // 45: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	32, // 46: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	31, // 47: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	30, // 48: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
-	8,  // 49: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
-	3,  // 50: sema.v1.Holders.infos:type_name -> sema.v1.Info
-	10, // 51: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	35, // 52: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	56, // 53: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	36, // 54: sema.v1.Node.room:type_name -> sema.v1.Room
-	46, // 55: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
-	12, // 56: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
-	14, // 57: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	16, // 58: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	22, // 59: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	26, // 60: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	47, // 61: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	48, // 62: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
-	12, // 63: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
-	14, // 64: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
-	16, // 65: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
-	22, // 66: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
-	26, // 67: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
-	50, // 68: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	13, // 69: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	15, // 70: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	17, // 71: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	23, // 72: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	27, // 73: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	2,  // 74: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	55, // 75: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	51, // 76: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	54, // 77: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	53, // 78: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	1,  // 79: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
-	57, // 80: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	12, // 81: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	14, // 82: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	16, // 83: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	18, // 84: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	22, // 85: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	24, // 86: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	26, // 87: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	28, // 88: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	37, // 89: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	39, // 90: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	41, // 91: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	43, // 92: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	33, // 93: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	45, // 94: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	13, // 95: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	15, // 96: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	17, // 97: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	20, // 98: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	23, // 99: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	25, // 100: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	27, // 101: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	29, // 102: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	38, // 103: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	40, // 104: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	42, // 105: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	44, // 106: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	34, // 107: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	49, // 108: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	95, // [95:109] is the sub-list for method output_type
-	81, // [81:95] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	0,   // 0: sema.v1.Info.status:type_name -> sema.v1.Status
+	59,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
+	60,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
+	60,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
+	60,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
+	9,   // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
+	4,   // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
+	1,   // 7: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
+	60,  // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
+	59,  // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
+	59,  // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
+	59,  // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
+	6,   // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
+	59,  // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
+	59,  // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
+	7,   // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
+	60,  // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
+	5,   // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
+	5,   // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
+	60,  // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
+	5,   // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
+	59,  // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
+	5,   // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
+	3,   // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
+	59,  // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
+	5,   // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
+	21,  // 28: sema.v1.WaitRequest.under:type_name -> sema.v1.Hold
+	3,   // 29: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
+	3,   // 30: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
+	16,  // 31: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
+	60,  // 32: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
+	17,  // 33: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
+	11,  // 34: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
+	3,   // 35: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
+	21,  // 36: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
+	11,  // 37: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
+	23,  // 38: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
+	2,   // 39: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
+	60,  // 40: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	1,   // 41: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
+	11,  // 42: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
+	3,   // 43: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
+	3,   // 44: sema.v1.GetResponse.info:type_name -> sema.v1.Info
+	10,  // 45: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
+	3,   // 46: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
+	59,  // 47: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	8,   // 48: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
+	16,  // 49: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
+	3,   // 50: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
+	34,  // 51: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	33,  // 52: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	32,  // 53: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
+	8,   // 54: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
+	3,   // 55: sema.v1.Holders.infos:type_name -> sema.v1.Info
+	10,  // 56: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
+	37,  // 57: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	58,  // 58: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	38,  // 59: sema.v1.Node.room:type_name -> sema.v1.Room
+	48,  // 60: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	12,  // 61: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
+	14,  // 62: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
+	18,  // 63: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	24,  // 64: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	28,  // 65: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	49,  // 66: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	50,  // 67: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	12,  // 68: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
+	14,  // 69: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
+	18,  // 70: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	24,  // 71: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	28,  // 72: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	52,  // 73: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	13,  // 74: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	15,  // 75: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	19,  // 76: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	25,  // 77: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	29,  // 78: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	2,   // 79: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	57,  // 80: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	53,  // 81: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	56,  // 82: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	55,  // 83: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	1,   // 84: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
+	59,  // 85: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	12,  // 86: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	14,  // 87: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	18,  // 88: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	20,  // 89: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	24,  // 90: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	26,  // 91: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	28,  // 92: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	30,  // 93: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	39,  // 94: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	41,  // 95: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	43,  // 96: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	45,  // 97: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	35,  // 98: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	47,  // 99: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	13,  // 100: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	15,  // 101: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	19,  // 102: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	22,  // 103: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	25,  // 104: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	27,  // 105: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	29,  // 106: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	31,  // 107: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	40,  // 108: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	42,  // 109: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	44,  // 110: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	46,  // 111: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	36,  // 112: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	51,  // 113: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	100, // [100:114] is the sub-list for method output_type
+	86,  // [86:100] is the sub-list for method input_type
+	86,  // [86:86] is the sub-list for extension type_name
+	86,  // [86:86] is the sub-list for extension extendee
+	0,   // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }
@@ -4653,7 +4814,7 @@ func file_sema_v1_sema_proto_init() {
 	if File_sema_v1_sema_proto != nil {
 		return
 	}
-	file_sema_v1_sema_proto_msgTypes[43].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[45].OneofWrappers = []any{
 		(*Call_Acquire)(nil),
 		(*Call_Wait)(nil),
 		(*Call_Touch)(nil),
@@ -4662,14 +4823,14 @@ func file_sema_v1_sema_proto_init() {
 		(*Call_Cancel)(nil),
 		(*Call_Charged)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[45].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[47].OneofWrappers = []any{
 		(*ChargedCall_Acquire)(nil),
 		(*ChargedCall_Wait)(nil),
 		(*ChargedCall_Touch)(nil),
 		(*ChargedCall_Release)(nil),
 		(*ChargedCall_Get)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[47].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[49].OneofWrappers = []any{
 		(*Answer_Acquire)(nil),
 		(*Answer_Wait)(nil),
 		(*Answer_Touch)(nil),
@@ -4683,7 +4844,7 @@ func file_sema_v1_sema_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_v1_sema_proto_rawDesc), len(file_sema_v1_sema_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   54,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
