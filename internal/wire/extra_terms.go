@@ -39,17 +39,24 @@ func checkExtra(also int, outside bool) error {
 func extraToWire(t *sema.Terms, timeout time.Duration) *semav1.ExtraTerms {
 	m := &semav1.ExtraTerms{Timeout: optionalDuration(timeout), AtMost: optionalDuration(t.AtMost)}
 	for p := range t.Also.All() {
-		m.Also = append(m.Also, &semav1.Part{Name: p.Name, Permits: uint32(p.Permits), Weight: uint32(p.Weight), Shared: p.Shared})
+		m.Also = append(m.Also, partToWire(p))
 	}
 	return m
+}
+
+func partToWire(p sema.Part) *semav1.Part {
+	return &semav1.Part{Name: p.Name, Permits: uint32(p.Permits), Weight: uint32(p.Weight), Shared: p.Shared}
+}
+
+func partFromWire(m *semav1.Part) sema.Part {
+	return sema.Part{Name: m.GetName(), Permits: countFromWire(uint64(m.GetPermits())),
+		Weight: countFromWire(uint64(m.GetWeight())), Shared: m.GetShared()}
 }
 
 func partsFromWire(ms []*semav1.Part) sema.Parts {
 	parts := make([]sema.Part, min(len(ms), maxAlso))
 	for i := range parts {
-		m := ms[i]
-		parts[i] = sema.Part{Name: m.GetName(), Permits: countFromWire(uint64(m.GetPermits())),
-			Weight: countFromWire(uint64(m.GetWeight())), Shared: m.GetShared()}
+		parts[i] = partFromWire(ms[i])
 	}
 	return sema.NewParts(parts...)
 }
