@@ -60,8 +60,8 @@ type AcquireRequest = wire.AcquireRequest
 // outcome is unknown for all of them. Release returns false and no error if the semaphore was already free.
 // ForceRelease returns the lock that it ended.
 //
-// A Backend may also implement [Watcher], [Forcer], [Revoker], [Membership], [Saver], [Starter] and
-// [WaitStarter].
+// A Backend may also implement [Watcher], [Forcer], [Revoker], [Historian], [Membership], [Saver],
+// [Starter] and [WaitStarter].
 type Backend = wire.Backend
 
 // TouchRequest renews the lock with the given Name and Token. Attempt and Account are as in [ReleaseRequest], but
@@ -191,6 +191,26 @@ type Revoker = wire.Revoker
 // RevokeRequest asks the holder of the lock with the given Name and Token to stop. Name may be any name of a
 // multi-lock. The holder can renew the lock for the duration of Grace. Validate checks the request.
 type RevokeRequest = wire.RevokeRequest
+
+// Historian is a [Backend] that keeps a history of locks and reports deadlocks:
+//
+//	History(context.Context, HistoryRequest) (sema.History, error)
+//	Rank(context.Context, RankRequest) (sema.Ranking, error)
+//	Deadlocks(context.Context, DeadlocksRequest) ([]sema.Deadlock, error)
+//
+// On a node that is not the leader, they return [sema.NotLeaderError] unless the request is stale.
+type Historian = wire.Historian
+
+// HistoryRequest embeds a [sema.HistoryQuery]. Within is as in [ListRequest]. Validate checks the request.
+type HistoryRequest = wire.HistoryRequest
+
+// RankRequest embeds a [HistoryRequest] and requests the names with the highest total of By. Validate checks the
+// request.
+type RankRequest = wire.RankRequest
+
+// DeadlocksRequest requests the suspected deadlocks that involve a name with Prefix. Within is as in [ListRequest].
+// Validate checks the request.
+type DeadlocksRequest = wire.DeadlocksRequest
 
 // Membership is a [Backend] that supports membership changes:
 //

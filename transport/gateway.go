@@ -27,7 +27,7 @@ type Gateway struct {
 
 // RequestBackend makes calls on behalf of the sender of one HTTP request. Unlike a node's own
 // [Backend], it checks the sender's permissions and forwards calls to the leader. The
-// value that [Gateway.Backend] returns also implements [Revoker].
+// value that [Gateway.Backend] returns also implements [Revoker] and [Historian].
 type RequestBackend interface {
 	Watcher
 	// Identity returns the sender's identity. It returns "" if access control is disabled or the
@@ -44,6 +44,7 @@ func newGateway(cfg ServerConfig, d *dispatch.Dispatcher) *Gateway {
 	g.guard = &guard{handler: h, enabled: cfg.Access != nil}
 	semav1.RegisterSemaServer(g, h)
 	semav1.RegisterRevokerServer(g, h)
+	semav1.RegisterHistorianServer(g, h)
 	semav1.RegisterWatcherServer(g, h)
 	return g
 }

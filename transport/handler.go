@@ -21,6 +21,7 @@ type handler struct {
 	semav1.UnimplementedSemaServer
 	semav1.UnimplementedForceServer
 	semav1.UnimplementedRevokerServer
+	semav1.UnimplementedHistorianServer
 	semav1.UnimplementedWatcherServer
 	semav1.UnimplementedBackupServer
 

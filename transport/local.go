@@ -21,10 +21,11 @@ import (
 type Local struct{ handler *handler }
 
 var (
-	_ semav1.SemaClient    = (*Local)(nil)
-	_ semav1.ForceClient   = (*Local)(nil)
-	_ semav1.RevokerClient = (*Local)(nil)
-	_ semav1.WatcherClient = (*Local)(nil)
+	_ semav1.SemaClient      = (*Local)(nil)
+	_ semav1.ForceClient     = (*Local)(nil)
+	_ semav1.RevokerClient   = (*Local)(nil)
+	_ semav1.HistorianClient = (*Local)(nil)
+	_ semav1.WatcherClient   = (*Local)(nil)
 )
 
 // NewLocal returns a Local for the given configuration. It ignores cfg.TLS and cfg.Access.

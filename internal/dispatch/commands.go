@@ -57,6 +57,10 @@ var (
 	cmdWatch  = add(command{method: semav1.Watcher_Watch_FullMethodName, right: access.Read, scope: onReadable, streaming: true})
 	cmdStatus = add(command{method: semav1.Sema_Status_FullMethodName, right: access.Read, scope: onAnyName})
 
+	cmdHistory   = add(command{method: semav1.Historian_History_FullMethodName, right: access.Read, scope: onReadable})
+	cmdRank      = add(command{method: semav1.Historian_Rank_FullMethodName, right: access.Read, scope: onReadable})
+	cmdDeadlocks = add(command{method: semav1.Historian_Deadlocks_FullMethodName, right: access.Read, scope: onReadable})
+
 	cmdForceRelease = add(command{method: semav1.Sema_ForceRelease_FullMethodName, right: access.Force, audit: "hold ended by force"})
 	cmdRevoke       = add(command{method: semav1.Revoker_Revoke_FullMethodName, right: access.Force, audit: "lock revoked"})
 	cmdCountHolds   = add(command{method: semav1.Force_CountHolds_FullMethodName, right: access.Force, scope: onAllUnder})

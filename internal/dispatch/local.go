@@ -22,6 +22,7 @@ type node interface {
 	Status(context.Context, wire.StatusRequest) (wire.ClusterStatus, error)
 	wire.Forcer
 	wire.Revoker
+	wire.Historian
 	wire.Membership
 	wire.Saver
 }
@@ -35,6 +36,7 @@ func unsupported(message string) error { return status.Error(codes.Unimplemented
 var (
 	errNoForcer     = unsupported("this node does not support releasing locks by prefix")
 	errNoRevoker    = unsupported("this node does not support revocation")
+	errNoHistorian  = wire.TooOldForHistory("this node")
 	errNoMembership = unsupported("this cluster does not support membership changes")
 )
 
@@ -91,6 +93,27 @@ func (l local) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, e
 		return b.Revoke(ctx, req)
 	}
 	return sema.Info{}, errNoRevoker
+}
+
+func (l local) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
+	if b, ok := l.Backend.(wire.Historian); ok {
+		return b.History(ctx, req)
+	}
+	return sema.History{}, errNoHistorian
+}
+
+func (l local) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
+	if b, ok := l.Backend.(wire.Historian); ok {
+		return b.Rank(ctx, req)
+	}
+	return sema.Ranking{}, errNoHistorian
+}
+
+func (l local) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
+	if b, ok := l.Backend.(wire.Historian); ok {
+		return b.Deadlocks(ctx, req)
+	}
+	return nil, errNoHistorian
 }
 
 func (l local) Join(ctx context.Context, req wire.JoinRequest) (uint64, error) {

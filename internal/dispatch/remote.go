@@ -123,10 +123,7 @@ func (n *remote) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest)
 
 func (n *remote) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, error) {
 	m, err := semav1.NewRevokerClient(n).Revoke(ctx, wire.RevokeToWire(req))
-	if status.Code(err) == codes.Unimplemented {
-		err = wire.ErrorToStatus(wire.TooOldToRevoke("node " + n.leader.ID + " (the leader)"))
-	}
-	return wire.InfoFromWire(m.GetInfo()), err
+	return wire.InfoFromWire(m.GetInfo()), n.explain(err, wire.TooOldToRevoke)
 }
 
 func (n *remote) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
@@ -146,21 +143,37 @@ func (n *remote) Status(ctx context.Context, req wire.StatusRequest) (wire.Clust
 
 func (n *remote) CountHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
 	m, err := semav1.NewForceClient(n).CountHolds(ctx, &semav1.CountHoldsRequest{Prefix: req.Prefix, After: req.After, UpTo: req.UpTo})
-	return wire.HoldsPage{Holds: m.GetHolds(), Next: m.GetNext(), More: m.GetMore(), UpTo: m.GetUpTo()}, n.explainForce(err)
+	return wire.HoldsPage{Holds: m.GetHolds(), Next: m.GetNext(), More: m.GetMore(), UpTo: m.GetUpTo()},
+		n.explain(err, wire.TooOldToForce)
 }
 
 func (n *remote) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
 	m, err := semav1.NewForceClient(n).EndHolds(ctx, &semav1.EndHoldsRequest{Prefix: req.Prefix, After: req.After, UpTo: req.UpTo})
 	return wire.HoldsPage{Holds: m.GetEnded(), Next: m.GetNext(), More: m.GetMore(), UpTo: req.UpTo, Unsure: m.GetPerhapsMoreEnded()},
-		n.explainForce(err)
+		n.explain(err, wire.TooOldToForce)
 }
 
-// explainForce replaces the error of a leader that does not have the Force service.
-func (n *remote) explainForce(err error) error {
+// explain replaces the error of a leader that does not have a service by that of tooOld.
+func (n *remote) explain(err error, tooOld func(who string) error) error {
 	if status.Code(err) == codes.Unimplemented {
-		return wire.ErrorToStatus(wire.TooOldToForce("node " + n.leader.ID + " (the leader)"))
+		return wire.ErrorToStatus(tooOld("node " + n.leader.ID + " (the leader)"))
 	}
 	return err
+}
+
+func (n *remote) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
+	m, err := semav1.NewHistorianClient(n).History(ctx, wire.HistoryRequestToWire(req))
+	return wire.HistoryFromWire(m), n.explain(err, wire.TooOldForHistory)
+}
+
+func (n *remote) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
+	m, err := semav1.NewHistorianClient(n).Rank(ctx, wire.RankRequestToWire(req))
+	return wire.RankingFromWire(m), n.explain(err, wire.TooOldForHistory)
+}
+
+func (n *remote) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
+	m, err := semav1.NewHistorianClient(n).Deadlocks(ctx, &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within})
+	return wire.DeadlocksFromWire(m.GetDeadlocks()), n.explain(err, wire.TooOldForHistory)
 }
 
 func (n *remote) Join(ctx context.Context, req wire.JoinRequest) (uint64, error) {

@@ -21,7 +21,7 @@ const responseTime = 10 * time.Second
 
 // Backend makes calls on behalf of the sender of one request. It must not report a guess as a result: if a call may have
 // taken effect, the error must match [sema.ErrOutcomeUnknown]. The handler retries where that is safe.
-// To serve revocations, it must also implement wire.Revoker.
+// To serve revocations and the history, it must also implement wire.Revoker and wire.Historian.
 type Backend interface {
 	transport.Watcher
 	// Identity returns the sender's identity, or "" if it is unknown. It keeps the idempotency keys of

@@ -196,6 +196,9 @@ func TestDocumentHasTheResponseFields(t *testing.T) {
 		"Holder": holderJSON{}, "Ticket": ticketJSON{}, "Page": pageJSON{}, "Change": changeJSON{}, "EndedHold": endedWatchJSON{},
 		"Status": statusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
 		"Revoked": revokedJSON{}, "Cutoff": cutoffJSON{}, "Part": partJSON{}, "Reservation": reservationJSON{},
+		"History": HistoryJSON{}, "HistoryRecord": recordJSON{}, "HistorySummary": summaryJSON{}, "HistoryCoverage": coverageJSON{},
+		"HistoryGap": gapJSON{}, "Ranking": RankingJSON{}, "Usage": usageJSON{},
+		"Deadlocks": deadlocksJSON{}, "Deadlock": deadlockJSON{}, "DeadlockWaiter": deadlockWaiterJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))
 		var got, required []string

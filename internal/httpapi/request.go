@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/semanode/sema"
@@ -87,7 +88,10 @@ func (f fields) readQuery(query url.Values, request any) error {
 			return err
 		}
 		field := reflect.ValueOf(request).Elem().Field(i)
-		if field.Kind() == reflect.Int {
+		switch {
+		case field.Kind() == reflect.Bool && values[0] == "": // as in "?stale"
+			text = []byte("true")
+		case field.Kind() == reflect.Int, field.Kind() == reflect.Bool:
 			text = []byte(values[0])
 		}
 		if err := json.Unmarshal(text, field.Addr().Interface()); err != nil {
@@ -158,6 +162,8 @@ func invalidValue(name string, t reflect.Type, value []byte, cause error) error 
 		want = iso.want
 	case t == reflect.TypeFor[duration](), t == reflect.TypeFor[*duration]():
 		want = `a quoted duration, such as "30s", "10m" or "1h30m"`
+	case t == reflect.TypeFor[time.Time]():
+		want = "an RFC 3339 time, such as 2026-12-24T02:14:00Z; write the + of an offset as %2B"
 	case t == reflect.TypeFor[token]():
 		want = `the quoted token that acquire returned, such as "42"`
 	case kind == reflect.Int, kind == reflect.Uint64:

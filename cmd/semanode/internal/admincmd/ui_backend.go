@@ -21,6 +21,7 @@ type uiBackend struct {
 // clientBackend is what [client.Client.Backend] returns.
 type clientBackend interface {
 	transport.Backend
+	transport.Historian
 	ReleaseStrict(ctx context.Context, req transport.ReleaseRequest) (released bool, err error)
 }
 

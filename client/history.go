@@ -1,0 +1,62 @@
+package client
+
+import (
+	"context"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// History returns one page of the past and present locks that match q, among those that the caller may read. To read
+// the next page, set q.After to the result's Next.
+//
+// A lock without a record may still have existed: check the result's summaries and gaps. History returns
+// [sema.ErrUpgrading] if the node's version keeps no history.
+func (c *Client) History(ctx context.Context, q sema.HistoryQuery) (sema.History, error) {
+	req := wire.HistoryRequest{HistoryQuery: q}
+	if err := req.Validate(); err != nil {
+		return sema.History{}, err
+	}
+	return c.caller.History(ctx, req)
+}
+
+// Rank returns the q.Limit names with the highest totals among the locks that match q. It ignores q.After, and returns
+// the same errors as [Client.History].
+func (c *Client) Rank(ctx context.Context, q sema.HistoryQuery, by sema.RankBy) (sema.Ranking, error) {
+	req := wire.RankRequest{HistoryRequest: wire.HistoryRequest{HistoryQuery: q}, By: by}
+	if err := req.Validate(); err != nil {
+		return sema.Ranking{}, err
+	}
+	return c.caller.Rank(ctx, req)
+}
+
+// Deadlocks returns the deadlocks that the leader currently suspects and that involve a name with the given prefix.
+// It returns [sema.ErrUpgrading] if the leader's version does not report deadlocks.
+func (c *Client) Deadlocks(ctx context.Context, prefix string) ([]sema.Deadlock, error) {
+	req := wire.DeadlocksRequest{Prefix: prefix}
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	return c.caller.Deadlocks(ctx, req)
+}
+
+var _ wire.Historian = (*caller)(nil)
+
+func (c *caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
+	resp, _, err := callOptional(ctx, c, readCall, wire.HistoryRequestToWire(req),
+		semav1.NewHistorianClient, semav1.HistorianClient.History, wire.TooOldForHistory)
+	return wire.HistoryFromWire(resp), err
+}
+
+func (c *caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
+	resp, _, err := callOptional(ctx, c, readCall, wire.RankRequestToWire(req),
+		semav1.NewHistorianClient, semav1.HistorianClient.Rank, wire.TooOldForHistory)
+	return wire.RankingFromWire(resp), err
+}
+
+func (c *caller) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]sema.Deadlock, error) {
+	resp, _, err := callOptional(ctx, c, readCall, &semav1.DeadlocksRequest{Prefix: req.Prefix, Within: req.Within},
+		semav1.NewHistorianClient, semav1.HistorianClient.Deadlocks, wire.TooOldForHistory)
+	return wire.DeadlocksFromWire(resp.GetDeadlocks()), err
+}
