@@ -17,7 +17,7 @@ type Deadlock struct {
 // DeadlockWaiter is one of the requests in a [Deadlock].
 type DeadlockWaiter struct {
 	Owner      string
-	Holds      []string // the names of the locks under which the request runs
+	Holds      []string // the names of the locks under which the request runs; empty if it only blocks a queue
 	WaitingFor string
 }
 
@@ -25,6 +25,10 @@ type DeadlockWaiter struct {
 func (d Deadlock) String() string {
 	waiters := make([]string, len(d.Waiters))
 	for i, w := range d.Waiters {
+		if len(w.Holds) == 0 {
+			waiters[i] = fmt.Sprintf("%s waits for %q", orUnknown(w.Owner), w.WaitingFor)
+			continue
+		}
 		holds := make([]string, len(w.Holds))
 		for j, name := range w.Holds {
 			holds[j] = fmt.Sprintf("%q", name)

@@ -94,6 +94,8 @@ func (e *InvalidError) Is(target error) bool { return target == ErrInvalid }
 type HeldError struct {
 	Info  Info  // the other client's lock
 	Cause error // why the wait ended; nil if the caller did not wait
+	// Deadlock is not nil if the caller was part of a suspected deadlock when its wait ended.
+	Deadlock *Deadlock
 }
 
 func (e *HeldError) Error() string {
@@ -112,6 +114,9 @@ func (e *HeldError) Error() string {
 	}
 	if e.Cause != nil {
 		text += ": " + e.Cause.Error()
+	}
+	if e.Deadlock != nil {
+		text += " (" + e.Deadlock.String() + ")"
 	}
 	return secret.Hide(text)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease/autorenew"
+	"github.com/semanode/sema/internal/nesting"
 )
 
 // Default values for [IsolateOptions].
@@ -44,7 +45,7 @@ type IsolateOptions struct {
 	// slots and fences.
 	Also []Part
 	// Notify, if set, receives a human-readable message about anything that delays the work or the
-	// release. It runs on the goroutine that called Isolate.
+	// release, including a suspected [Deadlock]. It runs on the goroutine that called Isolate.
 	Notify func(line string)
 }
 
@@ -154,7 +155,7 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 			err = errors.Join(err, ErrLost)
 		}
 	}()
-	return work(guarded.Context(), hold)
+	return work(nesting.With(guarded.Context(), nesting.Lock{Name: name, Token: hold.Token, Owner: owner}), hold)
 }
 
 // acquireQueued acquires the semaphore by waiting in its queue. It also returns the time from which the
@@ -211,19 +212,22 @@ func waitInQueue(ctx context.Context, w Waiter, name, owner string, opts Isolate
 		case a := <-responses:
 			responded = true
 			if last.Position != 0 {
-				a.err = withHolder(outer, name, last.Holder, a.err)
+				a.err = withHolder(outer, name, last, a.err)
 			}
 			return a.info, a.err
 		case p := <-places:
-			first := last.Position == 0
-			if last = p; !first {
+			urgent := last.Position == 0 || (p.Deadlock == nil) != (last.Deadlock == nil)
+			if last = p; !urgent {
 				continue
 			}
 		case <-ticker.C:
 		}
-		if last.Position != 0 {
+		switch {
+		case last.Deadlock != nil:
+			opts.Notify(last.Deadlock.String())
+		case last.Position != 0:
 			opts.Notify(fmt.Sprintf("%s; waiting at queue position %d", describeHolder(name, last.Holder), last.Position))
-		} else {
+		default:
 			opts.Notify(fmt.Sprintf("still waiting for %q", name))
 		}
 	}
@@ -241,7 +245,7 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 				err = undo(ctx, svc, name, opts.Timeout, err)
 			}
 			if holder.Status == OwnedBySomeoneElse {
-				err = withHolder(ctx, name, holder, err)
+				err = withHolder(ctx, name, Place{Holder: holder}, err)
 			}
 			return Info{}, sent, fmt.Errorf("acquire %q: %w", name, err)
 		}
@@ -274,7 +278,7 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 		if ctx.Err() != nil {
 			err := apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
 			if info.Status == OwnedBySomeoneElse {
-				err = withHolder(ctx, name, info, err)
+				err = withHolder(ctx, name, Place{Holder: info}, err)
 			}
 			return Info{}, sent, fmt.Errorf("waiting for %q: %w", name, err)
 		}
@@ -292,15 +296,17 @@ func describeHolder(name string, holder Info) string {
 
 // withHolder returns an error that names the holder if the wait ended because ctx is done, and err
 // otherwise. The error is a [HeldError] if the deadline of ctx has passed.
-func withHolder(ctx context.Context, name string, holder Info, err error) error {
+func withHolder(ctx context.Context, name string, last Place, err error) error {
 	if err == nil || ctx.Err() == nil || errors.Is(err, ErrHeld) || errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
-	holder.Name = cmp.Or(holder.Name, name)
+	held := &HeldError{Info: last.Holder, Deadlock: last.Deadlock}
+	held.Info.Name = cmp.Or(held.Info.Name, name)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return &HeldError{Info: holder, Cause: apierror.FromContext(ctx)}
+		held.Cause = apierror.FromContext(ctx)
+		return held
 	}
-	return apierror.WithKind(ErrNoLeader, fmt.Errorf("%v: %w", &HeldError{Info: holder}, apierror.FromContext(ctx)))
+	return apierror.WithKind(ErrNoLeader, fmt.Errorf("%v: %w", held, apierror.FromContext(ctx)))
 }
 
 // refresh renews a hold whose acquire was slow, for example because it waited for a leader or in the

@@ -221,11 +221,12 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosi
 // sendWait is like send for a Wait call. If ctx expires after the node has reported a queue position,
 // it returns a queuedError, because "no response" would be misleading.
 func (c *caller) sendWait(ctx context.Context, n *node, call *transport.Call, onPosition func(sema.Place)) (sent bool, err error) {
-	queued := false
+	queued, deadlocked := false, false
 	sent = c.send(ctx, n, waitCall, call, func(p sema.Place) {
-		queued = true
+		queued, deadlocked = true, p.Deadlock != nil
 		onPosition(p)
 	})
+	call.Positions = call.Positions || deadlocked // a retry needs a new position in case the deadlock has ended
 	if call.Err == nil {
 		return sent, nil
 	}

@@ -49,7 +49,7 @@ type LockOptions struct {
 	// slots and fences.
 	Also []sema.Part
 	// Notify, if set, is called with the queue position when that changes, at most once per second, on
-	// a goroutine that belongs to the call.
+	// a goroutine that belongs to the call. It is also called when a suspected deadlock begins or ends.
 	Notify func(sema.Place)
 }
 
@@ -225,7 +225,10 @@ func (l *Lock) Info() sema.Info {
 //
 // The context's Err and Done methods check the clocks, so they are accurate even immediately after
 // the process resumes from a pause.
-func (l *Lock) Context() context.Context { return l.lease.Context() }
+//
+// A wait whose context descends from this one counts as nested in the lock, which lets the leader report a
+// [sema.Deadlock].
+func (l *Lock) Context() context.Context { return lockContext{l} }
 
 // Deadline returns the time until which the lock cannot pass to another client. The time has a
 // monotonic clock reading, and each renewal extends it, even after Context was canceled by a

@@ -27,6 +27,7 @@ type Account = wire.Account
 //   - Retry bool: the request was sent before, so the log must decide it, not the leader's memory
 //   - Positions bool: Wait reports every change of the queue position, not only the initial position
 //   - Terms *[sema.Terms]: the lock options; nil for an exclusive lock
+//   - Under: the locks that enclose a Wait, for deadlock reports; set only by this module
 //   - Account *[Account]: the quota to charge, or nil; exceeding it fails with a [sema.LimitError]
 //   - Forwarder string: the ID of the member that forwarded a Wait; set by the receiving node
 //

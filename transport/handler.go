@@ -68,14 +68,14 @@ func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*se
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	req, err := wire.AcquireFromWire(m)
-	req.Positions = m.GetPositions()
+	req.Positions, req.Under = m.GetPositions(), wire.UnderFromWire(m.GetUnder())
 	call := req.Call(MethodWait)
 	call.Err = err
 	if n := proto.Size(m); n > clientport.SmallRequest { // the message stays in memory while the call waits
 		call.Err = &sema.InvalidError{Field: "request", Value: fmt.Sprint(n, " bytes"), Limit: "at most 4096 bytes"}
 	}
 	c.Do(ctx, &call, func(p sema.Place) {
-		if send(&semav1.WaitResponse{Position: uint32(p.Position), Holder: InfoToWire(p.Holder)}) != nil {
+		if send(wire.PlaceToWire(p)) != nil {
 			cancel() // the client has disconnected
 		}
 	})

@@ -99,7 +99,7 @@ func (l *Lease) untilWake() time.Duration {
 const shortSleep = 10 * time.Millisecond
 
 // Context returns a context that is canceled when the lease ends or is interrupted.
-func (l *Lease) Context() context.Context { return leaseContext{l.ctx, l} }
+func (l *Lease) Context() context.Context { return leaseContext{l} }
 
 // Interrupt cancels the lease's context with cause once the given time has passed, unless an earlier
 // interruption is scheduled. The lease stays valid and can still be extended, so that the work has time
@@ -241,18 +241,20 @@ func (l *Lease) wake() {
 	}
 }
 
-// leaseContext reads the clocks before it reports that it is not done.
-type leaseContext struct {
-	context.Context
-	lease *Lease
-}
+// leaseContext reads the clocks before it reports that it is not done. It is a single pointer, so
+// converting it to an interface does not allocate.
+type leaseContext struct{ lease *Lease }
+
+func (c leaseContext) Deadline() (time.Time, bool) { return c.lease.ctx.Deadline() }
+
+func (c leaseContext) Value(key any) any { return c.lease.ctx.Value(key) }
 
 func (c leaseContext) Err() error {
 	c.lease.Check()
-	return c.Context.Err()
+	return c.lease.ctx.Err()
 }
 
 func (c leaseContext) Done() <-chan struct{} {
 	c.lease.Check()
-	return c.Context.Done()
+	return c.lease.ctx.Done()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/nesting"
 	"github.com/semanode/sema/transport"
 )
 
@@ -153,6 +154,7 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, A
 	var err error
 	var last sema.Place
 	if want.Wait {
+		req.Under = nesting.Of(ctx)
 		info, err = s.backend.Wait(ctx, req, func(p sema.Place) {
 			if last = p; want.OnPosition != nil {
 				want.OnPosition(p)
@@ -192,9 +194,10 @@ func (s *Session) giveUpError(ctx, lookupCtx context.Context, req transport.Acqu
 	}
 	holder.Name = cmp.Or(holder.Name, req.Name)
 	if late {
-		return &sema.HeldError{Info: holder, Cause: apierror.FromContext(ctx)}
+		return &sema.HeldError{Info: holder, Cause: apierror.FromContext(ctx), Deadlock: last.Deadlock}
 	}
-	return apierror.WithKind(sema.ErrNoLeader, fmt.Errorf("%v: %w", &sema.HeldError{Info: holder}, apierror.FromContext(ctx)))
+	held := &sema.HeldError{Info: holder, Deadlock: last.Deadlock}
+	return apierror.WithKind(sema.ErrNoLeader, fmt.Errorf("%v: %w", held, apierror.FromContext(ctx)))
 }
 
 // findHolder describes the first name of req that is not free.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/nesting"
 	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -30,6 +31,8 @@ type AcquireRequest struct {
 	Positions bool
 	// Terms holds the lock options. It is nil for an exclusive lock.
 	Terms *sema.Terms
+	// Under holds the locks that enclose a Wait, or nil. The leader uses them only to report deadlocks.
+	Under *nesting.List
 	// Account, if not nil, is the account to charge. A request that exceeds its quotas fails with a
 	// [sema.LimitError].
 	Account *Account
@@ -60,13 +63,13 @@ func (r AcquireRequest) ValidateWait() error {
 // Call converts the request to a [Call]. method is [MethodAcquire] or [MethodWait].
 func (r *AcquireRequest) Call(method Method) Call {
 	return Call{Method: method, Name: r.Name, Owner: r.Owner, Timeout: r.Timeout, Attempt: r.Attempt, Retry: r.Retry,
-		Positions: r.Positions, Terms: r.Terms, Account: r.Account, Forwarder: r.Forwarder}
+		Positions: r.Positions, Terms: r.Terms, Under: r.Under, Account: r.Account, Forwarder: r.Forwarder}
 }
 
 // AcquireRequest returns the request of an Acquire or Wait call.
 func (c *Call) AcquireRequest() AcquireRequest {
 	return AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: c.Timeout, Attempt: c.Attempt, Retry: c.Retry,
-		Positions: c.Positions, Terms: c.Terms, Account: c.Account, Forwarder: c.Forwarder}
+		Positions: c.Positions, Terms: c.Terms, Under: c.Under, Account: c.Account, Forwarder: c.Forwarder}
 }
 
 // acquireToWire and waitToWire convert a call to the request of its own gRPC method.
@@ -77,8 +80,10 @@ func acquireToWire(c *Call) *semav1.AcquireRequest {
 
 func waitToWire(c *Call) *semav1.WaitRequest {
 	timeout, terms := termsToWire(c)
-	return &semav1.WaitRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry),
+	m := &semav1.WaitRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry),
 		Positions: c.Positions, Terms: terms}
+	addUnder(m, c.Under)
+	return m
 }
 
 // AcquireMessage is a [semav1.AcquireRequest] or a [semav1.WaitRequest].
@@ -118,7 +123,11 @@ func appendAcquire(b []byte, c *Call) []byte {
 	}
 	b = appendAttempt(b, 4, &c.Attempt, c.Retry)
 	b = protoenc.Bool(b, 5, c.Positions && c.Method == MethodWait)
-	return appendTerms(b, 6, c.Terms, c.Timeout)
+	b = appendTerms(b, 6, c.Terms, c.Timeout)
+	if c.Under != nil && c.Method == MethodWait {
+		b = appendUnder(b, c.Under)
+	}
+	return b
 }
 
 // readAcquire is the inverse of appendAcquire.
@@ -143,6 +152,8 @@ func (m *CallMessage) readAcquire(f *fields) {
 			m.Terms = new(sema.Terms)
 			timeout, invalid := readTerms(f, m.Terms)
 			m.Timeout, m.Err = timeout, cmp.Or(m.Err, invalid)
+		case f.is(7, bytesType) && m.Method == MethodWait:
+			m.Under = m.Under.Append(readEnclosingLock(f))
 		}
 	}
 	if outside && m.Terms != nil && m.Err == nil {

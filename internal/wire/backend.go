@@ -18,7 +18,7 @@ type Backend interface {
 	Acquire(ctx context.Context, req AcquireRequest) (sema.Info, error)
 	// Wait acquires the semaphore, waiting in its queue if necessary. If onPosition is not nil, Wait
 	// calls it on the calling goroutine when the request joins the queue and, if req.Positions is set,
-	// whenever its position changes.
+	// whenever its position changes. It also calls it when a suspected deadlock begins or ends.
 	//
 	// If ctx is done first, the outcome is unknown: the waiter keeps its position for a while, so that
 	// a retry with the same attempt can resume it. A Release by attempt removes it immediately.
@@ -156,6 +156,9 @@ type GetResult struct {
 	// only if holders were requested.
 	Reservations []sema.Reservation
 	Reserved     int
+	// Deadlocks lists the suspected deadlocks that involve the name. Only the leader sets it, and only if
+	// holders were requested.
+	Deadlocks []sema.Deadlock
 }
 
 // Reclaimable reports whether every holder has expired and there is no waiter or reservation, so that

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/nesting"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -37,8 +38,9 @@ type Call struct {
 	Timeout   time.Duration // Acquire, Wait: the TTL
 	Retry     bool          // Acquire, Wait: see [AcquireRequest]
 	Positions bool          // Wait: see [AcquireRequest]
-	Terms     *sema.Terms   // Acquire, Wait: see [AcquireRequest]
 	Stale     bool          // Get
+	Terms     *sema.Terms   // Acquire, Wait: see [AcquireRequest]
+	Under     *nesting.List // Wait: see [AcquireRequest]
 	Line      int           // Get
 	Trace     []byte        // see [TraceOf]; nil if the call is not traced
 	Account   *Account      // the client's account, set by the node; sent only if Forwarder is set
@@ -95,7 +97,7 @@ func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(
 		a.Info, a.Err = InfoFromWire(m.GetInfo()), err
 	case MethodWait:
 		m, err := ReceiveWait(to, ctx, waitToWire(c), func(m *semav1.WaitResponse) error {
-			onPosition(sema.Place{Position: int(m.GetPosition()), Holder: InfoFromWire(m.GetHolder())})
+			onPosition(placeFromWire(m))
 			return nil
 		}, opts...)
 		a.Info, a.Err = InfoFromWire(m.GetInfo()), err

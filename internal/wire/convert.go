@@ -165,6 +165,9 @@ func GetRequestToWire(req GetRequest) *semav1.GetRequest {
 func GetResultToWire(got GetResult) *semav1.GetResponse {
 	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders),
 		Truncated: got.Truncated, Reservations: reservationsToWire(got.Reservations), Reserved: uint32(got.Reserved)}
+	if len(got.Deadlocks) > 0 {
+		m.Deadlocks = DeadlocksToWire(got.Deadlocks)
+	}
 	if got.ExpiresIn != nil {
 		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
 	}
@@ -176,6 +179,9 @@ func GetResultFromWire(m *semav1.GetResponse) GetResult {
 	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()),
 		Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated(),
 		Reservations: reservationsFromWire(m.GetReservations()), Reserved: countFromWire(uint64(m.GetReserved()))}
+	if len(m.GetDeadlocks()) > 0 {
+		got.Deadlocks = DeadlocksFromWire(m.GetDeadlocks())
+	}
 	if m.GetExpiresIn() != nil {
 		expiresIn := m.GetExpiresIn().AsDuration()
 		got.ExpiresIn = &expiresIn

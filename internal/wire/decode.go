@@ -207,6 +207,8 @@ func (m *AnswerMessage) readResponse(f *fields) {
 			m.Queued = false
 		case m.Method == MethodWait && f.is(3, bytesType):
 			readInfo(f, &m.Place.Holder)
+		case m.Method == MethodWait && f.is(4, bytesType):
+			m.Place.Deadlock = readDeadlock(f)
 		case m.Method != MethodWait && f.is(1, bytesType):
 			readInfo(f, &m.Info)
 		case m.Method == MethodGet && f.is(2, bytesType):

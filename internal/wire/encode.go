@@ -175,6 +175,7 @@ func AppendPlace(b []byte, id uint64, p *sema.Place, requested string) []byte {
 	b, at := protoenc.Begin(b, methodField+protowire.Number(MethodWait))
 	b = protoenc.Uint(b, 1, uint64(p.Position))
 	b = appendInfo(b, 3, &p.Holder, requested)
+	b = appendDeadlock(b, p.Deadlock)
 	return protoenc.End(protoenc.End(b, at), outer)
 }
 

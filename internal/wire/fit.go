@@ -15,8 +15,8 @@ import (
 // covers responses forwarded from a leader of an older version.
 //
 // Every page makes progress. An Info takes at most about 55 kB, most of it for 10,000 slots,
-// MaxPageSize tickets take about 300 kB, and 100 reservations about 80 kB. A semaphore's Info, queue,
-// reservations and first holder therefore always fit.
+// MaxPageSize tickets take about 300 kB, 100 reservations about 80 kB, and deadlocks at most 256 kB. A semaphore's
+// Info, queue, reservations, deadlocks and first holder therefore always fit.
 
 // pageBytes is the space for the items of a page. The rest of the message holds the page token and
 // the few tags and lengths that are not counted with an item.

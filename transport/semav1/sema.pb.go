@@ -1162,9 +1162,9 @@ type WaitRequest struct {
 	Positions bool `protobuf:"varint,5,opt,name=positions,proto3" json:"positions,omitempty"`
 	// Absent for an exclusive lock.
 	Terms *Terms `protobuf:"bytes,6,opt,name=terms,proto3" json:"terms,omitempty"`
-	// The locks under which this request runs: their holder will not release them before it completes. At most
-	// 32. The leader uses them only to report deadlocks, and older nodes ignore them.
-	Under         []*Hold `protobuf:"bytes,7,rep,name=under,proto3" json:"under,omitempty"`
+	// The locks under which this request runs: their holder will not release them before it completes. Innermost
+	// first; nodes ignore any beyond 32. The leader uses them only to report deadlocks, and older nodes ignore them.
+	Under         []*EnclosingLock `protobuf:"bytes,7,rep,name=under,proto3" json:"under,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1241,11 +1241,73 @@ func (x *WaitRequest) GetTerms() *Terms {
 	return nil
 }
 
-func (x *WaitRequest) GetUnder() []*Hold {
+func (x *WaitRequest) GetUnder() []*EnclosingLock {
 	if x != nil {
 		return x.Under
 	}
 	return nil
+}
+
+// EnclosingLock identifies a lock under which a request runs. Any one name identifies a multi-lock.
+type EnclosingLock struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Token uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// If set, the leader ignores the lock unless this is its owner. Tokens are unique only within a cluster.
+	Owner         string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnclosingLock) Reset() {
+	*x = EnclosingLock{}
+	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnclosingLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnclosingLock) ProtoMessage() {}
+
+func (x *EnclosingLock) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnclosingLock.ProtoReflect.Descriptor instead.
+func (*EnclosingLock) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *EnclosingLock) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EnclosingLock) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *EnclosingLock) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // WaitResponse contains a position while the call waits. The last message contains info.
@@ -1266,7 +1328,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1340,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[12]
+	mi := &file_sema_v1_sema_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1353,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{12}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WaitResponse) GetPosition() uint32 {
@@ -1334,7 +1396,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1408,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[13]
+	mi := &file_sema_v1_sema_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1421,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{13}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Deadlock) GetSince() *timestamppb.Timestamp {
@@ -1388,7 +1450,7 @@ type DeadlockWaiter struct {
 
 func (x *DeadlockWaiter) Reset() {
 	*x = DeadlockWaiter{}
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1462,7 @@ func (x *DeadlockWaiter) String() string {
 func (*DeadlockWaiter) ProtoMessage() {}
 
 func (x *DeadlockWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[14]
+	mi := &file_sema_v1_sema_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1475,7 @@ func (x *DeadlockWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockWaiter.ProtoReflect.Descriptor instead.
 func (*DeadlockWaiter) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{14}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeadlockWaiter) GetOwner() string {
@@ -1449,7 +1511,7 @@ type TouchRequest struct {
 
 func (x *TouchRequest) Reset() {
 	*x = TouchRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1523,7 @@ func (x *TouchRequest) String() string {
 func (*TouchRequest) ProtoMessage() {}
 
 func (x *TouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[15]
+	mi := &file_sema_v1_sema_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1536,7 @@ func (x *TouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchRequest.ProtoReflect.Descriptor instead.
 func (*TouchRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{15}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TouchRequest) GetName() string {
@@ -1507,7 +1569,7 @@ type TouchResponse struct {
 
 func (x *TouchResponse) Reset() {
 	*x = TouchResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1519,7 +1581,7 @@ func (x *TouchResponse) String() string {
 func (*TouchResponse) ProtoMessage() {}
 
 func (x *TouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[16]
+	mi := &file_sema_v1_sema_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1532,7 +1594,7 @@ func (x *TouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchResponse.ProtoReflect.Descriptor instead.
 func (*TouchResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{16}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TouchResponse) GetInfo() *Info {
@@ -1554,7 +1616,7 @@ type TouchAllRequest struct {
 
 func (x *TouchAllRequest) Reset() {
 	*x = TouchAllRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1628,7 @@ func (x *TouchAllRequest) String() string {
 func (*TouchAllRequest) ProtoMessage() {}
 
 func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[17]
+	mi := &file_sema_v1_sema_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1641,7 @@ func (x *TouchAllRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllRequest.ProtoReflect.Descriptor instead.
 func (*TouchAllRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{17}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TouchAllRequest) GetHolds() []*Hold {
@@ -1607,7 +1669,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1681,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[18]
+	mi := &file_sema_v1_sema_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1694,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{18}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Hold) GetName() string {
@@ -1659,7 +1721,7 @@ type TouchAllResponse struct {
 
 func (x *TouchAllResponse) Reset() {
 	*x = TouchAllResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1733,7 @@ func (x *TouchAllResponse) String() string {
 func (*TouchAllResponse) ProtoMessage() {}
 
 func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[19]
+	mi := &file_sema_v1_sema_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1746,7 @@ func (x *TouchAllResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchAllResponse.ProtoReflect.Descriptor instead.
 func (*TouchAllResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{19}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TouchAllResponse) GetOutcomes() []*TouchOutcome {
@@ -1708,7 +1770,7 @@ type TouchOutcome struct {
 
 func (x *TouchOutcome) Reset() {
 	*x = TouchOutcome{}
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1782,7 @@ func (x *TouchOutcome) String() string {
 func (*TouchOutcome) ProtoMessage() {}
 
 func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[20]
+	mi := &file_sema_v1_sema_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1795,7 @@ func (x *TouchOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOutcome.ProtoReflect.Descriptor instead.
 func (*TouchOutcome) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{20}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TouchOutcome) GetError() ErrorCode {
@@ -1770,7 +1832,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1844,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[21]
+	mi := &file_sema_v1_sema_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1857,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{21}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReleaseRequest) GetName() string {
@@ -1829,7 +1891,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1903,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[22]
+	mi := &file_sema_v1_sema_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1916,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{22}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReleaseResponse) GetReleased() bool {
@@ -1876,7 +1938,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +1950,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[23]
+	mi := &file_sema_v1_sema_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +1963,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{23}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForceReleaseRequest) GetName() string {
@@ -1928,7 +1990,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2002,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[24]
+	mi := &file_sema_v1_sema_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2015,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{24}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ForceReleaseResponse) GetInfo() *Info {
@@ -1982,7 +2044,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2056,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[25]
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2069,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{25}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetRequest) GetName() string {
@@ -2076,7 +2138,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2150,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2163,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetResponse) GetInfo() *Info {
@@ -2184,7 +2246,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2258,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2271,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -2281,7 +2343,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2355,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2368,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListResponse) GetInfos() []*Info {
@@ -2354,7 +2416,7 @@ type Reservations struct {
 
 func (x *Reservations) Reset() {
 	*x = Reservations{}
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2428,7 @@ func (x *Reservations) String() string {
 func (*Reservations) ProtoMessage() {}
 
 func (x *Reservations) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2441,7 @@ func (x *Reservations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservations.ProtoReflect.Descriptor instead.
 func (*Reservations) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Reservations) GetName() string {
@@ -2406,7 +2468,7 @@ type Holders struct {
 
 func (x *Holders) Reset() {
 	*x = Holders{}
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2480,7 @@ func (x *Holders) String() string {
 func (*Holders) ProtoMessage() {}
 
 func (x *Holders) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2493,7 @@ func (x *Holders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holders.ProtoReflect.Descriptor instead.
 func (*Holders) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Holders) GetName() string {
@@ -2458,7 +2520,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2532,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2545,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Line) GetName() string {
@@ -2510,7 +2572,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2584,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2597,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StatusRequest) GetNodeOnly() bool {
@@ -2558,7 +2620,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2632,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2645,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StatusResponse) GetClusterId() string {
@@ -2636,7 +2698,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2710,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2723,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Node) GetId() string {
@@ -2770,7 +2832,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2844,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2857,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Room) GetState() uint64 {
@@ -2874,7 +2936,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +2948,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +2961,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -2954,7 +3016,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2966,7 +3028,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2979,7 +3041,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *JoinResponse) GetIndex() uint64 {
@@ -2998,7 +3060,7 @@ type FindMemberRequest struct {
 
 func (x *FindMemberRequest) Reset() {
 	*x = FindMemberRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3072,7 @@ func (x *FindMemberRequest) String() string {
 func (*FindMemberRequest) ProtoMessage() {}
 
 func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3085,7 @@ func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberRequest.ProtoReflect.Descriptor instead.
 func (*FindMemberRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FindMemberRequest) GetId() string {
@@ -3043,7 +3105,7 @@ type FindMemberResponse struct {
 
 func (x *FindMemberResponse) Reset() {
 	*x = FindMemberResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3117,7 @@ func (x *FindMemberResponse) String() string {
 func (*FindMemberResponse) ProtoMessage() {}
 
 func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3130,7 @@ func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberResponse.ProtoReflect.Descriptor instead.
 func (*FindMemberResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FindMemberResponse) GetMember() string {
@@ -3092,7 +3154,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3166,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3179,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -3149,7 +3211,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3223,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3236,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
 }
 
 type TransferLeadershipRequest struct {
@@ -3187,7 +3249,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3261,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3274,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TransferLeadershipRequest) GetId() string {
@@ -3232,7 +3294,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3306,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3319,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TransferLeadershipResponse) GetId() string {
@@ -3276,7 +3338,7 @@ type ExchangeRequest struct {
 
 func (x *ExchangeRequest) Reset() {
 	*x = ExchangeRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3350,7 @@ func (x *ExchangeRequest) String() string {
 func (*ExchangeRequest) ProtoMessage() {}
 
 func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3363,7 @@ func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExchangeRequest) GetCalls() []*Call {
@@ -3336,7 +3398,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3410,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3423,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Call) GetId() uint64 {
@@ -3511,7 +3573,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3523,7 +3585,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3536,7 +3598,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
@@ -3560,7 +3622,7 @@ type ChargedCall struct {
 
 func (x *ChargedCall) Reset() {
 	*x = ChargedCall{}
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3634,7 @@ func (x *ChargedCall) String() string {
 func (*ChargedCall) ProtoMessage() {}
 
 func (x *ChargedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3647,7 @@ func (x *ChargedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargedCall.ProtoReflect.Descriptor instead.
 func (*ChargedCall) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ChargedCall) GetAccount() []byte {
@@ -3692,7 +3754,7 @@ type ExchangeResponse struct {
 
 func (x *ExchangeResponse) Reset() {
 	*x = ExchangeResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3704,7 +3766,7 @@ func (x *ExchangeResponse) String() string {
 func (*ExchangeResponse) ProtoMessage() {}
 
 func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3717,7 +3779,7 @@ func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ExchangeResponse) GetAnswers() []*Answer {
@@ -3757,7 +3819,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3769,7 +3831,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3782,7 +3844,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -3913,7 +3975,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +3987,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4000,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Leader) GetId() string {
@@ -3982,7 +4044,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3994,7 +4056,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4007,7 +4069,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -4069,7 +4131,7 @@ type Full struct {
 
 func (x *Full) Reset() {
 	*x = Full{}
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4143,7 @@ func (x *Full) String() string {
 func (*Full) ProtoMessage() {}
 
 func (x *Full) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4156,7 @@ func (x *Full) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Full.ProtoReflect.Descriptor instead.
 func (*Full) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Full) GetOf() string {
@@ -4152,7 +4214,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_sema_v1_sema_proto_msgTypes[53]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4226,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[53]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4239,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Limit) GetOf() string {
@@ -4212,7 +4274,7 @@ type FieldViolation struct {
 
 func (x *FieldViolation) Reset() {
 	*x = FieldViolation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[54]
+	mi := &file_sema_v1_sema_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4286,7 @@ func (x *FieldViolation) String() string {
 func (*FieldViolation) ProtoMessage() {}
 
 func (x *FieldViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[54]
+	mi := &file_sema_v1_sema_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4299,7 @@ func (x *FieldViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldViolation.ProtoReflect.Descriptor instead.
 func (*FieldViolation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FieldViolation) GetField() string {
@@ -4343,15 +4405,19 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\aattempt\x18\x04 \x01(\v2\x10.sema.v1.AttemptR\aattempt\x12$\n" +
 	"\x05terms\x18\x06 \x01(\v2\x0e.sema.v1.TermsR\x05terms\"4\n" +
 	"\x0fAcquireResponse\x12!\n" +
-	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\"\x81\x02\n" +
+	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\"\x8a\x02\n" +
 	"\vWaitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12*\n" +
 	"\aattempt\x18\x04 \x01(\v2\x10.sema.v1.AttemptR\aattempt\x12\x1c\n" +
 	"\tpositions\x18\x05 \x01(\bR\tpositions\x12$\n" +
-	"\x05terms\x18\x06 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12#\n" +
-	"\x05under\x18\a \x03(\v2\r.sema.v1.HoldR\x05under\"\xa3\x01\n" +
+	"\x05terms\x18\x06 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12,\n" +
+	"\x05under\x18\a \x03(\v2\x16.sema.v1.EnclosingLockR\x05under\"O\n" +
+	"\rEnclosingLock\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\"\xa3\x01\n" +
 	"\fWaitResponse\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12!\n" +
 	"\x04info\x18\x02 \x01(\v2\r.sema.v1.InfoR\x04info\x12%\n" +
@@ -4623,7 +4689,7 @@ func file_sema_v1_sema_proto_rawDescGZIP() []byte {
 }
 
 var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_sema_v1_sema_proto_goTypes = []any{
 	(Status)(0),                        // 0: sema.v1.Status
 	(CutoffReason)(0),                  // 1: sema.v1.CutoffReason
@@ -4640,168 +4706,169 @@ var file_sema_v1_sema_proto_goTypes = []any{
 	(*AcquireRequest)(nil),             // 12: sema.v1.AcquireRequest
 	(*AcquireResponse)(nil),            // 13: sema.v1.AcquireResponse
 	(*WaitRequest)(nil),                // 14: sema.v1.WaitRequest
-	(*WaitResponse)(nil),               // 15: sema.v1.WaitResponse
-	(*Deadlock)(nil),                   // 16: sema.v1.Deadlock
-	(*DeadlockWaiter)(nil),             // 17: sema.v1.DeadlockWaiter
-	(*TouchRequest)(nil),               // 18: sema.v1.TouchRequest
-	(*TouchResponse)(nil),              // 19: sema.v1.TouchResponse
-	(*TouchAllRequest)(nil),            // 20: sema.v1.TouchAllRequest
-	(*Hold)(nil),                       // 21: sema.v1.Hold
-	(*TouchAllResponse)(nil),           // 22: sema.v1.TouchAllResponse
-	(*TouchOutcome)(nil),               // 23: sema.v1.TouchOutcome
-	(*ReleaseRequest)(nil),             // 24: sema.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 25: sema.v1.ReleaseResponse
-	(*ForceReleaseRequest)(nil),        // 26: sema.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil),       // 27: sema.v1.ForceReleaseResponse
-	(*GetRequest)(nil),                 // 28: sema.v1.GetRequest
-	(*GetResponse)(nil),                // 29: sema.v1.GetResponse
-	(*ListRequest)(nil),                // 30: sema.v1.ListRequest
-	(*ListResponse)(nil),               // 31: sema.v1.ListResponse
-	(*Reservations)(nil),               // 32: sema.v1.Reservations
-	(*Holders)(nil),                    // 33: sema.v1.Holders
-	(*Line)(nil),                       // 34: sema.v1.Line
-	(*StatusRequest)(nil),              // 35: sema.v1.StatusRequest
-	(*StatusResponse)(nil),             // 36: sema.v1.StatusResponse
-	(*Node)(nil),                       // 37: sema.v1.Node
-	(*Room)(nil),                       // 38: sema.v1.Room
-	(*JoinRequest)(nil),                // 39: sema.v1.JoinRequest
-	(*JoinResponse)(nil),               // 40: sema.v1.JoinResponse
-	(*FindMemberRequest)(nil),          // 41: sema.v1.FindMemberRequest
-	(*FindMemberResponse)(nil),         // 42: sema.v1.FindMemberResponse
-	(*RemoveRequest)(nil),              // 43: sema.v1.RemoveRequest
-	(*RemoveResponse)(nil),             // 44: sema.v1.RemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 45: sema.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 46: sema.v1.TransferLeadershipResponse
-	(*ExchangeRequest)(nil),            // 47: sema.v1.ExchangeRequest
-	(*Call)(nil),                       // 48: sema.v1.Call
-	(*Cancel)(nil),                     // 49: sema.v1.Cancel
-	(*ChargedCall)(nil),                // 50: sema.v1.ChargedCall
-	(*ExchangeResponse)(nil),           // 51: sema.v1.ExchangeResponse
-	(*Answer)(nil),                     // 52: sema.v1.Answer
-	(*Leader)(nil),                     // 53: sema.v1.Leader
-	(*ErrorDetail)(nil),                // 54: sema.v1.ErrorDetail
-	(*Full)(nil),                       // 55: sema.v1.Full
-	(*Limit)(nil),                      // 56: sema.v1.Limit
-	(*FieldViolation)(nil),             // 57: sema.v1.FieldViolation
-	nil,                                // 58: sema.v1.StatusResponse.AccessEntry
-	(*durationpb.Duration)(nil),        // 59: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 60: google.protobuf.Timestamp
+	(*EnclosingLock)(nil),              // 15: sema.v1.EnclosingLock
+	(*WaitResponse)(nil),               // 16: sema.v1.WaitResponse
+	(*Deadlock)(nil),                   // 17: sema.v1.Deadlock
+	(*DeadlockWaiter)(nil),             // 18: sema.v1.DeadlockWaiter
+	(*TouchRequest)(nil),               // 19: sema.v1.TouchRequest
+	(*TouchResponse)(nil),              // 20: sema.v1.TouchResponse
+	(*TouchAllRequest)(nil),            // 21: sema.v1.TouchAllRequest
+	(*Hold)(nil),                       // 22: sema.v1.Hold
+	(*TouchAllResponse)(nil),           // 23: sema.v1.TouchAllResponse
+	(*TouchOutcome)(nil),               // 24: sema.v1.TouchOutcome
+	(*ReleaseRequest)(nil),             // 25: sema.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 26: sema.v1.ReleaseResponse
+	(*ForceReleaseRequest)(nil),        // 27: sema.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil),       // 28: sema.v1.ForceReleaseResponse
+	(*GetRequest)(nil),                 // 29: sema.v1.GetRequest
+	(*GetResponse)(nil),                // 30: sema.v1.GetResponse
+	(*ListRequest)(nil),                // 31: sema.v1.ListRequest
+	(*ListResponse)(nil),               // 32: sema.v1.ListResponse
+	(*Reservations)(nil),               // 33: sema.v1.Reservations
+	(*Holders)(nil),                    // 34: sema.v1.Holders
+	(*Line)(nil),                       // 35: sema.v1.Line
+	(*StatusRequest)(nil),              // 36: sema.v1.StatusRequest
+	(*StatusResponse)(nil),             // 37: sema.v1.StatusResponse
+	(*Node)(nil),                       // 38: sema.v1.Node
+	(*Room)(nil),                       // 39: sema.v1.Room
+	(*JoinRequest)(nil),                // 40: sema.v1.JoinRequest
+	(*JoinResponse)(nil),               // 41: sema.v1.JoinResponse
+	(*FindMemberRequest)(nil),          // 42: sema.v1.FindMemberRequest
+	(*FindMemberResponse)(nil),         // 43: sema.v1.FindMemberResponse
+	(*RemoveRequest)(nil),              // 44: sema.v1.RemoveRequest
+	(*RemoveResponse)(nil),             // 45: sema.v1.RemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 46: sema.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 47: sema.v1.TransferLeadershipResponse
+	(*ExchangeRequest)(nil),            // 48: sema.v1.ExchangeRequest
+	(*Call)(nil),                       // 49: sema.v1.Call
+	(*Cancel)(nil),                     // 50: sema.v1.Cancel
+	(*ChargedCall)(nil),                // 51: sema.v1.ChargedCall
+	(*ExchangeResponse)(nil),           // 52: sema.v1.ExchangeResponse
+	(*Answer)(nil),                     // 53: sema.v1.Answer
+	(*Leader)(nil),                     // 54: sema.v1.Leader
+	(*ErrorDetail)(nil),                // 55: sema.v1.ErrorDetail
+	(*Full)(nil),                       // 56: sema.v1.Full
+	(*Limit)(nil),                      // 57: sema.v1.Limit
+	(*FieldViolation)(nil),             // 58: sema.v1.FieldViolation
+	nil,                                // 59: sema.v1.StatusResponse.AccessEntry
+	(*durationpb.Duration)(nil),        // 60: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 61: google.protobuf.Timestamp
 }
 var file_sema_v1_sema_proto_depIdxs = []int32{
 	0,   // 0: sema.v1.Info.status:type_name -> sema.v1.Status
-	59,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
-	60,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
-	60,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
-	60,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
+	60,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
+	61,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
+	61,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
 	9,   // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
 	4,   // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
 	1,   // 7: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
-	60,  // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
-	59,  // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
-	59,  // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
-	59,  // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
+	61,  // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
+	60,  // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
+	60,  // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
+	60,  // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
 	6,   // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
-	59,  // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
-	59,  // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
+	60,  // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
+	60,  // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
 	7,   // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
-	60,  // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
+	61,  // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
 	5,   // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
 	5,   // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
-	60,  // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
+	61,  // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
 	5,   // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	59,  // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	60,  // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
 	11,  // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
 	5,   // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
 	3,   // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	59,  // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	60,  // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	11,  // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
 	5,   // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
-	21,  // 28: sema.v1.WaitRequest.under:type_name -> sema.v1.Hold
+	15,  // 28: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
 	3,   // 29: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
 	3,   // 30: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
-	16,  // 31: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
-	60,  // 32: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
-	17,  // 33: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
+	17,  // 31: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
+	61,  // 32: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
+	18,  // 33: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
 	11,  // 34: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
 	3,   // 35: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
-	21,  // 36: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
+	22,  // 36: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
 	11,  // 37: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
-	23,  // 38: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
+	24,  // 38: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
 	2,   // 39: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	60,  // 40: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	61,  // 40: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
 	1,   // 41: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
 	11,  // 42: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
 	3,   // 43: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
 	3,   // 44: sema.v1.GetResponse.info:type_name -> sema.v1.Info
 	10,  // 45: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
 	3,   // 46: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	59,  // 47: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	60,  // 47: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
 	8,   // 48: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
-	16,  // 49: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
+	17,  // 49: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
 	3,   // 50: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	34,  // 51: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	33,  // 52: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	32,  // 53: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
+	35,  // 51: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	34,  // 52: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	33,  // 53: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
 	8,   // 54: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
 	3,   // 55: sema.v1.Holders.infos:type_name -> sema.v1.Info
 	10,  // 56: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	37,  // 57: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	58,  // 58: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	38,  // 59: sema.v1.Node.room:type_name -> sema.v1.Room
-	48,  // 60: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	38,  // 57: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	59,  // 58: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	39,  // 59: sema.v1.Node.room:type_name -> sema.v1.Room
+	49,  // 60: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
 	12,  // 61: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
 	14,  // 62: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	18,  // 63: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	24,  // 64: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	28,  // 65: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	49,  // 66: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	50,  // 67: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	19,  // 63: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	25,  // 64: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	29,  // 65: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	50,  // 66: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	51,  // 67: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
 	12,  // 68: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
 	14,  // 69: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
-	18,  // 70: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
-	24,  // 71: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
-	28,  // 72: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
-	52,  // 73: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	19,  // 70: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	25,  // 71: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	29,  // 72: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	53,  // 73: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
 	13,  // 74: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	15,  // 75: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	19,  // 76: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	25,  // 77: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	29,  // 78: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	16,  // 75: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	20,  // 76: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	26,  // 77: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	30,  // 78: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
 	2,   // 79: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	57,  // 80: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	53,  // 81: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	56,  // 82: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	55,  // 83: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	58,  // 80: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	54,  // 81: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	57,  // 82: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	56,  // 83: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
 	1,   // 84: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
-	59,  // 85: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	60,  // 85: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
 	12,  // 86: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
 	14,  // 87: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	18,  // 88: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	20,  // 89: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	24,  // 90: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	26,  // 91: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	28,  // 92: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	30,  // 93: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	39,  // 94: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	41,  // 95: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	43,  // 96: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	45,  // 97: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	35,  // 98: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	47,  // 99: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	19,  // 88: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	21,  // 89: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	25,  // 90: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	27,  // 91: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	29,  // 92: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	31,  // 93: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	40,  // 94: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	42,  // 95: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	44,  // 96: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	46,  // 97: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	36,  // 98: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	48,  // 99: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
 	13,  // 100: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	15,  // 101: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	19,  // 102: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	22,  // 103: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	25,  // 104: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	27,  // 105: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	29,  // 106: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	31,  // 107: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	40,  // 108: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	42,  // 109: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	44,  // 110: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	46,  // 111: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	36,  // 112: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	51,  // 113: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	16,  // 101: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	20,  // 102: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	23,  // 103: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	26,  // 104: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	28,  // 105: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	30,  // 106: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	32,  // 107: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	41,  // 108: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	43,  // 109: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	45,  // 110: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	47,  // 111: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	37,  // 112: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	52,  // 113: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
 	100, // [100:114] is the sub-list for method output_type
 	86,  // [86:100] is the sub-list for method input_type
 	86,  // [86:86] is the sub-list for extension type_name
@@ -4814,7 +4881,7 @@ func file_sema_v1_sema_proto_init() {
 	if File_sema_v1_sema_proto != nil {
 		return
 	}
-	file_sema_v1_sema_proto_msgTypes[45].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[46].OneofWrappers = []any{
 		(*Call_Acquire)(nil),
 		(*Call_Wait)(nil),
 		(*Call_Touch)(nil),
@@ -4823,14 +4890,14 @@ func file_sema_v1_sema_proto_init() {
 		(*Call_Cancel)(nil),
 		(*Call_Charged)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[47].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[48].OneofWrappers = []any{
 		(*ChargedCall_Acquire)(nil),
 		(*ChargedCall_Wait)(nil),
 		(*ChargedCall_Touch)(nil),
 		(*ChargedCall_Release)(nil),
 		(*ChargedCall_Get)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[49].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[50].OneofWrappers = []any{
 		(*Answer_Acquire)(nil),
 		(*Answer_Wait)(nil),
 		(*Answer_Touch)(nil),
@@ -4844,7 +4911,7 @@ func file_sema_v1_sema_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_v1_sema_proto_rawDesc), len(file_sema_v1_sema_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
