@@ -26,6 +26,7 @@ from semanode._errors import (
     Unavailable,
     Upgrading,
 )
+from semanode._history import EndCause, History, HistoryGap, HistoryRecord, HistorySummary, Ranking, Usage
 from semanode._lock import Lock, current_lock
 from semanode._loss import LossEvent
 from semanode._model import (
@@ -33,6 +34,8 @@ from semanode._model import (
     ClusterStatus,
     Cutoff,
     CutoffReason,
+    Deadlock,
+    DeadlockWaiter,
     EndedHold,
     HeldPart,
     Hold,
@@ -52,9 +55,16 @@ __all__ = [
     "ClusterStatus",
     "Cutoff",
     "CutoffReason",
+    "Deadlock",
+    "DeadlockWaiter",
     "Denied",
+    "EndCause",
     "EndedHold",
     "HeldPart",
+    "History",
+    "HistoryGap",
+    "HistoryRecord",
+    "HistorySummary",
     "Hold",
     "InvalidRequest",
     "LimitReached",
@@ -67,6 +77,7 @@ __all__ = [
     "NotHeld",
     "OutcomeUnknown",
     "Part",
+    "Ranking",
     "RenewalRejected",
     "Reservation",
     "SelfDeadlock",
@@ -80,6 +91,7 @@ __all__ = [
     "Unauthenticated",
     "Unavailable",
     "Upgrading",
+    "Usage",
     "Waiter",
     "current_lock",
 ]

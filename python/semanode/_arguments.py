@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 from semanode._errors import InvalidRequest
 from semanode._model import Part
 
 Seconds = float | timedelta
 """A duration: a number of seconds, or a timedelta."""
+Time = datetime | timedelta
+"""A time: a datetime, which is local if it has no time zone, or a timedelta before now."""
 
 
 def text(argument: str, value: object) -> str:
@@ -38,6 +40,27 @@ def duration(argument: str, value: Seconds) -> timedelta:
         return timedelta(seconds=seconds(argument, value))
     except OverflowError:
         raise InvalidRequest(f"{argument} is too large: {value}") from None
+
+
+def time(argument: str, value: Time | None) -> datetime | None:
+    """Return a time argument in UTC."""
+    try:
+        if isinstance(value, datetime):
+            return value.astimezone(UTC)
+        if isinstance(value, timedelta) and value >= timedelta():
+            return datetime.now(UTC) - value
+    except (OverflowError, ValueError, OSError):
+        raise InvalidRequest(f"{argument} is out of range: {value}") from None
+    if value is not None:
+        raise InvalidRequest(f"{argument} must be a datetime, or a positive timedelta before now, not {value!r}")
+    return None
+
+
+def positive(argument: str, value: object) -> int:
+    """Return an integer argument that must be 1 or more."""
+    if not isinstance(value, int) or value < 1:
+        raise InvalidRequest(f"{argument} must be an integer of 1 or more, not {value!r}")
+    return int(value)
 
 
 def at_most(value: Seconds | None) -> timedelta:

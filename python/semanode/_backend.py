@@ -7,11 +7,15 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Protocol
 
+from semanode._history import History, Query, RankBy, Ranking
 from semanode._limits import Limits
-from semanode._model import Change, ClusterStatus, Hold, Part, Semaphore, Status, Terms
+from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Status, Terms
 
 CALL_TIME = 10.0
 """How long a call is retried by default, in seconds."""
+
+Under = tuple[tuple[str, int], ...]
+"""The names and tokens of the locks under which a request waits, outermost first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +26,7 @@ class Request:
     owner: str
     ttl: timedelta
     terms: Terms = Terms()
+    under: Under = ()
 
     @property
     def parts(self) -> tuple[Part, ...]:
@@ -32,6 +37,15 @@ class Request:
     def names(self) -> tuple[str, ...]:
         """The names of `parts`."""
         return (self.name, *(part.name for part in self.terms.also)) if self.terms.also else (self.name,)
+
+    def is_part_of(self, deadlock: Deadlock) -> bool:
+        """Report whether a deadlock has a waiter with the owner, a name and an enclosing lock of this request."""
+        return any(
+            waiter.owner == self.owner
+            and waiter.waiting_for in self.names
+            and any(name in waiter.holds for name, _ in self.under)
+            for waiter in deadlock.waiters
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +69,7 @@ class Outcome:
     waiting: int = 0
     nodes: tuple[str, ...] = field(default=(), compare=False)
     """The nodes that were tried, for error messages."""
+    deadlock: Deadlock | None = field(default=None, compare=False)
 
 
 class Backend(Protocol):
@@ -117,6 +132,15 @@ class Backend(Protocol):
 
     def watch(self, prefix: str) -> AsyncGenerator[Change, None]:
         """Yield the current state, then each change."""
+
+    async def history(self, query: Query, limit: int, after: str) -> History:
+        """Return a page of the history. A short page need not be the last."""
+
+    async def rank(self, query: Query, by: RankBy, limit: int) -> Ranking:
+        """Return the names with the highest totals in the history."""
+
+    async def deadlocks(self, prefix: str) -> tuple[Deadlock, ...]:
+        """Return the suspected deadlocks that involve a name with this prefix."""
 
     async def status(self) -> ClusterStatus:
         """Return the state of the nodes."""

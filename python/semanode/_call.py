@@ -53,6 +53,7 @@ class Call(Generic[T]):
     wait: float = 0.0
     urgent: bool = False
     """The request keeps or ends a lock, so it must not wait for the program's token function."""
+    headers: Mapping[str, str] | None = None
 
     maybe_applied: bool = False
     """An earlier try may have taken effect."""
@@ -153,6 +154,13 @@ _ERRORS: dict[str, type[SemaError]] = {
 }
 """The error codes that are final. A request that gets one has had no effect."""
 
+_NEWER_PATHS = {
+    "/v1/revoke": "revocation",
+    "/v1/history": "history",
+    "/v1/history/top": "history",
+    "/v1/deadlocks": "deadlock reports",
+}
+
 
 def read_response(response: Response, text: bytes, call: Call[T]) -> T:
     """Interpret a response. Only a node's response counts, because a proxy cannot know the outcome."""
@@ -188,8 +196,8 @@ def read_response(response: Response, text: bytes, call: Call[T]) -> T:
 
 def _unsupported_feature(code: str, message: str, call: Call[Any]) -> str:
     """Return the feature because of which an older node has rejected a request, or "" for any other error."""
-    if code == "NO_SUCH_PATH" and call.path == "/v1/revoke":
-        return "revocation"
+    if code == "NO_SUCH_PATH":
+        return _NEWER_PATHS.get(call.path, "")
     if code == "INVALID":  # the code and the field are the same as for an invalid value
         for key, feature in ("atMost", "a maximum hold time (at_most)"), ("also", "multi-locks (also)"):
             if f'there is no field "{key}"' in message or f'unknown field "{key}"' in message:

@@ -107,6 +107,16 @@ def in_context() -> list[Entry]:
     return [entry for entry in _entered.get() if entry.active]
 
 
+def runs_under(caller: Caller, *, blocking: bool) -> list[Lease]:
+    """Return the leases that probably stay held while the caller waits, outermost first."""
+    entries = in_context()
+    if blocking and caller.task:  # the wait stops every task of the event loop
+        entries = [
+            entry for entry in list(caller.thread.task_entries) if entry.active and entry not in entries
+        ] + entries
+    return list(dict.fromkeys(entry.lease for entry in entries))
+
+
 def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
     """Return the leases of a name that cannot be released while the caller waits."""
     entries = [

@@ -8,21 +8,22 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self, TypeVar, get_args
 
 from semanode import _arguments, _decorator, _process, _settings
-from semanode._arguments import Seconds
+from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._cluster import Cluster
 from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
+from semanode._history import MAX_PAGE, History, Query, RankBy, Ranking
 from semanode._lock import Lock, Options
 from semanode._model import Part, Terms, blocker, describe_blocker
 from semanode._results import Answer, Stream
 from semanode._session import Deadline, Session
 
 if TYPE_CHECKING:
-    from semanode._model import Change, ClusterStatus, Hold, Semaphore
+    from semanode._model import Change, ClusterStatus, Deadlock, Hold, Semaphore
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -202,6 +203,66 @@ class Client:
         )
         return Answer(partial(_revoke, self._session().backend, name, token, grace, wait))
 
+    def history(
+        self,
+        prefix: str = "",
+        *,
+        exact: bool = False,
+        at: Time | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
+        token: int | None = None,
+        owner: str = "",
+        limit: int = 100,
+        after: str = "",
+        stale: bool = False,
+    ) -> Answer[History]:
+        """Return the past and current locks that meet all conditions, with the summaries and gaps that affect them.
+
+        A time is a `datetime`, which is local if it has no time zone, or a `timedelta` before now.
+
+        Args:
+            prefix: Select the locks that have a name with this prefix.
+            exact: Select only the name `prefix` itself.
+            at: Select the locks that were held at this time.
+            since: Select the locks that were held at or after this time.
+            until: Select the locks that were held at or before this time.
+            token: Select the lock with this fencing token.
+            owner: Select the locks whose owner contains this text.
+            limit: The maximum number of records and summaries.
+            after: The `next` of the previous result, to continue the same query.
+            stale: Read the history of any node, which works without a leader but may lack the latest locks.
+        """
+        query = _query(prefix, exact, at, since, until, token, owner, stale)
+        limit, after = _arguments.positive("limit", limit), _arguments.text("after", after)
+        return Answer(partial(_history, self._session().backend, query, limit, after))
+
+    def rank(
+        self,
+        prefix: str = "",
+        *,
+        by: RankBy = "waited",
+        since: Time | None = None,
+        until: Time | None = None,
+        owner: str = "",
+        limit: int = 10,
+        stale: bool = False,
+    ) -> Answer[Ranking]:
+        """Return the `limit` names with the highest total wait time, hold time or number of expiries.
+
+        The other arguments select locks as in `history`.
+        """
+        if by not in get_args(RankBy):
+            raise InvalidRequest(f'by must be "waited", "held" or "expired", not {by!r}')
+        if _arguments.positive("limit", limit) > MAX_PAGE:
+            raise InvalidRequest(f"limit must be at most {MAX_PAGE}, not {limit}")
+        query = _query(prefix, False, None, since, until, None, owner, stale)
+        return Answer(partial(self._session().backend.rank, query, by, limit))
+
+    def deadlocks(self, prefix: str = "") -> Answer[tuple[Deadlock, ...]]:
+        """Return the suspected deadlocks that involve a name which begins with `prefix`."""
+        return Answer(partial(self._session().backend.deadlocks, _arguments.text("prefix", prefix)))
+
     def status(self) -> Answer[ClusterStatus]:
         """Return the nodes of the cluster and its leader. This works without a leader."""
         return Answer(self._session().backend.status)
@@ -219,6 +280,40 @@ async def _list(backend: Backend, prefix: str, line: int) -> AsyncGenerator[Sema
             yield semaphore
         if not after:
             return
+
+
+def _query(
+    prefix: str,
+    exact: bool,
+    at: Time | None,
+    since: Time | None,
+    until: Time | None,
+    token: int | None,
+    owner: str,
+    stale: bool,
+) -> Query:
+    if at is None:
+        since, until = _arguments.time("since", since), _arguments.time("until", until)
+    elif since is None and until is None:
+        since = until = _arguments.time("at", at)
+    else:
+        raise InvalidRequest("at cannot be combined with since or until")
+    if since and until and since > until:
+        raise InvalidRequest(f"since ({since}) must not be after until ({until})")
+    token = None if token is None else _arguments.positive("token", token)
+    return Query(_arguments.text("prefix", prefix), exact, since, until, token, _arguments.text("owner", owner), stale)
+
+
+async def _history(backend: Backend, query: Query, limit: int, after: str) -> History:
+    """Join pages until the limit is reached, because a node may end a page early, even before its first record."""
+    result = await backend.history(query, min(limit, MAX_PAGE), after)
+    while result.next and (left := limit - len(result.records) - len(result.summaries)) > 0:
+        page = await backend.history(query, min(left, MAX_PAGE), result.next)
+        gaps = tuple(dict.fromkeys(result.gaps + page.gaps))
+        result = replace(
+            page, records=result.records + page.records, summaries=result.summaries + page.summaries, gaps=gaps
+        )
+    return result
 
 
 async def _wait_until_free(backend: Backend, name: str, deadline: Deadline) -> None:

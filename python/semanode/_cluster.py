@@ -13,8 +13,9 @@ from semanode._backend import CALL_TIME, Attempt, Outcome, Request
 from semanode._call import SHORT_WAIT, Call
 from semanode._errors import NotHeld
 from semanode._failover import Failover
+from semanode._history import History, Query, RankBy, Ranking
 from semanode._limits import Limits
-from semanode._model import Change, ClusterStatus, Hold, Semaphore, Status
+from semanode._model import Change, ClusterStatus, Deadlock, Hold, Semaphore, Status
 from semanode._settings import Settings
 
 
@@ -43,6 +44,8 @@ class Cluster:
         slots = None if wait > SHORT_WAIT else self.limits.calls  # a longer wait has reserved its connection
         call = Call("POST", "/v1/acquire", fields, _wire.to_outcome, name, slots, within, wait)
         call.maybe_applied = attempt.retry
+        if wait and request.under:
+            call.headers = {"Sema-Under": _wire.from_under(request.under)}
         outcome = await self._send(call)
         if outcome.status is not Status.ACQUIRED or not outcome.hold:
             return replace(outcome, nodes=tuple(call.nodes()))
@@ -104,6 +107,18 @@ class Cluster:
 
     def watch(self, prefix: str) -> AsyncGenerator[Change, None]:
         return self._failover.watch(Call("GET", "/v1/watch", {"prefix": prefix}, _wire.to_change))
+
+    async def history(self, query: Query, limit: int, after: str) -> History:
+        fields = _wire.from_query(query) | {"pageSize": limit} | ({"pageToken": after} if after else {})
+        return await self._send(Call("GET", "/v1/history", fields, _wire.to_history, slots=self.limits.calls))
+
+    async def rank(self, query: Query, by: RankBy, limit: int) -> Ranking:
+        fields = _wire.from_query(query) | {"pageSize": limit, "by": by}
+        return await self._send(Call("GET", "/v1/history/top", fields, _wire.to_ranking, slots=self.limits.calls))
+
+    async def deadlocks(self, prefix: str) -> tuple[Deadlock, ...]:
+        fields = {"prefix": prefix}
+        return await self._send(Call("GET", "/v1/deadlocks", fields, _wire.to_deadlocks, slots=self.limits.calls))
 
     async def status(self) -> ClusterStatus:
         return await self._send(Call("GET", "/v1/status", {}, _wire.to_status, slots=self.limits.calls))

@@ -1,18 +1,17 @@
-"""Detects an acquire that would wait for a lock which cannot be released during the wait."""
+"""Finds the locks that enclose an acquire, and detects an acquire that would wait for one of them."""
 
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from urllib.parse import unquote
 
 from semanode._backend import Request
 from semanode._caller import Caller, blocked_by
 from semanode._errors import Denied, LockHeld, NotHeld, SelfDeadlock
 from semanode._lease import Lease
 from semanode._model import Hold, Part, Semaphore, Terms, fit_together
+from semanode._nesting import Command
 from semanode._session import Deadline, Grant, Session
 
 CHECK_INTERVAL = 1.0
@@ -49,22 +48,29 @@ class Enclosing:
         )
 
 
-def find_enclosing(caller: Caller, request: Request, *, blocking: bool) -> list[Enclosing]:
+def find_enclosing(caller: Caller, request: Request, commands: Sequence[Command], *, blocking: bool) -> list[Enclosing]:
     """Return the enclosing locks for each name of a request that has any."""
     found = (
-        Enclosing(part, blocked_by(caller, part.name, blocking=blocking), _enclosing_commands(part.name))
+        Enclosing(
+            part,
+            blocked_by(caller, part.name, blocking=blocking),
+            [(c.token, c.owner) for c in commands if c.name == part.name],
+        )
         for part in request.parts
     )
     return [enclosing for enclosing in found if enclosing]
 
 
-def _enclosing_commands(name: str) -> list[tuple[int, str]]:
-    """Return the token and owner of each lock of this name that `semanode lock` has put into the environment."""
-    entries = [[unquote(part) for part in entry.split("/")] for entry in os.environ.get("SEMA_HOLDS", "").split()]
-    if os.environ.get("SEMA_NAME") == name:
-        entries.append([name, os.environ.get("SEMA_TOKEN", ""), os.environ.get("SEMA_OWNER", "")])
-    valid = (entry for entry in entries if len(entry) == 3 and entry[0] == name and entry[1].isdecimal())
-    return list(dict.fromkeys((int(token), owner) for _, token, owner in valid))
+async def declare(
+    session: Session, request: Request, deadline: Deadline, commands: Sequence[Command], leases: Sequence[Lease]
+) -> Request:
+    """Add the enclosing locks of the same cluster to a request, so that the leader can find deadlocks."""
+    confirmed = await session.nesting.confirm(commands, min(CHECK_TIME, deadline.left() / 2))
+    under = [(command.name, command.token) for command in confirmed]
+    for lease in leases:
+        if not lease.lapsed and lease.session.backend.limits is session.backend.limits:  # the endpoints are the same
+            under += [(name, lease.hold.token) for name in lease.request.names]
+    return replace(request, under=tuple(under))
 
 
 async def acquire(session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]) -> Grant:

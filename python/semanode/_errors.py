@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from semanode._model import CutoffReason, Hold
+    from semanode._model import CutoffReason, Deadlock, Hold
 
 
 class SemaError(Exception):
@@ -42,13 +42,22 @@ class LockHeld(SemaError):
     """Another holder had the lock for the whole wait."""
 
     def __init__(
-        self, message: str, *, name: str, holder: Hold | None = None, waiting: int = 0, nodes: Sequence[str] = ()
+        self,
+        message: str,
+        *,
+        name: str,
+        holder: Hold | None = None,
+        waiting: int = 0,
+        nodes: Sequence[str] = (),
+        deadlock: Deadlock | None = None,
     ) -> None:
         super().__init__(message, name=name, nodes=nodes)
         self.holder = holder
         """The current holder, or None if the caller lacks permission to read it."""
         self.waiting = waiting
         """The number of waiters in the queue."""
+        self.deadlock = deadlock
+        """The suspected deadlock that the request was part of when its wait ended, or None."""
 
 
 class SelfDeadlock(LockHeld, RuntimeError):

@@ -68,6 +68,7 @@ class Failover:
             async with limit:
                 while True:
                     headers = await self._headers(call.urgent)
+                    headers.update(call.headers or ())
                     async with call.slots or nullcontext():
                         node = await self._pick(call, tries)
                         try:

@@ -10,11 +10,10 @@ import weakref
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from functools import partial
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from semanode import _arguments, _caller, _deadlock, _decorator, _runtime
+from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _runtime
 from semanode._arguments import Seconds
 from semanode._backend import Request
 from semanode._caller import Caller, Entry, Scope
@@ -261,8 +260,16 @@ class Lock:
                     return Entry(self, outer.lease, caller, frame, outer.siblings)
         if not request.owner:
             request = Request(request.name, f"{socket.gethostname()}:{os.getpid()}", request.ttl, request.terms)
-        enclosing = _deadlock.find_enclosing(caller, request, blocking=blocking)
-        acquire = partial(self._acquire, session, request, Deadline.after(wait), enclosing)
+        commands, deadline = _nesting.enclosing_commands(), Deadline.after(wait)
+        enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking)
+        leases = _caller.runs_under(caller, blocking=blocking)
+
+        async def acquire() -> Grant:
+            declared = request
+            if wait != 0 and (commands or leases):
+                declared = await _deadlock.declare(session, request, deadline, commands, leases)
+            return await self._acquire(session, declared, deadline, enclosing)
+
         return Entry(self, Lease(session, request, acquire, wind_down=self._options.wind_down), caller, frame, set())
 
     def _can_reenter(self, outer: Lock) -> bool:

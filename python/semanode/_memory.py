@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import bisect
 import itertools
+from collections import deque
 from collections.abc import AsyncGenerator, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -12,15 +13,17 @@ from datetime import UTC, datetime, timedelta
 from operator import attrgetter
 from typing import NoReturn
 
-from semanode import _clock, _limits
+from semanode import _clock, _limits, _memory_reports
 from semanode._attempts import MAX_OPEN
 from semanode._backend import CALL_TIME, Attempt, Outcome, Request
 from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
+from semanode._history import EndCause, History, HistoryGap, HistoryRecord, Query, RankBy, Ranking
 from semanode._model import (
     Change,
     ClusterStatus,
     Cutoff,
     CutoffReason,
+    Deadlock,
     EndedHold,
     Hold,
     NodeStatus,
@@ -34,6 +37,7 @@ from semanode._semaphore import MAX_LISTED, MAX_TTL, AttemptID, Held, SemaphoreS
 MAX_ENDED = 1000
 """How many ended locks are kept for a watcher. A watcher that falls further behind restarts."""
 PAGE = 1000
+MAX_HISTORY = 10_000
 LINGER = timedelta(seconds=5)
 """How long a queue position is kept between two requests of its waiter."""
 
@@ -89,6 +93,9 @@ class Memory:
         """The names whose queues may be able to move."""
         self._ticket_numbers = itertools.count(1)
         self._last_token = 0
+        self._history: deque[HistoryRecord] = deque()
+        """The locks that have ended, newest first."""
+        self._gaps: tuple[HistoryGap, ...] = ()
         self._limits: _limits.Limits | None = None
 
     def __deepcopy__(self, memo: object) -> Memory:
@@ -221,6 +228,7 @@ class Memory:
     async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
         validate_text("name", name, 512)
         semaphore = self._describe(name, line)
+        semaphore = replace(semaphore, deadlocks=tuple(d for d in self._deadlocks() if name in _names(d)))
         requested = semaphore.waiting or semaphore.reserved
         if not semaphore.holding:
             return replace(semaphore, free=not requested)
@@ -252,11 +260,40 @@ class Memory:
                     listener.names.clear()
                     listener.ended.clear()
 
+    async def history(self, query: Query, limit: int, after: str) -> History:
+        records = [record for record in self._records() if _memory_reports.matching_names(record, query)]
+        if after:
+            tokens = [str(record.token) for record in records]
+            if after not in tokens:
+                raise InvalidRequest(f"after must be the next of an earlier result, not {after!r}")
+            del records[: tokens.index(after) + 1]
+        after = str(records[limit - 1].token) if len(records) > limit else ""
+        return History(tuple(records[:limit]), (), after, node="n1", gaps=self._gaps)
+
+    async def rank(self, query: Query, by: RankBy, limit: int) -> Ranking:
+        return Ranking(tuple(_memory_reports.rank(self._records(), query, by)[:limit]), node="n1", gaps=self._gaps)
+
+    async def deadlocks(self, prefix: str) -> tuple[Deadlock, ...]:
+        self._settle_all(self._semaphores)
+        return tuple(d for d in self._deadlocks() if any(name.startswith(prefix) for name in _names(d)))
+
     async def status(self) -> ClusterStatus:
         return ClusterStatus("fake", (NodeStatus("n1", "", leader=True, state="leader", term=1),))
 
     async def close(self) -> None:
         """Do nothing, because other clients may share this backend."""
+
+    def _records(self) -> Iterator[HistoryRecord]:
+        """Yield the current locks, then those that have ended."""
+        self._settle_all(self._semaphores)
+        current = {held for semaphore in self._semaphores.values() for held in semaphore.holds}
+        records = (_memory_reports.to_record(held, self.now()) for held in current)
+        yield from sorted(records, key=lambda record: (record.end is EndCause.HELD, record.token), reverse=True)
+        yield from self._history
+
+    def _deadlocks(self) -> Iterable[Deadlock]:
+        nested = (ticket for ticket in self._tickets.values() if ticket.request.under)
+        return _memory_reports.find_deadlocks(self._semaphores, nested, self.now())
 
     # The state machine.
 
@@ -323,7 +360,8 @@ class Memory:
             while ticket.attempt in self._tickets:
                 left = end - _clock.monotonic()
                 if left <= 0:
-                    return self._refuse(ticket.wanted.name)
+                    own = (d for d in self._deadlocks() if request.is_part_of(d))
+                    return replace(self._refuse(ticket.wanted.name), deadlock=next(own, None))
                 timers = ((at - self.now()).total_seconds() for at in self._timers(request.name))
                 await listener.wait(min([left, *timers]))
                 self._settle(request.name)
@@ -389,7 +427,8 @@ class Memory:
         """Reserve the name for which a ticket is queued, and queue it for the next. The last name grants all."""
         if ticket.reserved == len(ticket.request.terms.also):
             self._leave(ticket)
-            self._grant(ticket.request, ticket.attempt, now).unclaimed = None if ticket.calls else now
+            held = self._grant(ticket.request, ticket.attempt, now)
+            held.unclaimed, held.waited = None if ticket.calls else now, now - ticket.since
             return
         semaphore = self._state(ticket.wanted.name)
         self._roll_back(ticket, ticket.reserved)
@@ -427,13 +466,17 @@ class Memory:
         if number >= self._clients[client].lowest_open:
             self._clients[client].outcomes[number] = (status, hold)
 
-    def _remove(self, held: Held) -> None:
+    def _remove(self, held: Held, end: EndCause = EndCause.RELEASED) -> None:
         for name in held.parts:
             self._change(name).holds.remove(held)
+        self._history.appendleft(_memory_reports.to_record(held, self.now(), end))
+        if len(self._history) > MAX_HISTORY:
+            oldest = self._history.pop()
+            self._gaps = (HistoryGap(None, oldest.granted_at + oldest.duration, "retention"),)
 
     def _end(self, held: Held, *, forced: bool) -> None:
         """Remove a lock that its holder has not released, and report that to the watchers."""
-        self._remove(held)
+        self._remove(held, EndCause.FORCED if forced else EndCause.EXPIRED)
         if held.finished and not forced:
             return
         for name, listener in itertools.product(held.parts, self._listeners):
@@ -470,6 +513,10 @@ class Memory:
             yield listener
         finally:
             self._listeners.discard(listener)
+
+
+def _names(deadlock: Deadlock) -> set[str]:
+    return {name for waiter in deadlock.waiters for name in (waiter.waiting_for, *waiter.holds)}
 
 
 def _not_held(name: str) -> NotHeld:

@@ -146,6 +146,36 @@ class Waiter:
 
 
 @dataclass(frozen=True, slots=True)
+class DeadlockWaiter:
+    """One of the requests in a `Deadlock`."""
+
+    owner: str
+    holds: tuple[str, ...]
+    """The names of the locks under which the request runs."""
+    waiting_for: str
+
+    def __str__(self) -> str:
+        holds = f" holds {', '.join(map(repr, self.holds))} and" if self.holds else ""
+        return f"{repr(self.owner) if self.owner else 'another client'}{holds} waits for {self.waiting_for!r}"
+
+
+@dataclass(frozen=True, slots=True)
+class Deadlock:
+    """Requests that wait for each other's locks.
+
+    The deadlock is only suspected, because a holder may not really be waiting for the request that is nested in it.
+    """
+
+    since: datetime
+    """When the leader first reported it."""
+    waiters: tuple[DeadlockWaiter, ...]
+
+    def __str__(self) -> str:
+        waiters = "; ".join(map(str, self.waiters))
+        return f"suspected deadlock: {waiters}; acquire these names together in one multi-lock"
+
+
+@dataclass(frozen=True, slots=True)
 class Semaphore:
     """The holders and the queue of one name. Comparisons ignore the fields after `waiting`."""
 
@@ -170,6 +200,8 @@ class Semaphore:
     """Up to 100 reservations of waiting multi-locks, oldest first. A reserved name may have no holder."""
     reserved: int = field(default=0, compare=False)
     """The number of reservations."""
+    deadlocks: tuple[Deadlock, ...] = field(default=(), compare=False)
+    """The suspected deadlocks that involve this name. Only `get` reports them."""
 
 
 def blocker(semaphore: Semaphore) -> Hold | None:

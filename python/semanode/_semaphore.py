@@ -49,6 +49,7 @@ class Held:
     """It was released before `until`."""
     unclaimed: datetime | None = None
     """The time of the grant, if its waiter had no request in progress and has not returned since."""
+    waited: timedelta = timedelta()
 
     @property
     def until(self) -> datetime:
@@ -125,6 +126,10 @@ class SemaphoreState:
         """Report whether a request fits beside the reservations, and the holders other than those in `without`."""
         held = (h.parts[self.name] for h in self.holds if h not in without)
         return fit_together([wanted, *held, *(t.part(self.name) for t in self.reservations)])
+
+    def fits_beside(self, wanted: Part, holds: Collection[Held]) -> bool:
+        """Report whether a request would fit if these were the only holders."""
+        return fit_together([wanted, *(h.parts[self.name] for h in holds)])
 
     def expired_blockers(self, wanted: Part, now: datetime) -> list[Held]:
         """Return the fewest expired locks whose removal lets a request in, or none if that does not suffice."""

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -24,6 +24,7 @@ from semanode._errors import (
     Unavailable,
 )
 from semanode._model import Hold, Status, describe_blocker
+from semanode._nesting import NestedWait, Nesting
 from semanode._promise import Promise
 
 MAX_WAIT_PER_REQUEST = 20.0
@@ -85,6 +86,7 @@ class _Acquire:
     needs_undo: bool = False
     """The current attempt may have a queue position or the lock."""
     expired_grants: int = 0
+    nested: NestedWait | None = None
 
 
 class Session:
@@ -95,6 +97,7 @@ class Session:
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
+        self.nesting = Nesting(backend)
         self._attempts = Attempts()
 
     async def acquire(self, request: Request, deadline: Deadline) -> Grant:
@@ -103,12 +106,17 @@ class Session:
         if deadline.passed():
             result = await self._try(acquire)
         else:
-            with _queue.enter(self.backend, request) as ticket:
+            nested = self.nesting.waiting(request) if request.under else nullcontext()
+            with _queue.enter(self.backend, request) as ticket, nested as acquire.nested:
                 result = await self._wait(acquire, ticket)
         if isinstance(result, Grant):
             return result
         text = describe_blocker(request.name, result.hold)
-        raise LockHeld(text, name=request.name, holder=result.hold, waiting=result.waiting, nodes=result.nodes)
+        if deadlock := result.deadlock or (acquire.nested.deadlock if acquire.nested else None):
+            text = f"{text}: {deadlock}"
+        raise LockHeld(
+            text, name=request.name, holder=result.hold, waiting=result.waiting, nodes=result.nodes, deadlock=deadlock
+        )
 
     async def try_once(self, request: Request, deadline: Deadline) -> Grant | Outcome:
         """Make one attempt without waiting. The outcome of a refusal may have any status but ACQUIRED."""
@@ -267,6 +275,8 @@ class Session:
                 if outcome:
                     if deadline.passed():
                         return outcome
+                    if outcome.deadlock and acquire.nested:
+                        acquire.nested.warn(outcome.deadlock)
                     ticket.confirm()
                     attempt = replace(attempt, retry=False)
 

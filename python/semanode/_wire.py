@@ -6,14 +6,18 @@ import re
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
+from urllib.parse import quote
 
-from semanode._backend import Outcome
+from semanode._backend import Outcome, Under
 from semanode._errors import InvalidRequest
+from semanode._history import EndCause, History, HistoryGap, HistoryRecord, HistorySummary, Query, Ranking, Usage
 from semanode._model import (
     Change,
     ClusterStatus,
     Cutoff,
     CutoffReason,
+    Deadlock,
+    DeadlockWaiter,
     EndedHold,
     HeldPart,
     Hold,
@@ -27,6 +31,8 @@ from semanode._model import (
 )
 
 T = TypeVar("T")
+
+MAX_UNDER, MAX_UNDER_BYTES = 32, 4096
 
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
@@ -158,7 +164,26 @@ def to_outcome(of: dict[str, Any]) -> Outcome:
             updated_at=_time(of.get("holderUpdatedAt")),
             waiting_for=of.get("waitingFor", ""),
         )
-    return Outcome(status, holder, of.get("waiting", 0))
+    deadlock = _to_deadlock(of["deadlock"]) if of.get("deadlock") else None
+    return Outcome(status, holder, of.get("waiting", 0), deadlock=deadlock)
+
+
+def from_under(under: Under) -> str:
+    """Format the Sema-Under header. If the locks exceed its limits, the innermost are kept."""
+    entries = [f"{token}:{quote(name, safe='')}" for name, token in under[-MAX_UNDER:]]
+    while len(header := ",".join(entries)) > MAX_UNDER_BYTES:
+        del entries[0]
+    return header
+
+
+def _to_deadlock(of: dict[str, Any]) -> Deadlock:
+    waiters = (DeadlockWaiter(w.get("owner", ""), tuple(w.get("holds") or ()), w["waitingFor"]) for w in of["waiters"])
+    return Deadlock(datetime.fromisoformat(of["since"]), tuple(waiters))
+
+
+def to_deadlocks(of: dict[str, Any]) -> tuple[Deadlock, ...]:
+    """Read a list of deadlocks."""
+    return tuple(map(_to_deadlock, of["deadlocks"]))
 
 
 def to_semaphore(of: dict[str, Any]) -> Semaphore:
@@ -183,6 +208,7 @@ def to_semaphore(of: dict[str, Any]) -> Semaphore:
             for r in of.get("reservations", ())
         ),
         reserved=of.get("reserved", 0),
+        deadlocks=tuple(map(_to_deadlock, of.get("deadlocks", ()))),
     )
 
 
@@ -204,6 +230,67 @@ def to_change(of: dict[str, Any]) -> Change:
         ),
         synced=of.get("synced", False),
     )
+
+
+def from_query(query: Query) -> dict[str, object]:
+    """Return the parameters of a history query, without those that are not set."""
+    fields = {
+        "prefix": query.prefix,
+        "exact": query.exact and "true",
+        "since": query.since and query.since.isoformat(),
+        "until": query.until and query.until.isoformat(),
+        "token": query.token,
+        "owner": query.owner,
+        "stale": query.stale and "true",
+    }
+    return {key: value for key, value in fields.items() if value}
+
+
+def to_history(of: dict[str, Any]) -> History:
+    """Read a page of the history."""
+    records, summaries = tuple(map(_to_record, of["records"])), tuple(map(_to_summary, of.get("summaries", ())))
+    return History(records, summaries, of.get("next", ""), **_to_coverage(of["coverage"]))
+
+
+def to_ranking(of: dict[str, Any]) -> Ranking:
+    """Read a ranking."""
+    names = tuple(Usage(*_to_usage(usage)) for usage in of["names"])
+    return Ranking(names, of.get("approximate", False), **_to_coverage(of["coverage"]))
+
+
+def _to_record(of: dict[str, Any]) -> HistoryRecord:
+    return HistoryRecord(
+        parts=tuple(Part(part["name"], *_to_mode(part)) for part in of["parts"]),
+        token=int(of["token"]),
+        owner=of.get("owner", ""),
+        granted_at=datetime.fromisoformat(of["grantedAt"]),
+        duration=to_duration(of["duration"]),
+        end=next((cause for cause in EndCause if cause == of["end"]), EndCause.UNKNOWN),
+        waited=to_duration(of["waited"]) if "waited" in of else None,
+        identity=of.get("identity", ""),
+    )
+
+
+def _to_usage(of: dict[str, Any]) -> tuple[str, bool, int, int, timedelta, timedelta]:
+    waited, held = to_duration(of["waited"]), to_duration(of["held"])
+    return of["name"], of.get("prefix", False), int(of["locks"]), int(of["expired"]), waited, held
+
+
+def _to_summary(of: dict[str, Any]) -> HistorySummary:
+    return HistorySummary(
+        *_to_usage(of),
+        since=datetime.fromisoformat(of["from"]),
+        until=datetime.fromisoformat(of["to"]),
+        first_token=int(of["firstToken"]),
+        last_token=int(of["lastToken"]),
+        owners=tuple(of.get("owners") or ()),
+        more_owners=of.get("moreOwners", False),
+    )
+
+
+def _to_coverage(of: dict[str, Any]) -> dict[str, Any]:
+    gaps = tuple(HistoryGap(_time(gap.get("from")), _time(gap.get("to")), gap["reason"]) for gap in of["gaps"])
+    return {"node": of.get("node", ""), "gaps": gaps, "rules": tuple(of.get("rules", ()))}
 
 
 def to_status(of: dict[str, Any]) -> ClusterStatus:

@@ -22,6 +22,7 @@ EXPECTED_OUTPUT = {
     "Multi-locks": "deploying on runner 0",
     "Servers": "200 {'closed under': ",
     "Inspecting locks": "the leader is n",
+    "History": "ran for",
     "Testing your code": "1 passed",
     "The specification's interface": "done alone",
     "README": "writing under token",
