@@ -176,7 +176,7 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 		if l := b.leader.Load(); l != nil && !l.MayExpire() { // an acquire would not reclaim anything yet
 			desc.ExpiresIn = max(desc.ExpiresIn, leader.ClockTick)
 		}
-		got.ExpiresIn = &desc.ExpiresIn
+		got.ExpiresIn, got.Deadlocks = &desc.ExpiresIn, b.deadlocksOn(req.Name)
 	}
 	return got, nil
 }

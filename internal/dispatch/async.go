@@ -145,7 +145,7 @@ func (a *Async) startWait(call *Call) bool {
 		return false
 	}
 	waits := a.caller.d.cfg.Waits
-	bytes := StartedBytes + namesBytes(call.Terms)
+	bytes := StartedBytes + namesBytes(call.Terms) + underBytes(call.Under)
 	if call.Err = waits.reserve(bytes, call.Retry); call.Err != nil {
 		call.Answered()
 		return true
@@ -203,7 +203,7 @@ func (a *Async) endIfRevoked(call *Call) {
 
 // Placed implements [wire.PlaceAsker].
 func (call *Call) Placed(p sema.Place) {
-	call.async.caller.redact(&p.Holder)
+	call.async.caller.redactPlace(&p)
 	call.to.Queued(p)
 }
 

@@ -101,6 +101,7 @@ func (c *Caller) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, 
 	got, err := serve(ctx, c, cmdGet, target{name: req.Name}, routed(req, node.Get))
 	c.hideNames(&got.Info)
 	c.hideAllNames(got.Holders, got.Reservations)
+	got.Deadlocks = c.redactDeadlocks(got.Deadlocks)
 	return got, err
 }
 

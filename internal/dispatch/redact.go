@@ -40,6 +40,14 @@ func (c *Caller) redact(info *sema.Info) {
 	}
 }
 
+// redactPlace redacts a waiter's queue position.
+func (c *Caller) redactPlace(p *sema.Place) {
+	c.redact(&p.Holder)
+	if p.Deadlock != nil {
+		p.Deadlock = &c.redactDeadlocks([]sema.Deadlock{*p.Deadlock})[0]
+	}
+}
+
 // redactTaken redacts a lock that the caller has force-released or revoked. The token stays, because the
 // caller sent it.
 func (c *Caller) redactTaken(info *sema.Info) {

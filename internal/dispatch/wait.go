@@ -16,7 +16,7 @@ func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sem
 	if c.origin.Exclusive {
 		bytes = ExclusiveWaitBytes
 	}
-	bytes += namesBytes(call.Terms)
+	bytes += namesBytes(call.Terms) + underBytes(call.Under)
 	if err := d.cfg.Waits.reserve(bytes, call.Retry); err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sem
 	}
 	report := func(p sema.Place) {
 		if onPosition != nil {
-			c.redact(&p.Holder)
+			c.redactPlace(&p)
 			onPosition(p)
 		}
 	}

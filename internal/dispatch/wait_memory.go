@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/nesting"
 )
 
 // Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
@@ -42,6 +43,11 @@ func namesBytes(t *sema.Terms) (bytes uint64) {
 		bytes += partBytes + 2*uint64(len(p.Name))
 	}
 	return bytes
+}
+
+// underBytes returns the additional memory that a nested waiter needs.
+func underBytes(under *nesting.List) uint64 {
+	return uint64(len(under.Locks())*partBytes + 2*under.Bytes())
 }
 
 // NewWaits returns a Waits for the given node ID, with a limit in bytes.

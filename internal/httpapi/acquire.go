@@ -33,26 +33,32 @@ type acquireRequest struct {
 
 // refusalJSON is the response to an acquire that was not granted. For a multi-lock, it describes the blocking name.
 type refusalJSON struct {
-	Status          sema.Status `json:"status"`
-	Name            string      `json:"name"`
-	Holder          string      `json:"holder,omitempty"`      // or the holder whose lock was just reclaimed
-	HolderToken     token       `json:"holderToken,omitempty"` // omitted if the caller may not read the name
-	HolderTimeout   duration    `json:"holderTimeout,omitempty"`
-	HolderExpiresAt time.Time   `json:"holderExpiresAt,omitzero"`
-	HolderCreatedAt time.Time   `json:"holderCreatedAt,omitzero"`
-	HolderUpdatedAt time.Time   `json:"holderUpdatedAt,omitzero"`
-	Waiting         int         `json:"waiting"`
-	Cutoff          *cutoffJSON `json:"cutoff,omitempty"`
-	WaitingFor      string      `json:"waitingFor,omitempty"` // set if Holder has only reserved the name
+	Status          sema.Status   `json:"status"`
+	Name            string        `json:"name"`
+	Holder          string        `json:"holder,omitempty"`      // or the holder whose lock was just reclaimed
+	HolderToken     token         `json:"holderToken,omitempty"` // omitted if the caller may not read the name
+	HolderTimeout   duration      `json:"holderTimeout,omitempty"`
+	HolderExpiresAt time.Time     `json:"holderExpiresAt,omitzero"`
+	HolderCreatedAt time.Time     `json:"holderCreatedAt,omitzero"`
+	HolderUpdatedAt time.Time     `json:"holderUpdatedAt,omitzero"`
+	Waiting         int           `json:"waiting"`
+	Cutoff          *cutoffJSON   `json:"cutoff,omitempty"`
+	WaitingFor      string        `json:"waitingFor,omitempty"` // set if Holder has only reserved the name
+	Deadlock        *deadlockJSON `json:"deadlock,omitempty"`   // set if the wait ended in a suspected deadlock
 }
 
-func refused(info sema.Info) response {
-	return response{status: http.StatusConflict, body: refusalJSON{
+func refused(info sema.Info, deadlock *sema.Deadlock) response {
+	body := refusalJSON{
 		Status: info.Status, Name: info.Name,
 		Holder: info.Owner, HolderToken: token(info.Token),
 		HolderTimeout: duration(info.Timeout), HolderExpiresAt: info.ExpiresAt.UTC(),
 		HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
-		Waiting: info.Waiting, Cutoff: cutoffToJSON(info), WaitingFor: info.WaitingFor()}}
+		Waiting: info.Waiting, Cutoff: cutoffToJSON(info), WaitingFor: info.WaitingFor()}
+	if deadlock != nil {
+		shown := deadlockToJSON(*deadlock)
+		body.Deadlock = &shown
+	}
+	return response{status: http.StatusConflict, body: body}
 }
 
 // acquire responds with 200 only if the caller holds the lock.
@@ -63,13 +69,16 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	if in.Under, err = parseUnder(r); err != nil {
+		return response{}, err
+	}
 	ctx, op, wait := r.Context(), a.newOperation(backend), time.Duration(req.Wait)
 	if req.Attempt == nil {
 		info, attempt, err := op.acquireUnkeyed(ctx, a.numberers.get(caller), in, wait)
 		if err != nil {
 			return response{}, err
 		}
-		return acquired(info, func() error {
+		return op.acquired(info, func() error {
 			op := a.newOperation(backend)
 			return op.undo(ctx, req.Name, attempt)
 		}), nil
@@ -96,7 +105,7 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 		}
 		info, err = op.renewGrant(ctx, info)
 	}
-	return acquired(info, nil), op.result(err)
+	return op.acquired(info, nil), op.result(err)
 }
 
 // grantedAs reports whether a lock has the TTL and options of a request. They differ if an earlier request with the
@@ -110,9 +119,9 @@ func grantedAs(req transport.AcquireRequest, hold sema.Info) bool {
 }
 
 // acquired returns the response to an acquire. If undo is not nil, it is called when a grant cannot be delivered.
-func acquired(info sema.Info, undo func() error) response {
+func (op *operation) acquired(info sema.Info, undo func() error) response {
 	if info.Status != sema.Acquired {
-		return refused(info)
+		return refused(info, op.deadlock)
 	}
 	return response{status: http.StatusOK, body: heldToJSON(info), undelivered: undo}
 }

@@ -99,7 +99,7 @@ func (op *operation) enqueue(ctx context.Context, req transport.AcquireRequest) 
 		var place sema.Place
 		info, err = checkStatus(op.backend.Wait(ctx, req, func(p sema.Place) { place = p; cancel() }))
 		if err != nil && place.Position > 0 {
-			info, err = place.Holder, nil
+			info, op.deadlock, err = place.Holder, place.Deadlock, nil
 			info.Status, info.Name = sema.OwnedBySomeoneElse, cmp.Or(info.Name, req.Name)
 		}
 		return err

@@ -20,8 +20,9 @@ type getRequest struct {
 // report them.
 type getJSON struct {
 	semaphoreJSON
-	Free      *bool     `json:"free,omitempty"`      // an exclusive acquire would succeed
-	ExpiresIn *duration `json:"expiresIn,omitempty"` // see [transport.GetResult]
+	Free      *bool          `json:"free,omitempty"`      // an exclusive acquire would succeed
+	ExpiresIn *duration      `json:"expiresIn,omitempty"` // see [transport.GetResult]
+	Deadlocks []deadlockJSON `json:"deadlocks,omitempty"`
 }
 
 func (a *api) get(r *http.Request, req *getRequest) (response, error) {
@@ -41,7 +42,7 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	}
 	s := semaphoreOf(got.Info, got.Holders, got.Line)
 	s.Reservations, s.Reserved = got.Reservations, got.Reserved
-	body := getJSON{semaphoreJSON: semaphoreToJSON(s)}
+	body := getJSON{semaphoreJSON: semaphoreToJSON(s), Deadlocks: allToJSON(got.Deadlocks, deadlockToJSON)}
 	switch {
 	case s.Holding == 0: // only reserved or awaited
 		body.Free = new(bool)

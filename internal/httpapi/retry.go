@@ -37,6 +37,8 @@ type operation struct {
 	// leaderSeen, if not zero, is the last time at which this node may have had a leader. The operation then gives up
 	// after leaderlessTime without one.
 	leaderSeen time.Time
+	// deadlock is the suspected deadlock in the last queue position of a nested wait, or nil.
+	deadlock *sema.Deadlock
 }
 
 func (a *api) newOperation(backend Backend) operation {
@@ -169,11 +171,21 @@ func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, unt
 	defer cancel(nil)
 	defer time.AfterFunc(time.Until(until), func() { cancel(errWaitOver) }).Stop()
 	defer context.AfterFunc(op.stopping, func() { cancel(sema.ErrClosed) })()
+	var deadlock *sema.Deadlock
+	report := onPlace
+	if req.Under != nil {
+		report = func(p sema.Place) {
+			if deadlock = p.Deadlock; onPlace != nil {
+				onPlace(p)
+			}
+		}
+	}
 	err = op.retry(ctx, time.Time{}, func() (err error) {
-		req.Retry = req.Retry || op.submitted
-		info, err = checkStatus(op.backend.Wait(ctx, req, onPlace))
+		req.Retry, deadlock = req.Retry || op.submitted, nil // a new leader would not report the end of a deadlock
+		info, err = checkStatus(op.backend.Wait(ctx, req, report))
 		return err
 	})
+	op.deadlock = deadlock
 	return info, transient(err) && errors.Is(context.Cause(ctx), errWaitOver), err
 }
 

@@ -11,6 +11,7 @@ import (
 type Gauges struct {
 	Queued      int64 // commands in the proposal queue
 	Expired     int64 // expired locks that are not reclaimed yet; -1 until they are first counted
+	Deadlocks   int   // suspected deadlocks
 	ClusterTime fsm.Time
 	LeaseAge    time.Duration // since a quorum last confirmed this leader
 	// ClockLag is how far the wall clock has advanced beyond the monotonic clock during this term. Slewing
@@ -23,6 +24,7 @@ func (l *Leader) Gauges() Gauges {
 	return Gauges{
 		Queued:      l.queued.Load(),
 		Expired:     l.expired.Load(),
+		Deadlocks:   len(l.deadlocks.load()),
 		ClusterTime: l.clock.now(),
 		LeaseAge:    l.env.Clock.Monotonic() - time.Duration(l.lease.confirmed.Load()),
 		ClockLag:    monotonicZero(l.env.Clock).Sub(l.startedAt),

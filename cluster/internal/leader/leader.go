@@ -53,7 +53,8 @@ type Leader struct {
 	expiredScan    expiredScan
 	expired        atomic.Int64 // see Gauges.Expired
 
-	waiters *waiters.Registry
+	waiters   *waiters.Registry
+	deadlocks deadlocks
 }
 
 // New begins a term, which lasts until ctx is done. The caller must then call [Leader.Run]. Closing

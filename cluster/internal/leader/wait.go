@@ -154,7 +154,7 @@ const (
 )
 
 // watchQueues cancels the tickets and revokes the undelivered grants of disconnected waiters, and reports queue positions
-// to the others. It runs until leadership ends.
+// and deadlocks to the others. It runs until leadership ends.
 func (l *Leader) watchQueues() {
 	ticker := time.NewTicker(ClockTick)
 	defer ticker.Stop()
@@ -174,6 +174,7 @@ func (l *Leader) watchQueues() {
 		}
 		if now.Sub(lastReport) >= positionPeriod {
 			lastReport = now
+			l.findDeadlocks()
 			for name, watching := range l.waiters.WatchedQueues(l.env.Machine.QueueOf) {
 				l.reportPositions(name, watching)
 			}

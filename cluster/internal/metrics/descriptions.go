@@ -68,6 +68,7 @@ var (
 	descTickets      = describe("tickets", "Waiters in all queues.")
 	descMultiLocks   = describe("multi_locks", "Multi-locks held. Each of their names also counts in sema_holds.")
 	descReservations = describe("reservations", "Names reserved by waiting multi-locks. Each reservation counts once.")
+	descDeadlocks    = describe("deadlocks", "Suspected deadlocks between requests that wait while holding other locks.")
 	descExpired      = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
 		"or less often if counting would take more than 1% of the time.")
 	descQueue      = describe("queue_commands", "Commands in the proposal queue.")

@@ -26,13 +26,14 @@ type Call struct {
 
 	// The remaining fields are guarded by Registry.mu.
 	state        waitState
-	position     int        // the last queue position that was reported
-	queue        string     // and the name of that queue
-	arrived      time.Time  // when a forwarded call was registered
-	disconnected bool       // the call was ended because its forwarder is silent
-	gone         error      // why the caller gave up, if it did so while the acquire was pending
-	goneFinal    bool       // and whether it will not resume the attempt
-	queueSpan    trace.Span // covers waitQueued if the call is traced
+	position     int            // the last queue position that was reported
+	queue        string         // and the name of that queue
+	deadlock     *sema.Deadlock // and the deadlock that was reported with it
+	arrived      time.Time      // when a forwarded call was registered
+	disconnected bool           // the call was ended because its forwarder is silent
+	gone         error          // why the caller gave up, if it did so while the acquire was pending
+	goneFinal    bool           // and whether it will not resume the attempt
+	queueSpan    trace.Span     // covers waitQueued if the call is traced
 }
 
 type waitState int8
@@ -51,14 +52,11 @@ func (c *Call) Init(s *transport.Started, blocking bool) {
 	c.multi = s.Terms != nil && s.Terms.Also.Len() > 0
 }
 
-// enterQueue records that the attempt is queued behind holder. Registry.mu must be held.
-func (c *Call) enterQueue(holder *sema.Info, tracer trace.Tracer) {
+// enterQueue records that the attempt is queued. Registry.mu must be held.
+func (c *Call) enterQueue(tracer trace.Tracer) {
 	c.state = waitQueued
 	if c.started.Span != nil && tracer != nil {
 		_, c.queueSpan = tracer.Start(trace.ContextWithSpan(context.Background(), c.started.Span), "wait in line")
-	}
-	if !c.started.Retry { // a new waiter is the last in the queue
-		c.reportPosition(sema.Place{Position: holder.Waiting, Holder: *holder})
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/nesting"
 )
 
 // A Registry tracks the connections of queued clients during one term. Their tickets are in the log,
@@ -39,6 +40,10 @@ type Registry struct {
 	// watchedMulti has those of multi-locks instead.
 	watchedQueues map[string]int
 	watchedMulti  map[sema.Attempt]struct{}
+	// nested has the enclosing locks of the attempts in byAttempt that have declared any, and notices has the
+	// members of deadlocks.
+	nested  map[sema.Attempt]*nesting.List
+	notices map[sema.Attempt]*notice
 	// gone lists the attempts whose clients will not resume, and lingering those whose clients may. Both are ordered
 	// by due time. An entry is ignored if its client has resumed since.
 	gone, lingering []departure
@@ -95,6 +100,8 @@ func New(c Config) *Registry {
 		byAttempt:       map[sema.Attempt]*waiter{},
 		watchedQueues:   map[string]int{},
 		watchedMulti:    map[sema.Attempt]struct{}{},
+		nested:          map[sema.Attempt]*nesting.List{},
+		notices:         map[sema.Attempt]*notice{},
 		graceEnds:       time.Now().Add(c.Grace),
 		seen:            map[sema.Attempt]bool{},
 		unclaimedGrants: map[sema.Attempt]sema.Info{},
@@ -126,6 +133,11 @@ func (ws *Registry) Register(name string, call *Call) bool {
 	}
 	w.call = call
 	w.pending++
+	if under := call.started.Under; under != nil {
+		ws.nested[call.id] = under
+	} else {
+		delete(ws.nested, call.id)
+	}
 	ws.forwarders.add(call)
 	if call.wantsPositions && call.multi {
 		ws.watchedMulti[call.id] = struct{}{}
@@ -133,6 +145,12 @@ func (ws *Registry) Register(name string, call *Call) bool {
 		ws.watchedQueues[name]++
 	}
 	return true
+}
+
+// forget stops tracking an attempt. ws.mu is held.
+func (ws *Registry) forget(id sema.Attempt) {
+	delete(ws.byAttempt, id)
+	delete(ws.nested, id)
 }
 
 // detach removes the call from a waiter and returns it. ws.mu is held.
@@ -177,7 +195,8 @@ func (ws *Registry) AcquireDecided(call *Call, r *fsm.Result, err, rejection err
 	case err != nil:
 		ws.leave(call, errors.Is(err, sema.ErrAttemptFinished) || errors.Is(err, context.DeadlineExceeded))
 	case r.Ticket != 0 && ws.isCurrent(call):
-		call.enterQueue(&r.Info, ws.tracer)
+		call.enterQueue(ws.tracer)
+		ws.reportFirst(call, &r.Info)
 		return
 	case r.Info.Status == sema.Acquired && call.blocking: // its goroutine calls Finish
 	default:
@@ -221,7 +240,7 @@ func (ws *Registry) Granted(g *fsm.Grant) {
 		}
 		if !call.blocking {
 			ws.detach(w)
-			delete(ws.byAttempt, id)
+			ws.forget(id)
 		}
 		call.respond(g.Info, nil)
 	case ws.seen != nil && !ws.seen[id]:
@@ -246,7 +265,7 @@ func (ws *Registry) finishLocked(call *Call) error {
 		return &sema.OutcomeUnknownError{Cause: errSuperseded}
 	}
 	ws.detach(ws.byAttempt[call.id])
-	delete(ws.byAttempt, call.id)
+	ws.forget(call.id)
 	return nil
 }
 
@@ -285,7 +304,7 @@ func (ws *Registry) leave(call *Call, final bool) {
 	}
 	ws.detach(w)
 	if w.pending == 0 && !w.ticket && w.granted == 0 { // it has neither a ticket nor a grant
-		delete(ws.byAttempt, call.id)
+		ws.forget(call.id)
 		return
 	}
 	ws.depart(call.id, w, final)
@@ -312,7 +331,7 @@ func (ws *Registry) Canceled(a sema.Attempt) {
 	if w == nil {
 		return
 	}
-	delete(ws.byAttempt, AttemptID(a))
+	ws.forget(AttemptID(a))
 	if w.call != nil {
 		ws.detach(w).failIfQueued(sema.ErrAttemptFinished)
 	}
@@ -340,13 +359,18 @@ func (ws *Registry) Withdrawn(a sema.Attempt, r *fsm.Result) {
 	}
 }
 
-// WatchedQueues returns, by lock name, the number of calls that want their queue position reported. queueOf
-// returns the name that a multi-lock is waiting for, or "".
+// WatchedQueues returns, by lock name, the number of calls that want their queue position reported, or
+// whose deadlock has changed. queueOf returns the name that an attempt is waiting for, or "".
 func (ws *Registry) WatchedQueues(queueOf func(sema.Attempt) string) map[string]int {
 	ws.mu.Lock()
-	watched, multi := maps.Clone(ws.watchedQueues), slices.Collect(maps.Keys(ws.watchedMulti))
+	watched, others := maps.Clone(ws.watchedQueues), slices.Collect(maps.Keys(ws.watchedMulti))
+	for id := range ws.notices {
+		if w := ws.byAttempt[id]; ws.isOutdated(w) && !w.call.wantsPositions {
+			others = append(others, id)
+		}
+	}
 	ws.mu.Unlock()
-	for _, id := range multi {
+	for _, id := range others {
 		if name := queueOf(id); name != "" {
 			watched[name]++
 		}
@@ -354,19 +378,20 @@ func (ws *Registry) WatchedQueues(queueOf func(sema.Attempt) string) map[string]
 	return watched
 }
 
-// ReportPositions reports changed queue positions to the calls that want them. It returns the number of calls among
-// places that want positions.
+// ReportPositions reports changed queue positions to the calls that want them, and changed deadlocks to all. It
+// returns the number of calls among places that WatchedQueues counts.
 func (ws *Registry) ReportPositions(holder sema.Info, places []fsm.Place) (watching int) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, p := range places {
 		w := ws.byAttempt[AttemptID(p.Attempt)]
-		if w == nil || w.call == nil || !w.call.wantsPositions {
+		outdated := ws.isOutdated(w)
+		if w == nil || w.call == nil || !w.call.wantsPositions && !outdated {
 			continue
 		}
 		watching++
-		if w.call.state == waitQueued && (w.call.position != p.Position || w.call.queue != holder.Name) {
-			w.call.reportPosition(sema.Place{Position: p.Position, Holder: holder})
+		if w.call.state == waitQueued && (outdated || w.call.position != p.Position || w.call.queue != holder.Name) {
+			ws.report(w.call, sema.Place{Position: p.Position, Holder: holder})
 		}
 	}
 	return watching

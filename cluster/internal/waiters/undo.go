@@ -44,7 +44,7 @@ func (ws *Registry) undo(id sema.Attempt, w *waiter, propose ProposeFunc) bool {
 		ws.depart(id, w, true)
 		return true
 	case w.granted == 0 && !w.ticket:
-		delete(ws.byAttempt, id)
+		ws.forget(id)
 		return true
 	}
 	c := fsm.Command{Kind: fsm.Cancel, Name: w.name, Attempt: id, Token: w.granted}
@@ -70,7 +70,7 @@ func (ws *Registry) undoDecided(id sema.Attempt, w *waiter, left time.Time, c fs
 	switch {
 	case w.call != nil || !w.leftAt.Equal(left): // the client has resumed since
 	case w.granted == 0 && !w.ticket:
-		delete(ws.byAttempt, id)
+		ws.forget(id)
 	default:
 		ws.depart(id, w, true)
 	}
@@ -120,7 +120,7 @@ func (ws *Registry) addAndUndo(id sema.Attempt, w *waiter, propose ProposeFunc) 
 	}
 	ws.byAttempt[id] = w
 	if !ws.undo(id, w, propose) {
-		delete(ws.byAttempt, id)
+		ws.forget(id)
 		return false
 	}
 	return true
