@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/admincmd"
 	"github.com/semanode/sema/cmd/semanode/internal/certcmd"
+	"github.com/semanode/sema/cmd/semanode/internal/historycmd"
 	"github.com/semanode/sema/cmd/semanode/internal/lockcmd"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
@@ -57,6 +58,7 @@ one listed in its help.` + output.DocsLink + "docs/cli.md",
 		lockcmd.NewGet(),
 		lockcmd.NewList(),
 		lockcmd.NewWatch(),
+		historycmd.New(),
 		admincmd.NewStatus(),
 		admincmd.NewUI(),
 		admincmd.NewBench(),

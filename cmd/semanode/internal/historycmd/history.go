@@ -1,0 +1,167 @@
+// Package historycmd implements the history command.
+package historycmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/wire"
+)
+
+const help = `History lists past and present locks, newest first: who held each one, how long
+it waited, when it was granted and how it ended. With PREFIX, it lists only the
+locks that have a name with that prefix. With --top, it ranks names instead.
+
+A TIME is 02:14 (the most recent one), "yesterday 02:14", "2026-12-24 02:14",
+RFC 3339, Unix seconds, or an age such as "2h ago" or 2d. It is local time
+unless it ends with a zone such as UTC, +01:00 or Europe/Berlin. A time without
+seconds means that whole minute, and a date means that whole day. Set $TZ to
+print times in another zone.
+
+Very frequent locks are summarized, and a node may have gaps in its history.
+Both are always reported. If the leader does not respond within half of
+--rpc-timeout, history reads one node's own records, as with --stale.` + output.DocsLink + "docs/history.md"
+
+const (
+	defaultLimit    = 100
+	defaultTopLimit = 20
+	// maxClockSkew is how far the cluster's clocks may be ahead before a time is rejected as being in the future.
+	maxClockSkew = time.Minute
+)
+
+// options holds the flags of the command.
+type options struct {
+	filter           sema.HistoryQuery
+	at, since, until string
+	top              bool
+	by               settings.Choice
+}
+
+// New returns the history command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "history [PREFIX]",
+		Short:      "Show who held locks, and which are the most contended",
+		SuggestFor: strings.Fields("audit past top contention timeline"),
+		Long:       help,
+		Example: `  semanode history nightly-report --at 02:14
+  semanode history --token 4711
+  semanode history jobs/ --since yesterday --owner host-a
+  semanode history --top --by expired --since 24h`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	o := addFlags(cmd)
+	conn := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		q, err := o.query(cmd, args, time.Now())
+		if err != nil {
+			return err
+		}
+		c, err := conn.Open()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		r := reader{source: c, leaderWait: conn.Timeout / 2,
+			request: func(f func(context.Context) error) error { return conn.Request(cmd, f) }}
+		return r.run(q, conn.Printer())
+	}
+	return cmd
+}
+
+func addFlags(cmd *cobra.Command) *options {
+	o := &options{by: settings.Choice{Value: "waited", Words: []string{"waited", "held", "expired"}}}
+	f := cmd.Flags()
+	f.StringVar(&o.at, "at", "", "show the locks that were held at this `TIME`")
+	f.StringVar(&o.since, "since", "", "show the locks that were held at or after this `TIME`")
+	f.StringVar(&o.until, "until", "", "show the locks that were held at or before this `TIME`")
+	f.Uint64Var(&o.filter.Token, "token", 0, "show the lock with this token `number`")
+	f.StringVar(&o.filter.Owner, "owner", "", "show the locks whose owner contains this `TEXT`")
+	f.BoolVar(&o.filter.Exact, "exact", false, "PREFIX is the whole name")
+	f.BoolVar(&o.top, "top", false, "rank names by their totals")
+	settings.AddChoice(cmd, &o.by, "by", "", "the `TOTAL` by which --top ranks")
+	f.IntVar(&o.filter.Limit, "limit", 0, "maximum `number` of results; 0 is no limit (default 100, or 20 with --top)")
+	f.BoolVar(&o.filter.Stale, "stale", false, "read one node's own history, which works without a leader")
+	return o
+}
+
+// A query is what the user requested. Its Limit applies to all pages together, and 0 is no limit.
+type query struct {
+	sema.HistoryQuery
+	by    string         // the total by which to rank, or "" to list locks
+	zone  *time.Location // for the output
+	notes []string       // on how the times were interpreted
+}
+
+// query validates the flags and arguments. It returns all errors, joined.
+func (o *options) query(cmd *cobra.Command, args []string, now time.Time) (query, error) {
+	q, given := query{HistoryQuery: o.filter, zone: now.Location()}, cmd.Flags().Changed
+	if len(args) == 1 {
+		q.Prefix = args[0]
+	}
+	if o.top || given("by") {
+		q.by = o.by.Value
+	}
+	if !given("limit") {
+		if q.Limit = defaultLimit; q.by != "" {
+			q.Limit = defaultTopLimit
+		}
+	}
+	var errs []error
+	parse := func(flag, text string) period {
+		if !given(flag) {
+			return period{}
+		}
+		p, err := parsePeriod(text, now)
+		if err == nil && flag != "until" && p.from.After(now.Add(maxClockSkew)) {
+			err = errors.New("a time in the past, but this is " + q.formatTime(p.from))
+		}
+		if err != nil {
+			errs = append(errs, settings.Invalid(flag, output.Clip(text), "%v", err))
+			return period{}
+		}
+		if p.note != "" {
+			q.notes = append(q.notes, p.note)
+		}
+		return p
+	}
+	at := parse("at", o.at)
+	q.Since, q.Until = cmp.Or(at.from, parse("since", o.since).from), cmp.Or(at.to, parse("until", o.until).to)
+	if given("at") && (given("since") || given("until")) {
+		errs = append(errs, exit.Usagef("--at cannot be combined with --since or --until"))
+	}
+	if q.Token == 0 && given("token") {
+		errs = append(errs, settings.Invalid("token", 0, "a fencing token, which is at least 1"))
+	}
+	if q.Limit < 0 {
+		errs = append(errs, settings.Invalid("limit", q.Limit, "0 (no limit) or more"))
+	}
+	if o.top && !given("by") && slices.Contains(o.by.Words, q.Prefix) {
+		errs = append(errs, exit.Usagef("%q would be read as a prefix: use --by %s, or set --by to keep the prefix", q.Prefix, q.Prefix))
+	}
+	if len(errs) == 0 {
+		errs = append(errs, wire.HistoryRequest{HistoryQuery: q.page(0)}.Validate())
+	}
+	return q, errors.Join(errs...)
+}
+
+// page returns the query for the next page, after the given number of results.
+func (q query) page(read int) sema.HistoryQuery {
+	page := q.HistoryQuery
+	if page.Limit = q.Limit - read; q.Limit == 0 || page.Limit > wire.MaxPageSize {
+		page.Limit = wire.MaxPageSize
+	}
+	return page
+}

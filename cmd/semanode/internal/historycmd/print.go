@@ -1,0 +1,287 @@
+package historycmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/text/escape"
+)
+
+// A report prints the result of a query, together with what the result may lack.
+type report struct {
+	query
+	leaderless bool
+	coverage   sema.HistoryCoverage
+}
+
+func (r report) stale() bool { return r.Stale || r.leaderless }
+
+// complete reports whether every matching lock has a record or is counted in a summary.
+func (r report) complete() bool { return !r.stale() && len(r.coverage.Gaps) == 0 }
+
+// reportJSON holds the fields that the command adds to those of the HTTP API.
+type reportJSON struct {
+	Since    time.Time `json:"since,omitzero"`
+	Until    time.Time `json:"until,omitzero"`
+	Notes    []string  `json:"notes,omitempty"`
+	Stale    bool      `json:"stale,omitempty"`
+	More     bool      `json:"more,omitempty"` // the limit was reached
+	Complete bool      `json:"complete"`
+}
+
+func (r report) toJSON(more bool) reportJSON {
+	return reportJSON{r.Since.UTC(), r.Until.UTC(), r.notes, r.stale(), more, r.complete() && !more}
+}
+
+// A document collects the paragraphs and tables of the text output.
+type document struct {
+	p     output.Printer
+	begun bool
+	err   error
+}
+
+func (d *document) separate() {
+	if d.begun && d.err == nil {
+		d.err = d.p.Printf("\n")
+	}
+	d.begun = true
+}
+
+// paragraph prints the lines, if there are any.
+func (d *document) paragraph(lines ...string) {
+	if len(lines) == 0 {
+		return
+	}
+	if d.separate(); d.err == nil {
+		d.err = d.p.Printf("%s\n", strings.Join(lines, "\n"))
+	}
+}
+
+// table prints a header and rows, if there are any rows. It omits the columns in which all cells are empty.
+func (d *document) table(header string, rows [][]string) {
+	if len(rows) == 0 {
+		return
+	}
+	rows = append([][]string{strings.Fields(header)}, rows...)
+	for column := len(rows[0]) - 1; column > 0; column-- {
+		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[column] != "" }) {
+			for i := range rows {
+				rows[i] = slices.Delete(rows[i], column, column+1)
+			}
+		}
+	}
+	t := d.p.Table()
+	for _, row := range rows {
+		t.Row(row...)
+	}
+	if d.separate(); d.err == nil {
+		d.err = t.Flush()
+	}
+}
+
+func (r report) printHistory(p output.Printer, h sema.History) error {
+	more := h.Next != ""
+	if p.JSON {
+		h.Next = ""
+		return p.Encode(struct {
+			httpapi.HistoryJSON
+			reportJSON
+		}{httpapi.HistoryToJSON(h), r.toJSON(more)})
+	}
+	d := document{p: p}
+	d.paragraph(r.heading("Locks")...)
+	d.table("NAME TOKEN OWNER IDENTITY MODE WAITED GRANTED DURATION END", r.recordRows(h.Records))
+	if len(h.Summaries) > 0 {
+		d.paragraph("These locks were too frequent to record one by one. Some of them may match:")
+		d.table("NAME LOCKS EXPIRED WAITED HELD FROM TO TOKENS OWNERS", r.summaryRows(h.Summaries))
+	}
+	switch {
+	case more:
+		d.paragraph("There may be more results: raise --limit or narrow the query.")
+	case len(h.Records) == 0 && len(h.Summaries) == 0:
+		d.paragraph(r.noMatch())
+	}
+	r.printCoverage(&d, len(h.Summaries) > 0)
+	return d.err
+}
+
+func (r report) printRanking(p output.Printer, ranking sema.Ranking) error {
+	if p.JSON {
+		extra := r.toJSON(false)
+		extra.Complete = extra.Complete && !ranking.Approximate
+		return p.Encode(struct {
+			httpapi.RankingJSON
+			reportJSON
+		}{httpapi.RankingToJSON(ranking), extra})
+	}
+	d := document{p: p}
+	total := map[string]string{"waited": "total wait time", "held": "total hold time", "expired": "expiries"}[r.by]
+	d.paragraph(r.heading("Names by " + total + ", for locks")...)
+	var rows [][]string
+	for _, u := range ranking.Names {
+		rows = append(rows, usageCells(u))
+	}
+	d.table("NAME LOCKS EXPIRED WAITED HELD", rows)
+	switch {
+	case ranking.Approximate:
+		d.paragraph("Not every lock could be counted, so the totals are lower bounds and names may be missing.")
+	case len(rows) == 0:
+		d.paragraph(r.noMatch())
+	}
+	r.printCoverage(&d, slices.ContainsFunc(ranking.Names, func(u sema.Usage) bool { return u.Prefix }))
+	return d.err
+}
+
+// heading restates the query, so that the user can see how it was interpreted.
+func (r report) heading(subject string) []string {
+	var conditions []string
+	if r.Exact {
+		conditions = append(conditions, "named "+escape.Quote(r.Prefix))
+	} else if r.Prefix != "" {
+		conditions = append(conditions, "with prefix "+escape.Quote(r.Prefix))
+	}
+	if r.Token != 0 {
+		conditions = append(conditions, fmt.Sprint("with token ", r.Token))
+	}
+	if r.Owner != "" {
+		conditions = append(conditions, "whose owner contains "+escape.Quote(r.Owner))
+	}
+	conditions = append(conditions, "held "+r.describePeriod())
+	return append([]string{subject + " " + strings.Join(conditions, ", ") + "."}, r.notes...)
+}
+
+func (q query) describePeriod() string {
+	since, until := q.formatTime(q.Since), q.formatTime(q.Until)
+	switch {
+	case q.Since.IsZero() && q.Until.IsZero():
+		return "at any time"
+	case q.Until.IsZero():
+		return "since " + since + q.offset(q.Since)
+	case q.Since.IsZero():
+		return "until " + until + q.offset(q.Until)
+	case since == until:
+		return "at " + since + q.offset(q.Since)
+	}
+	return "between " + since + " and " + until + q.offset(q.Until)
+}
+
+// formatTime formats t in a form that the time flags accept.
+func (q query) formatTime(t time.Time) string { return t.In(q.zone).Format("2006-01-02 15:04:05 MST") }
+
+// offset explains the abbreviation of the zone at t, unless that is UTC.
+func (q query) offset(t time.Time) string {
+	if name, _ := t.In(q.zone).Zone(); name == "UTC" {
+		return ""
+	}
+	return t.In(q.zone).Format(" (UTC-07:00)")
+}
+
+func (r report) noMatch() string {
+	if r.complete() {
+		return "No lock that you may read matches. This is certain: the history has no gap for this query."
+	}
+	return "No record matches. This is not certain: a matching lock may be missing from the history."
+}
+
+var gapReasons = map[string]string{
+	"retention": "the records were deleted for their age or size",
+	"snapshot":  "the node received this period as a snapshot",
+	"overflow":  "the node could not record locks fast enough",
+	"disk":      "the disk was nearly full, or a write failed",
+	"damaged":   "a history file is damaged",
+	"disabled":  "history was turned off",
+	"crash":     "the node crashed before it saved the records",
+}
+
+// printCoverage prints where the result came from and what it may lack. It prints the node's rules if they affected
+// the result.
+func (r report) printCoverage(d *document, summarized bool) {
+	node := escape.Field(r.coverage.Node)
+	if r.leaderless {
+		d.paragraph("The leader did not respond. This is the history of node " + node + ", which may lack recent locks.")
+	} else if r.Stale {
+		d.paragraph("This is the history of node " + node + ", which may lack recent locks.")
+	}
+	if len(r.coverage.Gaps) > 0 {
+		lines := []string{"Gaps: node " + node + " may have no record of locks that ended"}
+		for _, g := range r.coverage.Gaps {
+			when := "from " + r.formatTime(g.From) + " to " + r.formatTime(g.To)
+			if g.From.IsZero() {
+				when = "before " + r.formatTime(g.To)
+			}
+			lines = append(lines, "  "+when+": "+cmp.Or(gapReasons[g.Reason], escape.Field(g.Reason)))
+		}
+		if slices.ContainsFunc(r.coverage.Gaps, func(g sema.HistoryGap) bool { return g.Reason != "retention" }) {
+			lines = append(lines, "Another node may have these records: use --stale with its address as --endpoints.")
+		}
+		d.paragraph(lines...)
+	}
+	if (summarized || len(r.coverage.Gaps) > 0) && len(r.coverage.Rules) > 0 {
+		lines := []string{"Rules:"}
+		for _, rule := range r.coverage.Rules {
+			lines = append(lines, "  "+escape.Field(rule))
+		}
+		d.paragraph(lines...)
+	}
+}
+
+func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
+	showModes := slices.ContainsFunc(records, func(record sema.HistoryRecord) bool {
+		return slices.ContainsFunc(record.Parts, func(p sema.Part) bool { return !p.Terms().Exclusive() })
+	})
+	for _, record := range records {
+		var names, modes []string
+		for _, p := range record.Parts {
+			if names = append(names, p.Name); showModes {
+				modes = append(modes, output.Terms(p.Terms()))
+			}
+		}
+		waited, end := formatDuration(record.Waited), record.End.String()
+		if record.WaitUnknown {
+			waited = "unknown"
+		}
+		switch record.End {
+		case sema.StillHeld:
+			end = "still held"
+		case sema.EndMaximum:
+			end = "maximum reached"
+		}
+		rows = append(rows, []string{strings.Join(names, " + "), fmt.Sprint(record.Token), record.Owner, record.Identity,
+			strings.Join(modes, " + "), waited, r.formatTime(record.GrantedAt), formatDuration(record.Duration), end})
+	}
+	return rows
+}
+
+func (r report) summaryRows(summaries []sema.HistorySummary) (rows [][]string) {
+	for _, s := range summaries {
+		owners := s.Owners
+		if s.MoreOwners {
+			owners = append(slices.Clip(owners), "…")
+		}
+		rows = append(rows, append(usageCells(s.Usage), r.formatTime(s.From), r.formatTime(s.To),
+			fmt.Sprintf("%d-%d", s.FirstToken, s.LastToken), strings.Join(owners, ", ")))
+	}
+	return rows
+}
+
+func usageCells(u sema.Usage) []string {
+	if u.Prefix {
+		u.Name += "* (prefix)"
+	}
+	return []string{u.Name, fmt.Sprint(u.Locks), fmt.Sprint(u.Expired), formatDuration(u.Waited), formatDuration(u.Held)}
+}
+
+// formatDuration rounds d to about three digits, but to no more than a second.
+func formatDuration(d time.Duration) string {
+	unit := time.Microsecond
+	for unit < time.Second && d >= 1000*unit {
+		unit *= 10
+	}
+	return d.Round(unit).String()
+}
