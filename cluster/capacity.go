@@ -73,7 +73,7 @@ func (n *Node) watchCapacity(ctx context.Context, l *leader.Leader) {
 
 // watchDiskSpace monitors the free space on the node's disk until ctx is done.
 func (n *Node) watchDiskSpace(ctx context.Context) {
-	n.space.Run(ctx, diskspace.Node{Raft: n.raft, Disk: n.disk, Aborted: n.aborted, WhenFull: func() {
+	n.space.Run(ctx, diskspace.Node{Raft: n.raft, Disk: n.disk, Aborted: n.aborted, WhenLow: n.history.FreeSpace, WhenFull: func() {
 		if n.IsLeader() { // the followers write the same log, so their disks fill up as fast
 			n.pollMembers(ctx)
 		}

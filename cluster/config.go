@@ -35,6 +35,8 @@ const (
 	DefaultSnapshotThreshold = 16384
 	DefaultTrailingLogs      = 10240
 	DefaultMaxConns          = 10_000
+	DefaultHistorySize       = 128_000_000
+	DefaultHistoryAge        = 30 * 24 * time.Hour
 )
 
 // Peer is an initial member of a cluster.
@@ -144,6 +146,13 @@ type Config struct {
 	// default is 16 MiB.
 	LogSegmentSize uint32
 
+	// NoHistory turns off the recording of ended locks. Existing history files are kept.
+	NoHistory bool
+	// HistorySize limits the history files in DataDir, in bytes. It is at least 1 MB, and 128 MB by default.
+	HistorySize uint64
+	// HistoryAge is how long history is kept. The default is 30 days.
+	HistoryAge time.Duration
+
 	// ElectionTimeout is how long followers wait without hearing from the leader before they elect
 	// another. A leader whose process has died is usually replaced sooner. Set it to at least ten
 	// times the 99th percentile of fsync latency. The default is 750 ms.
@@ -214,6 +223,9 @@ func (c Config) Validate() error {
 	if c.MaxMemory != 0 && c.MaxMemory < capacity.MinMemory {
 		errs = append(errs, member.Invalid("max-memory", strconv.FormatUint(c.MaxMemory, 10), "64 MB or more"))
 	}
+	if c.HistorySize != 0 && c.HistorySize < 1_000_000 {
+		errs = append(errs, member.Invalid("history-size", strconv.FormatUint(c.HistorySize, 10), "1 MB or more"))
+	}
 	if c.ElectionTimeout != 0 && c.ElectionTimeout < consensus.MinElectionTimeout {
 		errs = append(errs, member.Invalid("election-timeout", c.ElectionTimeout.String(),
 			consensus.MinElectionTimeout.String()+" or more"))
@@ -222,7 +234,7 @@ func (c Config) Validate() error {
 		field string
 		value time.Duration
 	}{{"watchdog-timeout", c.WatchdogTimeout}, {"overdue-retention", c.OverdueRetention}, {"snapshot-interval", c.SnapshotInterval},
-		{"waiter-linger", c.WaiterLinger}, {"waiter-grace", c.WaiterGrace}} {
+		{"waiter-linger", c.WaiterLinger}, {"waiter-grace", c.WaiterGrace}, {"history-age", c.HistoryAge}} {
 		if d.value < 0 {
 			errs = append(errs, member.Invalid(d.field, d.value.String(), "0 (the default) or more"))
 		}
@@ -240,6 +252,8 @@ func (c Config) withDefaults() Config {
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, DefaultSnapshotThreshold)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, DefaultTrailingLogs)
 	c.MaxConns = cmp.Or(c.MaxConns, DefaultMaxConns)
+	c.HistorySize = cmp.Or(c.HistorySize, DefaultHistorySize)
+	c.HistoryAge = cmp.Or(c.HistoryAge, DefaultHistoryAge)
 	c.Host = c.Host.WithDefaults()
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

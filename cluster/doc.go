@@ -49,6 +49,7 @@
 //	watchMachine    stops the node if the FSM fails           fsm.Machine.Failed
 //	watchDiskSpace  checks free space, compacts the log       periodic
 //	liftStartLimit  lifts the memory limit for startup        until the node has caught up
+//	history         writes the history files                  ended locks; periodic
 //	watchPeers      logs unreachable nodes                    raft's observer
 //	watchLogSize    measures the log, if metrics are on       periodic
 //	access.Control  reloads the access file                   periodic; stops after the servers

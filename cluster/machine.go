@@ -33,7 +33,7 @@ func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration
 }
 
 func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
-	began := time.Now()
+	began, earliestEnd := time.Now(), m.node.history.EarliestEnd()
 	if err := m.Machine.Restore(snapshot); err != nil {
 		m.node.fail(m.node.memory.Explain(fmt.Errorf("cannot restore snapshot: %w", err)))
 		return err
@@ -43,6 +43,7 @@ func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
 		return err
 	}
 	if len(metas) > 0 { // the first is the newest, which was just restored
+		m.node.history.Restored(metas[0].Index, earliestEnd)
 		m.node.space.RecordSnapshot(metas[0].Size)
 		m.node.members.set(metas[0].ConfigurationIndex, metas[0].Configuration)
 	}
@@ -83,6 +84,9 @@ func (s countedSnapshots) Create(
 }
 
 func (s meteredSnapshot) Persist(to raft.SnapshotSink) error {
+	ctx, cancel := context.WithTimeout(context.Background(), historyFlushTimeout)
+	s.node.history.Flush(ctx)
+	cancel()
 	began := time.Now()
 	counted := &countedSink{SnapshotSink: to}
 	m := &s.node.counters.Snapshots

@@ -19,7 +19,7 @@ func (n *Node) registerMetrics() error {
 	}
 	c := &metrics.Collector{
 		Version: n.cfg.Version, Counters: n.counters, Raft: n.raft, Store: n.store, Machine: n.machine, Capacity: n.capacity,
-		Loggers: []hclog.Logger{n.cfg.Logger, n.cfg.AuditLogger}, Sample: n.sampleMetrics,
+		History: &n.history.Stats, Loggers: []hclog.Logger{n.cfg.Logger, n.cfg.AuditLogger}, Sample: n.sampleMetrics,
 	}
 	if err := n.cfg.Metrics.Register(c); err != nil {
 		return fmt.Errorf("register metrics: %w; give each node in a process its own registry, "+

@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/diskspace"
+	"github.com/semanode/sema/cluster/internal/history"
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/cluster/internal/metrics"
 	"github.com/semanode/sema/cluster/internal/watch"
@@ -68,6 +69,7 @@ type Node struct {
 	accessWithoutFile string          // this node's access mode if access is nil
 	accessByMember    accessByMember
 
+	history       *history.Recorder
 	watches       *watch.Hub
 	backupRunning atomic.Bool
 	counters      *metrics.Counters

@@ -127,6 +127,9 @@ func (n *Node) open(ctx context.Context) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
+	if err := n.openHistory(record); err != nil {
+		return err
+	}
 	if err := n.startRaft(record); err != nil {
 		return err
 	}

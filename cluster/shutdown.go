@@ -187,6 +187,9 @@ func (n *Node) releaseAll() error {
 	if n.raft != nil {
 		n.raft.CloseLog()
 	}
+	if n.history != nil { // while the directory is still locked
+		n.closeHistory()
+	}
 	if n.disk != nil {
 		errs = append(errs, n.disk.Close())
 	}

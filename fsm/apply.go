@@ -439,6 +439,7 @@ func (st *state) forceRelease(c *Command) Result {
 		return Result{Err: sema.ErrNotHeld}
 	}
 	st.recordEnd(s, c.Token, true)
+	st.observeForce(c.Token)
 	_, r := st.forceEnd(s, c.Token)
 	return r
 }

@@ -118,6 +118,7 @@ func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) err
 		m.state.level = max(m.state.level, uint64(batch.Commands[i].Level()))
 		results[i] = m.state.apply(&batch.Commands[i])
 	}
+	m.state.observeEntry(entry.Index)
 	if err := checkMemory(m.publish(), m.memoryLimit.Load()); err != nil {
 		return m.fail(fmt.Errorf("at log entry %d (term %d), which may not be the last: %w", entry.Index, entry.Term, err))
 	}
@@ -164,6 +165,9 @@ func (m *Machine) Restore(snapshot io.ReadCloser) error {
 	defer m.mu.Unlock()
 	if restored.watch = m.state.watch; restored.watch != nil {
 		restored.watch.markLost()
+	}
+	if o := m.state.observation; o != nil {
+		restored.observe(o.notify)
 	}
 	m.state = restored
 	m.applied.index, m.applied.term = 0, 0

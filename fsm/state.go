@@ -10,28 +10,29 @@ import (
 // state is the replicated state. Log entries affect nothing else, commands depend on nothing else, and
 // a snapshot is enough to rebuild it.
 type state struct {
-	clock      Time
-	wallOffset int64 // wall-clock time minus clock; see trackWallClock
-	lastToken  uint64
-	level      uint64 // the highest feature level of any applied command; 0 means 1
-	semaphores semaphores
-	clients    clients
-	tickets    tickets
-	multiLocks orderedMap[uint64, *multiLock] // the granted multi-locks, by token
-	cow        copyOnWrite
-	accounts   accounts
-	attempts   map[memberAttempt]uint64 // token by attempt, for the members of groups
-	held       int                      // number of holds
-	finished   int                      // number of released holds that are kept until their deadline
-	reserved   int                      // number of reservations
-	movable    tree[uint64, *semaphore] // queues to serve before the command ends, by the number of their head
-	allowance  int                      // changes that the current command may make beyond the budget; see [changesPerName]
-	unserved   []*semaphore             // semaphores with work deferred to the next entry; see [state.beginEntry]
-	budget     int                      // remaining extra grants and removals for this entry; see [MaxEffects]
-	extra      []Effect                 // extra effects of the current command; see [Result.More]
-	size       uint64                   // memory of all holds and tickets; see [state.bytes]
-	watch      *Watch                   // nil if there is no watcher
-	termParity failpoint.TermParity     // empty unless built with the failpoint tag
+	clock       Time
+	wallOffset  int64 // wall-clock time minus clock; see trackWallClock
+	lastToken   uint64
+	level       uint64 // the highest feature level of any applied command; 0 means 1
+	semaphores  semaphores
+	clients     clients
+	tickets     tickets
+	multiLocks  orderedMap[uint64, *multiLock] // the granted multi-locks, by token
+	cow         copyOnWrite
+	accounts    accounts
+	attempts    map[memberAttempt]uint64 // token by attempt, for the members of groups
+	held        int                      // number of holds
+	finished    int                      // number of released holds that are kept until their deadline
+	reserved    int                      // number of reservations
+	movable     tree[uint64, *semaphore] // queues to serve before the command ends, by the number of their head
+	allowance   int                      // changes that the current command may make beyond the budget; see [changesPerName]
+	unserved    []*semaphore             // semaphores with work deferred to the next entry; see [state.beginEntry]
+	budget      int                      // remaining extra grants and removals for this entry; see [MaxEffects]
+	extra       []Effect                 // extra effects of the current command; see [Result.More]
+	size        uint64                   // memory of all holds and tickets; see [state.bytes]
+	watch       *Watch                   // nil if there is no watcher
+	observation *observation             // nil if there is no observer
+	termParity  failpoint.TermParity     // empty unless built with the failpoint tag
 }
 
 func newState() *state {
@@ -122,6 +123,7 @@ func (st *state) deadline(timeout time.Duration) Time {
 // end removes the hold with this token, which must exist, and grants to the waiters that then fit. It
 // returns the removed hold and a Result that reports the removal and the first grant.
 func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
+	st.observeEnd(s, token)
 	if st.multiLocks.len() > 0 {
 		if h := s.find(token); st.multiOf(h) != nil {
 			return st.endMulti(s, h, st.multiOf(h))
@@ -192,6 +194,7 @@ func (st *state) grantTicket(s *semaphore, t *ticket) *Grant {
 // completeTicket records the outcome of a ticket that was granted h. m is the hold's member, or nil.
 func (st *state) completeTicket(t *ticket, s *semaphore, h *hold, m *member) *Grant {
 	st.clients.recordGrant(t.attempt, h.token, &st.cow)
+	st.observeWait(h.token, st.since(t.since))
 	return &Grant{Attempt: sema.Attempt{Client: t.attempt.client, Seq: t.attempt.seq},
 		Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, Waited: st.since(t.since)}
 }

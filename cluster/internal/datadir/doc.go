@@ -6,6 +6,7 @@
 //	            that has this file open owns the directory
 //	wal/        the log, if it is stored in a WAL
 //	snapshots/  the two newest snapshots
+//	history/    the locks that have ended; see package history
 //	restoring   present while a backup is being restored; see [Restore]
 //
 // A node starts with [Claim] and [Open]. [Restore] creates a directory from a backup, [Backup] does

@@ -19,6 +19,9 @@ import (
 // FoundingFile is the name of the file that stores a [Founding].
 const FoundingFile = "node.json"
 
+// HistoryDir is the subdirectory for the lock history. This package neither checks nor copies it.
+const HistoryDir = "history"
+
 // Format versions of node.json.
 const (
 	boltFormat   = 1 // the log is in BoltDB

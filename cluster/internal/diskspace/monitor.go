@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,6 +90,19 @@ func (m *Monitor) TooFullForLog() bool {
 	return size > 0 && free < m.logNeeds(size)
 }
 
+// Spare returns the free bytes that optional data may use. If it is negative, such data should be deleted.
+func (m *Monitor) Spare() int64 {
+	free, size := m.measure()
+	if size == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(free, math.MaxInt64)) - int64(m.reserve(m.logNeeds(size)))
+}
+
+// reserve returns the free space that optional data must leave. It exceeds the level at which the log is
+// compacted early, which in turn exceeds the level at which the disk is full.
+func (m *Monitor) reserve(logNeeds uint64) uint64 { return 4*logNeeds + 4*m.snapshotSize() }
+
 // Usage returns the free bytes on the disk, and the number below which it is considered full. Both are
 // zero if unknown. It does not block.
 func (m *Monitor) Usage() (free, needed uint64) {
@@ -121,6 +135,7 @@ type Node struct {
 	Raft     *consensus.Raft
 	Disk     host.Disk
 	Aborted  chan struct{} // closed to abandon the wait for a snapshot
+	WhenLow  func()        // called at each check while [Monitor.Spare] is negative; must not block
 	WhenFull func()        // called at each check while the disk is full, unless the last call is still running
 }
 
@@ -144,6 +159,9 @@ func (m *Monitor) Run(ctx context.Context, node Node) {
 			if now.full() != full {
 				full = !full
 				m.logDiskSpace(now)
+			}
+			if node.WhenLow != nil && free < m.reserve(log) {
+				node.WhenLow()
 			}
 			if free < 2*now.needed {
 				next = lowSpacePeriod

@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/history"
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/telemetry/asynclog"
@@ -34,6 +35,7 @@ type Collector struct {
 	Store    *consensus.Store
 	Machine  *fsm.Machine
 	Capacity *capacity.Tracker
+	History  *history.Stats
 	Loggers  []hclog.Logger
 
 	// Sample returns the remaining values. It must not block.
@@ -68,6 +70,10 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.disk(out)
 	c.raft(out, now)
 	c.capacity(out, now)
+	out.counter(descHistoryLocks, c.History.Recorded.Load(), "record")
+	out.counter(descHistoryLocks, c.History.Summarized.Load(), "summary")
+	out.counter(descHistoryDropped, c.History.Dropped.Load())
+	out.gauge(descHistoryBytes, float64(c.History.Bytes.Load()))
 	out.counter(descLogLost, asynclog.Lost(c.Loggers...))
 	access := transport.AccessControlOf(now.Access)
 	out.gauge(descUnchecked, float64(len(access.Less)))

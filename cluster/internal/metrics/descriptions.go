@@ -42,6 +42,11 @@ var (
 	descSnapshotFor = describe("snapshot_seconds", "Time taken to write the last snapshot. The node keeps serving during that time.")
 	descRestores    = describe("snapshot_restores_total", "Snapshots restored by this node, at startup or from the leader.")
 
+	descHistoryLocks   = describe("history_locks_total", "Ended locks in this node's history, by how they are kept: record or summary.", "as")
+	descHistoryDropped = describe("history_dropped_total", "Ended locks missing from this node's history "+
+		"because it could not keep up or could not write to its disk.")
+	descHistoryBytes = describe("history_bytes", "Disk size of this node's history.")
+
 	descLogLost = describe("log_lines_lost_total", "Log lines dropped because the log output was too slow or blocked.")
 
 	descState   = describe("raft_state", "1 for the node's current Raft state.", "state")

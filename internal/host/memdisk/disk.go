@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/host/files"
 )
 
 var (
@@ -29,6 +30,7 @@ type Disk struct {
 	mem   memory
 	live  *handle // nil while the disk is not open
 	stats Stats
+	files *files.Memory // nil until it is used
 
 	writeLatency, syncLatency time.Duration
 	stalled                   chan struct{} // closed by Unstall; nil while the disk runs
@@ -112,7 +114,18 @@ func (d *Disk) Wipe() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cutOff(false)
-	d.mem = memory{}
+	d.mem, d.files = memory{}, nil
+}
+
+// Files returns the directory for the node's history. It survives a cut, and faults do not affect it.
+func (h *handle) Files() files.FS {
+	d := h.disk
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.files == nil {
+		d.files = new(files.Memory)
+	}
+	return d.files
 }
 
 // CutAtNextWrite arms a cut that happens at the next StoreLogs or StoreLog, between its write and its

@@ -116,6 +116,9 @@ func addServeFlags(cmd *cobra.Command) *serveFlags {
 		"use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
 	flags.Var((*size)(&cfg.MaxMemory), "max-memory",
 		"memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
+	cfg.HistorySize = cluster.DefaultHistorySize
+	flags.Var((*size)(&cfg.HistorySize), "history-size", "disk space for the lock history, a `SIZE`; 0 turns history off")
+	flags.DurationVar(&cfg.HistoryAge, "history-age", cluster.DefaultHistoryAge, "how long to keep the lock history")
 	s.debug = addDebugFlags(cmd)
 	s.log = addLogFlags(cmd, "info")
 	flags.String(settings.ConfigFlag, "", "YAML config `FILE`; flags and environment variables override it")
@@ -131,6 +134,7 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 		unreachable = &sema.InvalidError{Field: "grpc-addr", Limit: "HOST:PORT"}
 	}
 	cfg.Version = version.Current().Version
+	cfg.NoHistory = cfg.HistorySize == 0
 	cfg.LogStore = cluster.LogStore(s.store.Value)
 	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && onLoopback(cfg.GRPCAddr)
 	cfg.Peers, err = cluster.ParsePeers(s.peers)

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"math"
+	"path/filepath"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/cluster/internal/history"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// historyFlushTimeout is how long a snapshot waits for the history to be written.
+const historyFlushTimeout = time.Second
+
+// openHistory starts the recorder and connects it to the state machine. It must be called before Raft starts.
+func (n *Node) openHistory(record datadir.Founding) error {
+	snapshots, err := n.disk.List()
+	if err != nil {
+		return err
+	}
+	cfg := history.Config{Node: n.cfg.ID, Machine: n.machine, Dir: n.historyDir(), FromBackup: record.Restored != "",
+		MaxBytes: int64(min(n.cfg.HistorySize, math.MaxInt64)), MaxAge: n.cfg.HistoryAge,
+		Spare: n.space.Spare, Now: n.cfg.Host.Clock.Wall, Log: n.log}
+	if len(snapshots) > 0 {
+		cfg.SnapshotIndex = snapshots[0].Index
+	}
+	n.history = history.Open(cfg)
+	expiryLogs := ratelimit.New(time.Second, 20)
+	n.machine.Observe(func(after fsm.Progress, ended []fsm.Lock) {
+		if cfg.Dir != nil {
+			n.history.Observe(after, ended)
+		}
+		if n.leader.Load() != nil {
+			n.logExpiries(expiryLogs, ended)
+		}
+	})
+	return nil
+}
+
+// historyDir returns the directory for the history files, or nil if history is off.
+func (n *Node) historyDir() files.FS {
+	if n.cfg.NoHistory {
+		return nil
+	}
+	if n.cfg.Host.OpenDisk == nil {
+		return files.Dir(filepath.Join(n.cfg.DataDir, datadir.HistoryDir))
+	}
+	if disk, ok := n.disk.(interface{ Files() files.FS }); ok {
+		return disk.Files()
+	}
+	return new(files.Memory)
+}
+
+// closeHistory stops the recorder. After Kill or a fatal error it writes nothing, because the disk may hang.
+func (n *Node) closeHistory() {
+	select {
+	case <-n.stopNow:
+		n.history.Close(false)
+	default:
+		n.history.Close(true)
+	}
+}
+
+func (n *Node) logExpiries(limit *ratelimit.Limiter, ended []fsm.Lock) {
+	for i := range ended {
+		if l := &ended[i]; l.Expired {
+			if omitted, ok := limit.Allow(); ok {
+				n.log.Info("lock expired", "name", l.Part.Name, "owner", l.Owner, "token", l.Token,
+					"expiredAt", time.Unix(0, l.Ended).UTC().Format(time.RFC3339Nano), "linesLeftOut", omitted)
+			}
+		}
+	}
+}
+
+// History implements [wire.Historian].
+func (b backend) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
+	if err := req.Validate(); err != nil {
+		return sema.History{}, err
+	}
+	if err := b.barrierUnlessStale(ctx, req.Stale); err != nil {
+		return sema.History{}, err
+	}
+	return b.history.History(ctx, req.HistoryQuery, req.Within)
+}
+
+// Rank implements [wire.Historian].
+func (b backend) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
+	if err := req.Validate(); err != nil {
+		return sema.Ranking{}, err
+	}
+	if err := b.barrierUnlessStale(ctx, req.Stale); err != nil {
+		return sema.Ranking{}, err
+	}
+	return b.history.Rank(ctx, req.HistoryQuery, req.Within, req.By)
+}
+
+func (b backend) barrierUnlessStale(ctx context.Context, stale bool) (err error) {
+	if !stale {
+		_, err = b.barrier(ctx)
+	}
+	return err
+}

@@ -1,0 +1,101 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+)
+
+// A filter holds the conditions of a query.
+type filter struct {
+	prefixes     []string // the parts of the query's prefix that the caller may read
+	exact        bool
+	within       []string // what the caller may read; empty for everything
+	since, until int64
+	token        uint64
+	owner        string
+	ownerBytes   []byte
+}
+
+func newFilter(q sema.HistoryQuery, within []string) *filter {
+	f := &filter{exact: q.Exact, within: within, since: nanos(q.Since, math.MinInt64), until: nanos(q.Until, math.MaxInt64),
+		token: q.Token, owner: q.Owner, ownerBytes: []byte(q.Owner)}
+	if f.readable(q.Prefix) {
+		f.prefixes = []string{q.Prefix}
+		return f
+	}
+	for _, prefix := range within {
+		if !q.Exact && strings.HasPrefix(prefix, q.Prefix) {
+			f.prefixes = append(f.prefixes, prefix)
+		}
+	}
+	return f
+}
+
+// nanos converts a time to Unix nanoseconds, saturating outside their range.
+func nanos(t time.Time, ifZero int64) int64 {
+	if t.IsZero() {
+		return ifZero
+	}
+	return int64(t.Sub(time.Unix(0, 0)))
+}
+
+// readable reports whether the caller may read a name, and therefore all names that start with it.
+func (f *filter) readable(name string) bool {
+	return len(f.within) == 0 || slices.ContainsFunc(f.within, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+func matchesName[T string | []byte](f *filter, name T) bool {
+	for _, p := range f.prefixes {
+		if (len(name) == len(p) || len(name) > len(p) && !f.exact) && string(name[:len(p)]) == p {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *filter) wantsName(name []byte) bool { return matchesName(f, name) }
+
+func (f *filter) overlaps(b bounds) bool {
+	return b.firstGrant <= f.until && b.lastEnd >= f.since && (f.token == 0 || b.firstToken <= f.token && f.token <= b.lastToken)
+}
+
+func (f *filter) matchesRecord(r *record) bool {
+	return f.overlaps(bounds{r.granted, r.ended, r.ended, r.token, r.token}) && bytes.Contains(r.owner, f.ownerBytes) &&
+		slices.ContainsFunc(r.parts, func(p part) bool { return matchesName(f, p.name) })
+}
+
+// matchesSummary reports whether a summary may include a matching lock. It first removes the owners if they may
+// be those of names that the caller may not read.
+func (f *filter) matchesSummary(s *summary) bool {
+	if !f.readable(s.Name) {
+		s.owners, s.moreOwners = nil, true
+	}
+	return f.overlaps(s.bounds) &&
+		(matchesName(f, s.Name) || s.Prefix && slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })) &&
+		(s.moreOwners || slices.ContainsFunc(s.owners, func(owner string) bool { return strings.Contains(owner, f.owner) }))
+}
+
+// eachLive calls visit for each matching name of the matching locks in the machine.
+func (f *filter) eachLive(ctx context.Context, m *fsm.Machine, now int64, visit func(*fsm.Lock)) error {
+	for _, prefix := range f.prefixes {
+		err := m.Locks(ctx, prefix, f.exact, f.token, func(l *fsm.Lock) {
+			if l.End == sema.StillHeld {
+				l.Ended = max(l.Ended, now) // the last entry of an idle cluster is not recent
+			}
+			if f.overlaps(boundsOf(l)) && strings.Contains(l.Owner, f.owner) {
+				visit(l)
+			}
+		})
+		if err != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package history
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// The reasons for gaps; see [sema.HistoryGap].
+const (
+	reasonRetention = "retention"
+	reasonSnapshot  = "snapshot"
+	reasonOverflow  = "overflow"
+	reasonDisk      = "disk"
+	reasonDamaged   = "damaged"
+	reasonDisabled  = "disabled"
+	reasonCrash     = "crash"
+)
+
+// A gap is a period in which locks may have ended without a record. From is 0 for the start of the cluster.
+type gap struct {
+	From   int64  `json:"from"`
+	To     int64  `json:"to"`
+	Reason string `json:"reason"`
+}
+
+// maxGaps limits a list of gaps. It exceeds the number of reasons, so two gaps can always be merged.
+const maxGaps = 128
+
+// withGap returns a new list, ordered by From, that also covers g. It merges gaps with the same reason if they
+// overlap, and the closest two if the list is too long.
+func withGap(gaps []gap, g gap) []gap {
+	g.From, g.To = min(g.From, g.To), max(g.From, g.To) // the wall clock may have been set back
+	gaps = append(slices.Clone(gaps), g)
+	slices.SortStableFunc(gaps, func(a, b gap) int { return cmp.Compare(a.From, b.From) })
+	for {
+		first, second, distance := 0, 0, int64(math.MaxInt64)
+		previous := map[string]int{}
+		for i, g := range gaps {
+			if p, ok := previous[g.Reason]; ok && g.From-gaps[p].To < distance {
+				first, second, distance = p, i, g.From-gaps[p].To
+			}
+			previous[g.Reason] = i
+		}
+		if second == 0 || distance > 0 && len(gaps) <= maxGaps {
+			return gaps
+		}
+		gaps[first].To = max(gaps[first].To, gaps[second].To)
+		gaps = slices.Delete(gaps, second, second+1)
+	}
+}

@@ -1,0 +1,119 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+)
+
+// maxRanked is the number of names, and of prefixes, whose totals a ranking keeps in memory.
+const maxRanked = 1 << 15
+
+// ranking accumulates totals in bounded memory.
+type ranking struct {
+	by              sema.RankBy
+	names, prefixes map[string]*sema.Usage
+	floor           uint64 // the highest total that was discarded
+	approximate     bool
+}
+
+func (r *ranking) score(u *sema.Usage) uint64 {
+	switch r.by {
+	case sema.ByHeld:
+		return uint64(u.Held)
+	case sema.ByExpired:
+		return u.Expired
+	}
+	return uint64(u.Waited)
+}
+
+func addTotal[T string | []byte](r *ranking, table map[string]*sema.Usage, name T, u sema.Usage) {
+	total := table[string(name)]
+	if total == nil {
+		if len(table) >= maxRanked {
+			r.approximate = true
+			if r.score(&u) <= r.floor {
+				return
+			}
+			r.prune(table)
+		}
+		total = &sema.Usage{Name: string(name), Prefix: u.Prefix}
+		table[total.Name] = total
+	}
+	addUsage(total, u)
+}
+
+// prune discards at least the lower half of a table.
+func (r *ranking) prune(table map[string]*sema.Usage) {
+	scores := make([]uint64, 0, len(table))
+	for _, u := range table {
+		scores = append(scores, r.score(u))
+	}
+	slices.Sort(scores)
+	r.floor = scores[len(scores)/2]
+	for name, u := range table {
+		if score := r.score(u); score < r.floor || score == r.floor && len(table) > maxRanked/2 {
+			delete(table, name)
+		}
+	}
+}
+
+// Rank returns the names with the highest totals among the locks that match q. A multi-lock counts for each of
+// its names, and a summary counts in full if its period overlaps that of q. within is as for History.
+func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []string, by sema.RankBy) (sema.Ranking, error) {
+	rd, err := r.startQuery(ctx)
+	if err != nil {
+		return sema.Ranking{}, err
+	}
+	defer rd.endQuery()
+	f := newFilter(q, within)
+	totals := &ranking{by: by, names: map[string]*sema.Usage{}, prefixes: map[string]*sema.Usage{}}
+	blocks := rd.selectBlocks(f) // before the machine is read, so that no lock counts twice
+	err = f.eachLive(ctx, r.cfg.Machine, r.cfg.Now().UnixNano(), func(l *fsm.Lock) {
+		addTotal(totals, totals.names, l.Part.Name, usageOf(l.End, l.Waited, l.Ended-l.Granted))
+	})
+	if err != nil {
+		return sema.Ranking{}, err
+	}
+	onRecord := func(rec *record) {
+		if !f.matchesRecord(rec) {
+			return
+		}
+		for _, p := range rec.parts {
+			if matchesName(f, p.name) {
+				addTotal(totals, totals.names, p.name, usageOf(rec.end, rec.waited, rec.ended-rec.granted))
+			}
+		}
+	}
+	onSummary := func(s *summary) {
+		switch {
+		case !f.matchesSummary(s):
+		case !matchesName(f, s.Name), s.Prefix && f.exact, f.token != 0, f.owner != "" && (s.moreOwners || len(s.owners) > 1):
+			totals.approximate = true // an unknown part of the summary matches
+		case s.Prefix:
+			addTotal(totals, totals.prefixes, s.Name, s.Usage)
+		default:
+			addTotal(totals, totals.names, s.Name, s.Usage)
+		}
+	}
+	for _, b := range blocks {
+		if ctx.Err() != nil {
+			return sema.Ranking{}, context.Cause(ctx)
+		}
+		rd.read(b, f.wantsName, onRecord, onSummary)
+	}
+	all := slices.AppendSeq(slices.Collect(maps.Values(totals.names)), maps.Values(totals.prefixes))
+	slices.SortFunc(all, func(a, b *sema.Usage) int {
+		return cmp.Or(cmp.Compare(totals.score(b), totals.score(a)), cmp.Compare(b.Locks, a.Locks), cmp.Compare(a.Name, b.Name),
+			cmp.Compare(bit(a.Prefix), bit(b.Prefix)))
+	})
+	result := sema.Ranking{Approximate: totals.approximate, Coverage: rd.coverage(f)}
+	for _, u := range all[:min(len(all), limitOf(q))] {
+		result.Names = append(result.Names, *u)
+	}
+	return result, nil
+}

@@ -1,0 +1,133 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/host/files"
+)
+
+// A reader reads blocks for one query, and collects its gaps.
+type reader struct {
+	*Recorder
+	found []gap
+	name  string // of file
+	file  files.Reader
+	buf   []byte
+}
+
+// startQuery waits until fewer than maxQueries are running. The caller must call endQuery unless it fails.
+func (r *Recorder) startQuery(ctx context.Context) (*reader, error) {
+	select {
+	case r.queries <- struct{}{}:
+		return &reader{Recorder: r}, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (rd *reader) endQuery() {
+	rd.close()
+	<-rd.queries
+}
+
+func (rd *reader) close() {
+	if rd.file != nil {
+		_ = rd.file.Close() // it was only read
+		rd.file = nil
+	}
+}
+
+// selectBlocks returns the blocks that may match f, with the latest end first. They include every lock that
+// was observed before the call.
+func (rd *reader) selectBlocks(f *filter) []*block {
+	r := rd.Recorder
+	r.mu.Lock()
+	r.drain()
+	stored, writing, pending := r.blocks, r.writing, r.pending.blocks(0)
+	rd.found = r.gaps
+	for _, g := range r.newGaps {
+		rd.found = withGap(rd.found, g)
+	}
+	if r.pending.size() >= blockSize {
+		signal(r.wake)
+	}
+	r.mu.Unlock()
+	blocks := slices.DeleteFunc(slices.Concat(stored[quiet], stored[busy], writing[:], pending[:]),
+		func(b *block) bool { return b == nil || !f.overlaps(b.bounds) })
+	slices.SortFunc(blocks, func(a, b *block) int { return cmp.Compare(b.lastEnd, a.lastEnd) })
+	return blocks
+}
+
+// read calls [decodeItems] for a block. A block that cannot be read becomes a gap.
+func (rd *reader) read(b *block, wanted func([]byte) bool, onRecord func(*record), onSummary func(*summary)) {
+	payload, err := rd.payload(b)
+	if err == nil {
+		err = decodeItems(payload, wanted, onRecord, onSummary)
+	}
+	if err == nil {
+		return
+	}
+	rd.warn.Warn("skipping unreadable history block", "file", b.file, "offset", b.offset, "error", err)
+	reason := reasonDamaged
+	if errors.Is(err, fs.ErrNotExist) { // deleted since the query began
+		reason = reasonRetention
+	}
+	rd.found = withGap(rd.found, gap{b.firstEnd, b.lastEnd, reason})
+}
+
+// payload returns the verified payload of a block. It is valid until the next call.
+func (rd *reader) payload(b *block) (_ []byte, err error) {
+	if b.payload != nil {
+		return b.payload, nil
+	}
+	if rd.file == nil || rd.name != b.file {
+		rd.close()
+		if rd.file, err = rd.cfg.Dir.Open(b.file); err != nil {
+			return nil, err
+		}
+		rd.name = b.file
+	}
+	rd.buf = slices.Grow(rd.buf[:0], int(b.length))[:b.length]
+	if _, err := rd.file.ReadAt(rd.buf, b.offset+headerSize); err != nil {
+		return nil, err
+	}
+	if checksum(rd.buf) != b.sum {
+		return nil, errChecksum
+	}
+	return rd.buf, nil
+}
+
+// coverage returns the gaps that can affect f. Those include the gaps after its period, because a lock that was
+// held in the period may have ended in one.
+func (rd *reader) coverage(f *filter) sema.HistoryCoverage {
+	c := sema.HistoryCoverage{Node: rd.cfg.Node}
+	if rd.cfg.Dir == nil {
+		c.Gaps = []sema.HistoryGap{{To: rd.cfg.Now().UTC(), Reason: reasonDisabled}}
+		c.Rules = []string{"History is off on this node. It reports only the locks that have not been released or reclaimed."}
+		return c
+	}
+	for _, g := range rd.found {
+		if g.To >= f.since {
+			c.Gaps = append(c.Gaps, sema.HistoryGap{To: timeOf(g.To), Reason: g.Reason})
+			if g.From != 0 {
+				c.Gaps[len(c.Gaps)-1].From = timeOf(g.From)
+			}
+		}
+	}
+	age := rd.cfg.MaxAge.String()
+	if day := 24 * time.Hour; rd.cfg.MaxAge > day && rd.cfg.MaxAge%day == 0 {
+		age = fmt.Sprintf("%d days", rd.cfg.MaxAge/day)
+	}
+	c.Rules = append(slices.Clone(summaryRules), fmt.Sprintf("Records are deleted after %s, or when they exceed %.4g MB. "+
+		"Summaries and the records of busy names and prefixes have a separate quarter of that space.", age, float64(rd.cfg.MaxBytes)/1e6))
+	return c
+}
+
+func timeOf(wall int64) time.Time { return time.Unix(0, wall).UTC() }

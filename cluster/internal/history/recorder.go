@@ -1,0 +1,344 @@
+package history
+
+import (
+	"context"
+	"hash/maphash"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
+)
+
+const (
+	// flushPeriod is how long items stay in memory. A crash does not lose them, because the log has their entries.
+	flushPeriod = time.Minute
+	blockSize   = 64 << 10 // pending bytes that are written without waiting for flushPeriod
+	maxPending  = 8 << 20  // pending bytes beyond which locks are dropped, because the disk hangs
+	wakeAt      = 512      // locks in the inbox at which the writer wakes up
+	maxInbox    = 1 << 15  // locks in the inbox beyond which they are dropped
+	maxQueries  = 2        // concurrent queries
+	// knownNamesBytes is how much of the quiet stream is read at startup, so that a flood of new names does not
+	// affect the names in it.
+	knownNamesBytes = 16 << 20
+)
+
+// Config configures a [Recorder].
+type Config struct {
+	Node     string
+	Machine  *fsm.Machine
+	Dir      files.FS // nil disables recording; queries then return only the locks in Machine
+	MaxBytes int64
+	MaxAge   time.Duration
+	// SnapshotIndex is the index of the snapshot from which the node starts, or 0.
+	SnapshotIndex uint64
+	// FromBackup is true if the cluster was restored from a backup.
+	FromBackup bool
+	// Spare returns the number of bytes that history may add to the disk or, if negative, must free.
+	Spare func() int64
+	Now   func() time.Time
+	Log   hclog.Logger
+}
+
+// Stats counts what a recorder has done since it was opened.
+type Stats struct {
+	Recorded, Summarized atomic.Uint64 // locks
+	Dropped              atomic.Uint64 // locks that were lost to an overflow or to the disk
+	Bytes                atomic.Int64  // the current size of the files
+}
+
+// A Recorder is the history of one node. It is safe for concurrent use.
+type Recorder struct {
+	Stats Stats
+
+	cfg     Config
+	warn    *ratelimit.Logger
+	queries chan struct{} // has one element per running query
+
+	inbox struct {
+		sync.Mutex
+		locks    []fsm.Lock
+		gaps     []gap
+		position position // of the newest entry that is recorded, in locks or in gaps
+	}
+	startReason string // the reason for a gap before the snapshot from which the node starts
+
+	mu       sync.Mutex // guards the fields below; never held during I/O, and locked before inbox
+	policy   policy
+	pending  pending
+	count    [streams]uint64 // locks in pending
+	drained  []fsm.Lock      // the inbox's other buffer
+	position position        // of the newest entry that has left the inbox
+	newGaps  []gap           // not yet passed to the store
+	gaps     []gap           // the store's, and those that it is being passed
+	blocks   [streams][]*block
+	writing  [streams]*block // no longer pending, and not yet in blocks
+
+	store    store
+	wake     chan struct{}
+	lowSpace chan struct{}
+	flushes  chan chan struct{} // requests, each closed when it is done
+	stop     chan bool          // receives whether to flush first
+	done     chan struct{}
+}
+
+// Open loads the history and starts the writer. It logs what it cannot read, and reports it as gaps. The caller
+// must pass every applied entry to [Recorder.Observe], and every restored snapshot to [Recorder.Restored].
+func Open(cfg Config) *Recorder {
+	r := &Recorder{cfg: cfg, warn: ratelimit.NewLogger(cfg.Log), queries: make(chan struct{}, maxQueries),
+		policy: policy{seed: maphash.MakeSeed()}, pending: newPending(),
+		wake: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1),
+		flushes: make(chan chan struct{}), stop: make(chan bool), done: make(chan struct{})}
+	if cfg.Dir == nil {
+		close(r.done)
+		return r
+	}
+	r.store = store{cfg: cfg, warn: r.warn}
+	if r.startReason = r.store.load(); cfg.FromBackup && r.store.Position.Index == 0 {
+		r.startReason = reasonSnapshot
+	}
+	r.position, r.inbox.position = r.store.Position, r.store.Position
+	r.flush(false)
+	r.loadKnownNames()
+	go r.run()
+	return r
+}
+
+func (r *Recorder) loadKnownNames() {
+	blocks := r.blocks[quiet]
+	first := len(blocks)
+	for size := int64(0); first > 0 && size < knownNamesBytes; size += int64(blocks[first].length) {
+		first--
+	}
+	rd := reader{Recorder: r}
+	defer rd.close()
+	for _, b := range blocks[first:] {
+		rd.read(b, func(name []byte) bool { r.policy.remember(name); return false }, func(rec *record) {
+			for _, p := range rec.parts {
+				r.policy.remember(p.name)
+			}
+		}, func(*summary) {})
+	}
+}
+
+// Close stops the writer. Without flush it leaves the files as a crash would. It is idempotent.
+func (r *Recorder) Close(flush bool) {
+	select {
+	case r.stop <- flush:
+		<-r.done
+	case <-r.done:
+	}
+}
+
+// Observe is an [fsm.Observer]. It only copies the locks to the inbox.
+func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
+	in := &r.inbox
+	in.Lock()
+	defer in.Unlock()
+	if after.Index <= in.position.Index {
+		return // replayed
+	}
+	in.position = position(after)
+	if len(in.locks) >= maxInbox {
+		in.gaps = r.drop(in.gaps, ended)
+		return
+	}
+	if in.locks = append(in.locks, ended...); len(in.locks) >= wakeAt {
+		signal(r.wake)
+	}
+}
+
+// drop adds locks to the overflow gap at the end of gaps.
+func (r *Recorder) drop(gaps []gap, locks []fsm.Lock) []gap {
+	for i := range locks {
+		if len(gaps) == 0 || gaps[len(gaps)-1].Reason != reasonOverflow {
+			gaps = append(gaps, gap{math.MaxInt64, math.MinInt64, reasonOverflow})
+		}
+		g := &gaps[len(gaps)-1]
+		g.From, g.To = min(g.From, locks[i].Ended), max(g.To, locks[i].Ended)
+	}
+	r.Stats.Dropped.Add(uint64(len(locks)))
+	return gaps
+}
+
+// EarliestEnd returns the earliest time at which a lock that is still in the machine expired. Call it before the
+// machine restores a snapshot, and pass the result to Restored.
+func (r *Recorder) EarliestEnd() int64 {
+	earliest := int64(math.MaxInt64)
+	if r.cfg.Dir != nil {
+		_ = r.cfg.Machine.Locks(context.Background(), "", false, 0, func(l *fsm.Lock) { // fails only with its context
+			if l.Expired {
+				earliest = min(earliest, l.Ended)
+			}
+		})
+	}
+	return earliest
+}
+
+// Restored records that the machine has skipped to the snapshot with the given index.
+func (r *Recorder) Restored(index uint64, earliestEnd int64) {
+	now := position(r.cfg.Machine.Progress())
+	now.Index = index
+	in := &r.inbox
+	in.Lock()
+	defer in.Unlock()
+	if r.cfg.Dir == nil || index <= in.position.Index {
+		return
+	}
+	if now.LastToken != in.position.LastToken || now.Active != in.position.Active {
+		reason := reasonSnapshot
+		if index == r.cfg.SnapshotIndex {
+			reason = r.startReason
+		}
+		in.gaps = withGap(in.gaps, gap{min(in.position.Wall, earliestEnd), now.Wall, reason})
+	}
+	in.position = now
+	signal(r.wake)
+}
+
+// FreeSpace makes the writer delete files until Config.Spare is no longer negative. It does not block.
+func (r *Recorder) FreeSpace() { signal(r.lowSpace) }
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Flush writes everything that was observed, unless ctx is done first. Call it before a snapshot is stored,
+// because a restart does not replay the entries that the snapshot covers.
+func (r *Recorder) Flush(ctx context.Context) {
+	flushed := make(chan struct{})
+	select {
+	case r.flushes <- flushed:
+		select {
+		case <-flushed:
+		case <-ctx.Done():
+		}
+	case <-r.done:
+	case <-ctx.Done():
+	}
+}
+
+// run is the writer.
+func (r *Recorder) run() {
+	defer close(r.done)
+	tick := time.NewTicker(flushPeriod)
+	defer tick.Stop()
+	for {
+		select {
+		case <-r.wake:
+			r.mu.Lock()
+			r.drain()
+			due := r.pending.size() >= int(min(blockSize, r.cfg.MaxBytes/4/filesPerStream)) || len(r.newGaps) > 0
+			r.mu.Unlock()
+			if due {
+				r.flush(false)
+			}
+		case <-r.lowSpace:
+			if r.Stats.Bytes.Load() > 0 {
+				r.flush(false)
+			}
+		case <-tick.C:
+			r.flush(false)
+		case flushed := <-r.flushes:
+			r.flush(true)
+			close(flushed)
+		case flush := <-r.stop:
+			if flush {
+				r.store.Closed = true
+				r.flush(true)
+			}
+			return
+		}
+	}
+}
+
+// drain moves the inbox to pending. The caller must hold r.mu.
+func (r *Recorder) drain() {
+	in := &r.inbox
+	in.Lock()
+	locks, gaps := in.locks, in.gaps
+	in.locks, in.gaps, r.position = r.drained[:0], nil, in.position
+	in.Unlock()
+	if r.pending.size() >= maxPending {
+		gaps = r.drop(gaps, locks)
+	} else {
+		var recorded uint64
+		for i := range locks {
+			recorded += bit(r.add(&locks[i]))
+		}
+		r.Stats.Recorded.Add(recorded)
+		r.Stats.Summarized.Add(uint64(len(locks)) - recorded)
+	}
+	for _, g := range gaps {
+		r.newGaps = withGap(r.newGaps, g)
+	}
+	if r.drained = locks; cap(locks) > 8*wakeAt && len(locks) < cap(locks)/8 {
+		r.drained = nil // the burst is over
+	}
+}
+
+// add records or summarizes a lock, and reports whether it got a record.
+func (r *Recorder) add(l *fsm.Lock) bool {
+	parts := l.Multi
+	if parts == nil {
+		parts = []sema.Part{l.Part}
+	}
+	var verdicts [sema.MaxParts]verdict
+	best := summarizeRest
+	for i := range parts {
+		verdicts[i] = r.policy.judge(parts[i].Name, l)
+		best = min(best, verdicts[i])
+	}
+	stream := busy
+	if best == recordQuiet {
+		stream = quiet
+	}
+	r.count[stream]++
+	if best <= recordBusy {
+		r.pending.record(stream, l, parts)
+		return true
+	}
+	for i := range parts {
+		r.pending.summarize(l, i, parts[i].Name, verdicts[i])
+	}
+	return false
+}
+
+// flush writes the pending items and applies retention. Unless always is set, it does not write the manifest
+// merely to advance its position.
+func (r *Recorder) flush(always bool) {
+	s := &r.store
+	r.mu.Lock()
+	r.drain()
+	sealed, count := r.pending.blocks(r.position.Index), r.count
+	for _, g := range r.newGaps {
+		s.addGap(g.From, g.To, g.Reason)
+	}
+	s.Position, s.changed = r.position, s.changed || always
+	r.pending, r.count, r.newGaps, r.gaps = newPending(), [streams]uint64{}, nil, s.Gaps
+	r.writing = sealed
+	r.mu.Unlock()
+
+	for stream, b := range sealed {
+		if b != nil && !s.append(stream, *b) {
+			r.Stats.Dropped.Add(count[stream])
+		}
+	}
+	s.trim()
+	r.mu.Lock()
+	r.writing, r.gaps = [streams]*block{}, s.Gaps
+	r.blocks = [streams][]*block{slices.Clip(s.blocks[quiet]), slices.Clip(s.blocks[busy])}
+	r.mu.Unlock()
+	r.Stats.Bytes.Store(s.size(quiet) + s.size(busy))
+	s.commit()
+}

@@ -1,0 +1,272 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
+)
+
+// The streams.
+const (
+	quiet = iota
+	busy
+	streams
+)
+
+var streamNames = [streams]string{"quiet", "busy"}
+
+const (
+	// filesPerStream is the number of files into which a stream's size and age are divided. Retention deletes
+	// whole files.
+	filesPerStream = 16
+	// minFileCost is the least space that a file is assumed to take, which bounds the number of files.
+	minFileCost = 4096
+)
+
+func fileName(stream int, number uint64) string {
+	return fmt.Sprintf("%s-%010d", streamNames[stream], number)
+}
+
+// fileNumber is the inverse of fileName. It returns 0 for any other name.
+func fileNumber(stream int, name string) uint64 {
+	number, err := strconv.ParseUint(strings.TrimPrefix(name, streamNames[stream]+"-"), 10, 63)
+	if err != nil || name != fileName(stream, number) {
+		return 0
+	}
+	return number
+}
+
+// store manages the files. Only the writer uses it. Queries read copies of Gaps and blocks, so the elements of
+// those slices are never overwritten.
+type store struct {
+	cfg  Config
+	warn *ratelimit.Logger
+	manifest
+	blocks     [streams][]*block  // oldest first
+	appendTill [streams]time.Time // when the newest file stops taking blocks
+	lastNumber uint64
+	changed    bool // since the manifest was written
+}
+
+func (s *store) addGap(from, to int64, reason string) {
+	s.Gaps, s.changed = withGap(s.Gaps, gap{from, to, reason}), true
+}
+
+// limit returns a stream's share of the size limit.
+func (s *store) limit(stream int) int64 {
+	if stream == busy {
+		return s.cfg.MaxBytes / 4
+	}
+	return s.cfg.MaxBytes / 4 * 3
+}
+
+func (s *store) size(stream int) (size int64) {
+	for _, f := range s.Files[stream] {
+		size += max(f.Size, minFileCost)
+	}
+	return size
+}
+
+// load reads the manifest and the block headers. It returns the reason for a gap between them and the node's
+// snapshot, if there turns out to be one.
+func (s *store) load() (reason string) {
+	sizes, err := s.cfg.Dir.List()
+	if err != nil {
+		s.warn.Warn("cannot list the history files", "error", err)
+	}
+	names := slices.Sorted(maps.Keys(sizes))
+	s.manifest, err = readManifest(s.cfg.Dir, sizes[manifestName])
+	rebuild := err != nil && len(sizes) > 0
+	switch {
+	case rebuild:
+		s.warn.Warn("skipping damaged history file", "file", manifestName, "error", err)
+		reason = reasonDamaged
+	case err != nil || s.Closed:
+		reason = reasonDisabled
+	default:
+		reason = reasonCrash
+	}
+	intact := position{Index: math.MaxUint64, Active: -1} // everything up to here is undamaged
+	var damage []gap
+	for stream := range streams {
+		for _, name := range names {
+			number := fileNumber(stream, name)
+			s.lastNumber = max(s.lastNumber, number)
+			switch {
+			case number == 0:
+			case rebuild:
+				s.Files[stream] = append(s.Files[stream], &file{Name: name, Size: sizes[name]})
+			case !slices.ContainsFunc(s.Files[stream], func(f *file) bool { return f.Name == name }):
+				s.remove(name) // never committed
+			}
+		}
+		for _, f := range s.Files[stream] {
+			s.lastNumber = max(s.lastNumber, fileNumber(stream, f.Name))
+			if err := s.loadFile(stream, f, sizes[f.Name]); err != nil {
+				s.warn.Warn("skipping damaged history file", "file", f.Name, "error", err)
+				damage = append(damage, gap{f.From, f.To, reasonDamaged})
+				if last := lastPosition(s.blocks[stream]); last.Index < intact.Index {
+					intact = last
+				}
+			}
+		}
+	}
+	if rebuild {
+		intact, damage = position{Active: -1}, []gap{{0, s.rebuild(), reasonDamaged}}
+	}
+	if len(damage) > 0 && intact.Index >= s.cfg.SnapshotIndex { // the log has everything that was lost
+		s.Position, damage = intact, nil
+	}
+	for _, g := range damage {
+		s.addGap(g.From, g.To, g.Reason)
+	}
+	s.discardUncommitted(sizes)
+	s.Closed, s.changed = false, true
+	return reason
+}
+
+// lastPosition returns the position of the last block. Its Active matches no state.
+func lastPosition(blocks []*block) position {
+	if len(blocks) == 0 {
+		return position{Active: -1}
+	}
+	b := blocks[len(blocks)-1]
+	return position{Index: b.index, Wall: b.lastEnd, Active: -1}
+}
+
+// loadFile adds the readable blocks of a file to its stream.
+func (s *store) loadFile(stream int, f *file, size int64) error {
+	r, err := s.cfg.Dir.Open(f.Name)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	blocks, err := readHeaders(r, f.Name, min(size, f.Size))
+	s.blocks[stream], f.blocks = append(s.blocks[stream], blocks...), len(blocks)
+	if err == nil && size < f.Size {
+		return fmt.Errorf("only %d of %d bytes exist", size, f.Size)
+	}
+	return err
+}
+
+// rebuild derives what a lost manifest held from the blocks, and returns the latest time that it may have covered.
+func (s *store) rebuild() (until int64) {
+	until = s.cfg.Now().UnixNano()
+	for stream, blocks := range s.blocks {
+		if last := lastPosition(blocks); last.Index >= s.Position.Index {
+			s.Position = last
+		}
+		for _, f := range s.Files[stream] {
+			f.To = until
+		}
+	}
+	return until
+}
+
+// discardUncommitted deletes what is unreadable, and the blocks after the position, which replaying the log
+// will add again.
+func (s *store) discardUncommitted(sizes map[string]int64) {
+	for stream, blocks := range s.blocks {
+		var kept []*block
+		s.Files[stream] = slices.DeleteFunc(s.Files[stream], func(f *file) bool {
+			own := blocks[:f.blocks]
+			blocks = blocks[f.blocks:]
+			for len(own) > 0 && own[len(own)-1].index > s.Position.Index {
+				own = own[:len(own)-1]
+			}
+			if len(own) == 0 {
+				s.remove(f.Name)
+				return true
+			}
+			kept, f.blocks, f.Size = append(kept, own...), len(own), own[len(own)-1].end()
+			if sizes[f.Name] > f.Size {
+				if err := s.cfg.Dir.Truncate(f.Name, f.Size); err != nil {
+					s.warn.Warn("cannot truncate history file", "file", f.Name, "error", err)
+				}
+			}
+			return false
+		})
+		s.blocks[stream] = kept
+	}
+}
+
+func (s *store) remove(name string) {
+	if err := s.cfg.Dir.Remove(name); err != nil {
+		s.warn.Warn("cannot delete history file", "file", name, "error", err)
+	}
+}
+
+// append writes a block, or records a gap and returns false.
+func (s *store) append(stream int, b block) bool {
+	b.length, b.sum = uint32(len(b.payload)), checksum(b.payload)
+	data := b.encode()
+	if s.cfg.Spare() < int64(len(data)) {
+		s.warn.Warn("history is not recorded because the disk is low on space")
+		s.addGap(b.firstEnd, b.lastEnd, reasonDisk)
+		return false
+	}
+	list, now := s.Files[stream], s.cfg.Now()
+	if len(list) == 0 || !now.Before(s.appendTill[stream]) || list[len(list)-1].Size >= s.limit(stream)/filesPerStream {
+		s.lastNumber++
+		list = append(list, &file{Name: fileName(stream, s.lastNumber), From: b.firstEnd, To: b.lastEnd})
+		s.appendTill[stream] = now.Add(s.cfg.MaxAge / filesPerStream)
+	}
+	f := list[len(list)-1]
+	if err := s.cfg.Dir.Append(f.Name, data); err != nil {
+		s.warn.Warn("cannot write history file", "file", f.Name, "error", err)
+		s.addGap(b.firstEnd, b.lastEnd, reasonDisk)
+		s.appendTill[stream] = time.Time{} // the file may end in part of a block
+		if f.blocks == 0 {
+			s.remove(f.Name)
+		}
+		return false
+	}
+	b.file, b.offset, b.payload = f.Name, f.Size, nil
+	f.Size, f.From, f.To, f.blocks = b.end(), min(f.From, b.firstEnd), max(f.To, b.lastEnd), f.blocks+1
+	s.Files[stream], s.blocks[stream], s.changed = list, append(s.blocks[stream], &b), true
+	return true
+}
+
+// trim deletes the files that exceed the limits, and those whose space the Raft log may soon need.
+func (s *store) trim() {
+	oldest := s.cfg.Now().Add(-s.cfg.MaxAge).UnixNano()
+	for stream := range streams {
+		for len(s.Files[stream]) > 0 && (s.size(stream) > s.limit(stream) || s.Files[stream][0].To < oldest) {
+			s.addGap(0, s.deleteOldest(stream).To, reasonRetention)
+		}
+	}
+	spare := s.cfg.Spare()
+	for _, stream := range []int{busy, quiet} {
+		for spare < 0 && len(s.Files[stream]) > 0 {
+			f := s.deleteOldest(stream)
+			s.warn.Warn("deleted history file because the disk is low on space", "file", f.Name)
+			s.addGap(0, f.To, reasonDisk)
+			spare += f.Size
+		}
+	}
+}
+
+func (s *store) deleteOldest(stream int) *file {
+	f := s.Files[stream][0]
+	s.remove(f.Name)
+	s.Files[stream], s.blocks[stream] = s.Files[stream][1:], s.blocks[stream][f.blocks:]
+	return f
+}
+
+// commit writes the manifest if it has changed. If that fails, a restart resumes from the previous one.
+func (s *store) commit() {
+	if !s.changed {
+		return
+	}
+	if err := s.write(s.cfg.Dir); err != nil {
+		s.warn.Warn("cannot write history file", "file", manifestName, "error", err)
+		return
+	}
+	s.changed = false
+}

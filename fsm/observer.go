@@ -1,0 +1,175 @@
+package fsm
+
+import (
+	"context"
+	"time"
+
+	"github.com/semanode/sema"
+)
+
+// An Observer receives the locks that each entry ends. It is not part of the replicated state. It is called
+// with the machine locked, so it must not block, call the machine or retain the slice.
+type Observer func(after Progress, ended []Lock)
+
+// Progress describes the state after an entry.
+type Progress struct {
+	Index     uint64 // of the entry; 0 after New or Restore
+	Wall      int64  // wall-clock time, in Unix nanoseconds
+	LastToken uint64
+	Active    int // holds that have not ended; with the same LastToken, it changes only if a lock ends
+}
+
+// Lock describes one grant. A multi-lock is one Lock.
+type Lock struct {
+	Part            sema.Part   // the name on which the lock was found
+	Multi           []sema.Part // all names of a multi-lock, or nil; must not be modified
+	Token           uint64
+	Owner, Identity string
+	// Granted and Ended are wall-clock times in Unix nanoseconds. An expired lock ends one TTL after its last
+	// renewal. For a lock that is still held, Ended is the time of the last entry.
+	Granted, Ended int64
+	Clock          Time          // the cluster time of the last entry
+	Waited         time.Duration // time in the queue
+	WaitUnknown    bool          // the observer did not see the grant
+	End            sema.EndCause
+	Expired        bool // the TTL had passed, whatever End is
+}
+
+// maxWaits limits the number of held locks whose wait time is remembered.
+const maxWaits = 1 << 17
+
+// observation is what a state keeps for its [Observer].
+type observation struct {
+	notify       Observer
+	ended        []Lock                   // by the current entry
+	waits        map[uint64]time.Duration // of the held locks that were granted from a queue, by token
+	forced       uint64                   // the token of the last forced release
+	unknownUntil uint64                   // tokens up to this one may be missing from waits
+}
+
+// Observe sets the machine's observer, which also stays in place after Restore.
+func (m *Machine) Observe(o Observer) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state.observe(o)
+}
+
+func (st *state) observe(o Observer) {
+	st.observation = &observation{notify: o, waits: map[uint64]time.Duration{}, unknownUntil: st.lastToken}
+}
+
+// Progress describes the current state.
+func (m *Machine) Progress() Progress {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.progress(m.applied.index)
+}
+
+func (st *state) progress(index uint64) Progress {
+	return Progress{Index: index, Wall: st.wall(st.clock), LastToken: st.lastToken, Active: st.held - st.finished}
+}
+
+func (st *state) observeEntry(index uint64) {
+	if o := st.observation; o != nil {
+		o.notify(st.progress(index), o.ended)
+		o.ended = o.ended[:0]
+	}
+}
+
+func (st *state) observeWait(token uint64, waited time.Duration) {
+	switch o := st.observation; {
+	case o == nil || waited == 0:
+	case len(o.waits) < maxWaits:
+		o.waits[token] = waited
+	default:
+		o.unknownUntil = token
+	}
+}
+
+// observeForce marks the end of a hold, which must follow, as forced.
+func (st *state) observeForce(token uint64) {
+	if o := st.observation; o != nil {
+		o.forced = token
+	}
+}
+
+// observeEnd reports a hold that is about to be released or removed. A finished hold was reported when it was
+// released. A hold that has expired counts as expired, whichever command removes it.
+func (st *state) observeEnd(s *semaphore, token uint64) {
+	o := st.observation
+	if o == nil {
+		return
+	}
+	h, m := s.lookup(token)
+	if m != nil && m.finished {
+		return
+	}
+	cause := sema.EndReleased
+	if token == o.forced {
+		cause = sema.EndForced
+	}
+	o.ended = append(o.ended, Lock{})
+	l := &o.ended[len(o.ended)-1]
+	st.describeLock(l, s, h, m, cause)
+	if l.Waited > 0 {
+		delete(o.waits, token)
+	}
+}
+
+// describeLock sets l to a description of h. cause applies unless the hold has expired or was cut off.
+func (st *state) describeLock(l *Lock, s *semaphore, h *hold, m *member, cause sema.EndCause) {
+	l.Part, l.Multi = sema.Part{Name: s.name}, nil
+	l.Token, l.Owner, l.Identity = h.token, h.owner, h.account.name()
+	l.Granted, l.Ended, l.Clock = h.created, st.wall(st.clock), st.clock
+	l.Waited, l.WaitUnknown, l.End, l.Expired = 0, true, cause, h.expired(st.clock)
+	var atLeast time.Duration
+	if m != nil {
+		l.Part.Permits, l.Part.Weight, l.Part.Shared, atLeast = m.terms.Permits, m.terms.Weight, m.terms.Shared, m.terms.AtLeast
+	}
+	if ml := st.multiOf(h); ml != nil {
+		l.Multi = ml.parts
+	}
+	if l.Expired {
+		// Converting the deadline would move it by every later period without a leader.
+		l.End, l.Ended = sema.EndExpired, min(l.Ended, max(h.updated+int64(h.timeout), h.created+int64(atLeast)))
+	}
+	l.Ended = max(l.Ended, l.Granted) // the wall clock may have been set back
+	if l.End == sema.EndReleased || l.End == sema.EndExpired {
+		switch st.stoppedBy(h, false) {
+		case sema.Revoked:
+			l.End = sema.EndRevoked
+		case sema.MaxHoldTime:
+			l.End = sema.EndMaximum
+		}
+	}
+	if o := st.observation; o != nil {
+		l.Waited = o.waits[h.token]
+		l.WaitUnknown = l.Waited == 0 && h.token <= o.unknownUntil
+	}
+}
+
+// locksPerPage is the number of holds that [Machine.Locks] reads before it lets an entry be applied.
+const locksPerPage = 2048
+
+// Locks calls visit for each hold on the names that start with prefix, or on exactly that name. It includes
+// expired holds that have not been reclaimed, and visits a multi-lock once per name. If token is not 0, it
+// visits only that lock. Entries may be applied during the call, but not while visit runs. visit must not
+// call the machine or retain its argument. The only possible error is that of ctx.
+func (m *Machine) Locks(ctx context.Context, prefix string, exact bool, token uint64, visit func(*Lock)) error {
+	var l Lock
+	var at position
+	return inBatches(ctx, func() (more bool) {
+		m.mu.RLock()
+		defer m.mu.RUnlock()
+		past := false
+		at, more = m.state.visit(prefix, at, locksPerPage, func(s *semaphore, h *hold, mem *member) bool {
+			past = exact && s.name != prefix
+			if !past && (token == 0 || token == h.token) && (mem == nil || !mem.finished) {
+				m.state.describeLock(&l, s, h, mem, sema.StillHeld)
+				visit(&l)
+			}
+			return !past
+		})
+		return more && !past
+	})
+}
