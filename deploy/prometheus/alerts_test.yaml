@@ -344,6 +344,22 @@ tests:
               summary: "41 locks have expired without being released, and the number is growing."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
 
+  - name: SemaDeadlock fires after a minute and ignores shorter deadlocks
+    interval: 15s
+    input_series:
+      - {series: 'sema_deadlocks{job="sema", instance="a"}', values: 0x3 2x16 0x20}
+      - {series: 'sema_deadlocks{job="sema-b", instance="b"}', values: 0x5 1x2 0x32}
+    alert_rule_test:
+      - {alertname: SemaDeadlock, eval_time: 115s, exp_alerts: []}
+      - {alertname: SemaDeadlock, eval_time: 6m, exp_alerts: []}
+      - alertname: SemaDeadlock
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: sema, severity: warning}
+            exp_annotations:
+              summary: "Suspected deadlocks in sema: 2. The leader's log names the owners and their locks."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadeadlock
+
   - name: SemaForcedReleases fires for ten minutes after a forced release
     interval: 15s
     input_series:

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,10 +14,11 @@ import (
 // underHeader lists the locks that enclose an acquire. It is a header because older nodes reject unknown fields.
 const underHeader = "Sema-Under"
 
-// parseUnder returns the locks in the request's underHeader, or nil. It ignores those beyond the limits of a list.
+// parseUnder returns the locks in the request's underHeader, or nil. The header lists the outermost first, and
+// those are ignored if there are too many.
 func parseUnder(r *http.Request) (under *nesting.List, err error) {
-	for _, value := range r.Header[underHeader] {
-		for item := range strings.SplitSeq(value, ",") {
+	for _, value := range slices.Backward(r.Header[underHeader]) {
+		for _, item := range slices.Backward(strings.Split(value, ",")) {
 			if item = strings.Trim(item, " \t"); item == "" {
 				continue
 			}

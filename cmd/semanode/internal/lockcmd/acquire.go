@@ -155,14 +155,18 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
 	defer cancel()
-	if err := enclosingHolds(os.Getenv).check(ctx, c, name, a.terms.Terms(), true); err != nil {
+	enclosing := enclosingHolds(os.Getenv)
+	if err := enclosing.check(ctx, c, name, a.terms.Terms(), true); err != nil {
 		return sema.Info{}, &exit.Error{Code: exit.SelfDeadlock, Err: err}
 	}
 	var last sema.Place
-	info, err := service.AcquireWait(ctx, name, a.owner, a.ttl, func(p sema.Place) {
+	report := func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+line) }
+	reportDeadlock := deadlockReporter(report)
+	info, err := service.AcquireWait(enclosing.declare(ctx), name, a.owner, a.ttl, func(p sema.Place) {
 		if last.Position == 0 || p.Holder.Name != last.Holder.Name {
-			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+queueMessage(p))
+			report(queueMessage(p))
 		}
+		reportDeadlock(p.Deadlock)
 		last = p
 	})
 	if err != nil && last.Position != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) &&

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/nesting"
 	"github.com/semanode/sema/transport"
 )
 
@@ -64,6 +65,19 @@ func (h holds) tokenOf(name string) uint64 {
 		}
 	}
 	return 0
+}
+
+// declare returns a context whose waits are nested in h, so that the leader can report a deadlock.
+func (h holds) declare(ctx context.Context) context.Context {
+	for i, held := range h {
+		if i > 0 && held.token == h[i-1].token && held.owner == h[i-1].owner {
+			continue // a further name of a multi-lock
+		}
+		if sema.ValidateName(held.name) == nil && sema.ValidateOwner(held.owner) == nil {
+			ctx = nesting.With(ctx, nesting.Lock{Name: held.name, Token: held.token, Owner: held.owner})
+		}
+	}
+	return ctx
 }
 
 // variables returns the environment entries for a command that runs under h and also under mine, the

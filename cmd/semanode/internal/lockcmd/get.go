@@ -57,7 +57,7 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 				got.Holders = []sema.Info{got.Info}
 			}
 			d := description{info: got.Info, holders: got.Holders, line: got.Line, detailed: cmd.Flags().Changed(holdersFlag),
-				reservations: got.Reservations, reserved: got.Reserved}
+				reservations: got.Reservations, reserved: got.Reserved, deadlocks: got.Deadlocks}
 			if n := len(got.Holders); n > 0 && (n == *holders || got.Truncated) && n < d.holding() {
 				d.nextAfter = got.Holders[n-1].Token
 			}

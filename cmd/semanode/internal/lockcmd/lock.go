@@ -270,7 +270,7 @@ func (l *lockCmd) interrupted(by child.Interruption) error {
 // notAcquired returns an error that names the holder or, if that is unknown, the cause.
 func (l *lockCmd) notAcquired(err error) error {
 	if held := (*sema.HeldError)(nil); errors.As(err, &held) {
-		err = &sema.HeldError{Info: held.Info} // drop its text about the deadline, which is added below
+		err = &sema.HeldError{Info: held.Info, Deadlock: held.Deadlock} // drop its text about the deadline, which is added below
 	}
 	if l.wait == 0 {
 		return fmt.Errorf("not acquired: %w", err)
@@ -295,12 +295,13 @@ func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c
 		return c.TryLock(ctx, l.name, opts)
 	}
 	opts.Wait = l.wait
-	if !l.quiet {
+	enclosing := enclosingHolds(os.Getenv)
+	if !l.quiet || len(enclosing) > 0 {
 		notify, stop := l.reportProgress()
 		defer stop()
 		opts.Notify = notify
 	}
-	return c.Lock(ctx, l.name, opts)
+	return c.Lock(enclosing.declare(ctx), l.name, opts)
 }
 
 // checkSelfDeadlock returns an error if an enclosing lock command would block this acquire.

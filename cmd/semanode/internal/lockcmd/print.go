@@ -43,6 +43,27 @@ type infoJSON struct {
 	WaitingFor   string            `json:"waitingFor,omitempty"`   // set if there is no holder, and owner has a reservation
 	Reserved     int               `json:"reserved,omitempty"`     // number of reservations; not in a list
 	Reservations []reservationJSON `json:"reservations,omitempty"` // the oldest ones
+	Deadlocks    []deadlockJSON    `json:"deadlocks,omitempty"`
+}
+
+type deadlockJSON struct {
+	Since   time.Time            `json:"since"`
+	Waiters []deadlockWaiterJSON `json:"waiters"`
+	Message string               `json:"message"`
+}
+
+type deadlockWaiterJSON struct {
+	Owner      string   `json:"owner"`
+	Holds      []string `json:"holds"`
+	WaitingFor string   `json:"waitingFor"`
+}
+
+func deadlockToJSON(d sema.Deadlock) deadlockJSON {
+	out := deadlockJSON{Since: d.Since.UTC(), Message: d.String()}
+	for _, w := range d.Waiters {
+		out.Waiters = append(out.Waiters, deadlockWaiterJSON{w.Owner, append([]string{}, w.Holds...), w.WaitingFor})
+	}
+	return out
 }
 
 type holderJSON struct {
@@ -76,6 +97,7 @@ type description struct {
 	// reservations lists the oldest reservations. reserved is their total number, or 0 if that is unknown.
 	reservations []sema.Reservation
 	reserved     int
+	deadlocks    []sema.Deadlock
 	// nextAfter is the token for --holders-after if more holders may follow, and otherwise 0.
 	nextAfter uint64
 	// detailed includes permits, slots and holders even for an exclusive lock. By default they are
@@ -129,6 +151,9 @@ func (s description) toJSON() infoJSON {
 	}
 	for _, r := range s.reservations {
 		out.Reservations = append(out.Reservations, reservationJSON{r.Owner, r.Since.UTC(), r.WaitingFor, output.TermsToJSON(r.Terms)})
+	}
+	for _, d := range s.deadlocks {
+		out.Deadlocks = append(out.Deadlocks, deadlockToJSON(d))
 	}
 	switch token := strconv.FormatUint(info.Token, 10); {
 	case info.Status == sema.Acquired:
@@ -225,7 +250,23 @@ func printDescription(p output.Printer, s description) error {
 		}
 	}
 	s.addWaiters(t)
+	s.addDeadlocks(t)
 	return t.Flush()
+}
+
+// addDeadlocks adds rows for the suspected deadlocks.
+func (s description) addDeadlocks(t *output.Table) {
+	for _, d := range s.deadlocks {
+		t.Row("deadlock:", "suspected since "+output.Time(d.Since))
+		for i, w := range d.Waiters {
+			text := escape.Field(w.Owner)
+			if len(w.Holds) > 0 {
+				text += " holds " + strings.Join(w.Holds, ", ") + " and"
+			}
+			t.Row(fmt.Sprintf("  %d.", i+1), text+" waits for "+w.WaitingFor)
+		}
+		t.Row("  fix:", "stop one of them; to avoid this, acquire the names together in one multi-lock (--also)")
+	}
 }
 
 // addWaiters adds rows for the reservations and the queue.

@@ -104,6 +104,14 @@ spec:
           annotations:
             summary: "{{ $value }} locks have expired without being released, and the number is growing."
             runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
+        - alert: SemaDeadlock
+          expr: max by (job) (sema_deadlocks{job=~"sema(-.+)?"}) > 0
+          for: 1m
+          labels:
+            severity: warning
+          annotations:
+            summary: "Suspected deadlocks in {{ $labels.job }}: {{ $value }}. The leader's log names the owners and their locks."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadeadlock
         - alert: SemaForcedReleases
           expr: sum by (job) (increase(sema_holds_ended_total{job=~"sema(-.+)?", how="forced"}[10m])) > 0
           labels:
