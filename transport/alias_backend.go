@@ -199,7 +199,8 @@ type RevokeRequest = wire.RevokeRequest
 //	Rank(context.Context, RankRequest) (sema.Ranking, error)
 //	Deadlocks(context.Context, DeadlocksRequest) ([]sema.Deadlock, error)
 //
-// On a node that is not the leader, they return [sema.NotLeaderError] unless the request is stale.
+// On a node that is not the leader, they return [sema.NotLeaderError] unless the request is stale. History must end a
+// page before its encoding exceeds [MaxMessageBytes].
 type Historian = wire.Historian
 
 // HistoryRequest embeds a [sema.HistoryQuery]. Within is as in [ListRequest]. Validate checks the request.

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 
 	"google.golang.org/grpc"
@@ -11,19 +10,11 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// History reads a smaller page if the requested one does not fit in a message. It cannot truncate the page, because
-// only the backend can create a page token.
+// History relies on the backend to limit the size of a page, because only the backend can create a page token.
 func (h *handler) History(ctx context.Context, m *semav1.HistoryRequest) (*semav1.HistoryResponse, error) {
 	ctx, c := h.caller(ctx)
-	req := wire.HistoryRequestFromWire(m)
-	for {
-		page, err := c.History(ctx, req)
-		resp := wire.HistoryToWire(page)
-		if err != nil || req.Limit == 1 || proto.Size(resp) <= MaxMessageBytes {
-			return respond(ctx, h, c, resp, err)
-		}
-		req.Limit = max(1, cmp.Or(req.Limit, DefaultPageSize)/4)
-	}
+	page, err := c.History(ctx, wire.HistoryRequestFromWire(m))
+	return respond(ctx, h, c, wire.HistoryToWire(page), err)
 }
 
 func (h *handler) Rank(ctx context.Context, m *semav1.RankRequest) (*semav1.RankResponse, error) {

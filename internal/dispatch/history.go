@@ -10,7 +10,8 @@ import (
 
 // History implements [wire.Historian]. It returns only the locks that have a name that the caller may read.
 func (c *Caller) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
-	return serve(ctx, c, cmdHistory, target{name: req.Prefix, within: req.Within}, func(ctx context.Context, r *request) (sema.History, error) {
+	t := target{name: req.Prefix, within: req.Within}
+	return serve(ctx, c, cmdHistory, t, func(ctx context.Context, r *request) (sema.History, error) {
 		if err := r.narrowHistory(&req); err != nil {
 			return sema.History{}, err
 		}
@@ -22,7 +23,8 @@ func (c *Caller) History(ctx context.Context, req wire.HistoryRequest) (sema.His
 
 // Rank implements [wire.Historian]. It ranks only the names that the caller may read.
 func (c *Caller) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
-	return serve(ctx, c, cmdRank, target{name: req.Prefix, within: req.Within}, func(ctx context.Context, r *request) (sema.Ranking, error) {
+	t := target{name: req.Prefix, within: req.Within}
+	return serve(ctx, c, cmdRank, t, func(ctx context.Context, r *request) (sema.Ranking, error) {
 		if err := r.narrowHistory(&req.HistoryRequest); err != nil {
 			return sema.Ranking{}, err
 		}

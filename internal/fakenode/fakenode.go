@@ -43,6 +43,7 @@ type Node struct {
 	waiters   map[sema.Attempt]*waiter   // keyed by attemptKey
 	renewed   map[uint64]*autorenew.Mark // the marks of held locks, by token
 	watchers  map[*watcher]struct{}
+	ended     []fsm.Lock
 }
 
 var (
@@ -120,6 +121,7 @@ func (n *Node) state() *fsm.Machine {
 		n.machine, n.began = fsm.New(), time.Now()
 		n.waiters, n.renewed = map[sema.Attempt]*waiter{}, map[uint64]*autorenew.Mark{}
 		n.changes, n.watchers = n.machine.Watch(), map[*watcher]struct{}{}
+		n.machine.Observe(func(_ fsm.Progress, ended []fsm.Lock) { n.ended = append(n.ended, ended...) })
 		n.command(fsm.Mark(fsm.Level)) // as the leader of a new cluster does
 	}
 	return n.machine

@@ -238,6 +238,9 @@ func checkDocumentedErrors(h *harness) {
 		{"POST", "/v1/revoke", "", `{"name": "a", "token": "1"}`, []error{sema.ErrAttemptFinished}},
 		{"GET", "/v1/get", "?name=a", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/list", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
+		{"GET", "/v1/history", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrOutcomeUnknown}},
+		{"GET", "/v1/history/top", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrOutcomeUnknown}},
+		{"GET", "/v1/deadlocks", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrOutcomeUnknown}},
 		{"GET", "/v1/status", "", "", []error{sema.ErrNotFound, sema.ErrNotHeld, sema.ErrAttemptFinished, sema.ErrUpgrading, sema.ErrOutcomeUnknown}},
 	} {
 		seen := map[string]bool{"200": true, "408": true, "413": true, "421": true, "500": true, "504": true}

@@ -85,15 +85,18 @@ var night = time.Date(2026, 12, 26, 1, 10, 0, 0, time.UTC)
 
 func sample() *fakeSource {
 	coverage := sema.HistoryCoverage{Node: "n1", Rules: []string{"Short locks are summarized."},
-		Gaps: []sema.HistoryGap{{To: night, Reason: "retention"}, {From: night.Add(time.Hour), To: night.Add(2 * time.Hour), Reason: "crash"}}}
-	usage := sema.Usage{Name: "jobs/hot/", Prefix: true, Locks: 900, Expired: 2, Waited: 90 * time.Second, Held: 1234567 * time.Microsecond}
+		Gaps: []sema.HistoryGap{{To: night, Reason: "retention"},
+			{From: night.Add(time.Hour), To: night.Add(2 * time.Hour), Reason: "crash"}}}
+	usage := sema.Usage{Name: "jobs/hot/", Prefix: true, Locks: 900, Expired: 2, Waited: 90 * time.Second,
+		Held: 1234567 * time.Microsecond}
 	return &fakeSource{ranking: sema.Ranking{Names: []sema.Usage{usage}, Approximate: true, Coverage: coverage}, history: sema.History{
 		Records: []sema.HistoryRecord{
 			{Parts: []sema.Part{{Name: "jobs/a"}, {Name: "gpu", Permits: 4}}, Token: 9, Owner: "c", WaitUnknown: true, GrantedAt: night,
 				Duration: time.Hour},
 			{Parts: []sema.Part{{Name: "jobs/b"}}, Token: 8, Owner: "b", Identity: "cron", Waited: time.Second, GrantedAt: night,
 				Duration: 5 * time.Minute, End: sema.EndExpired},
-			{Parts: []sema.Part{{Name: "jobs/c"}}, Token: 7, Owner: "a", GrantedAt: night, Duration: 5 * time.Minute, End: sema.EndMaximum},
+			{Parts: []sema.Part{{Name: "jobs/c"}}, Token: 7, Owner: "a", GrantedAt: night,
+				Duration: 5 * time.Minute, End: sema.EndMaximum},
 		},
 		Summaries: []sema.HistorySummary{{Usage: usage, From: night, To: night.Add(time.Hour), FirstToken: 10, LastToken: 950,
 			Owners: []string{"w1"}, MoreOwners: true}},

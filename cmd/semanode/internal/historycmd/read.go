@@ -81,7 +81,9 @@ func addGap(gaps []sema.HistoryGap, gap sema.HistoryGap) []sema.HistoryGap {
 
 // readPage makes one request. If the leader does not respond to the request for the first page, that page and the
 // following ones are read from any node.
-func readPage[Page any](r *reader, q sema.HistoryQuery, read func(context.Context, sema.HistoryQuery) (Page, error)) (page Page, err error) {
+func readPage[Page any](r *reader, q sema.HistoryQuery,
+	read func(context.Context, sema.HistoryQuery) (Page, error)) (page Page, err error) {
+
 	err = r.request(func(ctx context.Context) (err error) {
 		if !q.Stale && q.After == "" {
 			short, cancel := context.WithTimeout(ctx, r.leaderWait)

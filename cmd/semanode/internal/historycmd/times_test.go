@@ -91,7 +91,8 @@ func TestParsePeriod(t *testing.T) {
 		}
 		from, length := p.from.UTC().Format(time.RFC3339Nano), p.to.Sub(p.from)+1
 		if err != nil || from != tt.from || length != tt.length || !strings.Contains(p.note, tt.note) || tt.note == "" && p.note != "" {
-			t.Errorf("%q at %s: got %s for %v, %q, %v; want %s for %v, %q", tt.text, tt.now, from, length, p.note, err, tt.from, tt.length, tt.note)
+			t.Errorf("%q at %s: got %s for %v, %q, %v; want %s for %v, %q",
+				tt.text, tt.now, from, length, p.note, err, tt.from, tt.length, tt.note)
 		}
 	}
 }
