@@ -31,6 +31,8 @@ MAX_WAIT_PER_REQUEST = 20.0
 """A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue."""
 POLL_INTERVAL = 1.0
 """The pause between the requests of a waiter without a connection. The cluster keeps its position for 5 seconds."""
+NESTED_POLL_INTERVAL = 0.5
+"""The same for a nested waiter, which the leader omits from deadlocks after a second without a request."""
 RESPONSE_TIME = 0.5
 """How long after the end of a wait the response may arrive."""
 MIN_TIME_LIMIT = 1.0
@@ -297,7 +299,7 @@ class Session:
                     with ticket.interruptible(timeout, not_before=_clock.monotonic() + short):
                         return await send(min(left, MAX_WAIT_PER_REQUEST))
                 if acquire.needs_undo and not attempt.retry:
-                    await asyncio.sleep(POLL_INTERVAL)
+                    await asyncio.sleep(NESTED_POLL_INTERVAL if acquire.request.under else POLL_INTERVAL)
                 async with self.backend.limits.polls:
                     return await send(short)
         except TimeoutError:

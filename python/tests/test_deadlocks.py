@@ -186,6 +186,18 @@ def test_two_processes_deadlock(cluster: Nodes, name: str) -> None:
         assert client.get(name + "a").result().deadlocks == (deadlock,)
 
 
+async def test_leader_finds_a_waiter_without_a_connection(cluster: Nodes, name: str, caplog, monkeypatch) -> None:
+    async with semanode.Client(cluster.endpoints) as client, Tasks(client) as tasks:
+        on_io_thread(lambda: monkeypatch.setattr(client._session().backend.limits, "max_waits", 0))
+        async with client.lock(name + "a"):
+            await tasks.nest(name + "a")
+            await tasks.nest(name + "b", name + "a")
+            waiter = asyncio.create_task(client.lock(name + "b").acquire_async())
+            await eventually(lambda: caplog.text.count("suspected deadlock") == 2, "both waiters are warned")
+            waiter.cancel()
+            await asyncio.wait({waiter})
+
+
 def test_program_under_a_cli_command_deadlocks(cluster: Nodes, name: str) -> None:
     script = f"""
 import sys

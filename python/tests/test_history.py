@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta, timezone
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
+from nodes import Nodes
 from scripted import ScriptedNode, error
 
 import semanode
@@ -73,6 +74,16 @@ async def test_rank_orders_names_by_their_totals(client: semanode.Client, name: 
     await waiter
     (busy,) = (await client.rank(name, limit=1)).names
     assert (busy.name, busy.locks, busy.expired) == (name + "/busy", 2, 0) and busy.waited and busy.held
+
+
+def test_restricted_client_sees_only_readable_names(tls_cluster: Nodes, name: str) -> None:
+    with semanode.Client(tls_cluster.endpoints, **tls_cluster.tls) as jobs:
+        use(jobs, name)
+        token = use(jobs, "billing/" + name)
+    with semanode.Client(tls_cluster.endpoints, ca=tls_cluster.tls["ca"], token_file=tls_cluster.token_file) as billing:
+        records = billing.history().result().records
+        assert token in [record.token for record in records] and all(r.name.startswith("billing/") for r in records)
+        assert billing.deadlocks().result() == ()  # nested waits for unrelated names poll with an empty prefix
 
 
 async def test_fake_reports_expiry_at_the_deadline_and_deleted_records(monkeypatch: pytest.MonkeyPatch) -> None:
