@@ -52,34 +52,3 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	}
 	return response{status: http.StatusOK, body: body}, nil
 }
-
-type listRequest struct {
-	Prefix string `json:"prefix"`
-	After  string `json:"after"` // last name of the previous page
-	Line   int    `json:"line"`
-}
-
-type pageJSON struct {
-	Semaphores []semaphoreJSON `json:"semaphores"`
-	Next       string          `json:"next,omitempty"` // value of "after" for the next page; omitted on the last page
-}
-
-func (a *api) list(r *http.Request, req *listRequest) (response, error) {
-	in := transport.ListRequest{Prefix: req.Prefix, After: req.After, Line: req.Line, Holders: maxHolders}
-	if err := in.Validate(); err != nil {
-		return response{}, err
-	}
-	op := a.newOperation(a.Backend(r))
-	got, err := invoke(r.Context(), &op, op.backend.List, in)
-	if err != nil {
-		return response{}, err
-	}
-	page := pageJSON{Semaphores: []semaphoreJSON{}, Next: got.Next}
-	for _, info := range got.Infos {
-		s := semaphoreOf(info, got.Holders[info.Name], got.Lines[info.Name])
-		s.Reservations = got.Reservations[info.Name]
-		s.Reserved = len(s.Reservations) // a page does not have the total
-		page.Semaphores = append(page.Semaphores, semaphoreToJSON(s))
-	}
-	return response{status: http.StatusOK, body: page}, nil
-}
