@@ -55,6 +55,9 @@ rules:
 	p = askToRelease(operator)
 	p.shows("#ended", "nightly", "force-released", "alice")
 	p.shows("#count", "No locks are held.")
+	p.shows("#deadlocks-state", "No suspected deadlocks.")
+	p.press("#ended a")
+	p.shows("#records", "nightly", "alice", "force-released")
 }
 
 // startUI starts "semanode ui" and returns the address that it prints.

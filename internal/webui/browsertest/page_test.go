@@ -3,6 +3,7 @@ package browsertest_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Acquires, waiters and releases by other programs appear without a reload.
@@ -59,7 +61,8 @@ func TestLeaderIsKilled(t *testing.T) {
 	p := open(t, c.url(page))
 	p.shows("#nodes .leader", c.all[leader].ID())
 	c.all[leader].Kill()
-	p.shows("#nodes .gone", c.all[leader].ID(), "unreachable", "connection refused")
+	p.shows("#nodes .gone", c.all[leader].ID(), "unreachable", "The node is not running")
+	p.until(`!document.getElementById('nodes').innerText.includes('dial tcp')`)
 	c.hold(c.client(page), "afterwards", "alice")
 	p.shows("#semaphores", "afterwards", "alice")
 	p.shows("#nodes .leader", "leader")
@@ -112,19 +115,85 @@ func TestSearch(t *testing.T) {
 	p.shows("#count", "3 locks with prefix “backup/”.")
 }
 
-// If there are too many locks to watch, the UI shows the first ones, and the filter finds the rest.
+// The table shows the permits in use, and can be sorted and searched. The URL keeps the order and the search.
+func TestSortAndSearchByOwner(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	c.hold(c.client(0), "deploy/web", "zoe")
+	for _, owner := range []string{"train-a", "train-b", "Webster"} {
+		if _, err := c.client(0).WithTerms(sema.Terms{Permits: 4}).Acquire(t.Context(), "gpu", owner, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.hold(c.client(0), "backup", "yann")
+	p := open(t, c.url(0))
+	order := func(names string) {
+		t.Helper()
+		p.until(fmt.Sprintf(`[...document.querySelectorAll('#semaphores th')].map((th) => th.innerText).join(' ') === %q`, names))
+	}
+	p.shows(row("gpu"), "3 of 4 permits in use")
+	order("backup deploy/web gpu")
+	p.press(`#locks-table [value="owner"]`)
+	order("gpu backup deploy/web")
+	p.types(kb.Enter)
+	order("deploy/web backup gpu")
+	p.shows(`#locks-table [aria-sort="descending"]`, "Held by")
+	p.do(chromedp.SendKeys("#search", "WEB"), chromedp.Reload())
+	order("deploy/web gpu")
+	p.press(row("gpu") + " button")
+	p.press(details("gpu") + " a")
+	p.shows("#records", "train-a", "Webster", "1 of 4 permits", "still held")
+}
+
+// The watch omits renewals, so the UI polls the locks that a search displays, even beyond the first page.
+func TestSearchShowsRenewals(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	c.holdMany(by, 150, func(i int) string { return fmt.Sprintf("job/%03d", i) })
+	token := c.hold(by, "last", "needle")
+	p := open(t, c.url(0)+"?search=needle")
+	p.shows("#connection", "Live")
+	p.shows("#count", "1 lock matching")
+	p.press(row("last") + " button")
+	p.shows(details("last"), "until")
+	p.until(`Boolean(window.before = document.querySelector('.holders small').textContent)`)
+	testutil.Eventually(t, "the displayed expiry changes", func() error {
+		if _, err := by.TouchToken(t.Context(), "last", token); err != nil {
+			return err
+		}
+		same, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](`document.querySelector('.holders small').textContent === window.before`))
+		if same {
+			return errors.New("it is unchanged")
+		}
+		return err
+	})
+}
+
+// The default exceeds both the limit of the watch and what one search request examines.
+var manyLocks = flag.Int("locks", 20_200, "the number of locks in TestManyLocks")
+
+// If there are too many locks to watch, the UI shows the first ones, and the search and the filter find the rest.
 func TestManyLocks(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1, "")
-	c.holdMany(c.client(0), 10_200, func(i int) string { return fmt.Sprintf("job/%05d", i) })
+	c.holdMany(c.client(0), *manyLocks, func(i int) string { return fmt.Sprintf("job/%07d", i) })
 	p := open(t, c.url(0))
-	p.shows("#count", "Showing the first 100 locks. Filter by prefix to find others.")
+	p.shows("#count", "Showing the first 100 locks. Search or filter by prefix to find others.")
 	p.until(`document.querySelectorAll('#semaphores tr').length === 100`)
 	p.shows("#ended-note", "This list requires live updates")
 	p.press("#more")
 	p.until(`document.querySelectorAll('#semaphores tr').length === 200`)
-	p.do(chromedp.SendKeys("#prefix", "job/1019"))
-	p.shows("#count", "10 locks with prefix “job/1019”.")
+	p.press(`#locks-table [value="held"]`)
+	p.shows("#partial", "Only the first 200 locks by name are sorted.")
+	c.hold(c.client(0), "last", "Needle")
+	began := time.Now()
+	p.do(chromedp.SendKeys("#search", "needle"))
+	p.shows("#count", "1 lock matching “needle”.")
+	t.Logf("searched %d locks in %v", *manyLocks, time.Since(began))
+	p.shows("#semaphores", "last", "Needle")
+	p.do(chromedp.Navigate(c.url(0)), chromedp.SendKeys("#prefix", "job/001019"))
+	p.shows("#count", "10 locks with prefix “job/001019”.")
 	p.shows("#connection", "Live")
 }
 
@@ -159,7 +228,7 @@ func TestKeyboard(t *testing.T) {
 	p.focused("prefix")
 	p.types("night")
 	p.shows("#count", "1 lock with prefix “night”.")
-	p.types(kb.Tab)
+	p.types(strings.Repeat(kb.Tab, 6)) // past the search field and the column headers
 	p.types(kb.Enter)
 	p.shows("#semaphores .details", "bob")
 	p.types(kb.Tab)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -37,8 +38,13 @@ type scene struct {
 	status     object
 	semaphores []object
 	ended      []object
-	denied     bool // reject all API requests
+	history    object
+	ranking    object
+	deadlocks  []object
+	query      string // of the URL to open
+	denied     bool   // reject all API requests
 	next       string
+	height     int64  // of the screenshot, if more than one screen
 	click      string // script to run before the screenshot
 }
 
@@ -54,6 +60,9 @@ func (s scene) serve(t *testing.T) string {
 	refusal := func(code, message string) object { return object{"error": object{"code": code, "message": message}} }
 	mux.Handle("GET /v1/status", respond(200, s.status))
 	mux.Handle("GET /v1/list", respond(200, object{"semaphores": s.semaphores, "next": s.next}))
+	mux.Handle("GET /v1/history", respond(200, s.history))
+	mux.Handle("GET /v1/history/top", respond(200, s.ranking))
+	mux.Handle("GET /v1/deadlocks", respond(200, object{"deadlocks": append([]object{}, s.deadlocks...)}))
 	mux.Handle("POST /v1/force-release", respond(403, refusal("DENIED", "client alice may not force-release nightly-report")))
 	mux.HandleFunc("GET /v1/watch", func(w http.ResponseWriter, r *http.Request) {
 		text, _ := json.Marshal(object{"semaphores": s.semaphores, "ended": s.ended, "synced": true})
@@ -69,6 +78,49 @@ func (s scene) serve(t *testing.T) string {
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.CloseClientConnections)
 	return server.URL
+}
+
+// incident returns a scene with a deadlock, and a history with gaps, a summary and every outcome.
+func incident() scene {
+	const m = time.Minute
+	token := 4700
+	record := func(name, owner string, granted, waited, held time.Duration, end string) object {
+		token++
+		return object{"parts": []object{{"name": name}}, "token": fmt.Sprint(token), "owner": owner,
+			"grantedAt": ago(granted), "waited": waited.String(), "duration": held.String(), "end": end}
+	}
+	records := []object{
+		record("billing/leader", "billing-1", 40*m, 25*m, 40*m, "held"),
+		record("deploy", "ci-runner-17", 35*m, 0, 20*m, "revoked"),
+		record("billing/leader", "billing-2", 80*m, 0, 40*m, "expired"),
+		record("deploy", "ci-runner-3", 70*m, 0, 15*m, "forced"),
+		record("jobs/nightly", "cron@db-7", 110*m, 0, 420*time.Millisecond, "released"),
+		record("deploy", "ci-runner-9", 150*m, 10*m, 30*m, "maximum"),
+		record("billing/leader", "billing-1", 160*m, 0, 55*m, "released"),
+	}
+	delete(records[6], "waited")
+	coverage := object{"node": "n1", "rules": []string{"Records are deleted after 7 days."}, "gaps": []object{
+		{"to": ago(170 * m), "reason": "retention"}, {"from": ago(100 * m), "to": ago(85 * m), "reason": "crash"}}}
+	usage := func(name string, locks int, waited, held string) object {
+		return object{"name": name, "locks": locks, "expired": 1, "waited": waited, "held": held}
+	}
+	summary := usage("rate/api", 48211, "3m2s", "41m")
+	maps.Copy(summary, object{"from": ago(75 * m), "to": ago(10 * m), "firstToken": "5000", "lastToken": "99120",
+		"owners": []string{"api-1", "api-2"}, "moreOwners": true})
+	waiter := func(owner, holds, waitingFor string) object {
+		return object{"owner": owner, "holds": []string{holds}, "waitingFor": waitingFor}
+	}
+	return scene{
+		status: object{"nodes": []object{{"id": "n1", "grpcAddr": "10.0.0.1:7362", "leader": true}}},
+		semaphores: []object{{"name": "billing/leader", "holding": 1, "waiting": 1,
+			"holders": []object{{"owner": "billing-1", "holderToken": "4701", "createdAt": ago(40 * m), "expiresAt": ago(-m)}},
+			"line":    []object{{"position": 1, "owner": "billing-2", "since": ago(30 * m)}}}},
+		history: object{"records": records, "summaries": []object{summary}, "coverage": coverage},
+		ranking: object{"approximate": true, "coverage": coverage, "names": []object{
+			usage("billing/leader", 3, "25m", "2h15m"), usage("deploy", 3, "10m", "1h5m"), summary}},
+		deadlocks: []object{{"since": ago(m),
+			"waiters": []object{waiter("job-a", "accounts", "orders"), waiter("job-b", "orders", "accounts")}}},
+	}
 }
 
 // TestScreens takes screenshots of states that are hard to produce, for developers who change the UI.
@@ -94,7 +146,7 @@ func TestScreens(t *testing.T) {
 		hold("backup/db-2", "host-b", 75*time.Minute, 31*time.Second, "host-c", "host-d"),
 		hold("deploy", "ci-runner-17", 26*time.Hour, -3*time.Minute),
 		hold("nightly-report", "cron@reports", 12*time.Second, 48*time.Second, "cron@reports-2", "alice", "bob"),
-		{"name": "license/cad", "holding": 3, "waiting": 1, "line": []object{{"position": 1, "owner": "ws-9", "since": ago(9 * time.Minute)}}, "holders": []object{
+		{"name": "license/cad", "holding": 3, "permitsInUse": 3, "permitLimit": 3, "waiting": 1, "line": []object{{"position": 1, "owner": "ws-9", "since": ago(9 * time.Minute)}}, "holders": []object{
 			{"owner": "ws-1", "holderToken": "51", "timeout": "5m0s", "createdAt": ago(time.Hour), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{0}},
 			{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(time.Minute), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{2}},
 			{"owner": "ws-5", "holderToken": "55", "timeout": "5m0s", "createdAt": ago(time.Second), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{1}},
@@ -117,12 +169,18 @@ func TestScreens(t *testing.T) {
 	long := strings.Repeat("a-very-long-name-without-any-blanks/", 7)
 	gone := node("n3", "unreachable", 0)
 	gone["error"] = "rpc error: code = Unavailable desc = connection error: dial tcp 10.0.0.3:7373: connect: connection refused"
+	history, contention := incident(), incident()
+	history.query, history.height, history.deadlocks = "?view=history&since=3h", 1700, nil
+	contention.query = "?view=contention"
 	for name, s := range map[string]scene{
-		"busy":    {status: healthy, semaphores: busy, ended: ended},
-		"details": {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
-		"multi":   {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
-		"empty":   {status: healthy},
-		"many":    {status: healthy, semaphores: many, click: `document.getElementById('more').scrollIntoView()`},
+		"history":    history,
+		"contention": contention,
+		"deadlock":   incident(),
+		"busy":       {status: healthy, semaphores: busy, ended: ended},
+		"details":    {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
+		"multi":      {status: healthy, semaphores: multi, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
+		"empty":      {status: healthy},
+		"many":       {status: healthy, semaphores: many, click: `document.getElementById('more').scrollIntoView()`},
 		"long": {status: object{"nodes": []object{node("n1", "leader", 182734)}}, ended: []object{{"name": long, "owner": long, "holderToken": "1", "forced": true, "at": ago(0)}},
 			semaphores: []object{hold(long, long, time.Minute, time.Minute, long), hold("<b>bold</b>", "\u202eevil<img src=x onerror=alert(1)>", time.Minute, time.Minute), hold("short", "", 0, 0)},
 			click:      `document.querySelectorAll('.toggle')[0].click()`},
@@ -132,10 +190,10 @@ func TestScreens(t *testing.T) {
 		"refused":   {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			url := s.serve(t)
+			url := s.serve(t) + s.query
 			for size, width := range map[string]int64{"wide": 1200, "phone": 390} {
 				for _, scheme := range []string{"light", "dark"} {
-					p := open(t, url, chromedp.EmulateViewport(width, 844), colors(scheme))
+					p := open(t, url, chromedp.EmulateViewport(width, max(844, s.height)), colors(scheme))
 					p.until(`document.getElementById('connection').textContent !== 'Connecting…'`)
 					p.do(chromedp.Evaluate[chromedp.Void](s.click), chromedp.Sleep(700*time.Millisecond))
 					picture, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())

@@ -26,6 +26,46 @@ const invisible = /[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]/gu;
 /** Replaces the invisible characters in a name or an owner with escapes. @param {string} text */
 export const readable = (text) => text.replace(invisible, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
+/** Returns an element that safely displays a name or an owner. @param {string} text */
+export const isolated = (text) => element('bdi', '', readable(text));
+
+/** Separates elements with commas. @param {Node[]} items */
+export const commas = (items) => items.flatMap((item, i) => (i > 0 ? [', ', item] : [item]));
+
+/** @param {number} n @param {string} noun in the singular */
+export const plural = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`;
+
+/**
+ * Creates a table cell. Explicit roles keep the table semantics on narrow screens, where cells are blocks.
+ * @param {string} className
+ * @param {string} label for narrow screens, where the table has no header row
+ * @param {...(string | Node)} children
+ */
+export function cell(className, label, ...children) {
+  const made = element('td', className, ...children);
+  made.setAttribute('role', 'cell');
+  made.dataset.label = label;
+  return made;
+}
+
+/** Creates a table row. @param {(string | Node)[]} header the content of its header cell @param {...Node} cells */
+export function tableRow(header, ...cells) {
+  const head = element('th', 'name', ...header);
+  head.scope = 'row';
+  head.setAttribute('role', 'rowheader');
+  const row = element('tr', '', head, ...cells);
+  row.setAttribute('role', 'row');
+  return row;
+}
+
+/** Marks the column by which a table is sorted. @param {Element} table @param {string} key @param {boolean} descending */
+export function markSorted(table, key, descending) {
+  for (const button of table.querySelectorAll('thead button')) {
+    const sorted = button.getAttribute('value') === key;
+    /** @type {Element} */ (button.parentElement).ariaSort = sorted ? (descending ? 'descending' : 'ascending') : null;
+  }
+}
+
 /** Sets text only if it changed, to preserve the selection. @param {Element} to @param {string} text */
 export function setText(to, text) {
   if (to.textContent !== text) {
@@ -34,8 +74,7 @@ export function setText(to, text) {
 }
 
 /**
- * Updates an element's children to match items, whose relative order must not change. Existing children are not
- * moved, which preserves the focus.
+ * Updates an element's children to match items. It reuses existing children and preserves the focus.
  * @template Item
  * @param {Element} parent @param {Item[]} items
  * @param {(item: Item) => string} keyOf
@@ -54,6 +93,7 @@ export function syncChildren(parent, items, keyOf, create, update) {
       child.remove();
     }
   }
+  const focused = document.activeElement;
   items.forEach((item, i) => {
     const key = keyOf(item);
     let child = there.get(key);
@@ -66,12 +106,15 @@ export function syncChildren(parent, items, keyOf, create, update) {
     }
     update(child, item);
   });
+  if (focused instanceof HTMLElement && focused !== document.activeElement && parent.contains(focused)) {
+    focused.focus({ preventScroll: true }); // moving an element blurs it
+  }
 }
 
 /** Moves the focus from an element being removed to the next one, or to the filter. @param {Element} from */
 function passFocus(from) {
   if (from.contains(document.activeElement)) {
     const next = from.nextElementSibling ?? from.previousElementSibling;
-    (next?.querySelector('button') ?? byID('prefix')).focus();
+    (next?.querySelector('button, a') ?? (byID('prefix').checkVisibility() ? byID('prefix') : byID('main'))).focus();
   }
 }

@@ -1,15 +1,20 @@
 // @ts-check
 import { throughCommand } from './api.js';
+import { showContention } from './contention.js';
+import { followDeadlocks } from './deadlocks.js';
 import { byID, element, readable, setText, syncChildren } from './dom.js';
+import { showHistory } from './history.js';
 import { drawNodes, Nodes } from './nodes.js';
-import { Semaphores } from './semaphores.js';
+import { fillForm } from './query.js';
+import { amend, nameLink, route, urlOf } from './route.js';
+import { Semaphores, sortKeys } from './semaphores.js';
 import { drawSemaphores } from './table.js';
 import { between, clock, duration } from './time.js';
 
 /** @import { Ended } from './api.js' */
 
 const began = Date.now();
-const search = byID('prefix');
+const titles = new Map([['locks', 'Locks'], ['history', 'History'], ['contention', 'Contention']]);
 
 let drawing = false;
 let pause = 50; // delay before the next redraw, in ms
@@ -26,8 +31,10 @@ function drawNow() {
   const began = performance.now();
   drawing = false;
   drawNodes(nodes);
-  drawSemaphores(semaphores, drawNow);
-  drawEnded();
+  if (semaphores.visible) {
+    drawSemaphores(semaphores, drawNow);
+    drawEnded();
+  }
   drawConnection();
   pause = Math.min(Math.max(50, 10 * (performance.now() - began)), 1000);
 }
@@ -51,14 +58,14 @@ function drawEnded() {
     (item, e) => setText(item.lastElementChild, `${duration(between(e.at))} ago`),
   );
   const nothing = ended.length > 0 ? '' : `None since you opened this tab at ${clock(began)}.`;
-  setText(byID('ended-note'), semaphores.tooMuch ? 'This list requires live updates, which are limited to 10,000 locks and four tabs. Filter by prefix or close other tabs.' : nothing);
+  setText(byID('ended-note'), semaphores.tooMuch ? 'This list requires live updates, which are limited to 10,000 locks and four tabs. Filter by prefix, close other tabs, or see History.' : nothing);
 }
 
 /** @param {Ended} ended */
 const createEnded = (ended) => element(
   'li',
   '',
-  element('bdi', 'name', readable(ended.name)),
+  element('span', 'name', nameLink(ended.name)),
   element('span', ended.forced ? 'forced' : 'ran-out', ended.forced ? 'force-released' : 'expired'),
   element('small', '', 'was held by ', element('bdi', '', readable(ended.owner))),
   element('time'),
@@ -92,25 +99,76 @@ function problems() {
   return [...found, ...(nodes.status.warnings ?? [])];
 }
 
-search.value = new URLSearchParams(location.search).get('prefix') ?? '';
-if (search.value) {
-  semaphores.search(search.value);
+let query = new AbortController();
+
+/** Displays the view that the URL selects. */
+function showView() {
+  const at = route();
+  const view = titles.has(at.view) ? at.view : 'locks';
+  document.title = `${titles.get(view)} · Sema`;
+  for (const name of titles.keys()) {
+    byID(`to-${name}`).ariaCurrent = name === view ? 'page' : null;
+  }
+  byID('locks-view').hidden = view !== 'locks';
+  byID('query-view').hidden = view === 'locks';
+  byID('ranking-table').hidden = view !== 'contention';
+  byID('history').hidden = byID('coverage').hidden = true;
+  semaphores.visible = view === 'locks';
+  query.abort();
+  query = new AbortController();
+  if (view === 'locks') {
+    byID('prefix').value = at.prefix ?? '';
+    byID('search').value = at.search ?? '';
+    showLocks();
+  } else {
+    setText(byID('query-title'), view === 'history' ? 'History' : 'Most contended locks');
+    fillForm(at);
+    updateTabs();
+    (view === 'history' ? showHistory : showContention)(at, query.signal);
+  }
 }
-search.addEventListener('input', () => {
-  history.replaceState(null, '', search.value ? `?${new URLSearchParams({ prefix: search.value })}` : location.pathname);
-  semaphores.search(search.value);
+
+function showLocks() {
+  const { prefix = '', search = '', sort, order } = route();
+  semaphores.filter(prefix, search);
+  semaphores.sort(sortKeys.has(sort) ? sort : 'name', order === 'desc');
+  updateTabs();
+}
+
+/** Makes the links to the other views keep the filters that apply there. */
+function updateTabs() {
+  const { prefix, since, until } = route();
+  byID('to-locks').href = urlOf({ prefix });
+  byID('to-history').href = urlOf({ view: 'history', prefix, since, until });
+  byID('to-contention').href = urlOf({ view: 'contention', prefix, since, until });
+}
+
+addEventListener('popstate', showView);
+showView();
+followDeadlocks();
+
+byID('filter').addEventListener('input', () => {
+  amend({ prefix: byID('prefix').value, search: byID('search').value });
+  showLocks();
 });
-search.form.addEventListener('submit', (/** @type {Event} */ event) => event.preventDefault());
+byID('filter').addEventListener('submit', (/** @type {Event} */ event) => event.preventDefault());
+for (const button of byID('locks-table').querySelectorAll('thead button')) {
+  button.addEventListener('click', () => {
+    const descending = button.value === semaphores.sortKey ? !semaphores.descending : button.value === 'held' || button.value === 'waiting';
+    amend({ sort: button.value, order: descending ? 'desc' : '' });
+    showLocks();
+  });
+}
 byID('more').addEventListener('click', () => semaphores.showMore());
 document.addEventListener('keydown', (event) => {
   const typing = event.target instanceof HTMLInputElement || byID('release').open;
   if (event.key === '/' && !typing && !event.ctrlKey && !event.metaKey && !event.altKey) {
     event.preventDefault();
-    search.focus();
+    byID(semaphores.visible ? 'prefix' : 'query-prefix').focus();
   }
 });
 document.addEventListener('visibilitychange', () => {
-  if (!document.hidden) {
+  if (!document.hidden && semaphores.visible) {
     semaphores.refresh();
   }
 });

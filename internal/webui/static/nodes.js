@@ -60,18 +60,35 @@ export function drawNodes(nodes) {
 }
 
 /** @param {Node} node */
-const createNode = (node) => element('li', '', element('h3', '', node.id), element('p', 'state'), element('p', 'lag'), element('p', 'address'));
+const createNode = (node) => element('li', '', element('h3', '', node.id), element('p', 'state'), element('p', 'lag'), element('p', 'address'),
+  element('details', '', element('summary', '', 'Technical details'), element('p')));
 
 /** @param {HTMLLIElement} item @param {Node} node @param {Nodes} nodes */
 function updateNode(item, node, nodes) {
-  const [, state, lag, address] = item.children;
+  const [, state, lag, address, details] = item.children;
   const gone = Boolean(node.error);
   const leads = node === nodes.leader;
   item.className = gone ? 'gone' : leads ? 'leader' : '';
   setText(state, gone ? 'unreachable' : leads ? 'leader' : node.state);
-  setText(lag, node.error || [lagText(node, nodes.committed), ...roomTexts(node)].filter(Boolean).join(' · '));
+  setText(lag, node.error ? explainOutage(node.error) : [lagText(node, nodes.committed), ...roomTexts(node)].filter(Boolean).join(' · '));
   setText(address, node.grpcAddr);
+  details.toggleAttribute('hidden', !gone);
+  setText(details.children[1], node.error ?? '');
 }
+
+/** @type {[RegExp, string][]} */
+const outages = [
+  [/belongs to node/, 'Another node now uses its address.'],
+  [/refused/, 'The node is not running: its machine refuses connections.'],
+  [/no such host|lookup /, 'Its host name cannot be resolved.'],
+  [/no route to host|is unreachable|host is down/, 'There is no network route to its machine.'],
+  [/deadline|timeout|timed out/i, 'The node does not respond. Its machine may be down, overloaded or cut off.'],
+  [/x509|certificate|tls:/, 'The TLS handshake failed. Check the certificates of both nodes.'],
+  [/reset|EOF|closed|closing|broken pipe/, 'The connection was lost. The node may have stopped or be restarting.'],
+];
+
+/** Describes in plain words why a node is unreachable. @param {string} error */
+const explainOutage = (error) => outages.find(([pattern]) => pattern.test(error))?.[1] ?? 'The node cannot be reached.';
 
 /**
  * A node lags if it has not applied what was committed at the previous poll. Later entries may be in flight.

@@ -11,12 +11,33 @@ const mostEnded = 50;
 const refreshEvery = 3000;
 const longestPause = 5000;
 
+/** The values by which locks can be sorted. @type {Map<string, (s: Semaphore) => string | number>} */
+export const sortKeys = new Map(Object.entries({
+  name: (/** @type {Semaphore} */ s) => s.name,
+  owner: (/** @type {Semaphore} */ s) => s.holders[0]?.owner ?? '',
+  held: (/** @type {Semaphore} */ s) => (s.holders[0] ? -Date.parse(s.holders[0].createdAt) : -Infinity),
+  waiting: (/** @type {Semaphore} */ s) => s.waiting,
+}));
+
+/** @param {string | number} a @param {string | number} b */
+const compare = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
+
+/** Applies the rule of the list route's search parameter. @param {Semaphore} s @param {string} text in lower case */
+function matches(s, text) {
+  return s.name.toLowerCase().includes(text) ||
+    [s.holders, s.line, s.reservations].some((list) => list?.some(({ owner }) => owner.toLowerCase().includes(text)));
+}
+
 /**
  * A watch stream delivers the changes. It omits renewals, so the expiry times of the displayed locks are polled. If
  * there are too many locks to watch, or the node does not support watches, all displayed data is polled.
  */
 export class Semaphores {
   prefix = '';
+  text = ''; // that a name or an owner must contain
+  sortKey = 'name';
+  descending = false;
+  visible = true; // whether the table is displayed, and so needs polling
   wanted = 100; // how many to show
   /** @type {Map<string, Semaphore>} */
   held = new Map();
@@ -25,11 +46,15 @@ export class Semaphores {
   known = false; // whether any data has arrived
   followed = false; // whether the watch is live
   more = false; // whether more locks exist than are in held
+  /** @type {string | null} how far the first poll of a search has come, while it runs */
+  searchedTo = null;
   tooMuch = false; // whether the UI has fallen back to polling
   /** @type {Refusal | null} the error that prevents updates */
   refusal = null;
 
   #stream = new AbortController();
+  #poll = new AbortController();
+  #nextPoll = 0; // by performance.now()
   #changed;
   #wake = () => {};
 
@@ -40,18 +65,39 @@ export class Semaphores {
     this.#keepAsking();
   }
 
-  /** Returns the semaphores to display, sorted by name. */
+  /** Returns the semaphores to display, in order, and the number of known matches. */
   get shown() {
-    const all = [...this.held.values()].filter((s) => s.name.startsWith(this.prefix));
-    all.sort((a, b) => (a.name < b.name ? -1 : 1));
-    return { all: all.length, first: all.slice(0, this.wanted) };
+    const text = this.text.toLowerCase();
+    const keyOf = sortKeys.get(this.sortKey) ?? ((s) => s.name);
+    const all = [...this.held.values()].filter((s) => s.name.startsWith(this.prefix) && matches(s, text)).map((s) => ({ s, key: keyOf(s) }));
+    all.sort((a, b) => (this.descending ? -1 : 1) * compare(a.key, b.key) || compare(a.s.name, b.s.name));
+    return { all: all.length, first: all.slice(0, this.wanted).map(({ s }) => s) };
   }
 
-  /** @param {string} prefix */
-  search(prefix) {
+  /** @param {string} prefix @param {string} text */
+  filter(prefix, text) {
+    if (prefix === this.prefix && text === this.text) {
+      return;
+    }
+    const samePrefix = prefix === this.prefix;
     this.prefix = prefix;
+    this.text = text;
     this.wanted = 100;
-    this.reconnect();
+    if (!samePrefix) {
+      this.reconnect();
+    }
+    this.searchedTo = this.followed ? null : '';
+    this.refresh();
+    this.#changed();
+  }
+
+  /** @param {string} key one of sortKeys @param {boolean} descending */
+  sort(key, descending) {
+    this.sortKey = key;
+    this.descending = descending;
+    if (this.followed) {
+      this.#refreshIfIdle(); // other locks are now displayed
+    }
     this.#changed();
   }
 
@@ -76,7 +122,7 @@ export class Semaphores {
       try {
         full = await takeStream(() => this.#readChanges(signal));
       } catch {
-        this.refresh(); // reports the error if it affects more than the watch
+        this.#refreshIfIdle(); // reports the error if it affects more than the watch
       }
       if (signal.aborted && !full) {
         pause = 125;
@@ -85,11 +131,11 @@ export class Semaphores {
       if (this.followed) {
         pause = 250;
       }
-      if (full) {
-        this.refresh();
-      }
       this.#stream.abort();
       this.followed = false;
+      if (full) {
+        this.#refreshIfIdle();
+      }
       this.tooMuch = full;
       this.#changed();
       await new Promise((resolve) => {
@@ -129,6 +175,7 @@ export class Semaphores {
         this.held = told;
         this.known = this.followed = true;
         this.more = false;
+        this.searchedTo = null;
         this.refusal = null;
       }
       if (synced) {
@@ -141,45 +188,79 @@ export class Semaphores {
   async #keepAsking() {
     for (;;) {
       await new Promise((resolve) => setTimeout(resolve, refreshEvery));
-      if (!document.hidden) {
-        await this.refresh();
+      if (!document.hidden && this.visible && performance.now() >= this.#nextPoll) {
+        this.refresh();
       }
     }
   }
 
-  /** Polls the displayed locks. */
+  #refreshIfIdle() {
+    if (this.#nextPoll < Infinity) {
+      this.refresh();
+    }
+  }
+
+  /** Polls the displayed locks. It cancels a poll in progress. */
   async refresh() {
-    const { prefix } = this;
-    /** @type {Semaphore[]} */
-    const found = [];
-    let after = '';
+    this.#poll.abort();
+    this.#poll = new AbortController();
+    const { signal } = this.#poll;
+    const began = performance.now();
+    let rest = 0;
+    this.#nextPoll = Infinity;
     try {
-      do {
-        const page = /** @type {Page} */ ((await get('v1/list', { prefix, after, line: '10' })).body);
-        found.push(...page.semaphores);
-        after = page.next ?? '';
-      } while (after && found.length < this.wanted);
+      await (this.followed ? this.#pollRenewals(signal) : this.#pollLocks(signal));
+      rest = Math.min(5 * (performance.now() - began), 60_000); // a search of all names must not keep the leader busy
     } catch (error) {
-      if (!this.followed && error instanceof Refusal) {
+      if (!signal.aborted && !this.followed && error instanceof Refusal) {
         this.refusal = error;
+      }
+    }
+    if (!signal.aborted) {
+      this.#nextPoll = performance.now() + rest;
+      this.#changed();
+    }
+  }
+
+  /** Replaces the known locks with the first matches, in the order of their names. @param {AbortSignal} signal */
+  async #pollLocks(signal) {
+    /** @type {Map<string, Semaphore>} */
+    const found = new Map();
+    for (let after = '', done = false; !done; ) {
+      const page = /** @type {Page} */ ((await get('v1/list', { prefix: this.prefix, search: this.text, after, line: '10' }, signal)).body);
+      if (signal.aborted || this.followed) {
+        return;
+      }
+      for (const semaphore of page.semaphores) {
+        found.set(semaphore.name, semaphore);
+      }
+      after = page.next ?? '';
+      done = after === '' || found.size >= this.wanted;
+      if (done || this.searchedTo !== null) { // a repeated search keeps its old results until it is complete
+        this.held = found;
+        this.known = true;
+        this.more = after !== '';
+        this.searchedTo = done ? null : after;
+        this.refusal = null;
         this.#changed();
       }
-      return;
     }
-    if (prefix !== this.prefix) {
-      return;
-    }
-    if (this.followed) {
-      for (const semaphore of found) {
-        this.#renew(semaphore);
+  }
+
+  /** Reads only the pages that have a displayed lock. @param {AbortSignal} signal */
+  async #pollRenewals(signal) {
+    const missing = new Set(this.shown.first.map((s) => s.name));
+    let after = '';
+    for (const name of [...this.held.keys()].sort()) {
+      if (missing.has(name)) {
+        const page = /** @type {Page} */ ((await get('v1/list', { prefix: this.prefix, after }, signal)).body);
+        for (const semaphore of page.semaphores) {
+          this.#renew(semaphore);
+          missing.delete(semaphore.name);
+        }
       }
-    } else {
-      this.held = new Map(found.map((semaphore) => [semaphore.name, semaphore]));
-      this.known = true;
-      this.more = after !== '';
-      this.refusal = null;
+      after = name;
     }
-    this.#changed();
   }
 
   /** Copies the expiry and cutoff of each known holder, which the stream does not update. @param {Semaphore} asked */

@@ -1,8 +1,9 @@
 // @ts-check
 // The table of semaphores.
 
-import { byID, element, readable, setText, syncChildren } from './dom.js';
+import { byID, cell, element, markSorted, plural, readable, setText, syncChildren, tableRow } from './dom.js';
 import { askToRelease } from './release.js';
+import { historyOf, link } from './route.js';
 import { between, clock, duration, now, parseDuration } from './time.js';
 
 /** @import { Holder, Part, Reservation, Semaphore, Waiter } from './api.js' */
@@ -19,11 +20,13 @@ export function drawSemaphores(semaphores, redraw) {
     byID('semaphores'),
     rows,
     ({ s, details }) => (details ? 'details ' : 'row ') + s.name,
-    ({ s, details }) => (details ? createDetails() : createRow(s.name, redraw)),
+    ({ s, details }) => (details ? createDetails(s.name) : createRow(s.name, redraw)),
     (made, { s, details }) => (details ? updateDetails(made, s) : updateRow(made, s)),
   );
-  byID('more').hidden = first.length === all && !semaphores.more;
+  byID('more').hidden = (first.length === all && !semaphores.more) || semaphores.searchedTo !== null;
+  markSorted(byID('locks-table'), semaphores.sortKey, semaphores.descending);
   setText(byID('count'), countText(semaphores, all, first.length));
+  setText(byID('partial'), partialText(semaphores, all));
 }
 
 /** @param {Semaphores} semaphores @param {number} all @param {number} shown */
@@ -31,23 +34,33 @@ function countText(semaphores, all, shown) {
   if (!semaphores.known) {
     return semaphores.refusal ? '' : 'Loading…';
   }
-  const under = semaphores.prefix ? ` with prefix “${readable(semaphores.prefix)}”` : '';
+  const { prefix, text, searchedTo } = semaphores;
+  const filters = (prefix ? ` with prefix “${readable(prefix)}”` : '') + (text ? ` matching “${readable(text)}”` : '');
+  if (searchedTo !== null) {
+    return searchedTo ? `Searching… ${plural(all, 'lock')} found in the names up to “${readable(searchedTo)}”.` : 'Searching…';
+  }
   if (all === 0) {
-    return `No locks${under} are held.`;
+    return `No locks${filters} are held.`;
   }
   if (semaphores.more) {
-    return `Showing the first ${shown} locks${under}. Filter by prefix to find others.`;
+    return `Showing the first ${shown} locks${filters}. Search or filter by prefix to find others.`;
   }
-  const locks = `${all.toLocaleString()} ${all === 1 ? 'lock' : 'locks'}${under}.`;
+  const locks = `${plural(all, 'lock')}${filters}.`;
   return shown < all ? `Showing the first ${shown} of ${locks}` : locks;
 }
 
-/** @param {string} className @param {string} label for narrow screens, where the table has no header row */
-function cell(className, label) {
-  const made = element('td', className);
-  made.setAttribute('role', 'cell');
-  made.dataset.label = label;
-  return made;
+/** Describes what the sort order and the search do not cover. @param {Semaphores} semaphores @param {number} all */
+function partialText({ more, sortKey, descending, text, followed, held }, all) {
+  const notes = [];
+  if (more && (sortKey !== 'name' || descending)) {
+    notes.push(`Only the first ${plural(all, 'lock')} by name are sorted. Filter by prefix to sort all of its locks, or see Contention.`);
+  }
+  /** @param {Semaphore} s */
+  const truncated = (s) => s.holding > s.holders.length || s.waiting > (s.line?.length ?? 0);
+  if (text && (!followed || [...held.values()].some(truncated))) {
+    notes.push('The search covers every name, but only the first holders and waiters of each. History finds any holder by owner.');
+  }
+  return notes.join(' ');
 }
 
 /** @param {string} name @param {() => void} redraw */
@@ -60,14 +73,9 @@ function createRow(name, redraw) {
     }
     redraw();
   });
-  const head = element('th', 'name', toggle);
-  head.scope = 'row';
-  head.setAttribute('role', 'rowheader');
   const holder = cell('holder', 'Held by');
   holder.append(element('bdi'), element('span', 'others'), element('div', 'notes'));
-  const row = element('tr', '', head, holder, cell('time', 'Held for'), cell('time', 'Time left'), cell('waiting', 'Waiting'));
-  row.setAttribute('role', 'row');
-  return row;
+  return tableRow([toggle], holder, cell('time', 'Held for'), cell('time', 'Time left'), cell('waiting', 'Waiting'));
 }
 
 /** @param {HTMLTableRowElement} row @param {Semaphore} s */
@@ -104,6 +112,9 @@ function drawNotes(parent, notes) {
 /** Returns the notes for a collapsed row: those of the oldest holder and the oldest reservation. @param {Semaphore} s */
 function summaryNotes(s) {
   const notes = s.holders.length > 0 ? holderNotes(s.holders[0], 3) : [];
+  if (s.permitsInUse && s.permitLimit && s.permitLimit > 1) {
+    notes.unshift(note('permits', `${s.permitsInUse.toLocaleString()} of ${s.permitLimit.toLocaleString()} permits in use`));
+  }
   const revoked = s.holders.slice(1).filter((h) => h.cutoff?.reason === 'revoked' && !h.finished).length;
   if (revoked > 0) {
     notes.push(note('revoked', `${revoked} of the others revoked`));
@@ -134,7 +145,7 @@ function holderNotes(holder, maxNames) {
 }
 
 /** Describes a mode other than exclusive. @param {Part} part */
-function mode(part) {
+export function mode(part) {
   if (part.shared) {
     return ' (shared)';
   }
@@ -158,10 +169,12 @@ function timeLeft(holder) {
   return duration(Math.max(0, Date.parse(holder.expiresAt) - now()));
 }
 
-function createDetails() {
+/** @param {string} name */
+function createDetails(name) {
   const inside = cell('', '');
   inside.colSpan = 5;
-  inside.append(element('ul', 'holders'), element('ul', 'reservations'), element('ol', 'line'), element('p', 'rest'));
+  inside.append(element('ul', 'holders'), element('ul', 'reservations'), element('ol', 'line'), element('p', 'rest'),
+    link(historyOf(name), 'History of this lock'));
   const row = element('tr', 'details', inside);
   row.setAttribute('role', 'row');
   return row;
@@ -178,11 +191,7 @@ function updateDetails(row, s) {
     [(s.reserved ?? 0) - (s.reservations?.length ?? 0), 'more reserved'],
     [s.waiting - (s.line?.length ?? 0), 'more waiting'],
   ].filter(([n]) => Number(n) > 0);
-  const facts = unseen.map(([n, what]) => `${n.toLocaleString()} ${what}`);
-  if (s.permitsInUse && s.permitLimit && s.permitLimit > 1) {
-    facts.push(`${s.permitsInUse.toLocaleString()} of ${s.permitLimit.toLocaleString()} permits in use`);
-  }
-  setText(rest, facts.join(', '));
+  setText(rest, unseen.map(([n, what]) => `${n.toLocaleString()} ${what}`).join(', '));
 }
 
 /** @param {string} name @param {Holder} holder */

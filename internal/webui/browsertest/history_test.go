@@ -1,0 +1,243 @@
+package browsertest_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+)
+
+// The UI answers an operator's questions after a leader has been killed and all nodes have been restarted.
+func TestIncident(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 3, "")
+	leader := c.leader()
+	by := c.client((leader + 1) % 3)
+	c.release(by, "jobs/nightly", c.hold(by, "jobs/nightly", "cron@db-7"))
+	lost, err := by.Acquire(t.Context(), "billing", "stalled-worker", sema.MinTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	next := c.hold(c.client(leader), "billing", "next-worker") // waits for the expiry
+	c.all[leader].Kill()
+	c.leader()
+	if _, err := by.ForceRelease(t.Context(), "billing", next); err != nil {
+		t.Fatal(err)
+	}
+	for i, node := range c.all {
+		if i != leader {
+			if err := node.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for i := range c.all {
+		c.start(i)
+	}
+	c.leader()
+
+	// Who held the lock at a given time, and why did it end?
+	p := open(t, c.url(leader), timeZone("Asia/Kolkata"))
+	p.press("#to-history")
+	p.shows("#zone", "UTC+05:30")
+	at := lost.CreatedAt.Add(sema.MinTimeout / 2).In(time.FixedZone("", 330*60))
+	p.search("prefix", "billing", "at", at.Format("15:04:05.000"))
+	p.shows("#query-status", "1 lock,")
+	p.shows("#records", "stalled-worker", "expired", at.Format("2006-01-02"))
+	shared := open(t, p.location(), timeZone("America/Lima"))
+	shared.shows("#query-status", "1 lock,")
+	shared.shows("#records", "stalled-worker")
+
+	// Whose was a token?
+	p.do(chromedp.Navigate(c.url(leader) + "?view=history"))
+	p.search("token", fmt.Sprint(next))
+	p.shows("#query-status", "1 lock,")
+	p.shows("#records", "billing", "next-worker", "force-released")
+
+	// Did the job run, on which host, and for how long?
+	p.do(chromedp.Navigate(c.url(leader) + "?view=history"))
+	p.search("owner", "cron@", "since", "24h")
+	p.shows("#query-status", "1 lock,")
+	p.shows("#records", "jobs/nightly", "cron@db-7", "released")
+	p.until(`/\d m?s$/.test(document.querySelector('#records [data-label="Held for"]').textContent)`)
+
+	// Which locks are the most contended? A name leads to its timeline, and the back button returns.
+	p.press("#to-contention")
+	p.shows("#ranking tr", "billing")
+	p.press("#ranking a")
+	p.shows("#query-status", "2 locks,")
+	p.until(`['.span.expired', '.span.forced', '.wait'].every((bar) => document.querySelector('#timeline ' + bar))`)
+	p.do(chromedp.Evaluate[chromedp.Void](`history.back()`))
+	p.press(`#ranking-table [value="expired"]`)
+	p.shows("#query-status", "by expiries")
+	p.shows("#ranking tr", "billing")
+
+	// Are two jobs waiting for each other?
+	end := c.deadlock(c.client(0), c.client(1))
+	p.shows("#deadlocks", "1 suspected deadlock", "job-a holds accounts and waits for <b>orders",
+		"job-b holds <b>orders and waits for accounts", "multi-lock")
+	p.press("#deadlocks a")
+	p.shows("#records", "job-a", "job-b", "still held", "still waiting")
+	end()
+	p.until(`document.getElementById('deadlocks').hidden`)
+}
+
+// Without a leader, the UI shows the history of its own node, with a warning.
+func TestHistoryWithoutLeader(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 3, "")
+	leader := c.leader()
+	by := c.client(leader)
+	c.release(by, "nightly", c.hold(by, "nightly", "alice"))
+	c.all[(leader+1)%3].Kill()
+	c.all[(leader+2)%3].Kill()
+	p := open(t, c.url(leader)+"?view=history")
+	p.shows("#records", "nightly", "alice", "released")
+	p.shows("#coverage", "The cluster has no leader.")
+}
+
+// The history loads page by page, works by keyboard, and never interprets names or owners as HTML.
+func TestHistoryPages(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	const hostile = `<img src=x onerror="window.harm=1">&view=locks#`
+	by := c.client(0)
+	c.release(by, hostile, c.hold(by, hostile, "<b>\u202eeve"))
+	c.holdMany(by, 150, func(i int) string { return fmt.Sprintf("job/%03d", i) })
+	p := open(t, c.url(0)+"?view=history")
+	p.shows("#query-status", "100 locks,", "There are more")
+	p.shows("#timeline-figure", "shows 20 of 100 names", "not loaded yet")
+	p.do(chromedp.Focus("#older"))
+	p.types(kb.Enter)
+	p.shows("#query-status", "151 locks,")
+	p.until(`document.activeElement === document.querySelector('#records tr:last-child')`)
+	p.types(kb.Tab + kb.Enter)
+	p.shows("#query-status", "1 lock,")
+	p.shows("#records", hostile, `<b>\u202eeve`)
+	p.shows("#timeline", hostile)
+	p.until(`!window.harm && !document.querySelector('main img, main b')`)
+
+	p.do(slash)
+	p.focused("query-prefix")
+	p.search("at", "teatime")
+	p.shows("#query-status", "“teatime” is not a time.")
+	p.until(`document.getElementById('history').hidden`)
+}
+
+// Gaps and summaries appear in the timeline and as text, and no view is wider than a phone.
+func TestGapsAndSummaries(t *testing.T) {
+	t.Parallel()
+	address := incident().serve(t)
+	p := open(t, address+"?view=history&since=3h", chromedp.EmulateViewport(360, 740))
+	p.shows("#gaps", "Gap before ", "older records were deleted", "Gap from ", "the node crashed")
+	p.shows("#records", "summary of 48,211 locks", "api-1, api-2 and others", "unknown", "revoked", "maximum hold time")
+	// The crash lasted from 100 to 85 minutes ago.
+	p.until(`(({left, width}) => Math.round(parseFloat(left)) === 44 && Math.round(parseFloat(width)) === 8)(
+		document.querySelector('#timeline .gap[title*=crashed]').style)`)
+	p.press("#timeline .span.summary")
+	p.until(`document.activeElement.matches('#records tr') && document.activeElement.innerText.includes('48,211')`)
+	for view, ready := range map[string]string{"locks": "#semaphores", "history": "#records", "contention": "#ranking"} {
+		p.press("#to-" + view)
+		p.shows(ready, "billing/leader")
+		p.until(`document.documentElement.scrollWidth <= 360`)
+	}
+	p.press("#to-contention")
+	p.shows("#query-status", "lower bounds")
+}
+
+func TestParseTime(t *testing.T) {
+	t.Parallel()
+	p := open(t, incident().serve(t), timeZone("Europe/Berlin"))
+	p.do(chromedp.Evaluate[chromedp.Void](`void import('./page/time.js').then((module) => { window.time = module })`))
+	p.until(`Boolean(window.time)`)
+	for text, want := range map[string]string{
+		"01:14":                     "2026-03-29T00:14:00.000Z", // summer time begins later on this day
+		"9:30":                      "2026-03-29T07:30:00.000Z",
+		"23:00:05":                  "2026-03-28T22:00:05.000Z",
+		"11:00 UTC":                 "2026-03-28T11:00:00.000Z",
+		"Yesterday 02:14":           "2026-03-28T01:14:00.000Z",
+		"2026-01-31":                "2026-01-30T23:00:00.000Z",
+		"2026-01-31T02:14:00-05:00": "2026-01-31T07:14:00.000Z",
+		"1d2h ago":                  "2026-03-28T08:00:00.000Z",
+		"2026-02-30 02:14":          "",
+		"25:00":                     "",
+		"99999999999d":              "",
+		"14":                        "",
+	} {
+		got, err := chromedp.Run(p.ctx, chromedp.Evaluate[string](fmt.Sprintf(
+			`time.setClock(null); Date.now = () => Date.parse('2026-03-29T10:00Z'); new Date(time.parseTime(%q)).toJSON() ?? ''`, text)))
+		if err != nil || got != want {
+			t.Errorf("parseTime(%q) = %q, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+// search types pairs of field names and values into the history form, and submits it.
+func (p tab) search(fields ...string) {
+	p.Helper()
+	for i := 0; i < len(fields); i += 2 {
+		p.do(chromedp.SendKeys(fmt.Sprintf("#query [name=%s]", fields[i]), fields[i+1]))
+	}
+	p.types(kb.Enter)
+}
+
+// location returns the tab's URL.
+func (p tab) location() string {
+	p.Helper()
+	href, err := chromedp.Run(p.ctx, chromedp.Evaluate[string](`location.href`))
+	if err != nil {
+		p.Fatal(err)
+	}
+	return href
+}
+
+// timeZone sets the browser's time zone.
+func timeZone(name string) action {
+	return func(ctx context.Context, t *chromedp.Target) (none chromedp.Void, err error) {
+		_, err = cdp.Call(ctx, t, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: name})
+		return none, err
+	}
+}
+
+func (c nodes) release(by *client.Client, name string, token uint64) {
+	c.Helper()
+	if _, err := by.ReleaseToken(c.Context(), name, token); err != nil {
+		c.Fatalf("release %s: %v", name, err)
+	}
+}
+
+// deadlock makes two clients wait for each other's locks until end is called.
+func (c nodes) deadlock(a, b *client.Client) (end func()) {
+	c.Helper()
+	ctx, cancel := context.WithCancel(c.Context())
+	var waiting sync.WaitGroup
+	clients, owners, names := []*client.Client{a, b}, []string{"job-a", "job-b"}, []string{"accounts", "<b>orders"}
+	var locks []*client.Lock
+	for i, by := range clients {
+		lock, err := by.Lock(ctx, names[i], client.LockOptions{Owner: owners[i], Timeout: time.Hour})
+		if err != nil {
+			c.Fatal(err)
+		}
+		locks = append(locks, lock)
+	}
+	for i, by := range clients {
+		waiting.Go(func() {
+			_, _ = by.Lock(locks[i].Context(), names[1-i], client.LockOptions{Owner: owners[i]}) // fails when it is canceled
+		})
+	}
+	end = func() {
+		cancel()
+		waiting.Wait()
+	}
+	c.Cleanup(end)
+	return end
+}

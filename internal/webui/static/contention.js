@@ -1,0 +1,54 @@
+// @ts-check
+// The contention view: names ranked by wait time, hold time or expiries.
+
+import { byID, cell, element, markSorted, plural, tableRow } from './dom.js';
+import { drawCoverage, parameters, read, run } from './query.js';
+import { navigate, route, urlOf, usageLink } from './route.js';
+import { now, parseDuration, preciseDuration, timestamp } from './time.js';
+
+/** @import { Ranking, Usage } from './api.js' */
+/** @import { Route } from './route.js' */
+
+const table = byID('ranking-table');
+const totals = new Map([['waited', 'total wait'], ['held', 'total hold time'], ['expired', 'expiries']]);
+
+for (const button of table.querySelectorAll('thead button')) {
+  button.addEventListener('click', () => navigate(urlOf({ ...route(), by: button.value })));
+}
+
+/** @param {Route} from @param {AbortSignal} signal */
+export function showContention(from, signal) {
+  const by = totals.has(from.by) ? from.by : 'waited';
+  markSorted(table, by, true);
+  byID('ranking').replaceChildren();
+  return run(signal, async () => {
+    /** @type {Record<string, string>} */
+    const params = { ...parameters(from), by };
+    const { names, approximate, coverage } = /** @type {Ranking} */ (await read('v1/history/top', params, signal));
+    signal.throwIfAborted();
+    /** @param {Usage} usage */
+    const total = (usage) => (by === 'expired' ? usage.expired : parseDuration(by === 'held' ? usage.held : usage.waited));
+    const highest = Math.max(...names.map(total));
+    const { at, since, until, owner } = from;
+    byID('ranking').replaceChildren(...names.map((usage) => createRow(usage, total(usage) / highest || 0, { at, since, until, owner })));
+    drawCoverage(coverage, Boolean(params.stale));
+    if (names.length === 0) {
+      return `No names to rank by ${totals.get(by)}.`;
+    }
+    const bounds = approximate ? ' There were too many names to count exactly, so the totals are lower bounds.' : '';
+    return `The top ${plural(names.length, 'name')} by ${totals.get(by)}, as of ${timestamp(now())}.${bounds}`;
+  });
+}
+
+/** @param {Usage} usage @param {number} share of the highest total @param {Route} filters */
+function createRow(usage, share, filters) {
+  const bar = element('div', 'share');
+  bar.style.width = `${100 * share}%`;
+  return tableRow(
+    [usageLink(usage, filters), bar],
+    cell('time', 'Total wait', preciseDuration(parseDuration(usage.waited))),
+    cell('time', 'Total hold time', preciseDuration(parseDuration(usage.held))),
+    cell('time', 'Expiries', usage.expired.toLocaleString()),
+    cell('time', 'Grants', usage.locks.toLocaleString()),
+  );
+}

@@ -1,0 +1,207 @@
+// @ts-check
+// The history view: a timeline, and a table with the same locks as text.
+
+import { get } from './api.js';
+import { byID, cell, commas, element, isolated, plural, readable, tableRow } from './dom.js';
+import { drawCoverage, parameters, read, run } from './query.js';
+import { nameLink, usageLink } from './route.js';
+import { mode } from './table.js';
+import { now, parseDuration, preciseDuration, timestamp } from './time.js';
+import { drawTimeline } from './timeline.js';
+
+/** @import { Gap, HistoryPage, HistoryRecord, Page, Semaphore, Summary, Waiter } from './api.js' */
+/** @import { Route } from './route.js' */
+/** @import { Span } from './timeline.js' */
+
+const pageSize = 100;
+const maxRequests = 20; // per click, because pages may be short or empty
+const maxLoaded = 2000;
+
+const endings = new Map([
+  ['held', 'still held'],
+  ['released', 'released'],
+  ['expired', 'expired'],
+  ['forced', 'force-released'],
+  ['revoked', 'revoked'],
+  ['maximum', 'maximum hold time'],
+]);
+
+/** @param {Route} from @param {AbortSignal} signal */
+export function showHistory(from, signal) {
+  byID('history').hidden = true;
+  return run(signal, () => {
+    const results = new Results(parameters(from), signal);
+    byID('older').onclick = () => results.loading || run(signal, () => results.loadMore());
+    return results.loadMore();
+  });
+}
+
+/** The pages of one query that have been loaded. */
+class Results {
+  loading = false;
+  /** @type {Span[]} */
+  #spans = [];
+  /** @type {Map<string, Gap>} */
+  #gaps = new Map();
+  /** @type {Set<string>} */
+  #tokens = new Set();
+  #summarized = 0;
+  #waiting = 0;
+  #allWaiters = true;
+  #params;
+  #signal;
+
+  /** @param {Record<string, string>} params @param {AbortSignal} signal */
+  constructor(params, signal) {
+    this.#params = params;
+    this.#signal = signal;
+  }
+
+  /** Loads and displays about one more page. It returns the status. */
+  async loadMore() {
+    this.loading = true;
+    try {
+      const first = !this.#params.pageToken;
+      const wanted = this.#spans.length + pageSize;
+      let requests = 0;
+      do {
+        this.#add(await read('v1/history', this.#params, this.#signal));
+      } while (this.#params.pageToken && this.#spans.length < wanted && ++requests < maxRequests);
+      if (first) {
+        await this.#addWaiters();
+      }
+      this.#signal.throwIfAborted();
+      this.#draw();
+      return this.#status();
+    } finally {
+      this.loading = false;
+    }
+  }
+
+  /** @param {HistoryPage} page */
+  #add({ records, summaries, coverage, next }) {
+    this.#signal.throwIfAborted();
+    for (const record of records.filter(({ token }) => !this.#tokens.has(token))) { // a lock may end between two pages
+      this.#tokens.add(record.token);
+      this.#spans.push(recordSpan(record, this.#params));
+    }
+    for (const summary of summaries) {
+      this.#summarized += summary.locks;
+      this.#spans.push(summarySpan(summary));
+    }
+    for (const gap of coverage.gaps) {
+      this.#gaps.set(JSON.stringify(gap), gap);
+    }
+    this.#params.pageToken = next ?? '';
+    drawCoverage({ ...coverage, gaps: [...this.#gaps.values()] }, Boolean(this.#params.stale));
+  }
+
+  /** Adds the requests that are still waiting, which the history does not have yet. */
+  async #addWaiters() {
+    const { prefix, exact, owner, token, at, until, stale } = this.#params;
+    if (token || stale) {
+      return;
+    }
+    try {
+      const line = '10';
+      /** @type {Page} */
+      const page = exact ? { semaphores: [(await get('v1/get', { name: prefix, line }, this.#signal)).body] } : (await get('v1/list', { prefix, line }, this.#signal)).body;
+      const end = Date.parse(at ?? until) || Infinity;
+      const spans = page.semaphores.flatMap((s) => (s.line ?? []).filter((w) => w.owner.includes(owner) && Date.parse(w.since) <= end).map((w) => waiterSpan(s, w)));
+      this.#spans.push(...spans);
+      this.#waiting = spans.length;
+      this.#allWaiters = !page.next && page.semaphores.every((s) => s.waiting === (s.line?.length ?? 0));
+    } catch {
+      this.#allWaiters = false; // the status reports it
+    }
+  }
+
+  #draw() {
+    /** @param {Span} span */
+    const rank = (span) => (span.kind === 'waiting' ? 0 : span.kind === 'held' ? 1 : 2);
+    const spans = this.#spans.toSorted((a, b) => rank(a) - rank(b) || (rank(a) === 2 ? b.ended - a.ended : 0));
+    const { at, since, until, pageToken } = this.#params;
+    const older = byID('older');
+    const focused = document.activeElement === older;
+    byID('history').hidden = spans.length === 0 && !pageToken;
+    byID('records').replaceChildren(...spans.map((span) => span.row));
+    older.hidden = !pageToken || spans.length >= maxLoaded;
+    if (focused && older.hidden) {
+      spans.at(-1)?.row.focus();
+    }
+    drawTimeline(spans, [...this.#gaps.values()], { at: Date.parse(at), since: Date.parse(since), until: Date.parse(until), more: Boolean(pageToken) });
+  }
+
+  #status() {
+    const more = Boolean(this.#params.pageToken);
+    const counts = [
+      this.#tokens.size > 0 ? plural(this.#tokens.size, 'lock') : '',
+      this.#summarized > 0 ? plural(this.#summarized, 'summarized lock') : '',
+      this.#waiting > 0 ? plural(this.#waiting, 'waiter') : '',
+    ].filter(Boolean);
+    const { at, since, until, owner, token } = this.#params;
+    const none = more ? 'No matching locks so far.' : 'No matching locks were recorded.';
+    return [
+      counts.length > 0 ? `${counts.join(', ')}, as of ${timestamp(now())}.` : none,
+      this.#summarized > 0 && (at || since || until || owner || token) ? 'Summaries may also count locks that do not match.' : '',
+      more ? 'There are more: held locks come first, then the newest. Narrow the search, or load more below.' : '',
+      this.#allWaiters ? '' : 'Some current waiters may be missing.',
+    ].filter(Boolean).join(' ');
+  }
+}
+
+/**
+ * @param {Node[]} names @param {(string | Node)[]} owner @param {string} waited @param {string} granted
+ * @param {string} held @param {(string | Node)[]} end
+ */
+function createRow(names, owner, waited, granted, held, end) {
+  const row = tableRow(names, cell('holder', 'Owner', ...owner), cell('short', 'Waited', waited), cell('when', 'Granted', granted),
+    cell('short', 'Held for', held), cell('when', 'Outcome', ...end));
+  row.tabIndex = -1; // a click in the timeline focuses it
+  return row;
+}
+
+/** @param {HistoryRecord} record @param {Record<string, string>} params @returns {Span} */
+function recordSpan({ parts, token, owner, identity, waited, grantedAt, duration, end }, { prefix, exact }) {
+  const granted = Date.parse(grantedAt);
+  const held = parseDuration(duration);
+  const wait = parseDuration(waited ?? '');
+  const kind = endings.has(end) ? end : 'released';
+  const ending = endings.get(end) ?? end;
+  const row = createRow(
+    parts.map((part) => element('div', '', nameLink(part.name), element('small', '', mode(part)))),
+    [isolated(owner), element('small', '', `token ${token}`, ...(identity ? [' · identity ', isolated(identity)] : []))],
+    waited === undefined ? 'unknown' : preciseDuration(wait),
+    timestamp(granted),
+    preciseDuration(held),
+    [element('span', `outcome ${kind}`, ending), element('small', '', end === 'held' ? '' : timestamp(granted + held))],
+  );
+  const lanes = parts.map(({ name }) => name).filter((name) => (exact ? name === prefix : name.startsWith(prefix) && name !== '(hidden)'));
+  const title = `${readable(owner)}, token ${token}: granted ${timestamp(granted)}, held for ${preciseDuration(held)}, ${ending}`;
+  return { lanes, kind, label: owner, title, requested: granted - wait, granted, ended: granted + held, row };
+}
+
+/** @param {Summary} summary @returns {Span} */
+function summarySpan(summary) {
+  const granted = Date.parse(summary.from);
+  const ended = Date.parse(summary.to);
+  const label = plural(summary.locks, 'lock');
+  const row = createRow(
+    [usageLink(summary)],
+    [...commas(summary.owners.map(isolated)), summary.moreOwners ? ' and others' : '', element('small', '', `tokens between ${summary.firstToken} and ${summary.lastToken}`)],
+    `${preciseDuration(parseDuration(summary.waited))} in total`,
+    timestamp(granted),
+    `${preciseDuration(parseDuration(summary.held))} in total`,
+    [element('span', 'outcome summary', `summary of ${label}`), element('small', '', `${summary.expired.toLocaleString()} expired`), element('small', '', timestamp(ended))],
+  );
+  return { lanes: [summary.name + (summary.prefix ? '…' : '')], kind: 'summary', label, title: `Summary of ${label}`, requested: granted, granted, ended, row };
+}
+
+/** @param {Semaphore} semaphore @param {Waiter} waiter @returns {Span} */
+function waiterSpan({ name }, { owner, since, position }) {
+  const requested = Date.parse(since);
+  const ended = Math.max(now(), requested);
+  const row = createRow([nameLink(name)], [isolated(owner)], preciseDuration(ended - requested), '', '',
+    [element('span', 'outcome waiting', 'still waiting'), element('small', '', `position ${position}`)]);
+  return { lanes: [name], kind: 'waiting', label: owner, title: `${readable(owner)}: waiting since ${timestamp(requested)}`, requested, granted: ended, ended, row };
+}

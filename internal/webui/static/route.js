@@ -1,0 +1,62 @@
+// @ts-check
+// The query string selects the view and its filters, so that every view has a URL that can be shared.
+
+import { element, isolated } from './dom.js';
+
+/** @import { Usage } from './api.js' */
+
+/** @typedef {Record<string, string>} Route */
+
+/** @returns {Route} */
+export const route = () => Object.fromEntries(new URLSearchParams(location.search));
+
+/** Returns the URL of a route, without its empty parameters. @param {Route} to */
+export function urlOf(to) {
+  const query = new URLSearchParams(Object.entries(to).filter(([, value]) => value)).toString();
+  return query ? `?${query}` : location.pathname;
+}
+
+/** Changes parameters of the current view without adding a browser history entry. @param {Route} changes */
+export function amend(changes) {
+  history.replaceState(null, '', urlOf({ ...route(), ...changes }));
+}
+
+/** @param {string} url */
+export function navigate(url) {
+  if (new URL(url, location.href).href !== location.href) {
+    history.pushState(null, '', url);
+  }
+  dispatchEvent(new PopStateEvent('popstate'));
+}
+
+/** @param {Route} to @param {...(string | Node)} children */
+export function link(to, ...children) {
+  const made = element('a', '', ...children);
+  made.href = urlOf(to);
+  return made;
+}
+
+/** Returns the route to the history of a name, or of all names with a prefix. @param {string} name */
+export const historyOf = (name, isPrefix = false) => ({ view: 'history', prefix: name, exact: isPrefix ? '' : 'true' });
+
+/** Returns a link to the history of a name, unless the user may not read the name. @param {string} name */
+export const nameLink = (name) => (name === '(hidden)' ? isolated(name) : link(historyOf(name), isolated(name)));
+
+/** Returns a link to the history of the name or prefix of a total. @param {Usage} usage @param {Route} [filters] */
+export function usageLink({ name, prefix }, filters = {}) {
+  const label = !prefix ? [isolated(name)] : name ? [isolated(name), element('small', '', '… (several names)')] : ['Various names'];
+  return link({ ...filters, ...historyOf(name, prefix) }, ...label);
+}
+
+// All links lead to views of this page. Following them without a reload keeps the watch open.
+document.addEventListener('click', (event) => {
+  const target = event.target instanceof Element ? event.target.closest('a') : null;
+  if (target && !event.ctrlKey && !event.metaKey && !event.shiftKey && !event.altKey) {
+    event.preventDefault();
+    navigate(target.href);
+    scrollTo(0, 0);
+    if (!target.closest('nav')) {
+      document.querySelector('main')?.focus({ preventScroll: true });
+    }
+  }
+});
