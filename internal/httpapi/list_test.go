@@ -49,7 +49,7 @@ func TestListSearchMatchesNamesAndOwners(t *testing.T) {
 	t.Parallel()
 	var page pageJSON
 	page.addMatches(transport.ListResult{
-		Infos:        []sema.Info{{Name: "a/Bob"}, {Name: "held", Token: 1}, {Name: "other", Token: 2}, {Name: "queued"}, {Name: "reserved"}},
+		Infos:        []sema.Info{{Name: "a/Bob"}, {Name: "held", Token: 1}, {Name: "other"}, {Name: "queued"}, {Name: "reserved"}},
 		Holders:      map[string][]sema.Info{"held": {{Owner: "alice"}, {Owner: "bob"}}},
 		Lines:        map[string][]sema.Ticket{"queued": {{Owner: "bob"}}},
 		Reservations: map[string][]sema.Reservation{"reserved": {{Owner: "bob"}}},

@@ -146,11 +146,12 @@ func TestScreens(t *testing.T) {
 		hold("backup/db-2", "host-b", 75*time.Minute, 31*time.Second, "host-c", "host-d"),
 		hold("deploy", "ci-runner-17", 26*time.Hour, -3*time.Minute),
 		hold("nightly-report", "cron@reports", 12*time.Second, 48*time.Second, "cron@reports-2", "alice", "bob"),
-		{"name": "license/cad", "holding": 3, "permitsInUse": 3, "permitLimit": 3, "waiting": 1, "line": []object{{"position": 1, "owner": "ws-9", "since": ago(9 * time.Minute)}}, "holders": []object{
-			{"owner": "ws-1", "holderToken": "51", "timeout": "5m0s", "createdAt": ago(time.Hour), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{0}},
-			{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(time.Minute), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{2}},
-			{"owner": "ws-5", "holderToken": "55", "timeout": "5m0s", "createdAt": ago(time.Second), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{1}},
-		}},
+		{"name": "license/cad", "holding": 3, "permitsInUse": 3, "permitLimit": 3, "waiting": 1,
+			"line": []object{{"position": 1, "owner": "ws-9", "since": ago(9 * time.Minute)}}, "holders": []object{
+				{"owner": "ws-1", "holderToken": "51", "timeout": "5m0s", "createdAt": ago(time.Hour), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{0}},
+				{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(time.Minute), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{2}},
+				{"owner": "ws-5", "holderToken": "55", "timeout": "5m0s", "createdAt": ago(time.Second), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{1}},
+			}},
 	}
 	ended := []object{
 		{"name": "backup/db-7", "owner": "host-f", "holderToken": "12", "at": ago(2 * time.Hour)},
