@@ -33,6 +33,7 @@ type documentedOperation struct {
 
 type parameter struct {
 	Name   string
+	In     string
 	Schema *schema
 }
 
@@ -154,7 +155,9 @@ func TestDocumentHasTheRoutes(t *testing.T) {
 		}
 		want := map[string]string{}
 		for _, p := range operation.Parameters {
-			want[p.Name] = p.Schema.Type
+			if p.In == "query" {
+				want[p.Name] = p.Schema.Type
+			}
 		}
 		for _, m := range operation.RequestBody.Content {
 			for name, property := range d.schema(m.Schema).Properties {
