@@ -50,6 +50,7 @@
 //	watchDiskSpace  checks free space, compacts the log       periodic
 //	liftStartLimit  lifts the memory limit for startup        until the node has caught up
 //	history         writes the history files                  ended locks; periodic
+//	watchExpiries   logs expired locks, on the leader         periodic
 //	watchPeers      logs unreachable nodes                    raft's observer
 //	watchLogSize    measures the log, if metrics are on       periodic
 //	access.Control  reloads the access file                   periodic; stops after the servers

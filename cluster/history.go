@@ -11,7 +11,6 @@ import (
 	"github.com/semanode/sema/cluster/internal/history"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host/files"
-	"github.com/semanode/sema/internal/telemetry/ratelimit"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -31,13 +30,12 @@ func (n *Node) openHistory(record datadir.Founding) error {
 		cfg.SnapshotIndex = snapshots[0].Index
 	}
 	n.history = history.Open(cfg)
-	expiryLogs := ratelimit.New(time.Second, 20)
 	n.machine.Observe(func(after fsm.Progress, ended []fsm.Lock) {
 		if cfg.Dir != nil {
 			n.history.Observe(after, ended)
 		}
 		if n.leader.Load() != nil {
-			n.logExpiries(expiryLogs, ended)
+			n.expiries.logEnded(ended)
 		}
 	})
 	return nil
@@ -64,17 +62,6 @@ func (n *Node) closeHistory() {
 		n.history.Close(false)
 	default:
 		n.history.Close(true)
-	}
-}
-
-func (n *Node) logExpiries(limit *ratelimit.Limiter, ended []fsm.Lock) {
-	for i := range ended {
-		if l := &ended[i]; l.Expired {
-			if omitted, ok := limit.Allow(); ok {
-				n.log.Info("lock expired", "name", l.Part.Name, "owner", l.Owner, "token", l.Token,
-					"expiredAt", time.Unix(0, l.Ended).UTC().Format(time.RFC3339Nano), "linesLeftOut", omitted)
-			}
-		}
 	}
 }
 

@@ -70,6 +70,7 @@ type Node struct {
 	accessByMember    accessByMember
 
 	history       *history.Recorder
+	expiries      *expiryLog
 	watches       *watch.Hub
 	backupRunning atomic.Bool
 	counters      *metrics.Counters

@@ -48,6 +48,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 		slowDiskLogs: ratelimit.New(10*time.Second, 2),
 	}
+	n.expiries = newExpiryLog(n.log)
 	n.watches = watch.NewHub(n.machine, n.stopping)
 	n.space = diskspace.New(cfg.DataDir, cfg.Host, n.machine, n.log)
 	n.memory = capacity.Memory{Configured: cfg.MaxMemory, System: cfg.Host.Memory}
@@ -219,6 +220,7 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.watchDiskSpace(ctx) })
 	n.wg.Go(func() { n.liftStartLimit(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
+	n.wg.Go(func() { n.watchExpiries(ctx) })
 	// A busy machine can also delay Raft's main loop, so its timeout is never below the default.
 	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)) })
 	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {

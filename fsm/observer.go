@@ -28,7 +28,8 @@ type Lock struct {
 	// Granted and Ended are wall-clock times in Unix nanoseconds. An expired lock ends one TTL after its last
 	// renewal. For a lock that is still held, Ended is the time of the last entry.
 	Granted, Ended int64
-	Clock          Time          // the cluster time of the last entry
+	Clock          Time // the cluster time of the last entry
+	Deadline       Time
 	Waited         time.Duration // time in the queue
 	WaitUnknown    bool          // the observer did not see the grant
 	End            sema.EndCause
@@ -120,7 +121,7 @@ func (st *state) observeEnd(s *semaphore, token uint64) {
 func (st *state) describeLock(l *Lock, s *semaphore, h *hold, m *member, cause sema.EndCause) {
 	l.Part, l.Multi = sema.Part{Name: s.name}, nil
 	l.Token, l.Owner, l.Identity = h.token, h.owner, h.account.name()
-	l.Granted, l.Ended, l.Clock = h.created, st.wall(st.clock), st.clock
+	l.Granted, l.Ended, l.Clock, l.Deadline = h.created, st.wall(st.clock), st.clock, h.deadline
 	l.Waited, l.WaitUnknown, l.End, l.Expired = 0, true, cause, h.expired(st.clock)
 	var atLeast time.Duration
 	if m != nil {

@@ -154,6 +154,7 @@ type summary struct {
 	key        key // of its first lock, so that it keeps its place in the results while it grows
 	owners     []string
 	moreOwners bool
+	added      uint64 // the token that was added last; not stored
 }
 
 func (s *summary) append(data []byte) []byte {

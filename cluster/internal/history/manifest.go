@@ -37,7 +37,8 @@ type file struct {
 	From int64  `json:"from"` // the earliest end of a lock
 	To   int64  `json:"to"`   // the latest
 
-	blocks int // the number of its blocks in the stream
+	blocks  int  // the number of its blocks in the stream
+	damaged bool // some of it could not be read at startup
 }
 
 func (m *manifest) write(dir files.FS) error {

@@ -58,7 +58,10 @@ func (p *pending) summarize(l *fsm.Lock, index int, name string, v verdict) {
 	case s == nil:
 		s = &summary{Usage: sema.Usage{Name: name, Prefix: v != summarizeName}, bounds: noBounds, key: key{l.Ended, l.Token, uint64(index)}}
 		table[name], p.summaries = s, append(p.summaries, s)
+	case s.added == l.Token: // a multi-lock with several names under the prefix
+		return
 	}
+	s.added = l.Token
 	s.include(boundsOf(l))
 	addUsage(&s.Usage, usageOf(l.End, l.Waited, l.Ended-l.Granted))
 	if !s.moreOwners && !slices.Contains(s.owners, l.Owner) {

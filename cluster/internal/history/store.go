@@ -110,7 +110,7 @@ func (s *store) load() (reason string) {
 			s.lastNumber = max(s.lastNumber, fileNumber(stream, f.Name))
 			if err := s.loadFile(stream, f, sizes[f.Name]); err != nil {
 				s.warn.Warn("skipping damaged history file", "file", f.Name, "error", err)
-				damage = append(damage, gap{f.From, f.To, reasonDamaged})
+				damage, f.damaged = append(damage, gap{f.From, f.To, reasonDamaged}), true
 				if last := lastPosition(s.blocks[stream]); last.Index < intact.Index {
 					intact = last
 				}
@@ -120,13 +120,14 @@ func (s *store) load() (reason string) {
 	if rebuild {
 		intact, damage = position{Active: -1}, []gap{{0, s.rebuild(), reasonDamaged}}
 	}
-	if len(damage) > 0 && intact.Index >= s.cfg.SnapshotIndex { // the log has everything that was lost
+	replayable := len(damage) > 0 && intact.Index >= s.cfg.SnapshotIndex // the log has everything that was lost
+	if replayable {
 		s.Position, damage = intact, nil
 	}
 	for _, g := range damage {
 		s.addGap(g.From, g.To, g.Reason)
 	}
-	s.discardUncommitted(sizes)
+	s.discardUncommitted(sizes, replayable)
 	s.Closed, s.changed = false, true
 	return reason
 }
@@ -169,14 +170,18 @@ func (s *store) rebuild() (until int64) {
 	return until
 }
 
-// discardUncommitted deletes what is unreadable, and the blocks after the position, which replaying the log
-// will add again.
-func (s *store) discardUncommitted(sizes map[string]int64) {
+// discardUncommitted deletes the blocks after the position, which replaying the log will add again. Unless that
+// also replaces what is damaged, it leaves damaged files to retention: a later start may be able to read them.
+func (s *store) discardUncommitted(sizes map[string]int64, replayable bool) {
 	for stream, blocks := range s.blocks {
 		var kept []*block
 		s.Files[stream] = slices.DeleteFunc(s.Files[stream], func(f *file) bool {
 			own := blocks[:f.blocks]
 			blocks = blocks[f.blocks:]
+			if f.damaged && !replayable {
+				kept = append(kept, own...)
+				return false
+			}
 			for len(own) > 0 && own[len(own)-1].index > s.Position.Index {
 				own = own[:len(own)-1]
 			}
