@@ -120,6 +120,8 @@ type GetRequest = wire.GetRequest
 //     no holders were requested or the node's version does not report it
 //   - Reservations []sema.Reservation, Reserved int: the oldest 100 reservations and their total number; set only
 //     if holders were requested
+//   - Deadlocks []sema.Deadlock: the suspected deadlocks that involve the name; set only by the leader, if holders
+//     were requested
 //
 // Reclaimable reports whether every holder has expired and there is no waiter or reservation, so that an exclusive
 // acquire would succeed. It returns false if ExpiresIn is nil.

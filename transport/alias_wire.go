@@ -35,6 +35,8 @@ type Method = wire.Method
 // AcquireRequest returns the request of an Acquire or Wait. Unary makes the call through its own gRPC method, and
 // returns errors as gRPC statuses. ExplainError returns [sema.ErrUpgrading] if a node rejected the call because it
 // does not support Terms, and otherwise err.
+//
+// Under lists the locks that enclose a Wait, for deadlock reports. Only this module sets it.
 type Call = wire.Call
 
 // Answer is the response to a [Call]:
