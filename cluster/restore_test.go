@@ -429,7 +429,7 @@ func TestInterruptedRestoreStartsOver(t *testing.T) {
 		if err := node.Close(); err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range []string{"node.json", "raft.db", "wal", "snapshots"} {
+		for _, name := range []string{"node.json", "raft.db", "wal", "snapshots", "history"} {
 			if err := os.RemoveAll(filepath.Join(cfg.DataDir, name)); err != nil {
 				t.Fatal(err)
 			}
