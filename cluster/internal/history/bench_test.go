@@ -63,7 +63,8 @@ func BenchmarkQueryMillionHeld(b *testing.B) {
 	batch := fsm.Batch{Stamp: n.stamp(), Commands: make([]fsm.Command, 1000)}
 	for entry := range 1000 {
 		for i := range batch.Commands {
-			batch.Commands[i] = fsm.Command{Kind: fsm.Acquire, Name: fmt.Sprintf("lock-%07d", entry*1000+i), Owner: "o", Timeout: time.Hour}
+			batch.Commands[i] = fsm.Command{Kind: fsm.Acquire, Name: fmt.Sprintf("lock-%07d", entry*1000+i),
+				Owner: "o", Timeout: time.Hour}
 		}
 		n.config.Machine.ApplyOwn(&raft.Log{Index: uint64(entry + 1), Term: 1}, batch, nil)
 	}

@@ -87,7 +87,8 @@ func readHeaders(r io.ReaderAt, name string, size int64) (blocks []*block, err e
 			return blocks, err
 		}
 		b := &block{file: name, offset: offset, length: le.Uint32(h[8:]), sum: le.Uint32(h[12:]), index: le.Uint64(h[16:]),
-			bounds: bounds{int64(le.Uint64(h[24:])), int64(le.Uint64(h[32:])), int64(le.Uint64(h[40:])), le.Uint64(h[48:]), le.Uint64(h[56:])}}
+			bounds: bounds{int64(le.Uint64(h[24:])), int64(le.Uint64(h[32:])), int64(le.Uint64(h[40:])),
+				le.Uint64(h[48:]), le.Uint64(h[56:])}}
 		switch {
 		case string(h[:4]) != magic:
 			return blocks, errMalformed
@@ -239,7 +240,8 @@ func (r *record) lock() fsm.Lock {
 	l := fsm.Lock{Token: r.token, Owner: string(r.owner), Identity: string(r.identity), Granted: r.granted, Ended: r.ended,
 		Waited: r.waited, WaitUnknown: r.waitUnknown, End: r.end}
 	for _, p := range r.parts {
-		l.Multi = append(l.Multi, sema.Part{Name: string(p.name), Permits: int(p.permits), Weight: int(p.mode >> 2), Shared: p.mode&2 != 0})
+		l.Multi = append(l.Multi, sema.Part{Name: string(p.name), Permits: int(p.permits),
+			Weight: int(p.mode >> 2), Shared: p.mode&2 != 0})
 	}
 	return l
 }

@@ -78,7 +78,8 @@ func (f *filter) matchesSummary(s *summary) bool {
 		s.owners, s.moreOwners = nil, true
 	}
 	return f.overlaps(s.bounds) &&
-		(matchesName(f, s.Name) || s.Prefix && slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })) &&
+		(matchesName(f, s.Name) ||
+			s.Prefix && slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })) &&
 		(s.moreOwners || slices.ContainsFunc(s.owners, func(owner string) bool { return strings.Contains(owner, f.owner) }))
 }
 

@@ -131,7 +131,8 @@ func (n *node) inject(name string, held time.Duration, end sema.EndCause) {
 	n.index, n.token = n.index+1, n.token+1
 	s := n.stamp()
 	n.Observe(fsm.Progress{Index: n.index, Wall: s.Wall, LastToken: n.token}, []fsm.Lock{{Part: sema.Part{Name: name}, Token: n.token,
-		Owner: "worker-17.example.com:4711", Granted: s.Wall - int64(held), Ended: s.Wall, Clock: s.Clock, Waited: time.Millisecond, End: end}})
+		Owner: "worker-17.example.com:4711", Granted: s.Wall - int64(held), Ended: s.Wall, Clock: s.Clock,
+		Waited: time.Millisecond, End: end}})
 	if n.index%1000 == 0 {
 		n.sync()
 	}

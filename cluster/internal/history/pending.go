@@ -56,7 +56,8 @@ func (p *pending) summarize(l *fsm.Lock, index int, name string, v verdict) {
 		p.summarize(l, index, name, v+1)
 		return
 	case s == nil:
-		s = &summary{Usage: sema.Usage{Name: name, Prefix: v != summarizeName}, bounds: noBounds, key: key{l.Ended, l.Token, uint64(index)}}
+		s = &summary{Usage: sema.Usage{Name: name, Prefix: v != summarizeName}, bounds: noBounds,
+			key: key{l.Ended, l.Token, uint64(index)}}
 		table[name], p.summaries = s, append(p.summaries, s)
 	case s.added == l.Token: // a multi-lock with several names under the prefix
 		return

@@ -184,7 +184,8 @@ func (n *newest) page(f *filter) (page sema.History) {
 		}
 		size += len(l.Owner) + len(l.Identity)
 		page.Records = append(page.Records, sema.HistoryRecord{Parts: parts, Token: l.Token, Owner: l.Owner, Identity: l.Identity,
-			Waited: l.Waited, WaitUnknown: l.WaitUnknown, GrantedAt: timeOf(l.Granted), Duration: time.Duration(l.Ended - l.Granted), End: l.End})
+			Waited: l.Waited, WaitUnknown: l.WaitUnknown, GrantedAt: timeOf(l.Granted),
+			Duration: time.Duration(l.Ended - l.Granted), End: l.End})
 	}
 	return page
 }

@@ -37,7 +37,8 @@ func TestRestart(t *testing.T) {
 			n.compact()
 			n.config.Dir = dir
 		}, 5, []string{reasonDisabled}},
-		"backup": {func(n *node) { n.compact(); n.config.Dir, n.config.FromBackup = new(files.Memory), true }, 0, []string{reasonSnapshot}},
+		"backup": {func(n *node) { n.compact(); n.config.Dir, n.config.FromBackup = new(files.Memory), true },
+			0, []string{reasonSnapshot}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, func(c *Config) { c.Dir = files.Dir(t.TempDir() + "/history") })
