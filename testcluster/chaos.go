@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/bubble"
+	"github.com/semanode/sema/testcluster/internal/lockhistory"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
 
@@ -101,6 +102,8 @@ type ChaosReport struct {
 	log     history.Journal
 	timing  *history.Timing
 	events  []string
+
+	lockHistory lockhistory.Counts
 }
 
 // String returns the report as text.
@@ -108,6 +111,7 @@ func (r ChaosReport) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d, %v: %s", r.Seed, r.Elapsed.Round(time.Second), r.Report)
 	fmt.Fprintf(&b, "longest time without a grant while a majority was healthy: %v\n", r.Longest.Round(time.Millisecond))
+	fmt.Fprintln(&b, r.lockHistory)
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		t := r.Faults[name]
 		fmt.Fprintf(&b, "  %-20s injected %d times, %d with an effect\n", name, t.Injected, t.Proven)
@@ -179,6 +183,9 @@ func (r *chaosRun) event(text string) {
 func (r *chaosRun) run(t *testing.T) ChaosReport {
 	r.c = New(t, r.opts.Options)
 	r.rec = history.NewRecorder()
+	for i, m := range r.c.machines {
+		m.history.enableDamage(r.opts.Seed + uint64(i))
+	}
 	r.c.Leader() // the schedule assumes a leader
 	if err := r.preload(); err != nil {
 		t.Fatal(err)

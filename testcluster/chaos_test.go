@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/lockhistory"
 )
 
 var (
@@ -271,6 +272,9 @@ func TestChaos(t *testing.T) {
 		min(c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots) == 0 {
 		t.Errorf("inconclusive runs: %v; want at least 1 of each", c)
 	}
+	if c := total.lockHistory; c.Recorded == 0 && *chaosFaults+*chaosSchedule+*chaosProfile+*chaosWorkloads == "" {
+		t.Errorf("inconclusive runs: %v; want at least 1 record", c)
+	}
 	if length >= 50*time.Hour && *chaosWorkloads == "" { // long enough for every fault to have had an effect
 		for name, tally := range total.faults {
 			if tally.Proven == 0 {
@@ -292,6 +296,7 @@ type chaosTotal struct {
 	holds          int
 	violations     int
 	coverage       history.Coverage
+	lockHistory    lockhistory.Counts
 	faults         map[string]testcluster.Tally
 	injected, done int
 }
@@ -316,6 +321,7 @@ func (c *chaosTotal) add(run chaosRun, r testcluster.ChaosReport, took time.Dura
 	c.answered += r.Answered
 	c.holds += r.Holds
 	c.coverage.Add(r.Coverage)
+	c.lockHistory.Add(r.LockHistory())
 	c.violations += len(r.Violations)
 	for name, tally := range r.Faults {
 		sum := c.faults[name]
@@ -340,7 +346,7 @@ func (c *chaosTotal) String() string {
 	}
 	fmt.Fprintf(&b, "\n%.1f virtual hours, %d calls, %d responses, %d lock handles, %d faults injected, %d with an effect, %d violations (%d CPUs)",
 		lasted.Hours(), c.ops, c.answered, c.holds, c.injected, c.done, c.violations, runtime.GOMAXPROCS(0))
-	fmt.Fprintf(&b, "\n%v", c.coverage)
+	fmt.Fprintf(&b, "\n%v\n%v", c.coverage, c.lockHistory)
 	for _, name := range slices.Sorted(maps.Keys(c.faults)) {
 		fmt.Fprintf(&b, "\n  %-20s injected %6d times, %6d with an effect", name, c.faults[name].Injected, c.faults[name].Proven)
 	}

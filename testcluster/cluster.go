@@ -109,7 +109,11 @@ func (c *Cluster) createMachines() {
 		m := &machine{id: p.ID, raftFaults: raftfault.New(c.opts.Seed + uint64(i)), disk: new(memdisk.Disk)}
 		m.disk.SetGate(m.gate.Pass)
 		m.disk.OnStore(func(entries []*raft.Log) { c.journal.Record(m.id, entries) })
-		m.disk.OnOpenSnapshot(c.journal.RecordLoad)
+		m.disk.OnStoreSnapshot(m.history.snapshotStored)
+		m.disk.OnOpenSnapshot(func(index uint64) {
+			c.journal.RecordLoad(index)
+			m.history.snapshotLoaded(index)
+		})
 		m.net = c.net.Host(p.ID, &m.gate)
 		m.clock = simclock.New(&m.gate)
 		m.cfg = cluster.Config{

@@ -30,6 +30,7 @@ type machine struct {
 	disk       *memdisk.Disk
 	raftFaults *raftfault.Injector
 	logReads   raftfault.LogReads
+	history    historyFaults
 	// memory is the node's memory limit in bytes, or 0 for none.
 	memory atomic.Uint64
 	// diskFaults counts the active disk faults that keep the node from serving.
@@ -81,6 +82,7 @@ func (m *machine) start(ctx context.Context) error {
 		return fmt.Errorf("node %s: %w", m.id, err)
 	}
 	m.node = node
+	m.history.nodeStarted(m.disk.Files())
 	return nil
 }
 
@@ -189,7 +191,9 @@ func (m *machine) end(powerCut bool) (lostEntries int) {
 	m.gate.Open()      // lets its goroutines exit; the network and disk are already cut off
 	m.logReader.Open() // the next process starts with unblocked output
 	node.Kill()
-	if !powerCut {
+	if powerCut {
+		m.history.powerCut(m.disk.Files(), m.replica().Progress().Index)
+	} else {
 		m.net.Up()
 	}
 	return lostEntries

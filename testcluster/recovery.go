@@ -107,6 +107,9 @@ func (r *chaosRun) checkRecovery(report *ChaosReport) {
 	if err := r.c.journal.CheckClusterTime(report.log); err != nil {
 		report.violated("time given", err)
 	}
+	if report.lockHistory, err = r.c.checkLockHistories(applied); err != nil {
+		report.violated("lock history", err)
+	}
 	for i := range report.log { // convert to the recorder's time base
 		report.log[i].At += r.rec.At(r.c.journal.Began())
 	}

@@ -69,6 +69,7 @@ func (c *Cluster) loseDisk(m *machine) error {
 	}
 	m.mu.Unlock()
 	m.kill(true)
+	m.history.diskLost()
 	if c.opts.OnDisk {
 		return os.RemoveAll(m.cfg.DataDir)
 	}

@@ -54,4 +54,6 @@ const (
 	ReleasesOneName          // the last name of a multi-lock stays locked when the others are freed
 	GrantsUnreserved         // a multi-lock is granted its last name even if that is not free
 	ReservationsLost         // a snapshot omits the reservations of waiting multi-locks
+	HistoryDrops             // the lock history omits some locks without reporting a gap
+	HistoryRepeats           // the lock history records replayed entries again
 )

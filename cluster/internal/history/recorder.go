@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/host/files"
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
@@ -142,10 +143,13 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 	in := &r.inbox
 	in.Lock()
 	defer in.Unlock()
-	if after.Index <= in.position.Index {
+	if after.Index <= in.position.Index && !failpoint.On(failpoint.HistoryRepeats) {
 		return // replayed
 	}
 	in.position = position(after)
+	if failpoint.On(failpoint.HistoryDrops) && after.Index%20 == 0 {
+		return
+	}
 	if len(in.locks) >= maxInbox {
 		in.gaps = r.drop(in.gaps, ended)
 		return

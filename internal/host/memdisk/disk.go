@@ -38,6 +38,7 @@ type Disk struct {
 	gate                      func(cut <-chan struct{})
 	onStore                   func([]*raft.Log)
 	onOpenSnapshot            func(index uint64)
+	onStoreSnapshot           func(index uint64)
 	armed                     *armedCut
 	writeback                 time.Duration // see ForgetSync
 }
@@ -118,8 +119,10 @@ func (d *Disk) Wipe() {
 }
 
 // Files returns the directory for the node's history. It survives a cut, and faults do not affect it.
-func (h *handle) Files() files.FS {
-	d := h.disk
+func (h *handle) Files() files.FS { return h.disk.Files() }
+
+// Files returns the same directory as that of a handle.
+func (d *Disk) Files() files.FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.files == nil {

@@ -93,6 +93,14 @@ func (d *Disk) OnOpenSnapshot(hook func(index uint64)) {
 	d.onOpenSnapshot = hook
 }
 
+// OnStoreSnapshot sets a hook that is called with the index of each snapshot that is completed. It must neither
+// block nor use the disk. Nil removes it.
+func (d *Disk) OnStoreSnapshot(hook func(index uint64)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.onStoreSnapshot = hook
+}
+
 // ForgetSync makes writes return without a sync and without its latency, until ForgetSync(0) is
 // called. They become durable with any later sync, or after writeback, which is about 5 s in a real
 // kernel. It imitates a node that forgets to sync, which a good test suite must detect.

@@ -64,7 +64,7 @@ func (s *memorySink) Cancel() error { return nil }
 // stays nil: the transport would be needed to encode it.
 func (h *handle) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
-	s := &sink{handle: h}
+	s := &sink{handle: h, index: index}
 	err := h.writeVolatile(func() (err error) {
 		s.inner, err = h.backend.Create(version, index, term, members, membersIndex, transport)
 		return err
@@ -100,6 +100,7 @@ func (h *handle) Open(id string) (meta *raft.SnapshotMeta, _ io.ReadCloser, err 
 type sink struct {
 	handle *handle
 	inner  raft.SnapshotSink
+	index  uint64
 	closed bool
 	err    error // of Close
 }
@@ -129,7 +130,14 @@ func (s *sink) Close() error {
 		tried = true
 		return s.inner.Close()
 	})
-	if s.err != nil && !tried {
+	if s.err == nil {
+		d := s.handle.disk
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.onStoreSnapshot != nil {
+			d.onStoreSnapshot(s.index)
+		}
+	} else if !tried {
 		_ = s.handle.read(s.inner.Cancel) // does nothing if the handle has ended, because a killed process cannot clean up
 	}
 	return s.err
