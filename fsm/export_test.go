@@ -6,7 +6,14 @@ import (
 	"math"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/deadlock"
+	"github.com/semanode/sema/internal/nesting"
 )
+
+// SmallWaitView is WaitView with the given limits; see viewLimits.
+func (m *Machine) SmallWaitView(nested map[sema.Attempt]*nesting.List, now Time, page, waiters, claims, steps int) deadlock.View {
+	return m.waitView(nested, now, viewLimits{page, waiters, claims, steps})
+}
 
 // NewWithIdle returns a machine that keeps n free semaphores in memory.
 func NewWithIdle(n int) *Machine {
