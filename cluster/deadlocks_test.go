@@ -91,7 +91,8 @@ func TestDeadlockIsReportedAcrossLeaderChange(t *testing.T) {
 			bystander.want(t, "")
 			wantDeadlocks(t, forwarded, "b", 1)
 			wantDeadlocks(t, forwarded, "c", 0)
-			if got, err := forwarded.Line(testContext(t), transport.GetRequest{Name: "a", Holders: 1}); err != nil || len(got.Deadlocks) != 1 {
+			got, err := forwarded.Line(testContext(t), transport.GetRequest{Name: "a", Holders: 1})
+			if err != nil || len(got.Deadlocks) != 1 {
 				t.Errorf("get: got %v, %v, want one deadlock", got.Deadlocks, err)
 			}
 			if got := strings.Count(s.logs.String(), "suspected deadlock: A holds"); got != logged {

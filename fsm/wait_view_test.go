@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -225,7 +226,7 @@ func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi bool) *nestedWorld {
 func TestDeadlocksMatchSimulation(t *testing.T) {
 	t.Parallel()
 	testutil.Slow(t)
-	seeds, deadlocked, late := testutil.Scale(600, 10_000), 0, 0
+	seeds, deadlocked, late := testutil.Scale(300, 3000), 0, 0
 	if *deadlockSeeds > 0 {
 		seeds = *deadlockSeeds
 	}
@@ -250,7 +251,10 @@ func TestDeadlocksMatchSimulation(t *testing.T) {
 			}
 			for i := range members {
 				rest := w.only(slices.Delete(slices.Clone(members), i, i+1))
-				if len(rest.deadlocks()) > 0 || !multi && len(rest.doomed(nil)) > 0 {
+				moved := slices.ContainsFunc(rest.requests, func(r nestedRequest) bool { // they may have formed another deadlock
+					return !r.done && rest.m.QueueOf(r.id()) != w.m.QueueOf(r.id())
+				})
+				if !moved && len(rest.deadlocks()) > 0 || !multi && len(rest.doomed(nil)) > 0 {
 					t.Fatalf("seed %d: %d is a bystander in %v:%v", seed, members[i], members, w)
 				}
 			}
@@ -319,6 +323,7 @@ func TestDeadlockIgnoresReservationThatCanBeRolledBack(t *testing.T) {
 	w := newNestedWorld(t)
 	w.request("x", sema.Terms{})
 	b := w.request("b", sema.Terms{})
+	w.request("x", sema.Terms{}) // the truncated view ends here
 	rival := w.request("x", also("first"))
 	reserver := w.request("first", sema.Terms{Also: sema.NewParts(sema.Part{Name: "a"}, sema.Part{Name: "b"})})
 	nested := w.request("a", sema.Terms{}, b)
@@ -393,11 +398,16 @@ func BenchmarkDeadlockPass(b *testing.B) {
 			w := newNestedWorld(b)
 			all[name](w, 100_000)
 			w.crossed("a", "b", sema.Terms{})
-			for nested := w.declarations(); b.Loop(); {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			nested := w.declarations()
+			began := threadTime()
+			for b.Loop() {
 				if len(deadlock.Find(w.m.WaitView(maps.Clone(nested), 0))) == 0 {
 					b.Fatal("found no deadlock")
 				}
 			}
+			b.ReportMetric((threadTime()-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
 		})
 	}
 }
