@@ -1,0 +1,75 @@
+package wire
+
+import (
+	"context"
+	"time"
+
+	"github.com/semanode/sema"
+)
+
+// MaxSwapSteps is the maximum number of names in a [SwapRequest].
+const MaxSwapSteps = 16
+
+// NoTTL is the TTL, and the time left, of a lock that never expires.
+const NoTTL time.Duration = -1
+
+// Swapper is a [Backend] with the conditional command that the Redis gateway uses.
+type Swapper interface {
+	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first
+	// reclaims the expired locks on these names. A failed check is not an error.
+	Swap(ctx context.Context, req SwapRequest) (SwapResult, error)
+}
+
+// SwapRequest is a compare-and-swap on up to MaxSwapSteps different names. Each name is a lock of its own,
+// with its own token.
+type SwapRequest struct {
+	Steps []SwapStep
+	// Attempt, Retry and Account are as in [AcquireRequest]. The client's Backend sets the first two itself.
+	Attempt sema.Attempt
+	Retry   bool
+	Account *Account
+}
+
+// SwapStep is the condition and the action for one name.
+type SwapStep struct {
+	Name string
+	// Token is the expected [KeyState].Token. Deadline, if not 0, is the expected KeyState.Deadline.
+	Token    uint64
+	Deadline int64
+	Action   SwapAction
+	Owner    string        // SwapGrant
+	TTL      time.Duration // SwapGrant, SwapSetTTL: positive, or NoTTL
+}
+
+// SwapAction is what a [SwapStep] does. Only SwapCheck is possible on a name that is [KeyState].Native; any
+// other action makes the check fail, whatever the caller's permissions.
+type SwapAction uint8
+
+// The actions of a [SwapStep].
+const (
+	SwapCheck  SwapAction = iota // change nothing
+	SwapGrant                    // create a lock with a new token, replacing the expected one without a handoff
+	SwapSetTTL                   // make the expected lock expire TTL from now, which may be sooner
+	SwapEnd                      // release the expected lock
+)
+
+// SwapResult is the response to a [SwapRequest].
+type SwapResult struct {
+	// Applied is true if all conditions held and all actions were taken. Otherwise none was.
+	Applied bool
+	// Keys holds the state of each step's name after the command. For a repeated attempt, Applied is the
+	// original outcome and Keys is the current state.
+	Keys []KeyState
+}
+
+// ReservedToken is the [KeyState].Token of a name that has waiters or reservations but no holder.
+const ReservedToken = ^uint64(0)
+
+// KeyState is the state of one name. The zero value means that the name is free.
+type KeyState struct {
+	Token    uint64        // of the oldest holder, or ReservedToken
+	Owner    string        // of the oldest holder or reservation
+	Deadline int64         // in cluster time; it serves only as a SwapStep.Deadline, and is not 0 for a held name
+	Left     time.Duration // until the deadline, or NoTTL
+	Native   bool          // the name is held or reserved by something other than a Swap
+}
