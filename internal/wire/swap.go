@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/semanode/sema"
@@ -30,10 +31,42 @@ type SwapRequest struct {
 	Account *Account
 }
 
+// Validate checks the request and returns its first error.
+func (r SwapRequest) Validate() error {
+	if len(r.Steps) == 0 || len(r.Steps) > MaxSwapSteps {
+		return invalidInt("steps", len(r.Steps), "1 to 16")
+	}
+	for i := range r.Steps {
+		step := &r.Steps[i]
+		if err := step.validate(); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(r.Steps[:i], func(earlier SwapStep) bool { return earlier.Name == step.Name }) {
+			return &sema.InvalidError{Field: "name", Value: step.Name, Limit: "different from the names of the other steps"}
+		}
+	}
+	return ValidateAttempt(r.Attempt)
+}
+
+func (s *SwapStep) validate() error {
+	switch {
+	case s.Action > SwapEnd:
+		return invalidInt("action", int(s.Action), "0 to 3")
+	case s.Token == 0 && (s.Action == SwapSetTTL || s.Action == SwapEnd):
+		return &sema.InvalidError{Field: "token", Value: "0", Limit: "the token of the lock to change"}
+	case (s.Action == SwapGrant || s.Action == SwapSetTTL) && s.TTL <= 0 && s.TTL != NoTTL:
+		return &sema.InvalidError{Field: "ttl", Value: s.TTL.String(), Limit: "positive, or -1ns for no TTL"}
+	case s.Action == SwapGrant:
+		return sema.Validate(s.Name, s.Owner, sema.MinTimeout) // the TTL limits of an acquire do not apply
+	}
+	return sema.ValidateName(s.Name)
+}
+
 // SwapStep is the condition and the action for one name.
 type SwapStep struct {
 	Name string
 	// Token is the expected [KeyState].Token. Deadline, if not 0, is the expected KeyState.Deadline.
+	// ReservedToken matches every Native name, because a caller without the read permission sees no other token.
 	Token    uint64
 	Deadline int64
 	Action   SwapAction
@@ -62,7 +95,8 @@ type SwapResult struct {
 	Keys []KeyState
 }
 
-// ReservedToken is the [KeyState].Token of a name that has waiters or reservations but no holder.
+// ReservedToken is the [KeyState].Token of a name that has waiters or reservations but no holder. It also
+// replaces the token of a native lock that the caller may not read.
 const ReservedToken = ^uint64(0)
 
 // KeyState is the state of one name. The zero value means that the name is free.
