@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
@@ -32,8 +33,9 @@ type caller struct {
 	backoffBase time.Duration
 	backoffMax  time.Duration
 	log         hclog.Logger
-	tracer      trace.Tracer    // nil without tracing
-	life        context.Context // canceled by Client.Close
+	tracer      trace.Tracer     // nil without tracing
+	swaps       session.Numberer // allocates the attempts of Swap
+	life        context.Context  // canceled by Client.Close
 }
 
 // kind describes whether a call changes state, and whether it may block.
@@ -250,7 +252,11 @@ func (c *caller) send(ctx context.Context, n *node, kind kind, call *transport.C
 		return n.stream.DoUntil(ctx, call, deadline, onPosition)
 	}
 	rpc := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
-		call.Answer = call.Unary(ctx, sc, onPosition, opts...)
+		if call.Method == wire.MethodSwap {
+			call.Answer = unarySwap(ctx, n, call, opts...)
+		} else {
+			call.Answer = call.Unary(ctx, sc, onPosition, opts...)
+		}
 		return call.Err
 	}
 	leader, sent, _ := c.call(ctx, n, kind, rpc)

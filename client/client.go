@@ -56,7 +56,7 @@ func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 func newClient(cfg Config, nodes *nodes) *Client {
 	life, end := context.WithCancel(context.Background())
 	c := &caller{
-		nodes: nodes, log: cfg.Logger, life: life,
+		nodes: nodes, log: cfg.Logger, life: life, swaps: session.NewNumberer(),
 		tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax,
 	}
 	if cfg.TracerProvider != nil {

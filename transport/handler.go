@@ -21,6 +21,7 @@ type handler struct {
 	semav1.UnimplementedSemaServer
 	semav1.UnimplementedForceServer
 	semav1.UnimplementedRevokerServer
+	semav1.UnimplementedSwapperServer
 	semav1.UnimplementedHistorianServer
 	semav1.UnimplementedWatcherServer
 	semav1.UnimplementedBackupServer
@@ -110,6 +111,15 @@ func (h *handler) Release(ctx context.Context, m *semav1.ReleaseRequest) (*semav
 	call.Attempt, call.Err = wire.AttemptFromWire(m.GetAttempt())
 	c.Do(ctx, &call, nil)
 	return respond(ctx, h, c, &semav1.ReleaseResponse{Released: call.Released}, call.Err)
+}
+
+func (h *handler) Swap(ctx context.Context, m *semav1.SwapRequest) (*semav1.SwapResponse, error) {
+	ctx, c := h.caller(ctx)
+	req, err := wire.SwapFromWire(m)
+	call := req.Call()
+	call.Err = err
+	c.Do(ctx, &call, nil)
+	return respond(ctx, h, c, wire.SwapResultToWire(call.Swapped), call.Err)
 }
 
 func (h *handler) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest) (*semav1.ForceReleaseResponse, error) {

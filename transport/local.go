@@ -24,6 +24,7 @@ var (
 	_ semav1.SemaClient      = (*Local)(nil)
 	_ semav1.ForceClient     = (*Local)(nil)
 	_ semav1.RevokerClient   = (*Local)(nil)
+	_ semav1.SwapperClient   = (*Local)(nil)
 	_ semav1.HistorianClient = (*Local)(nil)
 	_ semav1.WatcherClient   = (*Local)(nil)
 )
@@ -71,6 +72,11 @@ func (l *Local) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest,
 // Revoke implements semav1.RevokerClient.
 func (l *Local) Revoke(ctx context.Context, m *semav1.RevokeRequest, _ ...grpc.CallOption) (*semav1.RevokeResponse, error) {
 	return l.handler.Revoke(ctx, m)
+}
+
+// Swap implements semav1.SwapperClient.
+func (l *Local) Swap(ctx context.Context, m *semav1.SwapRequest, _ ...grpc.CallOption) (*semav1.SwapResponse, error) {
+	return l.handler.Swap(ctx, m)
 }
 
 // Get implements semav1.SemaClient.

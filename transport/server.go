@@ -126,6 +126,7 @@ func NewServer(cfg ServerConfig) *Server {
 	semav1.RegisterBackupServer(s.grpc, h)
 	semav1.RegisterForceServer(s.grpc, h)
 	semav1.RegisterRevokerServer(s.grpc, h)
+	semav1.RegisterSwapperServer(s.grpc, h)
 	semav1.RegisterHistorianServer(s.grpc, h)
 	semav1.RegisterWatcherServer(s.grpc, h)
 	healthv1.RegisterHealthServer(s.grpc, s.health)

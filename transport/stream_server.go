@@ -160,8 +160,11 @@ func (s *serverStream) checkWaitLimit(retry bool) error {
 		Advice: "reduce the number of waiters, or use an additional client"}
 }
 
-// tickets returns the maximum number of waiters in the call's response.
+// tickets returns the maximum number of waiters in the call's response. A name in a Swap counts as one.
 func (call *serverCall) tickets() int {
+	if call.Steps != nil {
+		return len(*call.Steps)
+	}
 	if call.Method != MethodGet {
 		return 0
 	}
@@ -321,7 +324,7 @@ func (s *serverStream) sent(batch []*serverCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sending = 0
-	if s.tickets > 0 { // only Get calls that list waiters have any
+	if s.tickets > 0 { // only Swap calls, and Get calls that list waiters, have any
 		for _, call := range batch {
 			s.tickets -= call.tickets()
 		}

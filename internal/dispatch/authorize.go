@@ -17,10 +17,11 @@ import (
 
 // target holds the parts of a request that authorization depends on.
 type target struct {
-	name   string      // a name or a prefix, depending on the command's scope
-	within []string    // for onReadable, replaces name if it is not empty
-	terms  *sema.Terms // for an acquire, its options, which may list further names
-	items  int         // for onEachItem, the number of names
+	name   string          // a name or a prefix, depending on the command's scope
+	within []string        // for onReadable, replaces name if it is not empty
+	terms  *sema.Terms     // for an acquire, its options, which may list further names
+	steps  []wire.SwapStep // for a Swap, replaces name
+	items  int             // for onEachItem, the number of names
 	// attempt, if set, is counted toward the identity's limit on clients. If the request names its lock
 	// by token, it is not rejected at that limit: its attempt is cleared instead, so that the state
 	// machine does not have to remember the client.
@@ -36,13 +37,14 @@ const itemsPerCost = 256
 // state of the cluster, because that would reveal it to callers without the read permission.
 func (r *request) authorize(t target) error {
 	c := r.caller
-	if c.origin.Exclusive && !r.command.essential && c.d.stopping.Err() != nil {
+	essential := r.command.essential || len(t.steps) > 0 && !createsLock(t.steps)
+	if c.origin.Exclusive && !essential && c.d.stopping.Err() != nil {
 		return sema.ErrClosed
 	}
 	if err := r.checkPermission(t); err != nil || r.auth == nil {
 		return err
 	}
-	err := r.charge(1 + t.items/itemsPerCost)
+	err := r.charge(1+t.items/itemsPerCost, essential)
 	if err == nil && t.attempt != nil {
 		if err = c.d.cfg.Access.Client(r.auth.id, t.attempt.Client); err != nil && t.byToken {
 			*t.attempt, err = sema.Attempt{}, nil
@@ -79,10 +81,10 @@ func (r *request) logDenial(err error) {
 	c.d.cfg.Access.Denied(c.Identity(), c.address(), r.command.method, err)
 }
 
-// charge counts the request toward its identity's rate.
-func (r *request) charge(cost int) (err error) {
+// charge counts the request toward its identity's rate. An essential request is never rejected.
+func (r *request) charge(cost int, essential bool) (err error) {
 	control := r.caller.d.cfg.Access
-	if r.command.essential {
+	if essential {
 		r.penalty = control.Charge(r.auth.id, cost)
 	} else {
 		r.penalty, err = control.Spend(r.auth.id, cost)
@@ -116,6 +118,14 @@ func (cmd *command) permits(auth *authentication, t target) (within []string, er
 
 // mayOnNames returns nil if an identity has a permission on every name of a request.
 func mayOnNames(id *access.Identity, right access.Right, t target) error {
+	for i := range t.steps {
+		if err := id.May(right, t.steps[i].Name); err != nil {
+			return err
+		}
+	}
+	if len(t.steps) > 0 {
+		return nil
+	}
 	if err := id.May(right, t.name); err != nil || t.terms == nil {
 		return err
 	}

@@ -50,6 +50,7 @@ var _ interface {
 	wire.Watcher
 	wire.Forcer
 	wire.Revoker
+	wire.Swapper
 	wire.Historian
 	wire.Membership
 	wire.Saver

@@ -51,6 +51,8 @@ var (
 	cmdTouch    = add(command{method: semav1.Sema_Touch_FullMethodName, right: access.Acquire, essential: true})
 	cmdTouchAll = add(command{method: semav1.Sema_TouchAll_FullMethodName, right: access.Acquire, scope: onEachItem, essential: true})
 	cmdRelease  = add(command{method: semav1.Sema_Release_FullMethodName, right: access.Acquire, essential: true})
+	// A Swap is essential unless it creates a lock; see createsLock.
+	cmdSwap = add(command{method: semav1.Swapper_Swap_FullMethodName, right: access.Acquire})
 
 	cmdGet    = add(command{method: semav1.Sema_Get_FullMethodName, right: access.Read})
 	cmdList   = add(command{method: semav1.Sema_List_FullMethodName, right: access.Read, scope: onReadable})
@@ -96,7 +98,7 @@ var (
 
 	// callCommands holds the command of each [wire.Method].
 	callCommands = [...]*command{wire.MethodAcquire: cmdAcquire, wire.MethodWait: cmdWait, wire.MethodTouch: cmdTouch,
-		wire.MethodRelease: cmdRelease, wire.MethodGet: cmdGet}
+		wire.MethodRelease: cmdRelease, wire.MethodGet: cmdGet, wire.MethodSwap: cmdSwap}
 )
 
 func add(c command) *command {
@@ -117,7 +119,7 @@ func lookup(method string) *command {
 // commandOf returns the command of a call. For an unknown method it returns that of the stream,
 // so that the call is still charged to its caller.
 func commandOf(m wire.Method) *command {
-	if m < wire.MethodAcquire || m > wire.MethodGet {
+	if m < wire.MethodAcquire || m > wire.MethodSwap {
 		return cmdExchange
 	}
 	return callCommands[m]

@@ -70,6 +70,8 @@ func (l local) Do(ctx context.Context, c *wire.Call, onPosition func(sema.Place)
 			got, err = l.Get(ctx, req)
 			c.Info, c.Tickets = got.Info, got.Line
 		}
+	case wire.MethodSwap:
+		err = l.swap(ctx, c)
 	}
 	return err
 }

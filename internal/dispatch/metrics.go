@@ -1,7 +1,7 @@
 package dispatch
 
 import (
-	"strings"
+	"path"
 	"sync/atomic"
 	"time"
 
@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Calls counts the requests of the sema.v1.Sema service, over any protocol. A nil Calls counts
+// Calls counts the requests of the sema.v1.Sema and sema.v1.Swapper services, over any protocol. A nil Calls counts
 // nothing.
 type Calls struct {
 	methods  []*methodCalls                         // by command index; nil for a command that is not counted
@@ -30,7 +30,7 @@ type methodCalls struct {
 func NewCalls() *Calls {
 	c := &Calls{methods: make([]*methodCalls, len(commands))}
 	for _, cmd := range commands {
-		if name, ok := strings.CutPrefix(cmd.method, "/"+semav1.Sema_ServiceDesc.ServiceName+"/"); ok && !cmd.external {
+		if service, name := path.Split(cmd.method); cmd == cmdSwap || service == "/"+semav1.Sema_ServiceDesc.ServiceName+"/" && !cmd.external {
 			c.methods[cmd.index] = &methodCalls{name: name, latency: histogram.Durations(
 				250*time.Microsecond, 500*time.Microsecond, time.Millisecond, 2500*time.Microsecond, 5*time.Millisecond,
 				10*time.Millisecond, 25*time.Millisecond, 50*time.Millisecond, 100*time.Millisecond, 250*time.Millisecond,

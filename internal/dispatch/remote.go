@@ -76,7 +76,7 @@ func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 	if !large {
 		err = n.reserving(call, ForwardedBytes, func() error { return n.multiplex(ctx, &out, onPosition) })
 	}
-	if large || n.account != nil && status.Code(err) == codes.Unimplemented {
+	if large || n.account != nil && call.Method != wire.MethodSwap && status.Code(err) == codes.Unimplemented {
 		n.streamed = false
 		err = n.reserving(call, forwardedStreamBytes, func() error {
 			out.Answer = out.Unary(ctx, n.client(), onPosition)

@@ -51,7 +51,11 @@ func (r *request) admit(call *wire.Call) bool {
 		r.account = call.Account
 	}
 	cancelsAttempt := call.Method == wire.MethodRelease && call.Token == 0 && call.Attempt.Seq != 0
-	err := r.authorize(target{name: call.Name, terms: call.Terms, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt})
+	t := target{name: call.Name, terms: call.Terms, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt}
+	if call.Method == wire.MethodSwap {
+		t.steps = call.SwapRequest().Steps
+	}
+	err := r.authorize(t)
 	call.Account, call.Forwarder = r.account, c.origin.Forwarder
 	switch {
 	case err != nil:
@@ -70,6 +74,8 @@ func (r *request) finish(call *wire.Call, result error, deadline time.Time) {
 		r.caller.redact(&call.Info)
 	} else if call.Method == wire.MethodGet {
 		r.caller.hideNames(&call.Info)
+	} else if call.Swapped != nil {
+		r.caller.redactKeys(call.SwapRequest().Steps, call.Swapped.Keys)
 	}
 	switch {
 	case acquires && result == nil:

@@ -99,7 +99,7 @@ func (c *Caller) Open(ctx context.Context, method string) (_ context.Context, do
 	r := &request{caller: c, command: lookup(method).withoutTarget()}
 	err = r.checkPermission(target{})
 	if r.auth != nil && r.command.external && method != cmdExchange.method { // the others are charged for each request
-		err = r.charge(1)
+		err = r.charge(1, false)
 	}
 	if err != nil {
 		c.d.cfg.Calls.begin(r.command)

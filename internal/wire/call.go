@@ -24,6 +24,7 @@ const (
 	MethodTouch
 	MethodRelease
 	MethodGet
+	MethodSwap
 )
 
 // Call holds a request and its response for the frequent [Backend] methods, which are multiplexed
@@ -36,12 +37,13 @@ type Call struct {
 	Attempt   sema.Attempt
 	Owner     string        // Acquire, Wait
 	Timeout   time.Duration // Acquire, Wait: the TTL
-	Retry     bool          // Acquire, Wait: see [AcquireRequest]
+	Retry     bool          // Acquire, Wait, Swap: see [AcquireRequest]
 	Positions bool          // Wait: see [AcquireRequest]
 	Stale     bool          // Get
 	Terms     *sema.Terms   // Acquire, Wait: see [AcquireRequest]
 	Under     *nesting.List // Wait: see [AcquireRequest]
 	Line      int           // Get
+	Steps     *[]SwapStep   // Swap; a pointer keeps the other calls small
 	Trace     []byte        // see [TraceOf]; nil if the call is not traced
 	Account   *Account      // the client's account, set by the node; sent only if Forwarder is set
 	Forwarder string        // see [AcquireRequest]; not sent over the wire
@@ -55,6 +57,7 @@ type Answer struct {
 	Info     sema.Info
 	Released bool          // Release
 	Tickets  []sema.Ticket // Get
+	Swapped  *SwapResult   // Swap
 	Leader   string        // the leader's client address, if the call was forwarded
 }
 
@@ -136,13 +139,13 @@ type PlaceAsker interface {
 }
 
 // fullMethods holds the full gRPC name of each Method.
-var fullMethods = [MethodGet + 1]string{MethodAcquire: semav1.Sema_Acquire_FullMethodName, MethodWait: semav1.Sema_Wait_FullMethodName,
+var fullMethods = [MethodSwap + 1]string{MethodAcquire: semav1.Sema_Acquire_FullMethodName, MethodWait: semav1.Sema_Wait_FullMethodName,
 	MethodTouch: semav1.Sema_Touch_FullMethodName, MethodRelease: semav1.Sema_Release_FullMethodName,
-	MethodGet: semav1.Sema_Get_FullMethodName}
+	MethodGet: semav1.Sema_Get_FullMethodName, MethodSwap: semav1.Swapper_Swap_FullMethodName}
 
 // FullName returns gRPC's full name of the method, such as "/sema.v1.Sema/Acquire".
 func (m Method) FullName() string {
-	if m < MethodAcquire || m > MethodGet {
+	if m < MethodAcquire || m > MethodSwap {
 		return "unknown"
 	}
 	return fullMethods[m]

@@ -78,14 +78,19 @@ func (m *CallMessage) read(f *fields) {
 // readMethod decodes the current field if it holds a request. If there are several, the last one wins.
 func (m *CallMessage) readMethod(f *fields) {
 	method := f.num - methodField
-	if f.typ != bytesType || method < 1 || method > protowire.Number(MethodGet) {
+	if f.is(swapField, bytesType) {
+		method = protowire.Number(MethodSwap)
+	} else if f.typ != bytesType || method < 1 || method > protowire.Number(MethodGet) {
 		return
 	}
 	m.Call, m.Cancel = Call{Method: Method(method)}, false
 	in := f.embedded()
-	if m.Method == MethodAcquire || m.Method == MethodWait {
+	switch m.Method {
+	case MethodAcquire, MethodWait:
 		m.readAcquire(&in)
-	} else {
+	case MethodSwap:
+		m.readSwap(&in)
+	default:
 		m.readRequest(&in)
 	}
 	f.leave(&in)
@@ -186,6 +191,8 @@ func (m *AnswerMessage) read(f *fields) {
 			in := f.embedded()
 			m.readResponse(&in)
 			f.leave(&in)
+		case f.is(swapField, bytesType):
+			m.Err, m.Method, m.Queued, m.Swapped = nil, MethodSwap, false, readSwapResult(f)
 		}
 	}
 }

@@ -86,13 +86,22 @@ func appendInfo(b []byte, num protowire.Number, info *sema.Info, requested strin
 
 // Field numbers of the multiplexed stream.
 const (
-	methodField   = 2  // plus a [Method]: that method's field, in both sema.v1.Call and sema.v1.Answer
+	methodField   = 2  // plus a [Method] up to MethodGet: that method's field, in both sema.v1.Call and sema.v1.Answer
 	cancelField   = 8  // sema.v1.Call: cancels the call with the same ID
 	traceField    = 9  // sema.v1.Call: the caller's span
 	chargedField  = 10 // sema.v1.Call: a ChargedCall
+	swapField     = 11 // sema.v1.Call and sema.v1.Answer: a Swap
 	errorField    = 8  // sema.v1.Answer: the error
 	drainingField = 2  // sema.v1.ExchangeResponse: the node is shutting down
 )
+
+// field returns the number of the method's field in sema.v1.Call and sema.v1.Answer.
+func (m Method) field() protowire.Number {
+	if m == MethodSwap {
+		return swapField
+	}
+	return methodField + protowire.Number(m)
+}
 
 // AppendCall appends a sema.v1.Call to an ExchangeRequest.
 func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
@@ -112,7 +121,7 @@ func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 
 // appendRequest encodes the request of a sema.v1.Call or ChargedCall, which use the same fields.
 func appendRequest(b []byte, c *Call) []byte {
-	b, at := protoenc.Begin(b, methodField+protowire.Number(c.Method))
+	b, at := protoenc.Begin(b, c.Method.field())
 	switch c.Method {
 	case MethodAcquire, MethodWait:
 		b = appendAcquire(b, c)
@@ -125,6 +134,8 @@ func appendRequest(b []byte, c *Call) []byte {
 		b = protoenc.Bool(b, 2, c.Stale)
 		b = protoenc.Uint(b, 3, uint64(c.Line))
 		b = protoenc.Uint(b, 4, c.Token)
+	case MethodSwap:
+		b = appendSwap(b, c)
 	}
 	return protoenc.End(b, at)
 }
@@ -151,7 +162,7 @@ func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 		b = protoenc.Bytes(b, errorField, data)
 		return protoenc.End(b, outer)
 	}
-	b, at := protoenc.Begin(b, methodField+protowire.Number(c.Method))
+	b, at := protoenc.Begin(b, c.Method.field())
 	switch c.Method {
 	case MethodAcquire, MethodTouch:
 		b = appendInfo(b, 1, &c.Info, c.Name)
@@ -164,6 +175,8 @@ func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 		for _, t := range c.Tickets {
 			b = appendTicket(b, 2, t)
 		}
+	case MethodSwap:
+		b = appendSwapResult(b, c.Swapped)
 	}
 	return protoenc.End(protoenc.End(b, at), outer)
 }

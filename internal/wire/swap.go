@@ -56,7 +56,7 @@ func (s *SwapStep) validate() error {
 		return &sema.InvalidError{Field: "token", Value: "0", Limit: "the token of the lock to change"}
 	case (s.Action == SwapGrant || s.Action == SwapSetTTL) && s.TTL <= 0 && s.TTL != NoTTL:
 		return &sema.InvalidError{Field: "ttl", Value: s.TTL.String(), Limit: "positive, or -1ns for no TTL"}
-	case s.Action == SwapGrant:
+	case s.Action == SwapGrant || s.Owner != "": // an unused owner is still encoded
 		return sema.Validate(s.Name, s.Owner, sema.MinTimeout) // the TTL limits of an acquire do not apply
 	}
 	return sema.ValidateName(s.Name)

@@ -6,6 +6,8 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -181,6 +183,9 @@ func readSharing(f *fields, info *sema.Info) {
 // such a request for its missing timeout, and ExplainError converts that error to
 // [sema.ErrUpgrading]. It returns other errors unchanged.
 func (c *Call) ExplainError(node string, err error) error {
+	if c.Method == MethodSwap && status.Code(err) == codes.Unimplemented {
+		return TooOldToSwap(node)
+	}
 	var invalid *sema.InvalidError
 	if c.Terms == nil || !errors.As(err, &invalid) || invalid.Field != "timeout" || sema.ValidateTimeout(c.Timeout) != nil {
 		return err

@@ -60,8 +60,10 @@ func ValidateAttempt(a sema.Attempt) error {
 func CheckEncodable(c *Call) error {
 	acquires := c.Method == MethodAcquire || c.Method == MethodWait
 	switch {
-	case c.Method < MethodAcquire || c.Method > MethodGet:
+	case c.Method < MethodAcquire || c.Method > MethodSwap:
 		return status.Errorf(codes.Unimplemented, "unknown method number %d", c.Method)
+	case c.Method == MethodSwap:
+		return c.SwapRequest().Validate()
 	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name),
 		acquires && (len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner)):
 		if acquires {

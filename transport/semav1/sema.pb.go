@@ -152,6 +152,62 @@ func (CutoffReason) EnumDescriptor() ([]byte, []int) {
 	return file_sema_v1_sema_proto_rawDescGZIP(), []int{1}
 }
 
+type SwapAction int32
+
+const (
+	// Change nothing.
+	SwapAction_SWAP_ACTION_UNSPECIFIED SwapAction = 0
+	// Create a lock with a new token. It replaces the expected lock without a handoff to a waiter.
+	SwapAction_SWAP_ACTION_GRANT SwapAction = 1
+	// Make the expected lock expire ttl_nanos from now, which may be sooner.
+	SwapAction_SWAP_ACTION_SET_TTL SwapAction = 2
+	// Release the expected lock.
+	SwapAction_SWAP_ACTION_END SwapAction = 3
+)
+
+// Enum value maps for SwapAction.
+var (
+	SwapAction_name = map[int32]string{
+		0: "SWAP_ACTION_UNSPECIFIED",
+		1: "SWAP_ACTION_GRANT",
+		2: "SWAP_ACTION_SET_TTL",
+		3: "SWAP_ACTION_END",
+	}
+	SwapAction_value = map[string]int32{
+		"SWAP_ACTION_UNSPECIFIED": 0,
+		"SWAP_ACTION_GRANT":       1,
+		"SWAP_ACTION_SET_TTL":     2,
+		"SWAP_ACTION_END":         3,
+	}
+)
+
+func (x SwapAction) Enum() *SwapAction {
+	p := new(SwapAction)
+	*p = x
+	return p
+}
+
+func (x SwapAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SwapAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_sema_v1_sema_proto_enumTypes[2].Descriptor()
+}
+
+func (SwapAction) Type() protoreflect.EnumType {
+	return &file_sema_v1_sema_proto_enumTypes[2]
+}
+
+func (x SwapAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SwapAction.Descriptor instead.
+func (SwapAction) EnumDescriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
+}
+
 // ErrorCode enumerates Sema's errors. Values may only be appended.
 type ErrorCode int32
 
@@ -219,11 +275,11 @@ func (x ErrorCode) String() string {
 }
 
 func (ErrorCode) Descriptor() protoreflect.EnumDescriptor {
-	return file_sema_v1_sema_proto_enumTypes[2].Descriptor()
+	return file_sema_v1_sema_proto_enumTypes[3].Descriptor()
 }
 
 func (ErrorCode) Type() protoreflect.EnumType {
-	return &file_sema_v1_sema_proto_enumTypes[2]
+	return &file_sema_v1_sema_proto_enumTypes[3]
 }
 
 func (x ErrorCode) Number() protoreflect.EnumNumber {
@@ -232,16 +288,17 @@ func (x ErrorCode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ErrorCode.Descriptor instead.
 func (ErrorCode) EnumDescriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{3}
 }
 
 // Info describes a hold: one grant of a semaphore.
 type Info struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Status  Status                 `protobuf:"varint,1,opt,name=status,proto3,enum=sema.v1.Status" json:"status,omitempty"`
-	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Owner   string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
-	Timeout *durationpb.Duration   `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Status Status                 `protobuf:"varint,1,opt,name=status,proto3,enum=sema.v1.Status" json:"status,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Owner  string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The TTL. For a lock that Swap created without a TTL, it is 0 and expires_at is absent.
+	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// The fencing token, which increases with every grant in the cluster. It is the caller's token
 	// only if status is ACQUIRED. For a refused acquire it is the current holder's token. A client
 	// that mistakes it for its own would work concurrently with the holder, and would release the
@@ -2025,6 +2082,286 @@ func (x *ForceReleaseResponse) GetInfo() *Info {
 	return nil
 }
 
+type SwapRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 16 steps with different names. Each name is a lock of its own, with its own token.
+	Steps         []*SwapStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	Attempt       *Attempt    `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwapRequest) Reset() {
+	*x = SwapRequest{}
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwapRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwapRequest) ProtoMessage() {}
+
+func (x *SwapRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwapRequest.ProtoReflect.Descriptor instead.
+func (*SwapRequest) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *SwapRequest) GetSteps() []*SwapStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *SwapRequest) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+// SwapStep is the condition and the action for one name.
+type SwapStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The expected KeyState.token. 2^64 - 1 matches every native name.
+	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// If not 0, the expected KeyState.deadline.
+	Deadline int64 `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// On a native name, any action makes the check fail.
+	Action SwapAction `protobuf:"varint,4,opt,name=action,proto3,enum=sema.v1.SwapAction" json:"action,omitempty"`
+	// For GRANT.
+	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// For GRANT and SET_TTL: positive, or -1 for a lock that never expires.
+	TtlNanos      int64 `protobuf:"zigzag64,6,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwapStep) Reset() {
+	*x = SwapStep{}
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwapStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwapStep) ProtoMessage() {}
+
+func (x *SwapStep) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwapStep.ProtoReflect.Descriptor instead.
+func (*SwapStep) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SwapStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SwapStep) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *SwapStep) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
+}
+
+func (x *SwapStep) GetAction() SwapAction {
+	if x != nil {
+		return x.Action
+	}
+	return SwapAction_SWAP_ACTION_UNSPECIFIED
+}
+
+func (x *SwapStep) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *SwapStep) GetTtlNanos() int64 {
+	if x != nil {
+		return x.TtlNanos
+	}
+	return 0
+}
+
+type SwapResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if all conditions held and all actions were taken. Otherwise none was. For a repeated attempt,
+	// it is the original outcome.
+	Applied bool `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
+	// The current state of each step's name, in request order.
+	Keys          []*KeyState `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwapResponse) Reset() {
+	*x = SwapResponse{}
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwapResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwapResponse) ProtoMessage() {}
+
+func (x *SwapResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwapResponse.ProtoReflect.Descriptor instead.
+func (*SwapResponse) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *SwapResponse) GetApplied() bool {
+	if x != nil {
+		return x.Applied
+	}
+	return false
+}
+
+func (x *SwapResponse) GetKeys() []*KeyState {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// KeyState is the state of one name. It is empty if the name is free.
+type KeyState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The token of the oldest holder. It is 2^64 - 1 if the name has only waiters or reservations, or if it is
+	// native and the caller may not read it.
+	Token uint64 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	// In cluster time. It serves only as a SwapStep.deadline.
+	Deadline int64 `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// The time until the deadline, or -1 for a lock that never expires.
+	LeftNanos int64 `protobuf:"zigzag64,4,opt,name=left_nanos,json=leftNanos,proto3" json:"left_nanos,omitempty"`
+	// The name is held or reserved by something other than a Swap.
+	Native        bool `protobuf:"varint,5,opt,name=native,proto3" json:"native,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyState) Reset() {
+	*x = KeyState{}
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyState) ProtoMessage() {}
+
+func (x *KeyState) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyState.ProtoReflect.Descriptor instead.
+func (*KeyState) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *KeyState) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *KeyState) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *KeyState) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
+}
+
+func (x *KeyState) GetLeftNanos() int64 {
+	if x != nil {
+		return x.LeftNanos
+	}
+	return 0
+}
+
+func (x *KeyState) GetNative() bool {
+	if x != nil {
+		return x.Native
+	}
+	return false
+}
+
 type GetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2044,7 +2381,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2393,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[26]
+	mi := &file_sema_v1_sema_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2406,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{26}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetRequest) GetName() string {
@@ -2138,7 +2475,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2487,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[27]
+	mi := &file_sema_v1_sema_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2500,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{27}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetResponse) GetInfo() *Info {
@@ -2246,7 +2583,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2595,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[28]
+	mi := &file_sema_v1_sema_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2608,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{28}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -2343,7 +2680,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2692,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[29]
+	mi := &file_sema_v1_sema_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2705,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{29}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListResponse) GetInfos() []*Info {
@@ -2416,7 +2753,7 @@ type Reservations struct {
 
 func (x *Reservations) Reset() {
 	*x = Reservations{}
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2765,7 @@ func (x *Reservations) String() string {
 func (*Reservations) ProtoMessage() {}
 
 func (x *Reservations) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[30]
+	mi := &file_sema_v1_sema_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2778,7 @@ func (x *Reservations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservations.ProtoReflect.Descriptor instead.
 func (*Reservations) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{30}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Reservations) GetName() string {
@@ -2468,7 +2805,7 @@ type Holders struct {
 
 func (x *Holders) Reset() {
 	*x = Holders{}
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2817,7 @@ func (x *Holders) String() string {
 func (*Holders) ProtoMessage() {}
 
 func (x *Holders) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[31]
+	mi := &file_sema_v1_sema_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2830,7 @@ func (x *Holders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holders.ProtoReflect.Descriptor instead.
 func (*Holders) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{31}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Holders) GetName() string {
@@ -2520,7 +2857,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2869,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[32]
+	mi := &file_sema_v1_sema_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2882,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{32}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Line) GetName() string {
@@ -2572,7 +2909,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2921,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[33]
+	mi := &file_sema_v1_sema_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2934,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{33}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StatusRequest) GetNodeOnly() bool {
@@ -2620,7 +2957,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2969,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[34]
+	mi := &file_sema_v1_sema_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2982,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{34}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StatusResponse) GetClusterId() string {
@@ -2698,7 +3035,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +3047,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[35]
+	mi := &file_sema_v1_sema_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +3060,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{35}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Node) GetId() string {
@@ -2832,7 +3169,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +3181,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[36]
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +3194,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{36}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Room) GetState() uint64 {
@@ -2936,7 +3273,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3285,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[37]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3298,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{37}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3016,7 +3353,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3028,7 +3365,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[38]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3041,7 +3378,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{38}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JoinResponse) GetIndex() uint64 {
@@ -3060,7 +3397,7 @@ type FindMemberRequest struct {
 
 func (x *FindMemberRequest) Reset() {
 	*x = FindMemberRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3409,7 @@ func (x *FindMemberRequest) String() string {
 func (*FindMemberRequest) ProtoMessage() {}
 
 func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[39]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3422,7 @@ func (x *FindMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberRequest.ProtoReflect.Descriptor instead.
 func (*FindMemberRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FindMemberRequest) GetId() string {
@@ -3105,7 +3442,7 @@ type FindMemberResponse struct {
 
 func (x *FindMemberResponse) Reset() {
 	*x = FindMemberResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3454,7 @@ func (x *FindMemberResponse) String() string {
 func (*FindMemberResponse) ProtoMessage() {}
 
 func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3467,7 @@ func (x *FindMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMemberResponse.ProtoReflect.Descriptor instead.
 func (*FindMemberResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FindMemberResponse) GetMember() string {
@@ -3154,7 +3491,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3503,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3516,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -3211,7 +3548,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3560,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3573,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
 }
 
 type TransferLeadershipRequest struct {
@@ -3249,7 +3586,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3598,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3611,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TransferLeadershipRequest) GetId() string {
@@ -3294,7 +3631,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3643,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3656,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TransferLeadershipResponse) GetId() string {
@@ -3338,7 +3675,7 @@ type ExchangeRequest struct {
 
 func (x *ExchangeRequest) Reset() {
 	*x = ExchangeRequest{}
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3350,7 +3687,7 @@ func (x *ExchangeRequest) String() string {
 func (*ExchangeRequest) ProtoMessage() {}
 
 func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3363,7 +3700,7 @@ func (x *ExchangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeRequest) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ExchangeRequest) GetCalls() []*Call {
@@ -3388,6 +3725,7 @@ type Call struct {
 	//	*Call_Get
 	//	*Call_Cancel
 	//	*Call_Charged
+	//	*Call_Swap
 	Request isCall_Request `protobuf_oneof:"request"`
 	// The trace context, if the caller traces this call: 25 bytes with the trace ID, span ID and
 	// flags of a W3C traceparent. Any other value is ignored.
@@ -3398,7 +3736,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3748,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3761,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Call) GetId() uint64 {
@@ -3510,6 +3848,15 @@ func (x *Call) GetCharged() *ChargedCall {
 	return nil
 }
 
+func (x *Call) GetSwap() *SwapRequest {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Swap); ok {
+			return x.Swap
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetTrace() []byte {
 	if x != nil {
 		return x.Trace
@@ -3551,6 +3898,10 @@ type Call_Charged struct {
 	Charged *ChargedCall `protobuf:"bytes,10,opt,name=charged,proto3,oneof"`
 }
 
+type Call_Swap struct {
+	Swap *SwapRequest `protobuf:"bytes,11,opt,name=swap,proto3,oneof"`
+}
+
 func (*Call_Acquire) isCall_Request() {}
 
 func (*Call_Wait) isCall_Request() {}
@@ -3565,6 +3916,8 @@ func (*Call_Cancel) isCall_Request() {}
 
 func (*Call_Charged) isCall_Request() {}
 
+func (*Call_Swap) isCall_Request() {}
+
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3573,7 +3926,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3938,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[47]
+	mi := &file_sema_v1_sema_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3951,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
 }
 
 // ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
@@ -3615,6 +3968,7 @@ type ChargedCall struct {
 	//	*ChargedCall_Touch
 	//	*ChargedCall_Release
 	//	*ChargedCall_Get
+	//	*ChargedCall_Swap
 	Request       isChargedCall_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3622,7 +3976,7 @@ type ChargedCall struct {
 
 func (x *ChargedCall) Reset() {
 	*x = ChargedCall{}
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3634,7 +3988,7 @@ func (x *ChargedCall) String() string {
 func (*ChargedCall) ProtoMessage() {}
 
 func (x *ChargedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[48]
+	mi := &file_sema_v1_sema_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3647,7 +4001,7 @@ func (x *ChargedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChargedCall.ProtoReflect.Descriptor instead.
 func (*ChargedCall) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{48}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ChargedCall) GetAccount() []byte {
@@ -3709,6 +4063,15 @@ func (x *ChargedCall) GetGet() *GetRequest {
 	return nil
 }
 
+func (x *ChargedCall) GetSwap() *SwapRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ChargedCall_Swap); ok {
+			return x.Swap
+		}
+	}
+	return nil
+}
+
 type isChargedCall_Request interface {
 	isChargedCall_Request()
 }
@@ -3733,6 +4096,10 @@ type ChargedCall_Get struct {
 	Get *GetRequest `protobuf:"bytes,7,opt,name=get,proto3,oneof"`
 }
 
+type ChargedCall_Swap struct {
+	Swap *SwapRequest `protobuf:"bytes,11,opt,name=swap,proto3,oneof"`
+}
+
 func (*ChargedCall_Acquire) isChargedCall_Request() {}
 
 func (*ChargedCall_Wait) isChargedCall_Request() {}
@@ -3742,6 +4109,8 @@ func (*ChargedCall_Touch) isChargedCall_Request() {}
 func (*ChargedCall_Release) isChargedCall_Request() {}
 
 func (*ChargedCall_Get) isChargedCall_Request() {}
+
+func (*ChargedCall_Swap) isChargedCall_Request() {}
 
 type ExchangeResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -3754,7 +4123,7 @@ type ExchangeResponse struct {
 
 func (x *ExchangeResponse) Reset() {
 	*x = ExchangeResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3766,7 +4135,7 @@ func (x *ExchangeResponse) String() string {
 func (*ExchangeResponse) ProtoMessage() {}
 
 func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[49]
+	mi := &file_sema_v1_sema_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3779,7 +4148,7 @@ func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{49}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExchangeResponse) GetAnswers() []*Answer {
@@ -3812,6 +4181,7 @@ type Answer struct {
 	//	*Answer_Release
 	//	*Answer_Get
 	//	*Answer_Error
+	//	*Answer_Swap
 	Response      isAnswer_Response `protobuf_oneof:"response"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3819,7 +4189,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +4201,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[50]
+	mi := &file_sema_v1_sema_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +4214,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{50}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -3922,6 +4292,15 @@ func (x *Answer) GetError() []byte {
 	return nil
 }
 
+func (x *Answer) GetSwap() *SwapResponse {
+	if x != nil {
+		if x, ok := x.Response.(*Answer_Swap); ok {
+			return x.Swap
+		}
+	}
+	return nil
+}
+
 type isAnswer_Response interface {
 	isAnswer_Response()
 }
@@ -3951,6 +4330,10 @@ type Answer_Error struct {
 	Error []byte `protobuf:"bytes,8,opt,name=error,proto3,oneof"`
 }
 
+type Answer_Swap struct {
+	Swap *SwapResponse `protobuf:"bytes,11,opt,name=swap,proto3,oneof"`
+}
+
 func (*Answer_Acquire) isAnswer_Response() {}
 
 func (*Answer_Wait) isAnswer_Response() {}
@@ -3962,6 +4345,8 @@ func (*Answer_Release) isAnswer_Response() {}
 func (*Answer_Get) isAnswer_Response() {}
 
 func (*Answer_Error) isAnswer_Response() {}
+
+func (*Answer_Swap) isAnswer_Response() {}
 
 // Leader identifies the leader known to the responding node.
 type Leader struct {
@@ -3975,7 +4360,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4372,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[51]
+	mi := &file_sema_v1_sema_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,7 +4385,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{51}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Leader) GetId() string {
@@ -4044,7 +4429,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4441,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[52]
+	mi := &file_sema_v1_sema_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4454,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{52}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -4131,7 +4516,7 @@ type Full struct {
 
 func (x *Full) Reset() {
 	*x = Full{}
-	mi := &file_sema_v1_sema_proto_msgTypes[53]
+	mi := &file_sema_v1_sema_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4528,7 @@ func (x *Full) String() string {
 func (*Full) ProtoMessage() {}
 
 func (x *Full) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[53]
+	mi := &file_sema_v1_sema_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4541,7 @@ func (x *Full) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Full.ProtoReflect.Descriptor instead.
 func (*Full) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{53}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Full) GetOf() string {
@@ -4214,7 +4599,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_sema_v1_sema_proto_msgTypes[54]
+	mi := &file_sema_v1_sema_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4611,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[54]
+	mi := &file_sema_v1_sema_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4624,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{54}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Limit) GetOf() string {
@@ -4274,7 +4659,7 @@ type FieldViolation struct {
 
 func (x *FieldViolation) Reset() {
 	*x = FieldViolation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[55]
+	mi := &file_sema_v1_sema_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4286,7 +4671,7 @@ func (x *FieldViolation) String() string {
 func (*FieldViolation) ProtoMessage() {}
 
 func (x *FieldViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[55]
+	mi := &file_sema_v1_sema_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4299,7 +4684,7 @@ func (x *FieldViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldViolation.ProtoReflect.Descriptor instead.
 func (*FieldViolation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{55}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FieldViolation) GetField() string {
@@ -4460,7 +4845,27 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"9\n" +
 	"\x14ForceReleaseResponse\x12!\n" +
-	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\"\x9f\x01\n" +
+	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\"b\n" +
+	"\vSwapRequest\x12'\n" +
+	"\x05steps\x18\x01 \x03(\v2\x11.sema.v1.SwapStepR\x05steps\x12*\n" +
+	"\aattempt\x18\x02 \x01(\v2\x10.sema.v1.AttemptR\aattempt\"\xb0\x01\n" +
+	"\bSwapStep\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
+	"\bdeadline\x18\x03 \x01(\x03R\bdeadline\x12+\n" +
+	"\x06action\x18\x04 \x01(\x0e2\x13.sema.v1.SwapActionR\x06action\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1b\n" +
+	"\tttl_nanos\x18\x06 \x01(\x12R\bttlNanos\"O\n" +
+	"\fSwapResponse\x12\x18\n" +
+	"\aapplied\x18\x01 \x01(\bR\aapplied\x12%\n" +
+	"\x04keys\x18\x02 \x03(\v2\x11.sema.v1.KeyStateR\x04keys\"\x89\x01\n" +
+	"\bKeyState\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x1a\n" +
+	"\bdeadline\x18\x03 \x01(\x03R\bdeadline\x12\x1d\n" +
+	"\n" +
+	"left_nanos\x18\x04 \x01(\x12R\tleftNanos\x12\x16\n" +
+	"\x06native\x18\x05 \x01(\bR\x06native\"\x9f\x01\n" +
 	"\n" +
 	"GetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -4562,7 +4967,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x1aTransferLeadershipResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
 	"\x0fExchangeRequest\x12#\n" +
-	"\x05calls\x18\x01 \x03(\v2\r.sema.v1.CallR\x05calls\"\xa9\x03\n" +
+	"\x05calls\x18\x01 \x03(\v2\r.sema.v1.CallR\x05calls\"\xd5\x03\n" +
 	"\x04Call\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12%\n" +
 	"\x0etimeout_micros\x18\x02 \x01(\x04R\rtimeoutMicros\x123\n" +
@@ -4573,21 +4978,23 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x03get\x18\a \x01(\v2\x13.sema.v1.GetRequestH\x00R\x03get\x12)\n" +
 	"\x06cancel\x18\b \x01(\v2\x0f.sema.v1.CancelH\x00R\x06cancel\x120\n" +
 	"\acharged\x18\n" +
-	" \x01(\v2\x14.sema.v1.ChargedCallH\x00R\acharged\x12\x14\n" +
+	" \x01(\v2\x14.sema.v1.ChargedCallH\x00R\acharged\x12*\n" +
+	"\x04swap\x18\v \x01(\v2\x14.sema.v1.SwapRequestH\x00R\x04swap\x12\x14\n" +
 	"\x05trace\x18\t \x01(\fR\x05traceB\t\n" +
 	"\arequest\"\b\n" +
-	"\x06Cancel\"\xa0\x02\n" +
+	"\x06Cancel\"\xcc\x02\n" +
 	"\vChargedCall\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x123\n" +
 	"\aacquire\x18\x03 \x01(\v2\x17.sema.v1.AcquireRequestH\x00R\aacquire\x12*\n" +
 	"\x04wait\x18\x04 \x01(\v2\x14.sema.v1.WaitRequestH\x00R\x04wait\x12-\n" +
 	"\x05touch\x18\x05 \x01(\v2\x15.sema.v1.TouchRequestH\x00R\x05touch\x123\n" +
 	"\arelease\x18\x06 \x01(\v2\x17.sema.v1.ReleaseRequestH\x00R\arelease\x12'\n" +
-	"\x03get\x18\a \x01(\v2\x13.sema.v1.GetRequestH\x00R\x03getB\t\n" +
+	"\x03get\x18\a \x01(\v2\x13.sema.v1.GetRequestH\x00R\x03get\x12*\n" +
+	"\x04swap\x18\v \x01(\v2\x14.sema.v1.SwapRequestH\x00R\x04swapB\t\n" +
 	"\arequest\"Y\n" +
 	"\x10ExchangeResponse\x12)\n" +
 	"\aanswers\x18\x01 \x03(\v2\x0f.sema.v1.AnswerR\aanswers\x12\x1a\n" +
-	"\bdraining\x18\x02 \x01(\bR\bdraining\"\xc7\x02\n" +
+	"\bdraining\x18\x02 \x01(\bR\bdraining\"\xf4\x02\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x124\n" +
@@ -4596,7 +5003,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05touch\x18\x05 \x01(\v2\x16.sema.v1.TouchResponseH\x00R\x05touch\x124\n" +
 	"\arelease\x18\x06 \x01(\v2\x18.sema.v1.ReleaseResponseH\x00R\arelease\x12(\n" +
 	"\x03get\x18\a \x01(\v2\x14.sema.v1.GetResponseH\x00R\x03get\x12\x16\n" +
-	"\x05error\x18\b \x01(\fH\x00R\x05errorB\n" +
+	"\x05error\x18\b \x01(\fH\x00R\x05error\x12+\n" +
+	"\x04swap\x18\v \x01(\v2\x15.sema.v1.SwapResponseH\x00R\x04swapB\n" +
 	"\n" +
 	"\bresponse\"R\n" +
 	"\x06Leader\x12\x0e\n" +
@@ -4637,7 +5045,13 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\fCutoffReason\x12\x1d\n" +
 	"\x19CUTOFF_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15CUTOFF_REASON_MAXIMUM\x10\x01\x12\x19\n" +
-	"\x15CUTOFF_REASON_REVOKED\x10\x02*\xf3\x01\n" +
+	"\x15CUTOFF_REASON_REVOKED\x10\x02*n\n" +
+	"\n" +
+	"SwapAction\x12\x1b\n" +
+	"\x17SWAP_ACTION_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11SWAP_ACTION_GRANT\x10\x01\x12\x17\n" +
+	"\x13SWAP_ACTION_SET_TTL\x10\x02\x12\x13\n" +
+	"\x0fSWAP_ACTION_END\x10\x03*\xf3\x01\n" +
 	"\tErrorCode\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\f\n" +
@@ -4674,7 +5088,9 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06Remove\x12\x16.sema.v1.RemoveRequest\x1a\x17.sema.v1.RemoveResponse\x12]\n" +
 	"\x12TransferLeadership\x12\".sema.v1.TransferLeadershipRequest\x1a#.sema.v1.TransferLeadershipResponse\x129\n" +
 	"\x06Status\x12\x16.sema.v1.StatusRequest\x1a\x17.sema.v1.StatusResponse\x12C\n" +
-	"\bExchange\x12\x18.sema.v1.ExchangeRequest\x1a\x19.sema.v1.ExchangeResponse(\x010\x01B2Z0github.com/semanode/sema/transport/semav1;semav1b\x06proto3"
+	"\bExchange\x12\x18.sema.v1.ExchangeRequest\x1a\x19.sema.v1.ExchangeResponse(\x010\x012>\n" +
+	"\aSwapper\x123\n" +
+	"\x04Swap\x12\x14.sema.v1.SwapRequest\x1a\x15.sema.v1.SwapResponseB2Z0github.com/semanode/sema/transport/semav1;semav1b\x06proto3"
 
 var (
 	file_sema_v1_sema_proto_rawDescOnce sync.Once
@@ -4688,192 +5104,206 @@ func file_sema_v1_sema_proto_rawDescGZIP() []byte {
 	return file_sema_v1_sema_proto_rawDescData
 }
 
-var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_sema_v1_sema_proto_goTypes = []any{
 	(Status)(0),                        // 0: sema.v1.Status
 	(CutoffReason)(0),                  // 1: sema.v1.CutoffReason
-	(ErrorCode)(0),                     // 2: sema.v1.ErrorCode
-	(*Info)(nil),                       // 3: sema.v1.Info
-	(*Cutoff)(nil),                     // 4: sema.v1.Cutoff
-	(*Terms)(nil),                      // 5: sema.v1.Terms
-	(*ExtraTerms)(nil),                 // 6: sema.v1.ExtraTerms
-	(*Part)(nil),                       // 7: sema.v1.Part
-	(*Reservation)(nil),                // 8: sema.v1.Reservation
-	(*Sharing)(nil),                    // 9: sema.v1.Sharing
-	(*Ticket)(nil),                     // 10: sema.v1.Ticket
-	(*Attempt)(nil),                    // 11: sema.v1.Attempt
-	(*AcquireRequest)(nil),             // 12: sema.v1.AcquireRequest
-	(*AcquireResponse)(nil),            // 13: sema.v1.AcquireResponse
-	(*WaitRequest)(nil),                // 14: sema.v1.WaitRequest
-	(*EnclosingLock)(nil),              // 15: sema.v1.EnclosingLock
-	(*WaitResponse)(nil),               // 16: sema.v1.WaitResponse
-	(*Deadlock)(nil),                   // 17: sema.v1.Deadlock
-	(*DeadlockWaiter)(nil),             // 18: sema.v1.DeadlockWaiter
-	(*TouchRequest)(nil),               // 19: sema.v1.TouchRequest
-	(*TouchResponse)(nil),              // 20: sema.v1.TouchResponse
-	(*TouchAllRequest)(nil),            // 21: sema.v1.TouchAllRequest
-	(*Hold)(nil),                       // 22: sema.v1.Hold
-	(*TouchAllResponse)(nil),           // 23: sema.v1.TouchAllResponse
-	(*TouchOutcome)(nil),               // 24: sema.v1.TouchOutcome
-	(*ReleaseRequest)(nil),             // 25: sema.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 26: sema.v1.ReleaseResponse
-	(*ForceReleaseRequest)(nil),        // 27: sema.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil),       // 28: sema.v1.ForceReleaseResponse
-	(*GetRequest)(nil),                 // 29: sema.v1.GetRequest
-	(*GetResponse)(nil),                // 30: sema.v1.GetResponse
-	(*ListRequest)(nil),                // 31: sema.v1.ListRequest
-	(*ListResponse)(nil),               // 32: sema.v1.ListResponse
-	(*Reservations)(nil),               // 33: sema.v1.Reservations
-	(*Holders)(nil),                    // 34: sema.v1.Holders
-	(*Line)(nil),                       // 35: sema.v1.Line
-	(*StatusRequest)(nil),              // 36: sema.v1.StatusRequest
-	(*StatusResponse)(nil),             // 37: sema.v1.StatusResponse
-	(*Node)(nil),                       // 38: sema.v1.Node
-	(*Room)(nil),                       // 39: sema.v1.Room
-	(*JoinRequest)(nil),                // 40: sema.v1.JoinRequest
-	(*JoinResponse)(nil),               // 41: sema.v1.JoinResponse
-	(*FindMemberRequest)(nil),          // 42: sema.v1.FindMemberRequest
-	(*FindMemberResponse)(nil),         // 43: sema.v1.FindMemberResponse
-	(*RemoveRequest)(nil),              // 44: sema.v1.RemoveRequest
-	(*RemoveResponse)(nil),             // 45: sema.v1.RemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 46: sema.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 47: sema.v1.TransferLeadershipResponse
-	(*ExchangeRequest)(nil),            // 48: sema.v1.ExchangeRequest
-	(*Call)(nil),                       // 49: sema.v1.Call
-	(*Cancel)(nil),                     // 50: sema.v1.Cancel
-	(*ChargedCall)(nil),                // 51: sema.v1.ChargedCall
-	(*ExchangeResponse)(nil),           // 52: sema.v1.ExchangeResponse
-	(*Answer)(nil),                     // 53: sema.v1.Answer
-	(*Leader)(nil),                     // 54: sema.v1.Leader
-	(*ErrorDetail)(nil),                // 55: sema.v1.ErrorDetail
-	(*Full)(nil),                       // 56: sema.v1.Full
-	(*Limit)(nil),                      // 57: sema.v1.Limit
-	(*FieldViolation)(nil),             // 58: sema.v1.FieldViolation
-	nil,                                // 59: sema.v1.StatusResponse.AccessEntry
-	(*durationpb.Duration)(nil),        // 60: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 61: google.protobuf.Timestamp
+	(SwapAction)(0),                    // 2: sema.v1.SwapAction
+	(ErrorCode)(0),                     // 3: sema.v1.ErrorCode
+	(*Info)(nil),                       // 4: sema.v1.Info
+	(*Cutoff)(nil),                     // 5: sema.v1.Cutoff
+	(*Terms)(nil),                      // 6: sema.v1.Terms
+	(*ExtraTerms)(nil),                 // 7: sema.v1.ExtraTerms
+	(*Part)(nil),                       // 8: sema.v1.Part
+	(*Reservation)(nil),                // 9: sema.v1.Reservation
+	(*Sharing)(nil),                    // 10: sema.v1.Sharing
+	(*Ticket)(nil),                     // 11: sema.v1.Ticket
+	(*Attempt)(nil),                    // 12: sema.v1.Attempt
+	(*AcquireRequest)(nil),             // 13: sema.v1.AcquireRequest
+	(*AcquireResponse)(nil),            // 14: sema.v1.AcquireResponse
+	(*WaitRequest)(nil),                // 15: sema.v1.WaitRequest
+	(*EnclosingLock)(nil),              // 16: sema.v1.EnclosingLock
+	(*WaitResponse)(nil),               // 17: sema.v1.WaitResponse
+	(*Deadlock)(nil),                   // 18: sema.v1.Deadlock
+	(*DeadlockWaiter)(nil),             // 19: sema.v1.DeadlockWaiter
+	(*TouchRequest)(nil),               // 20: sema.v1.TouchRequest
+	(*TouchResponse)(nil),              // 21: sema.v1.TouchResponse
+	(*TouchAllRequest)(nil),            // 22: sema.v1.TouchAllRequest
+	(*Hold)(nil),                       // 23: sema.v1.Hold
+	(*TouchAllResponse)(nil),           // 24: sema.v1.TouchAllResponse
+	(*TouchOutcome)(nil),               // 25: sema.v1.TouchOutcome
+	(*ReleaseRequest)(nil),             // 26: sema.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 27: sema.v1.ReleaseResponse
+	(*ForceReleaseRequest)(nil),        // 28: sema.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil),       // 29: sema.v1.ForceReleaseResponse
+	(*SwapRequest)(nil),                // 30: sema.v1.SwapRequest
+	(*SwapStep)(nil),                   // 31: sema.v1.SwapStep
+	(*SwapResponse)(nil),               // 32: sema.v1.SwapResponse
+	(*KeyState)(nil),                   // 33: sema.v1.KeyState
+	(*GetRequest)(nil),                 // 34: sema.v1.GetRequest
+	(*GetResponse)(nil),                // 35: sema.v1.GetResponse
+	(*ListRequest)(nil),                // 36: sema.v1.ListRequest
+	(*ListResponse)(nil),               // 37: sema.v1.ListResponse
+	(*Reservations)(nil),               // 38: sema.v1.Reservations
+	(*Holders)(nil),                    // 39: sema.v1.Holders
+	(*Line)(nil),                       // 40: sema.v1.Line
+	(*StatusRequest)(nil),              // 41: sema.v1.StatusRequest
+	(*StatusResponse)(nil),             // 42: sema.v1.StatusResponse
+	(*Node)(nil),                       // 43: sema.v1.Node
+	(*Room)(nil),                       // 44: sema.v1.Room
+	(*JoinRequest)(nil),                // 45: sema.v1.JoinRequest
+	(*JoinResponse)(nil),               // 46: sema.v1.JoinResponse
+	(*FindMemberRequest)(nil),          // 47: sema.v1.FindMemberRequest
+	(*FindMemberResponse)(nil),         // 48: sema.v1.FindMemberResponse
+	(*RemoveRequest)(nil),              // 49: sema.v1.RemoveRequest
+	(*RemoveResponse)(nil),             // 50: sema.v1.RemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 51: sema.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 52: sema.v1.TransferLeadershipResponse
+	(*ExchangeRequest)(nil),            // 53: sema.v1.ExchangeRequest
+	(*Call)(nil),                       // 54: sema.v1.Call
+	(*Cancel)(nil),                     // 55: sema.v1.Cancel
+	(*ChargedCall)(nil),                // 56: sema.v1.ChargedCall
+	(*ExchangeResponse)(nil),           // 57: sema.v1.ExchangeResponse
+	(*Answer)(nil),                     // 58: sema.v1.Answer
+	(*Leader)(nil),                     // 59: sema.v1.Leader
+	(*ErrorDetail)(nil),                // 60: sema.v1.ErrorDetail
+	(*Full)(nil),                       // 61: sema.v1.Full
+	(*Limit)(nil),                      // 62: sema.v1.Limit
+	(*FieldViolation)(nil),             // 63: sema.v1.FieldViolation
+	nil,                                // 64: sema.v1.StatusResponse.AccessEntry
+	(*durationpb.Duration)(nil),        // 65: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 66: google.protobuf.Timestamp
 }
 var file_sema_v1_sema_proto_depIdxs = []int32{
 	0,   // 0: sema.v1.Info.status:type_name -> sema.v1.Status
-	60,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
-	61,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
-	61,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
-	9,   // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
-	4,   // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
+	65,  // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
+	66,  // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
+	66,  // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
+	66,  // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
+	10,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
+	5,   // 6: sema.v1.Info.cutoff:type_name -> sema.v1.Cutoff
 	1,   // 7: sema.v1.Cutoff.reason:type_name -> sema.v1.CutoffReason
-	61,  // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
-	60,  // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
-	60,  // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
-	60,  // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
-	6,   // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
-	60,  // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
-	60,  // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
-	7,   // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
-	61,  // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
-	5,   // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
-	5,   // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
-	61,  // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
-	5,   // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	60,  // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
-	5,   // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
-	3,   // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	60,  // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
-	5,   // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
-	15,  // 28: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
-	3,   // 29: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
-	3,   // 30: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
-	17,  // 31: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
-	61,  // 32: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
-	18,  // 33: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
-	11,  // 34: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
-	3,   // 35: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
-	22,  // 36: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
-	11,  // 37: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
-	24,  // 38: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
-	2,   // 39: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	61,  // 40: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	66,  // 8: sema.v1.Cutoff.at:type_name -> google.protobuf.Timestamp
+	65,  // 9: sema.v1.Cutoff.renewable_for:type_name -> google.protobuf.Duration
+	65,  // 10: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
+	65,  // 11: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
+	7,   // 12: sema.v1.Terms.extra:type_name -> sema.v1.ExtraTerms
+	65,  // 13: sema.v1.ExtraTerms.timeout:type_name -> google.protobuf.Duration
+	65,  // 14: sema.v1.ExtraTerms.at_most:type_name -> google.protobuf.Duration
+	8,   // 15: sema.v1.ExtraTerms.also:type_name -> sema.v1.Part
+	66,  // 16: sema.v1.Reservation.since:type_name -> google.protobuf.Timestamp
+	6,   // 17: sema.v1.Reservation.terms:type_name -> sema.v1.Terms
+	6,   // 18: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
+	66,  // 19: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
+	6,   // 20: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
+	65,  // 21: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 22: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
+	6,   // 23: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
+	4,   // 24: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
+	65,  // 25: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 26: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
+	6,   // 27: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
+	16,  // 28: sema.v1.WaitRequest.under:type_name -> sema.v1.EnclosingLock
+	4,   // 29: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
+	4,   // 30: sema.v1.WaitResponse.holder:type_name -> sema.v1.Info
+	18,  // 31: sema.v1.WaitResponse.deadlock:type_name -> sema.v1.Deadlock
+	66,  // 32: sema.v1.Deadlock.since:type_name -> google.protobuf.Timestamp
+	19,  // 33: sema.v1.Deadlock.waiters:type_name -> sema.v1.DeadlockWaiter
+	12,  // 34: sema.v1.TouchRequest.attempt:type_name -> sema.v1.Attempt
+	4,   // 35: sema.v1.TouchResponse.info:type_name -> sema.v1.Info
+	23,  // 36: sema.v1.TouchAllRequest.holds:type_name -> sema.v1.Hold
+	12,  // 37: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
+	25,  // 38: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
+	3,   // 39: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
+	66,  // 40: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
 	1,   // 41: sema.v1.TouchOutcome.cutoff:type_name -> sema.v1.CutoffReason
-	11,  // 42: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
-	3,   // 43: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
-	3,   // 44: sema.v1.GetResponse.info:type_name -> sema.v1.Info
-	10,  // 45: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
-	3,   // 46: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	60,  // 47: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
-	8,   // 48: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
-	17,  // 49: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
-	3,   // 50: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	35,  // 51: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	34,  // 52: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	33,  // 53: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
-	8,   // 54: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
-	3,   // 55: sema.v1.Holders.infos:type_name -> sema.v1.Info
-	10,  // 56: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	38,  // 57: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	59,  // 58: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	39,  // 59: sema.v1.Node.room:type_name -> sema.v1.Room
-	49,  // 60: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
-	12,  // 61: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
-	14,  // 62: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	19,  // 63: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	25,  // 64: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	29,  // 65: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	50,  // 66: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	51,  // 67: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
-	12,  // 68: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
-	14,  // 69: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
-	19,  // 70: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
-	25,  // 71: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
-	29,  // 72: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
-	53,  // 73: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	13,  // 74: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	16,  // 75: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	20,  // 76: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	26,  // 77: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	30,  // 78: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	2,   // 79: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	58,  // 80: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	54,  // 81: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	57,  // 82: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	56,  // 83: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	1,   // 84: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
-	60,  // 85: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	12,  // 86: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	14,  // 87: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	19,  // 88: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	21,  // 89: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	25,  // 90: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	27,  // 91: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	29,  // 92: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	31,  // 93: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	40,  // 94: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	42,  // 95: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	44,  // 96: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	46,  // 97: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	36,  // 98: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	48,  // 99: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	13,  // 100: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	16,  // 101: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	20,  // 102: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	23,  // 103: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	26,  // 104: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	28,  // 105: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	30,  // 106: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	32,  // 107: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	41,  // 108: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	43,  // 109: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	45,  // 110: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	47,  // 111: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	37,  // 112: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	52,  // 113: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	100, // [100:114] is the sub-list for method output_type
-	86,  // [86:100] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	12,  // 42: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
+	4,   // 43: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
+	31,  // 44: sema.v1.SwapRequest.steps:type_name -> sema.v1.SwapStep
+	12,  // 45: sema.v1.SwapRequest.attempt:type_name -> sema.v1.Attempt
+	2,   // 46: sema.v1.SwapStep.action:type_name -> sema.v1.SwapAction
+	33,  // 47: sema.v1.SwapResponse.keys:type_name -> sema.v1.KeyState
+	4,   // 48: sema.v1.GetResponse.info:type_name -> sema.v1.Info
+	11,  // 49: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
+	4,   // 50: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
+	65,  // 51: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	9,   // 52: sema.v1.GetResponse.reservations:type_name -> sema.v1.Reservation
+	18,  // 53: sema.v1.GetResponse.deadlocks:type_name -> sema.v1.Deadlock
+	4,   // 54: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
+	40,  // 55: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	39,  // 56: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	38,  // 57: sema.v1.ListResponse.reservations:type_name -> sema.v1.Reservations
+	9,   // 58: sema.v1.Reservations.reservations:type_name -> sema.v1.Reservation
+	4,   // 59: sema.v1.Holders.infos:type_name -> sema.v1.Info
+	11,  // 60: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
+	43,  // 61: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	64,  // 62: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	44,  // 63: sema.v1.Node.room:type_name -> sema.v1.Room
+	54,  // 64: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	13,  // 65: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
+	15,  // 66: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
+	20,  // 67: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	26,  // 68: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	34,  // 69: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	55,  // 70: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	56,  // 71: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	30,  // 72: sema.v1.Call.swap:type_name -> sema.v1.SwapRequest
+	13,  // 73: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
+	15,  // 74: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
+	20,  // 75: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	26,  // 76: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	34,  // 77: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	30,  // 78: sema.v1.ChargedCall.swap:type_name -> sema.v1.SwapRequest
+	58,  // 79: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	14,  // 80: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	17,  // 81: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	21,  // 82: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	27,  // 83: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	35,  // 84: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	32,  // 85: sema.v1.Answer.swap:type_name -> sema.v1.SwapResponse
+	3,   // 86: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	63,  // 87: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	59,  // 88: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	62,  // 89: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	61,  // 90: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	1,   // 91: sema.v1.ErrorDetail.cutoff:type_name -> sema.v1.CutoffReason
+	65,  // 92: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	13,  // 93: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	15,  // 94: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	20,  // 95: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	22,  // 96: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	26,  // 97: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	28,  // 98: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	34,  // 99: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	36,  // 100: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	45,  // 101: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	47,  // 102: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	49,  // 103: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	51,  // 104: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	41,  // 105: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	53,  // 106: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	30,  // 107: sema.v1.Swapper.Swap:input_type -> sema.v1.SwapRequest
+	14,  // 108: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	17,  // 109: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	21,  // 110: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	24,  // 111: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	27,  // 112: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	29,  // 113: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	35,  // 114: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	37,  // 115: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	46,  // 116: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	48,  // 117: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	50,  // 118: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	52,  // 119: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	42,  // 120: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	57,  // 121: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	32,  // 122: sema.v1.Swapper.Swap:output_type -> sema.v1.SwapResponse
+	108, // [108:123] is the sub-list for method output_type
+	93,  // [93:108] is the sub-list for method input_type
+	93,  // [93:93] is the sub-list for extension type_name
+	93,  // [93:93] is the sub-list for extension extendee
+	0,   // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }
@@ -4881,7 +5311,7 @@ func file_sema_v1_sema_proto_init() {
 	if File_sema_v1_sema_proto != nil {
 		return
 	}
-	file_sema_v1_sema_proto_msgTypes[46].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[50].OneofWrappers = []any{
 		(*Call_Acquire)(nil),
 		(*Call_Wait)(nil),
 		(*Call_Touch)(nil),
@@ -4889,31 +5319,34 @@ func file_sema_v1_sema_proto_init() {
 		(*Call_Get)(nil),
 		(*Call_Cancel)(nil),
 		(*Call_Charged)(nil),
+		(*Call_Swap)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[48].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[52].OneofWrappers = []any{
 		(*ChargedCall_Acquire)(nil),
 		(*ChargedCall_Wait)(nil),
 		(*ChargedCall_Touch)(nil),
 		(*ChargedCall_Release)(nil),
 		(*ChargedCall_Get)(nil),
+		(*ChargedCall_Swap)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[50].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[54].OneofWrappers = []any{
 		(*Answer_Acquire)(nil),
 		(*Answer_Wait)(nil),
 		(*Answer_Touch)(nil),
 		(*Answer_Release)(nil),
 		(*Answer_Get)(nil),
 		(*Answer_Error)(nil),
+		(*Answer_Swap)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_v1_sema_proto_rawDesc), len(file_sema_v1_sema_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   57,
+			NumEnums:      4,
+			NumMessages:   61,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_sema_v1_sema_proto_goTypes,
 		DependencyIndexes: file_sema_v1_sema_proto_depIdxs,

@@ -703,3 +703,115 @@ var Sema_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "sema/v1/sema.proto",
 }
+
+const (
+	Swapper_Swap_FullMethodName = "/sema.v1.Swapper/Swap"
+)
+
+// SwapperClient is the client API for Swapper service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Swapper is the conditional command that the Redis gateway uses. It needs feature level 6. A node of an older
+// version returns UNIMPLEMENTED, and a newer node in a cluster with older members returns UPGRADING.
+type SwapperClient interface {
+	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first
+	// reclaims the expired locks on these names. A failed check is not an error.
+	Swap(ctx context.Context, in *SwapRequest, opts ...grpc.CallOption) (*SwapResponse, error)
+}
+
+type swapperClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSwapperClient(cc grpc.ClientConnInterface) SwapperClient {
+	return &swapperClient{cc}
+}
+
+func (c *swapperClient) Swap(ctx context.Context, in *SwapRequest, opts ...grpc.CallOption) (*SwapResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SwapResponse)
+	err := c.cc.Invoke(ctx, Swapper_Swap_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SwapperServer is the server API for Swapper service.
+// All implementations must embed UnimplementedSwapperServer
+// for forward compatibility.
+//
+// Swapper is the conditional command that the Redis gateway uses. It needs feature level 6. A node of an older
+// version returns UNIMPLEMENTED, and a newer node in a cluster with older members returns UPGRADING.
+type SwapperServer interface {
+	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first
+	// reclaims the expired locks on these names. A failed check is not an error.
+	Swap(context.Context, *SwapRequest) (*SwapResponse, error)
+	mustEmbedUnimplementedSwapperServer()
+}
+
+// UnimplementedSwapperServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSwapperServer struct{}
+
+func (UnimplementedSwapperServer) Swap(context.Context, *SwapRequest) (*SwapResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Swap not implemented")
+}
+func (UnimplementedSwapperServer) mustEmbedUnimplementedSwapperServer() {}
+func (UnimplementedSwapperServer) testEmbeddedByValue()                 {}
+
+// UnsafeSwapperServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SwapperServer will
+// result in compilation errors.
+type UnsafeSwapperServer interface {
+	mustEmbedUnimplementedSwapperServer()
+}
+
+func RegisterSwapperServer(s grpc.ServiceRegistrar, srv SwapperServer) {
+	// If the following call panics, it indicates UnimplementedSwapperServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Swapper_ServiceDesc, srv)
+}
+
+func _Swapper_Swap_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SwapRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SwapperServer).Swap(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Swapper_Swap_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SwapperServer).Swap(ctx, req.(*SwapRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Swapper_ServiceDesc is the grpc.ServiceDesc for Swapper service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Swapper_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "sema.v1.Swapper",
+	HandlerType: (*SwapperServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Swap",
+			Handler:    _Swapper_Swap_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "sema/v1/sema.proto",
+}

@@ -1,0 +1,41 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+var _ wire.Swapper = (*caller)(nil)
+
+// Swap implements [wire.Swapper]. All tries carry the same new attempt, so the request takes effect at most once.
+func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
+	if err := (wire.SwapRequest{Steps: req.Steps}).Validate(); err != nil {
+		return wire.SwapResult{}, err
+	}
+	attempt := c.swaps.Begin()
+	defer attempt.End()
+	call := newCall(wire.SwapRequest{Steps: req.Steps, Attempt: attempt.Attempt}.Call())
+	defer calls.Put(call)
+	if _, err := c.do(ctx, writeCall, call, nil); err != nil {
+		return wire.SwapResult{}, err
+	}
+	if got, want := len(call.Swapped.Keys), len(req.Steps); got != want {
+		return wire.SwapResult{}, fmt.Errorf("got %d results for %d names: %w", got, want, sema.ErrOutcomeUnknown)
+	}
+	return *call.Swapped, nil
+}
+
+// unarySwap sends a Swap to a node that has no multiplexed stream.
+func unarySwap(ctx context.Context, n *node, call *wire.Call, opts ...grpc.CallOption) wire.Answer {
+	service, err := serviceOf(n, semav1.NewSwapperClient)
+	if err != nil {
+		return wire.Answer{Err: err}
+	}
+	return call.UnarySwap(ctx, service, opts...)
+}

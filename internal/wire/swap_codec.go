@@ -1,0 +1,198 @@
+package wire
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// Call returns the request as a [Call], which shares its steps.
+func (r SwapRequest) Call() Call {
+	steps := r.Steps // so that only the slice escapes
+	return Call{Method: MethodSwap, Steps: &steps, Attempt: r.Attempt, Retry: r.Retry, Account: r.Account}
+}
+
+// SwapRequest is the inverse of [SwapRequest.Call].
+func (c *Call) SwapRequest() SwapRequest {
+	r := SwapRequest{Attempt: c.Attempt, Retry: c.Retry, Account: c.Account}
+	if c.Steps != nil {
+		r.Steps = *c.Steps
+	}
+	return r
+}
+
+// TooOldToSwap returns the error for a node whose version does not have Swap. It matches [sema.ErrUpgrading].
+func TooOldToSwap(who string) error {
+	return fmt.Errorf("%w: %s runs a version that does not support the Redis gateway", sema.ErrUpgrading, who)
+}
+
+// UnarySwap is like [Call.Unary] for a Swap, which belongs to another gRPC service.
+func (c *Call) UnarySwap(ctx context.Context, to semav1.SwapperClient, opts ...grpc.CallOption) Answer {
+	m, err := to.Swap(ctx, SwapToWire(c.SwapRequest()), opts...)
+	if err != nil {
+		return Answer{Err: err}
+	}
+	return Answer{Swapped: SwapResultFromWire(m)}
+}
+
+// SwapToWire converts a request to its protobuf message.
+func SwapToWire(r SwapRequest) *semav1.SwapRequest {
+	m := &semav1.SwapRequest{Attempt: AttemptToWire(r.Attempt, r.Retry)}
+	for _, s := range r.Steps {
+		m.Steps = append(m.Steps, &semav1.SwapStep{Name: s.Name, Token: s.Token, Deadline: s.Deadline,
+			Action: semav1.SwapAction(s.Action), Owner: s.Owner, TtlNanos: int64(s.TTL)})
+	}
+	return m
+}
+
+// SwapFromWire is the inverse of SwapToWire. It keeps at most one step too many, which validation rejects.
+func SwapFromWire(m *semav1.SwapRequest) (SwapRequest, error) {
+	attempt, err := AttemptFromWire(m.GetAttempt())
+	r := SwapRequest{Attempt: attempt, Retry: m.GetAttempt().GetRetry()}
+	for _, s := range m.GetSteps()[:min(len(m.GetSteps()), MaxSwapSteps+1)] {
+		r.Steps = append(r.Steps, SwapStep{Name: s.GetName(), Token: s.GetToken(), Deadline: s.GetDeadline(),
+			Action: actionFromWire(s.GetAction()), Owner: s.GetOwner(), TTL: time.Duration(s.GetTtlNanos())})
+	}
+	return r, err
+}
+
+// actionFromWire maps an out-of-range number to an invalid action, so that it cannot wrap around to a valid one.
+func actionFromWire(a semav1.SwapAction) SwapAction { return SwapAction(min(uint32(a), math.MaxUint8)) }
+
+// SwapResultToWire converts a result, which may be nil, to its protobuf message.
+func SwapResultToWire(r *SwapResult) *semav1.SwapResponse {
+	if r == nil {
+		return nil
+	}
+	m := &semav1.SwapResponse{Applied: r.Applied}
+	for _, k := range r.Keys {
+		m.Keys = append(m.Keys, &semav1.KeyState{Token: k.Token, Owner: k.Owner, Deadline: k.Deadline, LeftNanos: int64(k.Left),
+			Native: k.Native})
+	}
+	return m
+}
+
+// SwapResultFromWire is the inverse of SwapResultToWire. It never returns nil.
+func SwapResultFromWire(m *semav1.SwapResponse) *SwapResult {
+	r := &SwapResult{Applied: m.GetApplied()}
+	for _, k := range m.GetKeys() {
+		r.Keys = append(r.Keys, KeyState{Token: k.GetToken(), Owner: k.GetOwner(), Deadline: k.GetDeadline(),
+			Left: time.Duration(k.GetLeftNanos()), Native: k.GetNative()})
+	}
+	return r
+}
+
+// appendSwap encodes the fields of a sema.v1.SwapRequest.
+func appendSwap(b []byte, c *Call) []byte {
+	for _, s := range c.SwapRequest().Steps {
+		var at int
+		b, at = protoenc.Begin(b, 1)
+		b = protoenc.String(b, 1, s.Name)
+		b = protoenc.Uint(b, 2, s.Token)
+		b = protoenc.Uint(b, 3, uint64(s.Deadline))
+		b = protoenc.Uint(b, 4, uint64(s.Action))
+		b = protoenc.String(b, 5, s.Owner)
+		b = protoenc.Uint(b, 6, protowire.EncodeZigZag(int64(s.TTL)))
+		b = protoenc.End(b, at)
+	}
+	return appendAttempt(b, 2, &c.Attempt, c.Retry)
+}
+
+// readSwap decodes a sema.v1.SwapRequest, like SwapFromWire.
+func (m *CallMessage) readSwap(f *fields) {
+	var steps []SwapStep
+	for f.next() {
+		switch {
+		case f.is(1, bytesType) && len(steps) <= MaxSwapSteps:
+			steps = append(steps, readSwapStep(f))
+		case f.is(2, bytesType):
+			m.readAttempt(f)
+		}
+	}
+	m.Steps = &steps
+}
+
+func readSwapStep(outer *fields) (s SwapStep) {
+	f := outer.embedded()
+	for f.next() {
+		switch {
+		case f.is(1, bytesType):
+			s.Name = f.text()
+		case f.is(2, varintType):
+			s.Token = f.bits
+		case f.is(3, varintType):
+			s.Deadline = int64(f.bits)
+		case f.is(4, varintType):
+			s.Action = actionFromWire(semav1.SwapAction(f.bits))
+		case f.is(5, bytesType):
+			s.Owner = f.text()
+		case f.is(6, varintType):
+			s.TTL = time.Duration(protowire.DecodeZigZag(f.bits))
+		}
+	}
+	outer.leave(&f)
+	return s
+}
+
+// appendSwapResult encodes the fields of a sema.v1.SwapResponse.
+func appendSwapResult(b []byte, r *SwapResult) []byte {
+	if r == nil {
+		return b
+	}
+	b = protoenc.Bool(b, 1, r.Applied)
+	for _, k := range r.Keys {
+		var at int
+		b, at = protoenc.Begin(b, 2)
+		b = protoenc.Uint(b, 1, k.Token)
+		b = protoenc.String(b, 2, k.Owner)
+		b = protoenc.Uint(b, 3, uint64(k.Deadline))
+		b = protoenc.Uint(b, 4, protowire.EncodeZigZag(int64(k.Left)))
+		b = protoenc.Bool(b, 5, k.Native)
+		b = protoenc.End(b, at)
+	}
+	return b
+}
+
+// readSwapResult decodes the sema.v1.SwapResponse in the current field.
+func readSwapResult(outer *fields) *SwapResult {
+	r := new(SwapResult)
+	f := outer.embedded()
+	for f.next() {
+		switch {
+		case f.is(1, varintType):
+			r.Applied = f.bits != 0
+		case f.is(2, bytesType):
+			r.Keys = append(r.Keys, readKeyState(&f))
+		}
+	}
+	outer.leave(&f)
+	return r
+}
+
+func readKeyState(outer *fields) (k KeyState) {
+	f := outer.embedded()
+	for f.next() {
+		switch {
+		case f.is(1, varintType):
+			k.Token = f.bits
+		case f.is(2, bytesType):
+			k.Owner = f.text()
+		case f.is(3, varintType):
+			k.Deadline = int64(f.bits)
+		case f.is(4, varintType):
+			k.Left = time.Duration(protowire.DecodeZigZag(f.bits))
+		case f.is(5, varintType):
+			k.Native = f.bits != 0
+		}
+	}
+	outer.leave(&f)
+	return k
+}
