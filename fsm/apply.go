@@ -37,6 +37,8 @@ func (st *state) apply(c *Command) (r Result) {
 		r = st.cancel(c)
 	case Revoke:
 		r = st.revoke(c)
+	case Swap:
+		r = st.swap(c)
 	default:
 		panic("fsm: command of kind " + strconv.Itoa(int(c.Kind)) + " got past the decoder")
 	}
@@ -268,7 +270,8 @@ func (st *state) replayOutcome(c *Command, o outcome) Result {
 }
 
 // touch renews a hold for a full TTL, even if it has expired. It never moves the deadline back. After the
-// cutoff it fails, because every client counts a success as a full TTL.
+// cutoff it fails, because every client counts a success as a full TTL. It fails for a swap lock for the same
+// reason: a Swap can end that lock sooner.
 func (st *state) touch(c *Command) Result {
 	st.updateClient(c)
 	s, held := st.semaphores.get(c.Name)
@@ -276,7 +279,7 @@ func (st *state) touch(c *Command) Result {
 		return Result{Err: sema.ErrNotHeld}
 	}
 	h, m := s.lookup(c.Token)
-	if h == nil || m != nil && m.finished {
+	if h == nil || m != nil && m.finished || h.state.has(swapFlag) {
 		return Result{Err: sema.ErrNotHeld}
 	}
 	if h.state.isCutOff(st.clock) && !failpoint.On(failpoint.RenewsPastCutoff) {

@@ -117,7 +117,7 @@ func (m *Machine) Succeed(s Succession) error {
 	if s.DropHolds {
 		st, fresh := m.state, newState()
 		st.semaphores, st.accounts, st.attempts, st.held, st.size = fresh.semaphores, fresh.accounts, fresh.attempts, 0, 0
-		st.multiLocks, st.finished, st.reserved, st.unserved = fresh.multiLocks, 0, 0, nil
+		st.multiLocks, st.finished, st.withoutTTL, st.reserved, st.unserved = fresh.multiLocks, 0, 0, 0, nil
 		fresh.tickets.last = st.tickets.last
 		st.tickets = fresh.tickets
 	}
@@ -173,8 +173,8 @@ const maxCounter = 1 << 62
 
 // Examine validates a state from outside the cluster, such as a backup. It checks invariants that
 // hold for every state built from log entries but that a checksum does not prove: no counter is
-// about to overflow, tokens are unique, and TTLs are within the limits of package sema. Its errors
-// match [ErrMalformed]. It is for machines that are not part of a cluster.
+// about to overflow, tokens are unique, and the TTLs of all but swap locks are within the limits of
+// package sema. Its errors match [ErrMalformed]. It is for machines that are not part of a cluster.
 func (m *Machine) Examine() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -218,6 +218,10 @@ func (st *state) validateHolds() (err error) {
 func (st *state) validateTimes(s *semaphore) (err error) {
 	s.each(0, func(h *hold, m *member) bool {
 		switch latest := st.clock.Add(sema.MaxTimeout); {
+		case h.state.has(swapFlag):
+			if !h.withoutTTL() && h.deadline > st.clock.Add(h.timeout) || h.state.cutoff() > latest {
+				err = malformed("the swap lock on %q ends at %d, too far after cluster time %d", s.name, h.deadline, st.clock)
+			}
 		case sema.ValidateTimeout(h.timeout) != nil:
 			err = malformed("the hold on %q: %w", s.name, sema.ValidateTimeout(h.timeout))
 		case h.deadline > latest || h.state.cutoff() > latest || m != nil && m.until > latest:

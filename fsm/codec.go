@@ -133,6 +133,9 @@ func (c *Command) check() error {
 	case c.MinLevel != 0 && c.MinLevel < LevelFences:
 		return fmt.Errorf("invalid minimum feature level %d", c.MinLevel)
 	}
+	if err := c.checkSwap(); err != nil {
+		return err
+	}
 	if c.Terms != nil {
 		if err := c.Terms.Validate(); err != nil {
 			return err
@@ -161,7 +164,11 @@ func appendCommand(dst []byte, c *Command) []byte {
 	if c.Terms != nil {
 		dst = appendMessage(dst, 12, func(dst []byte) []byte { return appendTerms(dst, c.Terms) })
 	}
-	return protoenc.Uint(dst, 13, uint64(c.MinLevel))
+	dst = protoenc.Uint(dst, 13, uint64(c.MinLevel))
+	if c.Swap != nil {
+		dst = appendMessage(dst, 14, c.Swap.append)
+	}
+	return dst
 }
 
 func (c *Command) decode(body []byte) error {
@@ -201,12 +208,23 @@ func (c *Command) decode(body []byte) error {
 			if f.uint8(&c.MinLevel); c.MinLevel < LevelFences {
 				f.fail("invalid minimum feature level %d", c.MinLevel)
 			}
+		case 14:
+			if f.repeated {
+				f.fail("duplicate field 14")
+				break
+			}
+			c.Swap = new(SwapArgs)
+			f.message(c.Swap.decode)
 		default:
 			f.unknown("command")
 		}
 	}
 	switch {
-	case f.err != nil || c.Kind.known():
+	case f.err != nil:
+	case c.Kind.known():
+		if err := c.checkSwap(); err != nil {
+			f.fail("%v", err)
+		}
 	case c.Kind == 0:
 		f.fail("command has no kind")
 	default:

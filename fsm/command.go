@@ -59,9 +59,10 @@ const (
 	Query        Kind = 6 // return the holder
 	Cancel       Kind = 7 // undo this attempt's ticket, or its hold with this token if the client was never notified
 	Revoke       Kind = 8 // reject renewals of the hold with this token after a grace period
+	Swap         Kind = 9 // check several names and, if all are as expected, change their swap locks
 )
 
-func (k Kind) known() bool { return k >= Acquire && k <= Revoke }
+func (k Kind) known() bool { return k >= Acquire && k <= Swap }
 
 // Command is one operation on the state. Its Kind determines which fields are used.
 type Command struct {
@@ -73,7 +74,7 @@ type Command struct {
 	// leader saw, and are zero if there is none.
 	Token    uint64
 	Deadline Time         // Acquire, Expire
-	Attempt  sema.Attempt // Acquire, Touch, Release, Cancel
+	Attempt  sema.Attempt // Acquire, Touch, Release, Cancel, Swap
 	// Wait makes an Acquire that cannot be granted join the queue. Such an Acquire requires an
 	// Attempt and ignores Token and Deadline. An Expire with Wait acts for the first waiter: with
 	// concurrent holders, it reclaims all expired holds that block that waiter, or none if the
@@ -81,11 +82,13 @@ type Command struct {
 	Wait bool
 	// MinLevel, if not zero, is the feature level of a [Mark]. It is at least LevelFences.
 	MinLevel uint8
-	// Account, if not nil, is the account that an Acquire is charged to. If a quota is exceeded,
+	// Account, if not nil, is the account that an Acquire or Swap is charged to. If a quota is exceeded,
 	// the result is a [sema.LimitError] and no outcome is recorded for the attempt.
 	Account *Account
 	// Terms holds the lock options of an Acquire. It is nil for a plain exclusive lock.
 	Terms *sema.Terms
+	// Swap holds the arguments of a Swap, and is nil for other kinds.
+	Swap *SwapArgs
 }
 
 // Result is the result of one command.
@@ -121,6 +124,8 @@ type Result struct {
 	// Ticket is the number of the ticket that a waiting Acquire has or that a Cancel removed, or
 	// zero. For a waiting Acquire, Info describes the hold that blocks it.
 	Ticket uint64
+	// Swap is the response to a Swap if Err is nil. More lists the holds that the command ended.
+	Swap *SwapResult
 }
 
 // Effects is a list of effects. It is held by pointer so that [Result] is comparable. A nil
@@ -150,10 +155,12 @@ type Effect struct {
 	Held  time.Duration // as in [Result]
 	// Finished is true if the hold had already been released.
 	Finished bool
+	// Released is true if a Swap released or replaced the hold.
+	Released bool
 	Stopped  sema.CutoffReason // as in [Result]
 	Granted  *Grant
 	// Blocked, if its Name is set, is a name that has waiters because a multi-lock joined its queue or was
-	// granted it. Unless Beside is set, it describes the only holder.
+	// granted it, or whose deadline a Swap changed. Unless Beside is set, it describes the only holder.
 	Blocked Deadline
 }
 

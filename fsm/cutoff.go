@@ -21,9 +21,10 @@ const (
 	claimedFlag holdState = 1 << iota
 	revokedFlag
 	multiFlag // the hold is part of a [multiLock]
+	swapFlag  // a [Swap] created the hold
 
 	flagBits = iota
-	// maxCutoff is 73 years of cluster time. Later cutoffs are reduced to it.
+	// maxCutoff is 36 years of cluster time. Later cutoffs are reduced to it.
 	maxCutoff Time = 1<<(64-flagBits) - 1
 )
 
@@ -79,6 +80,10 @@ func (st *state) revoke(c *Command) Result {
 	h := s.find(c.Token)
 	if h == nil {
 		return Result{Err: sema.ErrNotHeld}
+	}
+	if h.withoutTTL() {
+		return Result{Err: &sema.InvalidError{Field: "name", Value: c.Name,
+			Limit: "a lock with a TTL: this one never expires, so only a forced release ends it"}}
 	}
 	if !s.isFinished(h) { // a finished hold cannot be renewed anyway
 		cutoff := st.clock.Add(c.Timeout)

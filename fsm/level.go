@@ -13,13 +13,16 @@ const (
 	LevelTerms    = 3 // Command.Terms, and Command.Wait of an Expire
 	LevelFences   = 4 // Command.MinLevel; holders share the newest fence ID instead of the oldest
 	LevelMulti    = 5 // kind Revoke, Terms.AtMost and Terms.Also
+	LevelSwap     = 6 // kind Swap
 
-	Level = LevelMulti // the highest level that this build supports
+	Level = LevelSwap // the highest level that this build supports
 )
 
 // Level returns the feature level that a node must support to apply the command.
 func (c *Command) Level() int {
 	switch {
+	case c.Kind == Swap:
+		return max(LevelSwap, int(c.MinLevel))
 	case c.Kind == Revoke, c.Terms != nil && (c.Terms.AtMost != 0 || isMulti(c.Terms)):
 		return max(LevelMulti, int(c.MinLevel))
 	case c.MinLevel != 0:

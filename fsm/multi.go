@@ -221,10 +221,13 @@ func (st *state) otherSlotsAndFences(s *semaphore, h *hold, ml *multiLock) (slot
 	return strings.Join(allSlots, ";"), strings.Join(allFences, ";")
 }
 
-// Names returns the number of names that a command affects: more than 1 if it acquires a multi-lock, or
-// refers to the hold or ticket of one. The leader uses it to bound the work of an entry. It takes no lock
-// while there is no multi-lock.
+// Names returns the number of names that a command affects: more than 1 if it swaps several, acquires a
+// multi-lock, or refers to the hold or ticket of one. The leader uses it to bound the work of an entry. It
+// takes no lock while there is no multi-lock.
 func (m *Machine) Names(c *Command) int {
+	if c.Swap != nil {
+		return len(c.Swap.Steps)
+	}
 	if c.Kind == Acquire && c.Terms != nil {
 		return 1 + c.Terms.Also.Len()
 	}

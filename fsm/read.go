@@ -78,7 +78,7 @@ type Description struct {
 	Line    []sema.Ticket
 	Holders []sema.Info // in grant order
 	// ExpiresIn is the time from the last applied entry until the latest deadline of any holder, or 0
-	// if all holders have expired.
+	// if all holders have expired. It is centuries for a lock without a TTL.
 	ExpiresIn time.Duration
 	// Reservations lists the oldest MaxShown reservations, and Reserved is their total number. Both are set
 	// only if holders are wanted.
@@ -225,6 +225,7 @@ type Counts struct {
 
 	MultiLocks   int // granted multi-locks
 	Reservations int // names that waiting multi-locks have reserved
+	WithoutTTL   int // holds that never expire
 }
 
 // Counts returns the size of the local state in O(1).
@@ -233,7 +234,7 @@ func (m *Machine) Counts() Counts {
 	defer m.mu.RUnlock()
 	st := m.state
 	return Counts{Holds: st.held, Finished: st.finished, Names: st.semaphores.len(), Tickets: len(st.tickets.byAttempt), Clock: st.clock,
-		MultiLocks: st.multiLocks.len(), Reservations: st.reserved}
+		MultiLocks: st.multiLocks.len(), Reservations: st.reserved, WithoutTTL: st.withoutTTL}
 }
 
 // Page is one page of a list.
@@ -337,6 +338,8 @@ type Deadline struct {
 	Finished bool
 	// Limited is true if the hold has a maximum hold time or was revoked.
 	Limited bool
+	// Swap is true if a [Swap] created the hold.
+	Swap bool
 }
 
 // Deadlines calls visit for the holds on names that sort after after. It stops at the end of the
@@ -364,7 +367,8 @@ func (m *Machine) deadlines(from position, limit int, visit func(Deadline)) (pos
 // deadline describes the deadline of h. m is the hold's member, or nil if it has no lock options.
 func (s *semaphore) deadline(h *hold, m *member) Deadline {
 	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.queue.len() > 0,
-		Beside: m != nil || h.state.has(multiFlag), Finished: m != nil && m.finished, Limited: h.state.reason() != 0}
+		Beside: m != nil || h.state.has(multiFlag), Finished: m != nil && m.finished, Limited: h.state.reason() != 0,
+		Swap: h.state.has(swapFlag)}
 }
 
 // Overdue returns up to limit holds that have expired at the given time and whose identity

@@ -201,6 +201,11 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		if m.state.reason() != 0 && d.state.level < LevelMulti {
 			return malformed("semaphore %q has a cutoff at feature level %d", s.name, d.state.level)
 		}
+		if m.state.has(swapFlag) {
+			if err := m.checkSwapLock(s.name, d.state.level, permits == 1); err != nil {
+				return err
+			}
+		}
 	}
 	if permits == 0 {
 		return d.members(s, read)
@@ -213,6 +218,7 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		return malformed("exclusive lock %q has lock options", s.name)
 	}
 	d.state.held++
+	d.state.countWithoutTTL(&s.exclusive, 1)
 	d.state.size += s.sizeOf(&s.exclusive)
 	d.state.accounts.add(s.exclusive.account, 1, 0)
 	if !d.countOnly {
@@ -315,6 +321,10 @@ func (h *hold) decode(body []byte, as accounts, m *member) error {
 		case 13:
 			if f.flag(&h.state, revokedFlag); m == nil {
 				f.fail("ended hold is revoked")
+			}
+		case 14:
+			if f.flag(&h.state, swapFlag); m == nil {
+				f.fail("ended hold is marked as a swap lock")
 			}
 		default:
 			f.unknown("hold")

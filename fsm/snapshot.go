@@ -227,7 +227,9 @@ func (h *holders) write(w *recordWriter, name string) {
 }
 
 // append encodes a hold without lock options.
-func (h *hold) append(b []byte) []byte { return h.appendCutoff(h.appendBase(b)) }
+func (h *hold) append(b []byte) []byte {
+	return protoenc.Bool(h.appendCutoff(h.appendBase(b)), 14, h.state.has(swapFlag))
+}
 
 func (h *hold) appendCutoff(b []byte) []byte {
 	b = protoenc.Uint(b, 12, uint64(h.state.cutoff()))

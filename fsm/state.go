@@ -23,6 +23,7 @@ type state struct {
 	attempts    map[memberAttempt]uint64 // token by attempt, for the members of groups
 	held        int                      // number of holds
 	finished    int                      // number of released holds that are kept until their deadline
+	withoutTTL  int                      // number of holds that never expire
 	reserved    int                      // number of reservations
 	movable     tree[uint64, *semaphore] // queues to serve before the command ends, by the number of their head
 	allowance   int                      // changes that the current command may make beyond the budget; see [changesPerName]
@@ -105,6 +106,7 @@ func (st *state) addHold(s *semaphore, h hold, terms *sema.Terms) (*hold, *membe
 		return &m.hold, m
 	}
 	s.exclusive = h
+	st.countWithoutTTL(&h, 1)
 	st.size += s.sizeOf(&h)
 	return &s.exclusive, nil
 }
@@ -146,6 +148,7 @@ func (st *state) removeHold(s *semaphore, token uint64) (ended hold, r Result) {
 	} else {
 		ended, s.exclusive = s.exclusive, hold{}
 		st.size -= s.sizeOf(&ended)
+		st.countWithoutTTL(&ended, -1)
 	}
 	st.held--
 	if !s.held() {
@@ -216,7 +219,7 @@ func (st *state) memberInfo(status sema.Status, s *semaphore, h *hold, m *member
 	if m == nil {
 		m = s.member(h.token)
 	}
-	if m == nil && h.state&^claimedFlag == 0 {
+	if m == nil && h.state&^(claimedFlag|swapFlag) == 0 {
 		return info
 	}
 	var sharing sema.Sharing
@@ -251,10 +254,19 @@ func describe(status sema.Status, name string, h *hold, wallOffset int64) sema.I
 		Owner:     h.owner,
 		Timeout:   h.timeout,
 		Token:     h.token,
-		ExpiresAt: timeOf(int64(h.deadline) + wallOffset),
+		ExpiresAt: h.expiresAt(wallOffset),
 		CreatedAt: timeOf(h.created),
 		UpdatedAt: timeOf(h.updated),
 	}
+}
+
+// expiresAt returns the deadline in wall-clock time, or the zero time if there is none. A deadline after the year
+// 2262, which Unix nanoseconds cannot express, is shown as that year.
+func (h *hold) expiresAt(wallOffset int64) time.Time {
+	if h.timeout == 0 {
+		return time.Time{}
+	}
+	return timeOf(int64(h.deadline.Add(time.Duration(wallOffset))))
 }
 
 func timeOf(wall int64) time.Time { return time.Unix(0, wall).UTC() }
