@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/daemon"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
@@ -45,9 +46,9 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
 	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
 	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
-	log := addLogFlags(cmd, "off")
+	log := daemon.AddLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		logger, _ := log.loggers(cmd.ErrOrStderr())
+		logger, _ := log.Loggers(cmd.ErrOrStderr())
 		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(),
 			logger: logger, out: cmd.OutOrStdout(), name: invocation(name)}
 		if *nodes < 1 || *nodes > maxLocalNodes {

@@ -9,15 +9,19 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/daemon"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
@@ -68,8 +72,8 @@ type serveFlags struct {
 	store       settings.Choice
 	page        settings.Choice
 	processors  int
-	debug       *debugAddrs
-	log         *logFlags
+	debug       *daemon.DebugAddrs
+	log         *daemon.LogFlags
 }
 
 func NewServe() *cobra.Command {
@@ -114,13 +118,13 @@ func addServeFlags(cmd *cobra.Command) *serveFlags {
 		"log `STORE` for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing directory keeps its store)")
 	flags.IntVar(&s.processors, "processors", 0,
 		"use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
-	flags.Var((*size)(&cfg.MaxMemory), "max-memory",
+	flags.Var((*daemon.Size)(&cfg.MaxMemory), "max-memory",
 		"memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
 	cfg.HistorySize = cluster.DefaultHistorySize
-	flags.Var((*size)(&cfg.HistorySize), "history-size", "disk space for the lock history, a `SIZE`; 0 turns history off")
+	flags.Var((*daemon.Size)(&cfg.HistorySize), "history-size", "disk space for the lock history, a `SIZE`; 0 turns history off")
 	flags.DurationVar(&cfg.HistoryAge, "history-age", cluster.DefaultHistoryAge, "how long to keep the lock history")
-	s.debug = addDebugFlags(cmd)
-	s.log = addLogFlags(cmd, "info")
+	s.debug = daemon.AddDebugFlags(cmd)
+	s.log = daemon.AddLogFlags(cmd, "info")
 	flags.String(settings.ConfigFlag, "", "YAML config `FILE`; flags and environment variables override it")
 	return s
 }
@@ -136,11 +140,11 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 	cfg.Version = version.Current().Version
 	cfg.NoHistory = cfg.HistorySize == 0
 	cfg.LogStore = cluster.LogStore(s.store.Value)
-	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && onLoopback(cfg.GRPCAddr)
+	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && daemon.OnLoopback(cfg.GRPCAddr)
 	cfg.Peers, err = cluster.ParsePeers(s.peers)
 	cfg.Join = splitList(s.join)
 	cfg.AllowedHosts = splitList(s.hosts)
-	cfg.Logger, cfg.AuditLogger = s.log.loggers(cmd.ErrOrStderr())
+	cfg.Logger, cfg.AuditLogger = s.log.Loggers(cmd.ErrOrStderr())
 	files := s.tls.apply(cfg, cfg.Logger)
 	if s.tls.clients != nil {
 		settings.Of(cmd).Warn(advertise(cmd.Context(), cfg, s.tls.clients.Leaf(), net.DefaultResolver.LookupHost))
@@ -151,7 +155,7 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 	if checkOnly { // config check exits with 2 for every error; for serve, an unreadable file is a failure
 		files, access = exit.AsUsage(files), exit.AsUsage(access)
 	}
-	return errors.Join(err, unreachable, settings.ValidateProcessors(s.processors), files, s.debug.validate(), access, checked.Validate())
+	return errors.Join(err, unreachable, settings.ValidateProcessors(s.processors), files, s.debug.Validate(), access, checked.Validate())
 }
 
 func (s *serveFlags) run(cmd *cobra.Command) error {
@@ -163,24 +167,24 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 			exitTimer.Stop()
 		}
 	}()
-	hangups := catchHangups()
-	defer hangups.stop()
+	hangups := daemon.CatchHangups()
+	defer hangups.Stop()
 	defer s.tls.close()
 	if err := s.configure(cmd, false); err != nil {
 		return err
 	}
-	redirectLogs(cmd.ErrOrStderr())
-	logStart(cmd, s.cfg.Logger)
+	daemon.RedirectLogs(cmd.ErrOrStderr())
+	daemon.LogStart(cmd, s.cfg.Logger)
 	for _, note := range settings.Of(cmd).Warnings {
 		s.cfg.Logger.Warn(note)
 	}
-	checkFileLimit(s.cfg)
-	hangups.reload(s.tls)
+	daemon.CheckFileLimit(s.cfg.Logger, uint64(cmp.Or(s.cfg.MaxConns, cluster.DefaultMaxConns))+reservedFiles)
+	hangups.Reload(s.tls.open...)
 	tuning.ProcessorsByHeap(cmd.Context(), s.processors, func(n int) {
 		s.cfg.Logger.Info("adjusted GOMAXPROCS for heap size", "processors", n)
 	})
 	tuning.HeapFloor()
-	limitHeap(cmd.Context(), s.cfg.MaxMemory)
+	daemon.LimitHeap(cmd.Context(), s.cfg.MaxMemory)
 	provider, end, err := openTracing(cmd.Context(), os.Getenv, s.cfg.ID, s.cfg.Logger)
 	if err != nil {
 		return fmt.Errorf("tracing: %w", err)
@@ -196,16 +200,6 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 // reservedFiles is how many file descriptors a node may need besides its client connections: for the
 // log, snapshots, peers, debug ports and unauthenticated clients.
 const reservedFiles = 3000
-
-// checkFileLimit warns if the open file limit is too low for the connection limit. The node would
-// reject clients early, and in the worst case fail to open its own files.
-func checkFileLimit(cfg cluster.Config) {
-	want := uint64(cmp.Or(cfg.MaxConns, cluster.DefaultMaxConns)) + reservedFiles
-	if limit, known := openFileLimit(); known && limit < want {
-		cfg.Logger.Warn("open file limit is low; raise it with LimitNOFILE= under systemd or ulimit -Hn in a shell",
-			"limit", limit, "recommended", want)
-	}
-}
 
 func splitList(list string) (addrs []string) {
 	if list == "" {
@@ -230,35 +224,36 @@ func checkAccess(file string) error {
 }
 
 // serve runs a node until ctx is done. It returns an error if the node stops by itself.
-func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Writer) (err error) {
-	servers, err := addrs.open(ctx, cfg.Logger)
+func serve(ctx context.Context, cfg cluster.Config, addrs *daemon.DebugAddrs, out io.Writer) (err error) {
+	var opened atomic.Pointer[cluster.Node] // until it is set, the health checks report that the node is starting
+	servers, err := addrs.Open(ctx, cfg.Logger, func(metrics prometheus.Gatherer) http.Handler {
+		return cluster.NewHTTPHandler(opened.Load, metrics)
+	})
 	if err != nil {
 		return exit.UnlessInterrupted(ctx, err)
 	}
 	defer func() { err = errors.Join(err, servers.Close()) }() // last, so that they can report that the node is stopping
-	socket := openStatusSocket(cfg.DataDir, servers.node.Load, cfg.Logger)
+	socket := openStatusSocket(cfg.DataDir, opened.Load, cfg.Logger)
 	defer socket.close()
-	if servers.registry != nil {
-		cfg.Metrics = servers.registry
-	}
+	cfg.Metrics = servers.Metrics
 	node, err := cluster.Open(ctx, cfg)
 	if err != nil {
 		return exit.UnlessInterrupted(ctx, err)
 	}
 	defer node.Close() // idempotent
-	servers.node.Store(node)
+	opened.Store(node)
 	socket.nodeOpened()
 	if err := node.WaitReady(ctx); err == nil {
 		fmt.Fprintf(out, "node %s is ready: clients at %s, nodes at %s\n", node.ID(),
 			cmp.Or(node.GRPCAddr(), cfg.GRPCAddr), node.RaftAdvertise())
-		notifySystemd(cfg.Logger, systemdReady)
+		daemon.NotifyReady(cfg.Logger, "caught up with the leader and serving requests")
 	}
 	select {
 	case <-ctx.Done():
 		cfg.Logger.Info("stopping", "cause", context.Cause(ctx))
-		notifySystemd(cfg.Logger, systemdStopping)
+		daemon.NotifyStopping(cfg.Logger)
 		return node.Close()
-	case err := <-servers.failed:
+	case err := <-servers.Failed:
 		return errors.Join(err, node.Close())
 	case <-node.Done():
 		return errors.Join(fmt.Errorf("node %s stopped: %w", node.ID(), node.Err()), node.Close())

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/daemon"
 	"github.com/semanode/sema/internal/network/nodesocket"
 	"github.com/semanode/sema/transport"
 )
@@ -57,7 +58,7 @@ func openStatusSocket(dir string, node func() *cluster.Node, logger hclog.Logger
 		_, _ = w.Write(text) // an error means that the client is gone
 	})
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &statusSocket{dir: dir, log: logger, cancel: cancel, server: newHTTPServer(mux, 2*statusTimeout, maxStatusConns)}
+	s := &statusSocket{dir: dir, log: logger, cancel: cancel, server: daemon.NewHTTPServer(mux, 2*statusTimeout, maxStatusConns)}
 	_ = s.listen() // nodeOpened reports a persistent failure
 	s.wg.Go(func() {
 		for {

@@ -3,10 +3,6 @@ package servecmd
 import (
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
-	"sync"
-	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
@@ -84,35 +80,4 @@ func (t *serveTLS) close() {
 	for _, files := range t.open {
 		_ = files.Close() // never fails
 	}
-}
-
-// hangups catches SIGHUP, which makes a node reload its TLS files. It is installed before the files are
-// opened, because the signal would otherwise terminate a starting node.
-type hangups struct {
-	signals chan os.Signal
-	reloads sync.WaitGroup
-}
-
-func catchHangups() *hangups {
-	h := &hangups{signals: make(chan os.Signal, 1)}
-	signal.Notify(h.signals, syscall.SIGHUP)
-	return h
-}
-
-// reload reloads the files at each signal, including one that arrived earlier.
-func (h *hangups) reload(t *serveTLS) {
-	h.reloads.Go(func() {
-		for range h.signals {
-			for _, files := range t.open {
-				_ = files.Reload() // Reload logs its errors
-			}
-		}
-	})
-}
-
-// stop stops catching SIGHUP and waits for the goroutine.
-func (h *hangups) stop() {
-	signal.Stop(h.signals) // guarantees that nothing more is sent on the channel
-	close(h.signals)
-	h.reloads.Wait()
 }

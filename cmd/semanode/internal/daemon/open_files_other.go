@@ -1,6 +1,6 @@
 //go:build !unix
 
-package servecmd
+package daemon
 
 // openFileLimit reports that the limit is unknown on this system.
 func openFileLimit() (limit uint64, known bool) { return 0, false }

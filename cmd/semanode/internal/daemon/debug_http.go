@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,7 +17,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
@@ -29,62 +27,65 @@ const (
 	profileTimeout = 5 * time.Minute
 )
 
-// debugAddrs are the addresses of the two optional HTTP ports: one for metrics and health checks, and
+// DebugAddrs are the addresses of the two optional HTTP ports: one for metrics and health checks, and
 // one for profiles. An empty address disables the port.
-type debugAddrs struct {
+type DebugAddrs struct {
 	metricsAddr string
 	pprofAddr   string
 }
 
-func addDebugFlags(cmd *cobra.Command) *debugAddrs {
-	var o debugAddrs
+// AddDebugFlags adds --metrics-addr and --pprof-addr to cmd.
+func AddDebugFlags(cmd *cobra.Command) *DebugAddrs {
+	var o DebugAddrs
 	cmd.Flags().StringVar(&o.metricsAddr, "metrics-addr", "",
 		"`HOST:PORT` for /metrics, /livez and /readyz, such as\n127.0.0.1:7390 (default off)")
 	cmd.Flags().StringVar(&o.pprofAddr, "pprof-addr", "", "loopback `HOST:PORT` for /debug/pprof/, such as 127.0.0.1:7391\n(default off)")
 	return &o
 }
 
-func (o *debugAddrs) validate() error {
+// Validate returns the errors of both addresses, joined.
+func (o *DebugAddrs) Validate() error {
 	var errs []error
 	if o.metricsAddr != "" && !settings.HasPort(o.metricsAddr) {
 		errs = append(errs, settings.Invalid("metrics-addr", o.metricsAddr, "HOST:PORT"))
 	}
-	if o.pprofAddr != "" && (!settings.HasPort(o.pprofAddr) || !onLoopback(o.pprofAddr)) {
+	if o.pprofAddr != "" && (!settings.HasPort(o.pprofAddr) || !OnLoopback(o.pprofAddr)) {
 		errs = append(errs, settings.Invalid("pprof-addr", o.pprofAddr,
 			"a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; use port forwarding for remote access"))
 	}
 	return errors.Join(errs...)
 }
 
-// onLoopback reports whether addr is reachable only from this machine.
-func onLoopback(addr string) bool {
+// OnLoopback reports whether addr is reachable only from this machine.
+func OnLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback())
 }
 
-// debugServers serve metrics, health and profiles over HTTP.
-type debugServers struct {
-	registry *prometheus.Registry // nil if the metrics port is disabled
-	node     atomic.Pointer[cluster.Node]
-	servers  []*http.Server
-	wg       sync.WaitGroup
-	failed   chan error // buffered for all servers
+// DebugServers serve metrics, health and profiles over HTTP.
+type DebugServers struct {
+	Metrics prometheus.Registerer // nil if the metrics port is disabled
+	Failed  chan error            // receives the error of a server that stops by itself; buffered for all servers
+
+	servers []*http.Server
+	wg      sync.WaitGroup
 }
 
-// open starts the servers. They run before the node is open, and until then report that it is starting.
-// On error, nothing is left running.
-func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugServers, err error) {
-	s := &debugServers{failed: make(chan error, 2)}
+// Open starts the servers. handler returns the handler of the metrics port. On error, nothing is left
+// running.
+func (o *DebugAddrs) Open(ctx context.Context, logger hclog.Logger,
+	handler func(prometheus.Gatherer) http.Handler) (_ *DebugServers, err error) {
+	s := &DebugServers{Failed: make(chan error, 2)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())
 		}
 	}()
 	if o.metricsAddr != "" {
-		s.registry = prometheus.NewRegistry()
-		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-		if err := s.serve(ctx, "metrics", o.metricsAddr, cluster.NewHTTPHandler(s.node.Load, s.registry),
-			30*time.Second, logger); err != nil {
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		s.Metrics = registry
+		if err := s.serve(ctx, "metrics", o.metricsAddr, handler(registry), 30*time.Second, logger); err != nil {
 			return nil, err
 		}
 	}
@@ -97,26 +98,26 @@ func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugSer
 }
 
 // serve listens on addr and serves h in a new goroutine.
-func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler,
+func (s *DebugServers) serve(ctx context.Context, what, addr string, h http.Handler,
 	writeTimeout time.Duration, logger hclog.Logger) error {
 	var lc net.ListenConfig
 	lis, err := lc.Listen(ctx, "tcp", addr)
 	if err != nil {
 		return fmt.Errorf("%s address: %w", what, err)
 	}
-	server := newHTTPServer(h, writeTimeout, maxDebugConns)
+	server := NewHTTPServer(h, writeTimeout, maxDebugConns)
 	s.servers = append(s.servers, server)
 	s.wg.Go(func() {
 		if err := server.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
-			s.failed <- fmt.Errorf("serving %s on %s: %w", what, lis.Addr(), err)
+			s.Failed <- fmt.Errorf("serving %s on %s: %w", what, lis.Addr(), err)
 		}
 	})
 	logger.Info("serving "+what, "addr", lis.Addr().String())
 	return nil
 }
 
-// newHTTPServer returns a server for h with timeouts and a connection limit.
-func newHTTPServer(h http.Handler, writeTimeout time.Duration, maxConns int) *http.Server {
+// NewHTTPServer returns a server for h with timeouts and a connection limit.
+func NewHTTPServer(h http.Handler, writeTimeout time.Duration, maxConns int) *http.Server {
 	return &http.Server{
 		Handler:           h,
 		ReadHeaderTimeout: 5 * time.Second,
@@ -141,7 +142,7 @@ func pprofHandler() http.Handler {
 }
 
 // Close stops the servers and waits for them. It is idempotent.
-func (s *debugServers) Close() error {
+func (s *DebugServers) Close() error {
 	var errs []error
 	for _, server := range s.servers {
 		errs = append(errs, server.Close())

@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import (
 	"io"
@@ -17,9 +17,9 @@ import (
 	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
-// redirectLogs sends the output of the packages log and grpclog to stderr. It affects the whole
+// RedirectLogs sends the output of the packages log and grpclog to stderr. It affects the whole
 // process.
-func redirectLogs(stderr io.Writer) {
+func RedirectLogs(stderr io.Writer) {
 	log.SetOutput(stderr)
 	info, warning, errorLog := io.Discard, io.Discard, io.Discard
 	switch os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") { // the same variables and levels as gRPC's default logger
@@ -34,11 +34,12 @@ func redirectLogs(stderr io.Writer) {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(info, warning, errorLog, verbosity))
 }
 
-// logFlags are the logging flags of the commands that run nodes.
-type logFlags struct{ level, format settings.Choice }
+// LogFlags are the logging flags of the long-running commands.
+type LogFlags struct{ level, format settings.Choice }
 
-func addLogFlags(cmd *cobra.Command, level string) *logFlags {
-	l := &logFlags{
+// AddLogFlags adds --log-level, with the default level, and --log-format to cmd.
+func AddLogFlags(cmd *cobra.Command, level string) *LogFlags {
+	l := &LogFlags{
 		level:  settings.Choice{Value: level, Words: []string{"trace", "debug", "info", "warn", "error", "off"}},
 		format: settings.Choice{Value: "text", Words: []string{"text", "json"}},
 	}
@@ -47,9 +48,9 @@ func addLogFlags(cmd *cobra.Command, level string) *logFlags {
 	return l
 }
 
-// loggers returns the main log and the audit log. The audit log ignores the log level, except for
+// Loggers returns the main log and the audit log. The audit log ignores the log level, except for
 // "off".
-func (l *logFlags) loggers(w io.Writer) (log, audit hclog.Logger) {
+func (l *LogFlags) Loggers(w io.Writer) (log, audit hclog.Logger) {
 	options := hclog.LoggerOptions{
 		Name:       "semanode",
 		Level:      hclog.LevelFromString(l.level.Value),
@@ -65,8 +66,8 @@ func (l *logFlags) loggers(w io.Writer) (log, audit hclog.Logger) {
 	return log, asynclog.New(options).Named("audit")
 }
 
-// logStart logs the version of a starting node, and warns about unknown variables.
-func logStart(cmd *cobra.Command, log hclog.Logger) {
+// LogStart logs the version of a starting server, and warns about unknown variables.
+func LogStart(cmd *cobra.Command, log hclog.Logger) {
 	b := version.Current()
 	log.Info("starting", "version", b.Version, "commit", b.Source(), "date", b.Date, "go", b.Go, "platform", b.Platform)
 	for _, warning := range settings.UnknownVariables(cmd.Root(), os.Environ()) {

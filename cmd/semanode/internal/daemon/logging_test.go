@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import (
 	"bytes"
@@ -11,8 +11,8 @@ import (
 func TestAuditLogIgnoresLevelUnlessOff(t *testing.T) {
 	for level, want := range map[string]bool{"debug": true, "info": true, "warn": true, "error": true, "off": false} {
 		var out bytes.Buffer
-		l := &logFlags{level: settings.Choice{Value: level}, format: settings.Choice{Value: "text"}}
-		log, audit := l.loggers(&out)
+		l := &LogFlags{level: settings.Choice{Value: level}, format: settings.Choice{Value: "text"}}
+		log, audit := l.Loggers(&out)
 		audit.Info("member joined")
 		if got := strings.Contains(out.String(), "semanode.audit: member joined"); got != want {
 			t.Errorf("with the level %s: logged %q", level, out.String())

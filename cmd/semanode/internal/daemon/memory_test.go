@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import "testing"
 
@@ -12,7 +12,7 @@ func TestSizeParsesAndFormatsUnits(t *testing.T) {
 		{"400MB", 400e6, "400MB"}, {"2GiB", 2 << 30, "2GiB"}, {"2 GB", 2e9, "2GB"}, {"1000", 1000, "1kB"}, {"1048577", 1048577, "1048577B"},
 		{"400M", 0, ""}, {"-1", 0, ""}, {"", 0, ""}, {"1.5GB", 0, ""}, {"99999999999TB", 0, ""},
 	} {
-		var s size
+		var s Size
 		err := s.Set(c.text)
 		if (err == nil) != (c.bytes > 0) || uint64(s) != c.bytes || err == nil && s.String() != c.shown {
 			t.Errorf("%q: %d, %q, %v", c.text, s, s.String(), err)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package servecmd
+package daemon
 
 import "syscall"
 

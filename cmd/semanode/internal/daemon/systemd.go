@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import (
 	"net"
@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// The states that are sent to the service manager. See sd_notify(3).
-const (
-	systemdReady    = "READY=1\nSTATUS=caught up with the leader and serving requests"
-	systemdStopping = "STOPPING=1\nSTATUS=shutting down"
-)
+// NotifyReady reports to the service manager that the server has started. See sd_notify(3).
+func NotifyReady(log hclog.Logger, status string) { notifySystemd(log, "READY=1\nSTATUS="+status) }
+
+// NotifyStopping reports to the service manager that the server is shutting down.
+func NotifyStopping(log hclog.Logger) { notifySystemd(log, "STOPPING=1\nSTATUS=shutting down") }
 
 // notifySystemd sends a state to the service manager, if $NOTIFY_SOCKET is set. A failure is logged and
-// the node keeps serving; systemd then treats the unit as one that never became ready.
+// the server keeps serving; systemd then treats the unit as one that never became ready.
 func notifySystemd(log hclog.Logger, state string) {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {

@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// size is a flag value for a number of bytes, such as 400MB or 2GiB.
-type size uint64
+// Size is a flag value for a number of bytes, such as 400MB or 2GiB.
+type Size uint64
 
 var sizeUnits = []struct {
 	name  string
@@ -26,7 +26,8 @@ var sizeUnits = []struct {
 
 var errSize = errors.New("want a size, such as 400MB or 2GiB")
 
-func (s *size) Set(value string) error {
+// Set implements [pflag.Value].
+func (s *Size) Set(value string) error {
 	for _, unit := range sizeUnits {
 		number, ok := strings.CutSuffix(value, unit.name)
 		if !ok {
@@ -37,14 +38,14 @@ func (s *size) Set(value string) error {
 		if err != nil || high != 0 {
 			return errSize
 		}
-		*s = size(bytes)
+		*s = Size(bytes)
 		return nil
 	}
 	return errSize
 }
 
 // String implements [pflag.Value]. It uses the largest unit that gives a whole number.
-func (s *size) String() string {
+func (s *Size) String() string {
 	if *s == 0 {
 		return ""
 	}
@@ -57,15 +58,16 @@ func (s *size) String() string {
 	return strconv.FormatUint(best, 10) + unit
 }
 
-func (*size) Type() string { return "size" }
+// Type implements [pflag.Value].
+func (*Size) Type() string { return "size" }
 
 // memoryPeriod is how often the cgroup limit is read.
 const memoryPeriod = 10 * time.Second
 
-// limitHeap sets the garbage collector's memory limit from limit or, if that is zero, from the cgroup
+// LimitHeap sets the garbage collector's memory limit from limit or, if that is zero, from the cgroup
 // limit, which it follows until ctx is done. It does nothing if there is no limit or $GOMEMLIMIT is
 // set.
-func limitHeap(ctx context.Context, limit uint64) {
+func LimitHeap(ctx context.Context, limit uint64) {
 	allowed := memlimit.FromCgroup
 	if limit != 0 {
 		allowed = memlimit.Limit(limit)

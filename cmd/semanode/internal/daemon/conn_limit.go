@@ -1,4 +1,4 @@
-package servecmd
+package daemon
 
 import (
 	"container/list"
