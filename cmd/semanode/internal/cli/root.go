@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/historycmd"
 	"github.com/semanode/sema/cmd/semanode/internal/lockcmd"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/rediscmd"
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/version"
 )
@@ -65,6 +66,7 @@ one listed in its help.` + output.DocsLink + "docs/cli.md",
 	)
 	addGroup(root, "Run a cluster",
 		servecmd.NewServe(),
+		rediscmd.New(),
 		admincmd.NewSnapshot(),
 		admincmd.NewMembers(),
 		admincmd.NewRemove(),

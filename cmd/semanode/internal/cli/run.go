@@ -64,11 +64,11 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return exit.Code(err)
 }
 
-// Tune prepares a process that will run a node or a benchmark. Call it first, because it may re-execute
-// the program.
+// Tune prepares a process that will run a node, a gateway or a benchmark. Call it first, because it may
+// re-execute the program.
 func Tune(args []string) {
 	cmd, _, err := NewRoot(args[0]).Find(args[1:])
-	if err == nil && (cmd.Name() == "serve" || cmd.Name() == "bench") {
+	if err == nil && (cmd.Name() == "serve" || cmd.Name() == "redis-gateway" || cmd.Name() == "bench") {
 		tuning.TimerSlack()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema/client"
@@ -26,6 +27,7 @@ type Flags struct {
 	tokenFile string
 	Proxy     bool
 	Timeout   time.Duration
+	Logger    hclog.Logger          // optional
 	Printer   func() output.Printer // nil unless the command has --output
 }
 
@@ -57,19 +59,19 @@ func (r *Flags) Open() (*Conn, error) {
 	for i, e := range endpoints {
 		endpoints[i] = strings.TrimSpace(e)
 	}
-	cfg := client.Config{Endpoints: endpoints, UseProxy: r.Proxy}
-	files, err := r.tls.apply(&cfg)
+	cfg := client.Config{Endpoints: endpoints, UseProxy: r.Proxy, Logger: r.Logger}
+	c := &Conn{}
+	err := r.tls.apply(&cfg, c)
 	if err != nil {
 		return nil, err
 	}
 	if err := r.addToken(&cfg); err != nil {
-		return nil, errors.Join(err, files())
+		return nil, errors.Join(err, c.closeTLS())
 	}
-	c, err := client.New(cfg)
-	if err != nil {
-		return nil, errors.Join(err, files())
+	if c.Client, err = client.New(cfg); err != nil {
+		return nil, errors.Join(err, c.closeTLS())
 	}
-	return &Conn{c, files}, nil
+	return c, nil
 }
 
 func (r *Flags) addToken(cfg *client.Config) error {

@@ -22,27 +22,34 @@ func (t *tlsFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&t.serverName, "tls-server-name", "", "`NAME` to verify instead of the host; every node certificate includes node.sema")
 }
 
-// apply adds the TLS credentials to cfg. The files are reloaded on change until close is called,
+// apply adds the TLS credentials to cfg. The files are reloaded on change until c is closed,
 // because a command may run for days.
-func (t *tlsFlags) apply(cfg *client.Config) (close func() error, err error) {
+func (t *tlsFlags) apply(cfg *client.Config, c *Conn) (err error) {
 	if t.ca == "" {
 		if t.cert != "" || t.key != "" || t.serverName != "" {
-			return nil, exit.Usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca, which enables TLS")
+			return exit.Usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca, which enables TLS")
 		}
-		return func() error { return nil }, nil
+		return nil
 	}
-	files, err := tlsfiles.Open(tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.ca, Use: tlsfiles.Client})
+	c.TLS, err = tlsfiles.Open(tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.ca, Use: tlsfiles.Client, Logger: cfg.Logger})
 	if err != nil {
-		return nil, fmt.Errorf("TLS (--tls-ca, --tls-cert, --tls-key): %w", err)
+		return fmt.Errorf("TLS (--tls-ca, --tls-cert, --tls-key): %w", err)
 	}
-	cfg.Credentials = files.Credentials(t.serverName)
-	return files.Close, nil
+	cfg.Credentials = c.TLS.Credentials(t.serverName)
+	return nil
 }
 
 // A Conn is a client that also owns the watcher of its TLS files.
 type Conn struct {
 	*client.Client
-	files func() error
+	TLS *tlsfiles.Files // nil without TLS
 }
 
-func (c *Conn) Close() error { return errors.Join(c.Client.Close(), c.files()) }
+func (c *Conn) Close() error { return errors.Join(c.Client.Close(), c.closeTLS()) }
+
+func (c *Conn) closeTLS() error {
+	if c.TLS == nil {
+		return nil
+	}
+	return c.TLS.Close()
+}

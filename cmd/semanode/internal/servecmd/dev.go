@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/daemon"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/rediscmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/loopback"
 )
@@ -40,12 +41,14 @@ Dev deletes the cluster's state on exit. With --data-dir, it keeps the state and
 resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md",
 		Example: `  semanode dev
   semanode dev --nodes 5 --data-dir ./sema-dev
+  semanode dev --redis 127.0.0.1:6390
   docker run --rm -p 127.0.0.1:7362:7362 semanode dev`,
 		Args: cobra.NoArgs,
 	}
 	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
 	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
 	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
+	redis := cmd.Flags().String("redis", "", "also run a gateway for Redis lock libraries at `ADDRESS`, such as 127.0.0.1:6390")
 	log := daemon.AddLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		logger, _ := log.Loggers(cmd.ErrOrStderr())
@@ -56,6 +59,10 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 		}
 		if net.ParseIP(*listen) == nil {
 			return settings.Invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all interfaces")
+		}
+		var err error
+		if d.redis, err = parseDevRedis(*redis, *listen); err != nil {
+			return err
 		}
 		if !cmd.Flags().Changed("nodes") {
 			d.nodes = 0 // use the size of the cluster in the directory
@@ -73,7 +80,8 @@ type dev struct {
 	out     io.Writer
 	name    string // program name, for the suggested commands
 
-	container string // name of the enclosing Docker container, or empty
+	redis     *rediscmd.Address // nil means no gateway
+	container string            // name of the enclosing Docker container, or empty
 }
 
 // containerName returns the host name inside Docker, and "" outside. Docker accepts it as the
@@ -105,12 +113,25 @@ func (d dev) run(ctx context.Context) (err error) {
 		return exit.UnlessInterrupted(ctx, err)
 	}
 	defer func() { err = errors.Join(err, local.Close()) }()
-	if _, err := io.WriteString(d.out, d.welcome(dir, local)); err != nil {
+	welcome := d.welcome(dir, local)
+	var gatewayFailed <-chan error
+	if d.redis != nil {
+		var gateway *devGateway
+		if gateway, err = d.openGateway(ctx, local); err != nil {
+			return exit.UnlessInterrupted(ctx, err)
+		}
+		defer func() { err = errors.Join(err, gateway.Close()) }()
+		gatewayFailed = gateway.Failed()
+		welcome += fmt.Sprintf("\nGateway for Redis lock libraries:\n\n  %s\n", gateway.Addr())
+	}
+	if _, err := io.WriteString(d.out, welcome); err != nil {
 		return err
 	}
 	select {
 	case <-ctx.Done():
 		return nil
+	case err := <-gatewayFailed:
+		return err
 	case err := <-local.ended:
 		return fmt.Errorf("a node stopped: %w", err)
 	}

@@ -46,19 +46,19 @@ func permissionWarning(path string, isSecret bool) string {
 	return fmt.Sprintf("other users can %s %s: run chmod %s %s", can, path, fix, shellquote.Quote(path))
 }
 
-// WarnOfPermissions warns about sensitive files that other users can access. A node logs the warnings.
+// WarnOfPermissions warns about sensitive files that other users can access. A server logs the warnings.
 // A client prints them only to a terminal, because cron would mail them after every run.
 func WarnOfPermissions(cmd *cobra.Command) {
 	quiet, _ := cmd.Flags().GetBool("quiet") // false if there is no such flag
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		placeholder, _ := pflag.UnquoteUsage(f)
-		isSecret := f.Name == "token-file" || strings.HasSuffix(f.Name, "-key")
+		isSecret := f.Name == "token-file" || f.Name == "password-file" || strings.HasSuffix(f.Name, "-key")
 		if placeholder != "FILE" || !isSecret && f.Name != "access-file" {
 			return
 		}
 		switch warning := permissionWarning(f.Value.String(), isSecret); {
 		case warning == "":
-		case cmd.Flags().Lookup(ConfigFlag) != nil:
+		case cmd.Flags().Lookup(ConfigFlag) != nil, cmd.Name() == "redis-gateway":
 			Of(cmd).Warn(warning)
 		case !quiet && output.IsTerminal(cmd.ErrOrStderr()):
 			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+warning)
