@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -25,6 +26,7 @@ var (
 	_ transport.Starter     = backend{}
 	_ transport.WaitStarter = backend{}
 	_ transport.Watcher     = backend{}
+	_ wire.Swapper          = backend{}
 )
 
 // Backend returns the node's low-level API, which takes explicit fencing tokens and attempts
@@ -153,6 +155,19 @@ func (b backend) Revoke(ctx context.Context, req transport.RevokeRequest) (sema.
 		b.log.Info("lock revoked", "name", info.Name, "owner", info.Owner, "token", info.Token, "grace", req.Grace)
 	}
 	return info, err
+}
+
+// Swap implements [wire.Swapper].
+func (b backend) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
+	c, err := leader.SwapCommand(&req)
+	if err != nil {
+		return wire.SwapResult{}, err
+	}
+	l, err := b.leading()
+	if err != nil {
+		return wire.SwapResult{}, err
+	}
+	return l.Swap(ctx, c, req.Retry)
 }
 
 func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {

@@ -83,10 +83,18 @@ func (t *Tracker) advice(c *fsm.Command, largest *largestClient) string {
 }
 
 // AcquireBytes estimates how much an acquire adds to the state: the lock or waiter, and the client's
-// record. It errs on the high side.
-func AcquireBytes(c *fsm.Command) int64 {
+// record. It errs on the high side. For a swap, it counts each free name that the swap locks.
+func AcquireBytes(c *fsm.Command) (bytes int64) {
+	if c.Swap != nil {
+		for i := range c.Swap.Steps {
+			if p := &c.Swap.Steps[i]; p.Creates() {
+				bytes += MinAcquireBytes + int64(len(p.Name)+len(p.Owner))
+			}
+		}
+		return bytes
+	}
 	return MinAcquireBytes + int64(len(c.Name)+len(c.Owner)) + int64(fsm.TermsBytes(c.Terms))
 }
 
-// MinAcquireBytes is the lowest result of [AcquireBytes].
+// MinAcquireBytes is the lowest result of [AcquireBytes] for one lock.
 const MinAcquireBytes = 512

@@ -12,8 +12,8 @@ import (
 // the state machine only advances its clock and drops old client records.
 
 const (
-	// lockClockInterval is the longest time between two entries while any lock exists. It is the most cluster time that
-	// a leader crash can add to a lock.
+	// lockClockInterval is the longest time between two entries while any lock has a TTL. It is the most cluster
+	// time that a leader crash can add to a lock.
 	lockClockInterval = time.Second
 	// clientClockInterval applies while only client records remain, which are kept for hours.
 	clientClockInterval = time.Minute
@@ -23,10 +23,13 @@ const (
 // again, which is at most ClockTick.
 func (l *Leader) requestClockEntry() time.Duration {
 	interval := lockClockInterval
-	switch {
+	switch counts := l.env.Machine.Counts(); {
 	case l.env.Machine.Bytes() == 0, failpoint.On(failpoint.NoClockEntries):
 		return ClockTick // nothing in an empty state depends on time
-	case l.env.Machine.Counts().Holds == 0:
+	case counts.Holds > counts.WithoutTTL:
+	case l.env.Machine.Facts().Clients == 0:
+		return ClockTick // nor do locks without a TTL
+	default:
 		interval = clientClockInterval
 	}
 	due := fsm.Time(l.lastStamp.Load()).Add(interval)

@@ -24,13 +24,25 @@ func newDeadlines() *deadlines {
 	return &deadlines{changed: make(chan struct{}, 1), byToken: map[uint64]uint32{}}
 }
 
-// add inserts a lock, or updates its deadline.
-func (ds *deadlines) add(d fsm.Deadline) {
+// add inserts a lock, or updates its deadline. It ignores a lock without a TTL.
+func (ds *deadlines) add(d fsm.Deadline) { ds.set(d, true) }
+
+// addOrAdvance is like add but keeps an earlier deadline that the heap already has. A swap can move a deadline
+// in either direction, and an outdated one is harmless only if it is too early.
+func (ds *deadlines) addOrAdvance(d fsm.Deadline) { ds.set(d, false) }
+
+func (ds *deadlines) set(d fsm.Deadline, postpone bool) {
+	if d.At == fsm.Never {
+		return
+	}
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	slot, known := ds.byToken[d.Token]
 	if known {
 		index := int(ds.heap.slots.at(slot).index)
+		if !postpone && ds.heap.order[index].at <= d.At {
+			return
+		}
 		ds.heap.settle(index, heapItem{d.At, slot})
 	} else {
 		slot = ds.heap.slots.add(heapLock{name: d.Name, token: d.Token})

@@ -14,14 +14,21 @@ const deadlinePage = 1024
 // maxExpiries is the maximum number of locks expired at a time.
 const maxExpiries = 256
 
+// maxSweepBacklog is the queue length at which the leader stops expiring locks that block no waiter. Otherwise many
+// locks with the same deadline could fill the queue.
+const maxSweepBacklog = MaxQueued / 4
+
+// isFinal reports whether a lock belongs in finalDeadlines.
+func isFinal(d fsm.Deadline) bool { return d.Finished || d.Limited || d.Swap }
+
 // watchDeadlines builds the heaps and then runs until the term ends. It expires a lock at its deadline
-// if it has waiters or a cutoff, or was released during its minimum hold time, and otherwise after the
-// retention period. It also requests clock entries.
+// if it has waiters or belongs in finalDeadlines, and otherwise after the retention period.
+// It also requests clock entries.
 func (l *Leader) watchDeadlines() {
 	l.continueGrants()
 	for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
 		next = l.env.Machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {
-			if d.Finished || d.Limited {
+			if isFinal(d) {
 				l.finalDeadlines.add(d)
 			} else {
 				l.deadlines.add(d)
@@ -42,7 +49,9 @@ func (l *Leader) watchDeadlines() {
 		wait := ClockTick
 		if l.clock.mayExpire() && !failpoint.On(failpoint.NoExpiry) {
 			l.expireDue(l.contendedDeadlines, 0, func(d fsm.Deadline) bool { return d.Waiting && !d.Beside })
-			l.expireDue(l.finalDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished || d.Limited })
+			if l.queued.Load() < maxSweepBacklog {
+				l.expireDue(l.finalDeadlines, 0, isFinal)
+			}
 			l.evictBlockers()
 			l.expireDue(l.deadlines, l.retention(), func(fsm.Deadline) bool { return true })
 			wait = min(l.untilDeadline(), l.requestClockEntry())
@@ -73,14 +82,14 @@ func (l *Leader) expireDue(from *deadlines, retention time.Duration, wanted func
 			continue
 		}
 		if d.At.Add(retention) > now { // it was renewed
-			from.add(d)
+			from.addOrAdvance(d)
 			continue
 		}
 		// trackResult removes the lock once the expiry is applied. Until then it is rescheduled for one
 		// second from now, in case the queue is full or a renewal saves it.
 		retry := d
 		retry.At = now.Add(time.Second - retention)
-		from.add(retry)
+		from.addOrAdvance(retry)
 		_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Expire, Name: d.Name, Token: d.Token, Deadline: d.At}))
 	}
 }
@@ -102,6 +111,9 @@ func (l *Leader) trackResult(c *fsm.Command, r *fsm.Result) {
 		l.trackBlocked(also.Blocked)
 	}
 	l.trackEnd(r.Ended)
+	if r.Swap != nil {
+		l.trackSwap(c, r.Swap)
+	}
 	if r.Finished && r.Ended == 0 || c.Kind == fsm.Revoke && r.Err == nil {
 		l.deadlines.remove(c.Token)
 		l.finalDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})

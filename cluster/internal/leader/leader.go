@@ -46,8 +46,8 @@ type Leader struct {
 	// contendedDeadlines has only the locks with waiters, which are expired at their deadline. Other
 	// locks are expired when a client tries to acquire them, or after the retention period.
 	contendedDeadlines *deadlines
-	// finalDeadlines has the locks that have a cutoff or were released during their minimum hold time.
-	// They are meant to end, so they are removed at their deadline.
+	// finalDeadlines has the locks that have a cutoff, were released during their minimum hold time, or were
+	// created by a swap. They cannot be renewed once they expire, so they are removed at their deadline.
 	finalDeadlines *deadlines
 	sharedQueues   sharedQueues
 	expiredScan    expiredScan

@@ -31,7 +31,10 @@ func (l *Leader) checkLevel(c *fsm.Command) error {
 
 // featuresOf names the features that came with the command's level.
 func featuresOf(c *fsm.Command) string {
-	if c.Level() == fsm.LevelMulti {
+	switch c.Level() {
+	case fsm.LevelSwap:
+		return "locks through the Redis gateway"
+	case fsm.LevelMulti:
 		return "multi-locks, a maximum hold time and revocation"
 	}
 	return "permits, shared locks and a minimum hold time"

@@ -14,7 +14,7 @@ import (
 // A proposal is one or more commands that go into the same log entry, in order.
 type proposal struct {
 	commands []fsm.Command // at most MaxProposalCommands, or maxEntryCommands in a bulk renewal
-	// extraNames is the number of names, beyond one per command, that multi-locks add to the commands.
+	// extraNames is the number of names, beyond one per command, that multi-locks and swaps add to the commands.
 	extraNames int
 	// claimed is set by the proposer when it adds the proposal to an entry, or by the caller when it gives up.
 	// Whichever sets it first wins.

@@ -61,9 +61,10 @@ func (l *Leader) enqueue(p *proposal) error {
 }
 
 // countPending adds a proposal to the pending commands (delta +1) or removes it (delta -1). A proposal is pending from
-// when it is queued until it is applied or dropped. Only acquires matter, because only they make the state grow.
+// when it is queued until it is applied or dropped. Only acquires and swaps matter, because only they make
+// the state grow.
 func (l *Leader) countPending(p *proposal, delta int32) {
-	if c := p.last(); c.Kind == fsm.Acquire {
+	if c := p.last(); c.Kind == fsm.Acquire || c.Kind == fsm.Swap {
 		l.pendingBytes.Add(int64(delta) * capacity.AcquireBytes(c))
 		l.pendingAttempts.add(c.Attempt, delta)
 	}
@@ -196,7 +197,7 @@ func (l *Leader) proposeClockEntry(f *inFlight) {
 }
 
 // nextEntry builds an entry from first and the queued proposals. These are concurrent, so any order is valid. Commands
-// that reclaim an expired lock go last, so that a renewal in the same entry saves the lock. left is the first proposal
+// that may reclaim an expired lock go last, so that a renewal in the same entry saves the lock. left is the first proposal
 // that did not fit.
 func (l *Leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 	e = newEntry()
@@ -232,7 +233,7 @@ func (l *Leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 }
 
 func reclaimsExpired(c *fsm.Command) bool {
-	return c.Kind == fsm.Expire || c.Kind == fsm.Acquire && c.Token != 0
+	return c.Kind == fsm.Expire || c.Kind == fsm.Swap || c.Kind == fsm.Acquire && c.Token != 0
 }
 
 // proposeEntry submits an entry to Raft. The caller must then call awaitEntry.
@@ -243,6 +244,7 @@ func (l *Leader) proposeEntry(e *entry) *entry {
 	l.env.tracer.beginEntrySpan(e)
 	e.proposedAt = l.env.Clock.Monotonic()
 	e.stamp = l.stamp()
+	l.allowReclaims(e)
 	if e.encoded, e.err = fsm.AppendBatch(e.encoded[:0], fsm.Batch{Stamp: e.stamp, Commands: e.commands}); e.err != nil {
 		return e
 	}

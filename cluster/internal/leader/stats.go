@@ -26,7 +26,7 @@ type Stats struct {
 const (
 	endReleased = iota // by its holder
 	endExpired         // expired, and reclaimed for a waiter or a new acquire
-	endSwept           // expired for the whole retention period
+	endSwept           // expired, and removed although no request needed the name
 	endForced          // by an administrator
 	endUndone          // its client left before it received the grant
 	endRevoked         // released or expired after a revocation
@@ -74,13 +74,20 @@ func (s *Stats) countCommand(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 	if r.New {
 		t.grantedImmediately++
 	}
+	if r.Swap != nil && r.Swap.Applied && !r.Swap.Repeated {
+		for i := range c.Swap.Steps {
+			if c.Swap.Steps[i].Action == fsm.SwapGrant {
+				t.grantedImmediately++
+			}
+		}
+	}
 	for _, also := range r.More.All() {
 		if also.Ended != 0 {
 			s.Held.Observe(int64(also.Held))
 			switch {
 			case also.Stopped != 0:
 				t.ended[cutoffCause(also.Stopped)]++
-			case also.Finished:
+			case also.Finished, also.Released:
 				t.ended[endReleased]++
 			default:
 				t.ended[endExpired]++
