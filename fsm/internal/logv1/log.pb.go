@@ -48,6 +48,8 @@ const (
 	Kind_KIND_CANCEL Kind = 7
 	// Reject renewals of the lock with this token after a grace period, which is in the timeout field.
 	Kind_KIND_REVOKE Kind = 8
+	// Check the names in the swap field and, if all are as expected, change their locks.
+	Kind_KIND_SWAP Kind = 9
 )
 
 // Enum value maps for Kind.
@@ -62,6 +64,7 @@ var (
 		6: "KIND_QUERY",
 		7: "KIND_CANCEL",
 		8: "KIND_REVOKE",
+		9: "KIND_SWAP",
 	}
 	Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED":   0,
@@ -73,6 +76,7 @@ var (
 		"KIND_QUERY":         6,
 		"KIND_CANCEL":        7,
 		"KIND_REVOKE":        8,
+		"KIND_SWAP":          9,
 	}
 )
 
@@ -101,6 +105,62 @@ func (x Kind) Number() protoreflect.EnumNumber {
 // Deprecated: Use Kind.Descriptor instead.
 func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{0}
+}
+
+type SwapAction int32
+
+const (
+	// Only check the name.
+	SwapAction_SWAP_ACTION_UNSPECIFIED SwapAction = 0
+	// Create a lock with a new token, replacing the expected one.
+	SwapAction_SWAP_ACTION_GRANT SwapAction = 1
+	// Make the lock expire ttl from now.
+	SwapAction_SWAP_ACTION_SET_TTL SwapAction = 2
+	// Release the lock.
+	SwapAction_SWAP_ACTION_END SwapAction = 3
+)
+
+// Enum value maps for SwapAction.
+var (
+	SwapAction_name = map[int32]string{
+		0: "SWAP_ACTION_UNSPECIFIED",
+		1: "SWAP_ACTION_GRANT",
+		2: "SWAP_ACTION_SET_TTL",
+		3: "SWAP_ACTION_END",
+	}
+	SwapAction_value = map[string]int32{
+		"SWAP_ACTION_UNSPECIFIED": 0,
+		"SWAP_ACTION_GRANT":       1,
+		"SWAP_ACTION_SET_TTL":     2,
+		"SWAP_ACTION_END":         3,
+	}
+)
+
+func (x SwapAction) Enum() *SwapAction {
+	p := new(SwapAction)
+	*p = x
+	return p
+}
+
+func (x SwapAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SwapAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_sema_log_v1_log_proto_enumTypes[1].Descriptor()
+}
+
+func (SwapAction) Type() protoreflect.EnumType {
+	return &file_sema_log_v1_log_proto_enumTypes[1]
+}
+
+func (x SwapAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SwapAction.Descriptor instead.
+func (SwapAction) EnumDescriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{1}
 }
 
 // Batch is the body of a log entry. On disk it follows a five-byte header: the format version (1)
@@ -195,12 +255,14 @@ type Command struct {
 	// With KIND_ACQUIRE: join the queue if the semaphore is held. With KIND_EXPIRE: act for the first
 	// waiter, and reclaim either all of the locks that block it or none.
 	Wait bool `protobuf:"varint,10,opt,name=wait,proto3" json:"wait,omitempty"`
-	// With KIND_ACQUIRE: the account to charge, if access control is enabled.
+	// With KIND_ACQUIRE and KIND_SWAP: the account to charge, if access control is enabled.
 	Account *Account `protobuf:"bytes,11,opt,name=account,proto3" json:"account,omitempty"`
 	// With KIND_ACQUIRE: the lock options. Absent for an exclusive lock.
 	Terms *Terms `protobuf:"bytes,12,opt,name=terms,proto3" json:"terms,omitempty"`
 	// With KIND_QUERY: raises the feature level of the state to this value, which is at least 4.
-	MinLevel      uint32 `protobuf:"varint,13,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
+	MinLevel uint32 `protobuf:"varint,13,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
+	// With KIND_SWAP: the arguments.
+	Swap          *Swap `protobuf:"bytes,14,opt,name=swap,proto3" json:"swap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +388,165 @@ func (x *Command) GetMinLevel() uint32 {
 	return 0
 }
 
+func (x *Command) GetSwap() *Swap {
+	if x != nil {
+		return x.Swap
+	}
+	return nil
+}
+
+// Swap is a compare-and-swap. It takes either all of its actions or none.
+type Swap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 16, with different names.
+	Steps []*SwapStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	// First reclaim the expired locks on these names. Otherwise they count as held.
+	Reclaim bool `protobuf:"varint,2,opt,name=reclaim,proto3" json:"reclaim,omitempty"`
+	// The cluster has no capacity: fail instead of locking a free name.
+	Full          bool `protobuf:"varint,3,opt,name=full,proto3" json:"full,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Swap) Reset() {
+	*x = Swap{}
+	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Swap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Swap) ProtoMessage() {}
+
+func (x *Swap) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Swap.ProtoReflect.Descriptor instead.
+func (*Swap) Descriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Swap) GetSteps() []*SwapStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Swap) GetReclaim() bool {
+	if x != nil {
+		return x.Reclaim
+	}
+	return false
+}
+
+func (x *Swap) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+// SwapStep is the condition and the action for one name.
+type SwapStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The expected token of the oldest holder: absent for a free name, and 2^64-1 for one that is only reserved.
+	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// The expected deadline in cluster time, or absent for any.
+	Deadline int64      `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	Action   SwapAction `protobuf:"varint,4,opt,name=action,proto3,enum=sema.log.v1.SwapAction" json:"action,omitempty"`
+	Owner    string     `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Nanoseconds, or -1 for no TTL.
+	Ttl           int64 `protobuf:"varint,6,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwapStep) Reset() {
+	*x = SwapStep{}
+	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwapStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwapStep) ProtoMessage() {}
+
+func (x *SwapStep) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwapStep.ProtoReflect.Descriptor instead.
+func (*SwapStep) Descriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SwapStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SwapStep) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *SwapStep) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
+}
+
+func (x *SwapStep) GetAction() SwapAction {
+	if x != nil {
+		return x.Action
+	}
+	return SwapAction_SWAP_ACTION_UNSPECIFIED
+}
+
+func (x *SwapStep) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *SwapStep) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
+	}
+	return 0
+}
+
 // Terms holds lock options. An absent permits or weight means 1, and other absent fields are off.
 type Terms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -346,7 +567,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	mi := &file_sema_log_v1_log_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -358,7 +579,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[2]
+	mi := &file_sema_log_v1_log_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -371,7 +592,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{2}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Terms) GetPermits() uint32 {
@@ -429,7 +650,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	mi := &file_sema_log_v1_log_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -441,7 +662,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[3]
+	mi := &file_sema_log_v1_log_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -454,7 +675,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{3}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Part) GetName() string {
@@ -502,7 +723,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[4]
+	mi := &file_sema_log_v1_log_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +735,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[4]
+	mi := &file_sema_log_v1_log_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +748,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{4}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Account) GetIdentity() string {
@@ -585,7 +806,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[5]
+	mi := &file_sema_log_v1_log_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -597,7 +818,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[5]
+	mi := &file_sema_log_v1_log_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -610,7 +831,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{5}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Snapshot) GetState() *State {
@@ -676,7 +897,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[6]
+	mi := &file_sema_log_v1_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +909,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[6]
+	mi := &file_sema_log_v1_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +922,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{6}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *State) GetClock() int64 {
@@ -782,7 +1003,7 @@ type Semaphore struct {
 
 func (x *Semaphore) Reset() {
 	*x = Semaphore{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[7]
+	mi := &file_sema_log_v1_log_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +1015,7 @@ func (x *Semaphore) String() string {
 func (*Semaphore) ProtoMessage() {}
 
 func (x *Semaphore) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[7]
+	mi := &file_sema_log_v1_log_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +1028,7 @@ func (x *Semaphore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Semaphore.ProtoReflect.Descriptor instead.
 func (*Semaphore) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{7}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Semaphore) GetName() string {
@@ -850,15 +1071,18 @@ type Hold struct {
 	Beside *Beside `protobuf:"bytes,11,opt,name=beside,proto3" json:"beside,omitempty"`
 	// The cluster time from which renewals are rejected. It is absent if there is none, or if the lock was
 	// revoked at time 0. Both fields are absent in an Outcome.
-	RenewUntil    int64 `protobuf:"varint,12,opt,name=renew_until,json=renewUntil,proto3" json:"renew_until,omitempty"`
-	Revoked       bool  `protobuf:"varint,13,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	RenewUntil int64 `protobuf:"varint,12,opt,name=renew_until,json=renewUntil,proto3" json:"renew_until,omitempty"`
+	Revoked    bool  `protobuf:"varint,13,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	// True if KIND_SWAP created the lock. It has no seq. Without a TTL, it has no timeout and its deadline
+	// is 2^63-1. Absent in an Outcome.
+	Swap          bool `protobuf:"varint,14,opt,name=swap,proto3" json:"swap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[8]
+	mi := &file_sema_log_v1_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +1094,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[8]
+	mi := &file_sema_log_v1_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1107,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{8}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Hold) GetToken() uint64 {
@@ -977,6 +1201,13 @@ func (x *Hold) GetRevoked() bool {
 	return false
 }
 
+func (x *Hold) GetSwap() bool {
+	if x != nil {
+		return x.Swap
+	}
+	return false
+}
+
 // MultiLock links the holds of a granted multi-lock. Each of its names has a Hold with this token, whose
 // terms are those of that name.
 type MultiLock struct {
@@ -991,7 +1222,7 @@ type MultiLock struct {
 
 func (x *MultiLock) Reset() {
 	*x = MultiLock{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	mi := &file_sema_log_v1_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1234,7 @@ func (x *MultiLock) String() string {
 func (*MultiLock) ProtoMessage() {}
 
 func (x *MultiLock) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[9]
+	mi := &file_sema_log_v1_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1247,7 @@ func (x *MultiLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiLock.ProtoReflect.Descriptor instead.
 func (*MultiLock) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{9}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MultiLock) GetToken() uint64 {
@@ -1060,7 +1291,7 @@ type Beside struct {
 
 func (x *Beside) Reset() {
 	*x = Beside{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[10]
+	mi := &file_sema_log_v1_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1303,7 @@ func (x *Beside) String() string {
 func (*Beside) ProtoMessage() {}
 
 func (x *Beside) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[10]
+	mi := &file_sema_log_v1_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1316,7 @@ func (x *Beside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beside.ProtoReflect.Descriptor instead.
 func (*Beside) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{10}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Beside) GetTerms() *Terms {
@@ -1137,7 +1368,7 @@ type Client struct {
 
 func (x *Client) Reset() {
 	*x = Client{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[11]
+	mi := &file_sema_log_v1_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1380,7 @@ func (x *Client) String() string {
 func (*Client) ProtoMessage() {}
 
 func (x *Client) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[11]
+	mi := &file_sema_log_v1_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1393,7 @@ func (x *Client) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Client.ProtoReflect.Descriptor instead.
 func (*Client) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{11}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Client) GetId() []byte {
@@ -1199,7 +1430,7 @@ type Outcome struct {
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	// sema.Status.
 	Status uint32 `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
-	// The token granted.
+	// The token granted. A swap has none, and its status is ACQUIRED if it was applied.
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	// For FORCED_RELEASED: the reclaimed lock.
 	Ended         *Hold `protobuf:"bytes,4,opt,name=ended,proto3" json:"ended,omitempty"`
@@ -1209,7 +1440,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[12]
+	mi := &file_sema_log_v1_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1452,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[12]
+	mi := &file_sema_log_v1_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1465,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{12}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Outcome) GetSeq() uint64 {
@@ -1290,7 +1521,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[13]
+	mi := &file_sema_log_v1_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1533,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[13]
+	mi := &file_sema_log_v1_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1546,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{13}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Ticket) GetNumber() uint64 {
@@ -1400,7 +1631,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_sema_log_v1_log_proto_msgTypes[14]
+	mi := &file_sema_log_v1_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1643,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_log_v1_log_proto_msgTypes[14]
+	mi := &file_sema_log_v1_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1656,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{14}
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Trailer) GetLength() uint64 {
@@ -1451,7 +1682,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\x03R\x05clock\x12\x12\n" +
 	"\x04wall\x18\x03 \x01(\x03R\x04wall\x120\n" +
-	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\"\xfc\x02\n" +
+	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\"\xa3\x03\n" +
 	"\aCommand\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.sema.log.v1.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1467,7 +1698,19 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	" \x01(\bR\x04wait\x12.\n" +
 	"\aaccount\x18\v \x01(\v2\x14.sema.log.v1.AccountR\aaccount\x12(\n" +
 	"\x05terms\x18\f \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x1b\n" +
-	"\tmin_level\x18\r \x01(\rR\bminLevel\"\xac\x01\n" +
+	"\tmin_level\x18\r \x01(\rR\bminLevel\x12%\n" +
+	"\x04swap\x18\x0e \x01(\v2\x11.sema.log.v1.SwapR\x04swap\"a\n" +
+	"\x04Swap\x12+\n" +
+	"\x05steps\x18\x01 \x03(\v2\x15.sema.log.v1.SwapStepR\x05steps\x12\x18\n" +
+	"\areclaim\x18\x02 \x01(\bR\areclaim\x12\x12\n" +
+	"\x04full\x18\x03 \x01(\bR\x04full\"\xa9\x01\n" +
+	"\bSwapStep\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
+	"\bdeadline\x18\x03 \x01(\x03R\bdeadline\x12/\n" +
+	"\x06action\x18\x04 \x01(\x0e2\x17.sema.log.v1.SwapActionR\x06action\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x10\n" +
+	"\x03ttl\x18\x06 \x01(\x03R\x03ttl\"\xac\x01\n" +
 	"\x05Terms\x12\x18\n" +
 	"\apermits\x18\x01 \x01(\rR\apermits\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x12\x16\n" +
@@ -1512,7 +1755,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\tSemaphore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\apermits\x18\x02 \x01(\rR\apermits\x12+\n" +
-	"\aholders\x18\x03 \x03(\v2\x11.sema.log.v1.HoldR\aholders\"\xe4\x02\n" +
+	"\aholders\x18\x03 \x03(\v2\x11.sema.log.v1.HoldR\aholders\"\xf8\x02\n" +
 	"\x04Hold\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x18\n" +
@@ -1528,7 +1771,8 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x06beside\x18\v \x01(\v2\x13.sema.log.v1.BesideR\x06beside\x12\x1f\n" +
 	"\vrenew_until\x18\f \x01(\x03R\n" +
 	"renewUntil\x12\x18\n" +
-	"\arevoked\x18\r \x01(\bR\arevoked\"_\n" +
+	"\arevoked\x18\r \x01(\bR\arevoked\x12\x12\n" +
+	"\x04swap\x18\x0e \x01(\bR\x04swap\"_\n" +
 	"\tMultiLock\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
@@ -1566,7 +1810,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	" \x01(\rR\breserved\"=\n" +
 	"\aTrailer\x12\x16\n" +
 	"\x06length\x18\x01 \x01(\x06R\x06length\x12\x1a\n" +
-	"\bchecksum\x18\x02 \x01(\aR\bchecksum*\xab\x01\n" +
+	"\bchecksum\x18\x02 \x01(\aR\bchecksum*\xba\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_ACQUIRE\x10\x01\x12\x0e\n" +
@@ -1578,7 +1822,14 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"KIND_QUERY\x10\x06\x12\x0f\n" +
 	"\vKIND_CANCEL\x10\a\x12\x0f\n" +
-	"\vKIND_REVOKE\x10\bB3Z1github.com/semanode/sema/fsm/internal/logv1;logv1b\x06proto3"
+	"\vKIND_REVOKE\x10\b\x12\r\n" +
+	"\tKIND_SWAP\x10\t*n\n" +
+	"\n" +
+	"SwapAction\x12\x1b\n" +
+	"\x17SWAP_ACTION_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11SWAP_ACTION_GRANT\x10\x01\x12\x17\n" +
+	"\x13SWAP_ACTION_SET_TTL\x10\x02\x12\x13\n" +
+	"\x0fSWAP_ACTION_END\x10\x03B3Z1github.com/semanode/sema/fsm/internal/logv1;logv1b\x06proto3"
 
 var (
 	file_sema_log_v1_log_proto_rawDescOnce sync.Once
@@ -1592,50 +1843,56 @@ func file_sema_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_sema_log_v1_log_proto_rawDescData
 }
 
-var file_sema_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_sema_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_sema_log_v1_log_proto_goTypes = []any{
 	(Kind)(0),         // 0: sema.log.v1.Kind
-	(*Batch)(nil),     // 1: sema.log.v1.Batch
-	(*Command)(nil),   // 2: sema.log.v1.Command
-	(*Terms)(nil),     // 3: sema.log.v1.Terms
-	(*Part)(nil),      // 4: sema.log.v1.Part
-	(*Account)(nil),   // 5: sema.log.v1.Account
-	(*Snapshot)(nil),  // 6: sema.log.v1.Snapshot
-	(*State)(nil),     // 7: sema.log.v1.State
-	(*Semaphore)(nil), // 8: sema.log.v1.Semaphore
-	(*Hold)(nil),      // 9: sema.log.v1.Hold
-	(*MultiLock)(nil), // 10: sema.log.v1.MultiLock
-	(*Beside)(nil),    // 11: sema.log.v1.Beside
-	(*Client)(nil),    // 12: sema.log.v1.Client
-	(*Outcome)(nil),   // 13: sema.log.v1.Outcome
-	(*Ticket)(nil),    // 14: sema.log.v1.Ticket
-	(*Trailer)(nil),   // 15: sema.log.v1.Trailer
+	(SwapAction)(0),   // 1: sema.log.v1.SwapAction
+	(*Batch)(nil),     // 2: sema.log.v1.Batch
+	(*Command)(nil),   // 3: sema.log.v1.Command
+	(*Swap)(nil),      // 4: sema.log.v1.Swap
+	(*SwapStep)(nil),  // 5: sema.log.v1.SwapStep
+	(*Terms)(nil),     // 6: sema.log.v1.Terms
+	(*Part)(nil),      // 7: sema.log.v1.Part
+	(*Account)(nil),   // 8: sema.log.v1.Account
+	(*Snapshot)(nil),  // 9: sema.log.v1.Snapshot
+	(*State)(nil),     // 10: sema.log.v1.State
+	(*Semaphore)(nil), // 11: sema.log.v1.Semaphore
+	(*Hold)(nil),      // 12: sema.log.v1.Hold
+	(*MultiLock)(nil), // 13: sema.log.v1.MultiLock
+	(*Beside)(nil),    // 14: sema.log.v1.Beside
+	(*Client)(nil),    // 15: sema.log.v1.Client
+	(*Outcome)(nil),   // 16: sema.log.v1.Outcome
+	(*Ticket)(nil),    // 17: sema.log.v1.Ticket
+	(*Trailer)(nil),   // 18: sema.log.v1.Trailer
 }
 var file_sema_log_v1_log_proto_depIdxs = []int32{
-	2,  // 0: sema.log.v1.Batch.commands:type_name -> sema.log.v1.Command
+	3,  // 0: sema.log.v1.Batch.commands:type_name -> sema.log.v1.Command
 	0,  // 1: sema.log.v1.Command.kind:type_name -> sema.log.v1.Kind
-	5,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
-	3,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
-	4,  // 4: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
-	7,  // 5: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
-	8,  // 6: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
-	12, // 7: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
-	14, // 8: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
-	10, // 9: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
-	15, // 10: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
-	9,  // 11: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
-	11, // 12: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
-	3,  // 13: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
-	3,  // 14: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
-	13, // 15: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
-	9,  // 16: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
-	3,  // 17: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	8,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
+	6,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
+	4,  // 4: sema.log.v1.Command.swap:type_name -> sema.log.v1.Swap
+	5,  // 5: sema.log.v1.Swap.steps:type_name -> sema.log.v1.SwapStep
+	1,  // 6: sema.log.v1.SwapStep.action:type_name -> sema.log.v1.SwapAction
+	7,  // 7: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
+	10, // 8: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
+	11, // 9: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
+	15, // 10: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
+	17, // 11: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
+	13, // 12: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
+	18, // 13: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
+	12, // 14: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
+	14, // 15: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
+	6,  // 16: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
+	6,  // 17: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
+	16, // 18: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
+	12, // 19: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
+	6,  // 20: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_sema_log_v1_log_proto_init() }
@@ -1648,8 +1905,8 @@ func file_sema_log_v1_log_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_log_v1_log_proto_rawDesc), len(file_sema_log_v1_log_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   15,
+			NumEnums:      2,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
