@@ -1,0 +1,119 @@
+package redis
+
+import (
+	"time"
+
+	"github.com/semanode/sema/internal/redis/keyspace"
+	"github.com/semanode/sema/internal/redis/resp"
+	"github.com/semanode/sema/internal/redis/script"
+)
+
+const (
+	// maxScripts limits the scripts that are compiled or run at once, and with that their total memory.
+	// A script does not count while its transaction waits for the cluster.
+	maxScripts = 16
+	// scriptWait limits the wait for other scripts.
+	scriptWait = 2 * time.Second
+)
+
+// withScriptSlot calls fn once fewer than the maximum number of scripts are running.
+func (c *conn) withScriptSlot(fn func() resp.Value) resp.Value {
+	slots := c.server.scriptSlots
+	select {
+	case slots <- struct{}{}:
+	default:
+		timeout := time.NewTimer(scriptWait)
+		defer timeout.Stop()
+		select {
+		case slots <- struct{}{}:
+		case <-c.ctx.Done():
+			return resp.Error("ERR nothing was changed: the connection is closed")
+		case <-timeout.C:
+			c.server.metrics.limited("concurrent_scripts")
+			return resp.Error("TRYAGAIN nothing was changed: the gateway is running too many scripts")
+		}
+	}
+	defer func() { <-slots }()
+	return fn()
+}
+
+// load compiles a script. The reply is its SHA-1, or an error.
+func (c *conn) load(source []byte) (loaded *script.Script, reply resp.Value) {
+	reply = c.withScriptSlot(func() resp.Value {
+		var err error
+		if loaded, err = c.server.scripts.Load(source); err != nil {
+			return resp.Error(err.Error())
+		}
+		return resp.Bulk(loaded.SHA())
+	})
+	return loaded, reply
+}
+
+func (c *conn) eval(args [][]byte) resp.Value {
+	return c.runScript(args, func() (*script.Script, resp.Value) { return c.load(args[1]) })
+}
+
+func (c *conn) evalSHA(args [][]byte) resp.Value {
+	return c.runScript(args, func() (*script.Script, resp.Value) { return c.server.scripts.Lookup(args[1]), script.NoScript() })
+}
+
+// runScript runs the script that find returns. If that is nil, it returns find's reply.
+func (c *conn) runScript(args [][]byte, find func() (*script.Script, resp.Value)) resp.Value {
+	count, ok := keyspace.ParseInt(args[2])
+	rest := args[3:]
+	switch {
+	case !ok:
+		return errNotInteger
+	case count > int64(len(rest)):
+		return resp.Error("ERR Number of keys can't be greater than number of args")
+	case count < 0:
+		return resp.Error("ERR Number of keys can't be negative")
+	}
+	found, failure := find()
+	if found == nil {
+		return failure
+	}
+	return c.transact(func(tx *keyspace.Tx) resp.Value {
+		return c.withScriptSlot(func() resp.Value {
+			reply, err := found.Run(rest[:count], rest[count:], tx.Call)
+			if err != nil {
+				c.server.metrics.limited("script")
+				return resp.Error(err.Error())
+			}
+			return reply
+		})
+	})
+}
+
+var scriptCommands = map[string]command{
+	"load":   {name: "script|load", arity: 3, run: (*conn).scriptLoad},
+	"exists": {name: "script|exists", arity: -3, run: (*conn).scriptExists},
+	"flush":  {name: "script|flush", arity: -2, run: (*conn).scriptFlush},
+}
+
+func (c *conn) script(args [][]byte) resp.Value {
+	return c.subcommand(scriptCommands, args, "SCRIPT LOAD, EXISTS and FLUSH")
+}
+
+func (c *conn) scriptLoad(args [][]byte) resp.Value {
+	_, reply := c.load(args[2])
+	return reply
+}
+
+func (c *conn) scriptExists(args [][]byte) resp.Value {
+	found := make([]resp.Value, len(args)-2)
+	for i, sha := range args[2:] {
+		if found[i] = resp.Int(0); c.server.scripts.Lookup(sha) != nil {
+			found[i] = resp.Int(1)
+		}
+	}
+	return resp.Array(found...)
+}
+
+func (c *conn) scriptFlush(args [][]byte) resp.Value {
+	if len(args) > 3 || len(args) == 3 && !keyspace.Is(args[2], "sync") && !keyspace.Is(args[2], "async") {
+		return resp.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+	}
+	c.server.scripts.Flush()
+	return resp.OK()
+}

@@ -1,0 +1,133 @@
+package keyspace
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/internal/wire"
+)
+
+var errTooManyKeys = fmt.Errorf("too many keys: a command or script may use at most %d", wire.MaxSwapSteps)
+
+// Tx is one run of a transaction. It buffers the writes of its commands.
+type Tx struct {
+	space *Keyspace
+	db    int
+	now   time.Time
+	keys  []*key
+
+	// states holds the state of each name in fetched, as the transaction's latest swap returned it.
+	fetched []wire.SwapStep
+	states  []wire.KeyState
+}
+
+// key is a name that a run has used.
+type key struct {
+	name    string
+	before  wire.KeyState
+	guessed bool // before does not come from the latest swap
+	read    bool // an earlier command of the run used the key
+	readTTL bool // the run depends on before.Left
+
+	// The state after the run's commands so far.
+	exists bool
+	value  string
+	owner  string
+	ttl    time.Duration
+	newTTL bool // a command has set ttl
+}
+
+// key returns the state of a Redis key and makes the transaction depend on it. If optimistic is true, the guess
+// is "free" whatever the cache holds. That suits a command that writes only to a free key: one swap then
+// either succeeds or returns the holder.
+func (tx *Tx) key(redisKey []byte, optimistic bool) (*key, error) {
+	name, err := lockName(tx.db, redisKey)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range tx.keys {
+		if k.name == name {
+			return k, nil
+		}
+	}
+	if len(tx.keys) == wire.MaxSwapSteps {
+		return nil, errTooManyKeys
+	}
+	k := &key{name: name}
+	if i := slices.IndexFunc(tx.fetched, func(s wire.SwapStep) bool { return s.Name == name }); i >= 0 {
+		k.before = tx.states[i]
+	} else if k.guessed = true; !optimistic || tx.fetched != nil {
+		k.before = tx.space.guesses.get(name, tx.now)
+	}
+	if k.before.Token != 0 {
+		k.exists, k.value, k.owner, k.ttl = true, valueOf(k.before), k.before.Owner, k.before.Left
+		if k.before.Token == wire.ReservedToken && k.ttl == 0 {
+			k.ttl = wire.NoTTL
+		}
+	}
+	tx.keys = append(tx.keys, k)
+	return k, nil
+}
+
+// left returns the remaining TTL of an existing key, or NoTTL.
+func (k *key) left() time.Duration {
+	k.readTTL = k.readTTL || !k.newTTL
+	if k.ttl == wire.NoTTL {
+		return wire.NoTTL
+	}
+	return max(k.ttl, 0)
+}
+
+// writable returns an error if the key belongs to a native client. The state machine enforces this too.
+func (k *key) writable() error {
+	if k.before.Native {
+		return fmt.Errorf("%q is held or reserved by a native Sema client, and the gateway cannot change it", k.name)
+	}
+	return nil
+}
+
+// expireIn sets the TTL of an existing key, and deletes the key if ms is not positive.
+func (k *key) expireIn(ms int64) {
+	k.exists, k.ttl, k.newTTL = ms > 0, ttlOf(ms), true
+}
+
+// step returns the condition under which the run is valid for this key and, if write is true, its net effect.
+func (k *key) step(write bool) wire.SwapStep {
+	step := wire.SwapStep{Name: k.name, Token: k.before.Token}
+	// A guess may date from before the cluster was recreated, when its token meant another lock.
+	if k.readTTL || k.guessed {
+		step.Deadline = k.before.Deadline
+	}
+	existed := k.before.Token != 0
+	switch {
+	case !write:
+	case !k.exists && existed:
+		step.Action = wire.SwapEnd
+	case !k.exists:
+	case !existed || k.owner != k.before.Owner:
+		step.Action, step.Owner, step.TTL = wire.SwapGrant, k.owner, k.ttl
+	case k.newTTL:
+		step.Action, step.TTL = wire.SwapSetTTL, k.ttl
+	}
+	return step
+}
+
+// steps returns the swap for the run, and whether it changes anything.
+func (tx *Tx) steps(write bool) (steps []wire.SwapStep, writes bool) {
+	steps = make([]wire.SwapStep, len(tx.keys))
+	for i, k := range tx.keys {
+		steps[i] = k.step(write)
+		writes = writes || steps[i].Action != wire.SwapCheck
+	}
+	return steps, writes
+}
+
+// confirmed reports whether one response of the cluster contained every key of the run.
+func (tx *Tx) confirmed() bool {
+	return !slices.ContainsFunc(tx.keys, func(k *key) bool { return k.guessed })
+}
+
+func (tx *Tx) usedGuessedTTL() bool {
+	return slices.ContainsFunc(tx.keys, func(k *key) bool { return k.guessed && k.readTTL })
+}
