@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -80,6 +81,9 @@ func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTrac
 	got, err := c.caller.Get(ctx, transport.GetRequest{Name: name, Holders: 1})
 	if err != nil {
 		return false, 0, err
+	}
+	if wire.NeverExpires(got.Info) {
+		return false, maxPoll, nil
 	}
 	wait = min(max(got.Info.Timeout/4, minPoll), maxPoll)
 	if got.Info.Waiting > 0 || got.Reserved > 0 { // a waiter gets the lock first

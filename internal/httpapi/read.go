@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -44,7 +45,7 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	s.Reservations, s.Reserved = got.Reservations, got.Reserved
 	body := getJSON{semaphoreJSON: semaphoreToJSON(s), Deadlocks: allToJSON(got.Deadlocks, deadlockToJSON)}
 	switch {
-	case s.Holding == 0: // only reserved or awaited
+	case s.Holding == 0, wire.NeverExpires(got.Info): // no deadline: only reserved or awaited, or held without a TTL
 		body.Free = new(bool)
 	case got.ExpiresIn != nil:
 		free := got.Reclaimable()

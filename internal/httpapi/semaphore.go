@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // semaphoreJSON describes the holders, reservations and waiters of a name.
@@ -40,6 +41,8 @@ type holderJSON struct {
 	AtMost duration    `json:"atMost,omitempty"`
 	Also   []partJSON  `json:"also,omitempty"`
 	Cutoff *cutoffJSON `json:"cutoff,omitempty"`
+
+	NeverExpires bool `json:"neverExpires,omitempty"` // the lock has no TTL
 }
 
 func holderToJSON(info sema.Info) holderJSON {
@@ -50,6 +53,7 @@ func holderToJSON(info sema.Info) holderJSON {
 		Permits: sharing.Permits, Weight: sharing.Weight, Shared: sharing.Shared, AtLeast: duration(sharing.AtLeast),
 		Finished: sharing.Finished, Slots: info.Slots(), Fence: info.Fence(),
 		AtMost: duration(sharing.AtMost), Also: partsToJSON(info), Cutoff: cutoffToJSON(info),
+		NeverExpires: wire.NeverExpires(info),
 	}
 }
 

@@ -14,6 +14,12 @@ const MaxSwapSteps = 16
 // NoTTL is the TTL, and the time left, of a lock that never expires.
 const NoTTL time.Duration = -1
 
+// NeverExpires reports whether info describes a lock without a TTL, which only a Swap can create. It does not use the
+// token, which is hidden from callers without the read permission.
+func NeverExpires(info sema.Info) bool {
+	return info.Timeout == 0 && info.ExpiresAt.IsZero() && !info.CreatedAt.IsZero() && info.WaitingFor() == ""
+}
+
 // Swapper is a [Backend] with the conditional command that the Redis gateway uses.
 type Swapper interface {
 	// Swap atomically checks the state of some names and, if all are as expected, changes them. It first

@@ -93,7 +93,7 @@ class Hold:
     token: int
     """The fencing token, which increases with every grant. It is 0 if the caller lacks permission to read it."""
     timeout: timedelta
-    """The TTL."""
+    """The TTL. It is zero if the lock has none; see `never_expires`."""
     expires_at: datetime | None = None
     created_at: datetime | None = None
     updated_at: datetime | None = None
@@ -113,6 +113,11 @@ class Hold:
     """The other names of a multi-lock. Only its holder gets their slots and fences."""
     waiting_for: str = ""
     """Set in `LockHeld.holder` if the name is only reserved: the name for which the owner waits. The token is 0."""
+
+    @property
+    def never_expires(self) -> bool:
+        """Whether the lock has no TTL, which only the Redis gateway allows."""
+        return not self.timeout and self.expires_at is None and self.created_at is not None and not self.waiting_for
 
     @property
     def parts(self) -> tuple[HeldPart, ...]:
@@ -195,7 +200,7 @@ class Semaphore:
     free: bool | None = field(default=None, compare=False)
     """Whether an exclusive acquire would succeed. It is None from `list` and `watch`, and from older nodes."""
     expires_in: timedelta | None = field(default=None, compare=False)
-    """The time until every holder has expired, unless one renews. It is None without holders, or if `free` is None."""
+    """The time until every holder has expired, unless one renews. It is None without a deadline or without `free`."""
     reservations: tuple[Reservation, ...] = field(default=(), compare=False)
     """Up to 100 reservations of waiting multi-locks, oldest first. A reserved name may have no holder."""
     reserved: int = field(default=0, compare=False)
@@ -225,7 +230,7 @@ def describe_blocker(name: str, holder: Hold | None) -> str:
     subject = "" if holder.name == name else f"{holder.name!r} is "
     if holder.waiting_for:
         return f"{subject}reserved for {holder.owner!r}, which is waiting for {holder.waiting_for!r}"
-    return f"{subject}held by {holder.owner!r}"
+    return f"{subject}held by {holder.owner!r}" + (", with no TTL" if holder.never_expires else "")
 
 
 @dataclass(frozen=True, slots=True)

@@ -319,7 +319,7 @@ class SemaphoreService:
             name=hold.name,
             owner=hold.owner,
             timeout=hold.timeout,
-            expires_at_utc=hold.expires_at or now,
+            expires_at_utc=datetime.max.replace(tzinfo=UTC) if hold.never_expires else hold.expires_at or now,
             create_date_utc=created,
             update_date_utc=hold.updated_at or created,
             token=hold.token if outcome.status is Status.ACQUIRED else 0,

@@ -4,7 +4,7 @@
 /**
  * @typedef {{name: string, permits?: number, weight?: number, shared?: boolean}} Part
  * @typedef {{reason: 'maximum' | 'revoked', at: string, renewableFor: string}} Cutoff
- * @typedef {{owner: string, holderToken: string, timeout: string, expiresAt: string, createdAt: string, slots?: number[],
+ * @typedef {{owner: string, holderToken: string, timeout: string, expiresAt?: string, createdAt: string, slots?: number[],
  *   permits?: number, weight?: number, shared?: boolean, finished?: boolean, expired?: boolean, also?: Part[],
  *   cutoff?: Cutoff}} Holder
  * @typedef {{position: number, owner: string, since: string, names?: number}} Waiter

@@ -263,13 +263,14 @@ export class Semaphores {
     }
   }
 
-  /** Copies the expiry and cutoff of each known holder, which the stream does not update. @param {Semaphore} asked */
+  /** Copies the TTL, expiry and cutoff of each known holder, which the stream does not update. @param {Semaphore} asked */
   #renew(asked) {
     for (const holder of this.held.get(asked.name)?.holders ?? []) {
       const renewed = asked.holders.find((h) => h.holderToken === holder.holderToken);
       const outdated = holder.cutoff?.reason === 'revoked' && renewed?.cutoff?.reason !== 'revoked'; // the stream was faster
       if (renewed && !outdated) {
         holder.cutoff = renewed.cutoff;
+        holder.timeout = renewed.timeout;
         holder.expiresAt = renewed.expiresAt;
         holder.expired = renewed.expired;
       }

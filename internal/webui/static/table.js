@@ -132,7 +132,7 @@ function summaryNotes(s) {
 function holderNotes(holder, maxNames) {
   const notes = [];
   if (holder.cutoff && !holder.finished) {
-    const stopsBy = `stops by ${clock(lastLeaseEnd(holder))}`;
+    const stopsBy = holder.expiresAt ? `stops by ${clock(lastLeaseEnd(holder, holder.expiresAt))}` : 'held until it is released';
     notes.push(holder.cutoff.reason === 'revoked' ? note('revoked', `revoked, ${stopsBy}`) : note('', `maximum hold time, ${stopsBy}`));
   }
   if (holder.also?.length) {
@@ -152,8 +152,11 @@ export function mode(part) {
   return part.permits ? ` (${part.weight ?? 1} of ${part.permits} permits)` : '';
 }
 
-/** Returns when a lease ends at the latest. A renewal just before the cutoff gives a full TTL. @param {Holder} holder */
-function lastLeaseEnd({ cutoff, expiresAt, timeout }) {
+/**
+ * Returns when a lease ends at the latest. A renewal just before the cutoff gives a full TTL.
+ * @param {Holder} holder @param {string} expiresAt
+ */
+function lastLeaseEnd({ cutoff, timeout }, expiresAt) {
   const current = Date.parse(expiresAt);
   return !cutoff || cutoff.renewableFor === '0s' ? current : Math.max(current, Date.parse(cutoff.at) + parseDuration(timeout));
 }
@@ -166,7 +169,7 @@ function timeLeft(holder) {
   if (isOverdue(holder)) {
     return 'expired';
   }
-  return duration(Math.max(0, Date.parse(holder.expiresAt) - now()));
+  return holder.expiresAt ? duration(Math.max(0, Date.parse(holder.expiresAt) - now())) : 'no TTL';
 }
 
 /** @param {string} name */
@@ -205,7 +208,8 @@ function createHolder(name, holder) {
 
 /** @param {HTMLLIElement} item @param {Holder} holder */
 function updateHolder(item, holder) {
-  const facts = [`since ${clock(holder.createdAt)}`, `${holder.finished ? 'released, minimum hold time until' : isOverdue(holder) ? 'expired at' : 'until'} ${clock(holder.expiresAt)}`];
+  const until = holder.finished ? 'released, minimum hold time until' : isOverdue(holder) ? 'expired at' : 'until';
+  const facts = [`since ${clock(holder.createdAt)}`, holder.expiresAt ? `${until} ${clock(holder.expiresAt)}` : 'no TTL'];
   if (holder.slots?.length && (holder.permits ?? 1) > 1) {
     facts.push(`${holder.slots.length > 1 ? 'slots' : 'slot'} ${holder.slots.join(', ')}`);
   }

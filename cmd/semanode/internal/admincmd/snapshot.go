@@ -75,6 +75,8 @@ type savedHold struct {
 	Waiting int    `json:"waiting"`
 	// WaitingFor is set if the name has no holder, and Owner has reserved it. Token is then "0".
 	WaitingFor string `json:"waitingFor,omitempty"`
+	// NeverExpires is set if the lock has no TTL. Timeout and Left are then "0s".
+	NeverExpires bool `json:"neverExpires,omitempty"`
 
 	Holders []savedHolder `json:"holders,omitempty"` // all holders; omitted for an exclusive lock
 }
@@ -159,6 +161,9 @@ func printBackup(p output.Printer, b backupJSON) error {
 	}
 	row("TERMS", "SLOTS", "NAME", "OWNER", "TOKEN", "TIMEOUT", "LEFT", "WAITING")
 	for _, s := range *b.Semaphores {
+		if s.NeverExpires {
+			s.Timeout, s.Left = "none", "no TTL"
+		}
 		if s.WaitingFor != "" {
 			row("", "", output.Quote(s.Name), output.Quote(s.Owner), "", "",
 				"reserved, waits for "+output.Quote(s.WaitingFor), strconv.Itoa(s.Waiting))

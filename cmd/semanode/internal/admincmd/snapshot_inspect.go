@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -55,7 +56,7 @@ needs as much memory as a node that stores the same locks.` + output.DocsLink + 
 func savedHolds(machine *fsm.Machine) []savedHold {
 	all, after := []savedHold{}, ""
 	left := func(info sema.Info) string {
-		if info.Token == 0 { // only reserved
+		if info.Token == 0 || wire.NeverExpires(info) { // no deadline
 			return "0s"
 		}
 		deadline, _ := machine.DeadlineOf(info.Name, info.Token) // always found, because nothing modifies the machine
@@ -74,7 +75,8 @@ func savedHolds(machine *fsm.Machine) []savedHold {
 				Waiting: info.Waiting,
 				Holders: savedHolders(machine, info, left),
 
-				WaitingFor: info.WaitingFor(),
+				WaitingFor:   info.WaitingFor(),
+				NeverExpires: wire.NeverExpires(info),
 			})
 		}
 		if !page.More {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
@@ -36,7 +37,7 @@ func (b uiBackend) Release(ctx context.Context, req transport.ReleaseRequest) (r
 
 func (b uiBackend) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
 	info, err := b.clientBackend.ForceRelease(ctx, req)
-	if err == nil && info.Timeout == 0 { // a response from a node always has the TTL
+	if err == nil && info.Timeout == 0 && !wire.NeverExpires(info) { // the Info did not come from a node
 		return sema.Info{}, &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
 	}
 	return info, err
@@ -44,7 +45,7 @@ func (b uiBackend) ForceRelease(ctx context.Context, req transport.ForceReleaseR
 
 func (b uiBackend) Revoke(ctx context.Context, req transport.RevokeRequest) (sema.Info, error) {
 	info, err := b.client.Revoke(ctx, req.Name, req.Token, req.Grace)
-	if err == nil && info.Timeout == 0 { // a response was lost, and the lock has ended since
+	if err == nil && info.Timeout == 0 && !wire.NeverExpires(info) { // a response was lost, and the lock has ended since
 		return sema.Info{}, sema.ErrNotHeld
 	}
 	return info, err

@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // infoJSON is the JSON form of a lock. Unknown times are omitted. The caller's token and another
@@ -32,6 +33,8 @@ type infoJSON struct {
 	Holders     []holderJSON `json:"holders,omitempty"` // one page of the holders
 	Waiting     int          `json:"waiting"`
 	Line        []waiterJSON `json:"line,omitempty"` // the head of the queue
+
+	NeverExpires bool `json:"neverExpires,omitempty"` // the lock has no TTL
 
 	// See [sema.Info.PermitUsage].
 	PermitsInUse int `json:"permitsInUse,omitempty"`
@@ -74,11 +77,13 @@ type holderJSON struct {
 	Slots     []int       `json:"slots,omitempty"`
 	Finished  bool        `json:"finished,omitempty"`
 	Expired   bool        `json:"expired,omitempty"`
-	ExpiresAt time.Time   `json:"expiresAt"`
+	ExpiresAt time.Time   `json:"expiresAt,omitzero"`
 	CreatedAt time.Time   `json:"createdAt"`
 	UpdatedAt time.Time   `json:"updatedAt"`
 	Cutoff    *cutoffJSON `json:"cutoff,omitempty"`
 	Also      []partJSON  `json:"also,omitempty"`
+
+	NeverExpires bool `json:"neverExpires,omitempty"`
 }
 
 type waiterJSON struct {
@@ -148,6 +153,8 @@ func (s description) toJSON() infoJSON {
 		Also:       alsoToJSON(info),
 		WaitingFor: info.WaitingFor(),
 		Reserved:   s.reserved,
+
+		NeverExpires: wire.NeverExpires(info),
 	}
 	for _, r := range s.reservations {
 		out.Reservations = append(out.Reservations, reservationJSON{r.Owner, r.Since.UTC(), r.WaitingFor, output.TermsToJSON(r.Terms)})
@@ -171,7 +178,7 @@ func (s description) toJSON() infoJSON {
 			out.Holders = append(out.Holders,
 				holderJSON{h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), output.TermsToJSON(h.Sharing().Terms),
 					h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC(),
-					cutoffToJSON(h), alsoToJSON(h)})
+					cutoffToJSON(h), alsoToJSON(h), wire.NeverExpires(h)})
 		}
 	}
 	for _, t := range s.line {
@@ -201,7 +208,7 @@ func printDescription(p output.Printer, s description) error {
 		t.Row("state:", reservedFor(info.Owner, info.WaitingFor()))
 	} else if info.Owner != "" || info.Token != 0 {
 		t.Row("owner:", info.Owner)
-		t.Row("timeout:", info.Timeout.String())
+		t.Row("timeout:", ttl(info))
 	}
 	if info.Token != 0 {
 		label := "holder's token:" // distinguishes it from the caller's token, as in infoJSON
@@ -222,7 +229,7 @@ func printDescription(p output.Printer, s description) error {
 			t.Row("also:", describePart(part))
 		}
 	}
-	if !info.ExpiresAt.IsZero() {
+	if !info.ExpiresAt.IsZero() || wire.NeverExpires(info) {
 		t.Row("expires:", expiry(info))
 	}
 	if cutoff := describeCutoff(info); cutoff != "" {
@@ -296,6 +303,8 @@ func (s description) addWaiters(t *output.Table) {
 func describeHolder(h sema.Info) string {
 	deadline := "until " + expiry(h)
 	switch {
+	case wire.NeverExpires(h):
+		deadline = "no TTL"
 	case h.Expired:
 		deadline = "expired at " + output.Time(h.ExpiresAt)
 	case h.Sharing().Finished:
@@ -376,12 +385,23 @@ func holderRow(h sema.Info) listRow {
 	if h.Expired {
 		notes = slices.Insert(notes, 0, "expired")
 	}
-	return listRow{name: "  and", owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: h.Timeout.String(),
+	return listRow{name: "  and", owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: ttl(h),
 		expires: expiry(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h), state: strings.Join(notes, "; ")}
+}
+
+// ttl describes a lock's TTL.
+func ttl(info sema.Info) string {
+	if wire.NeverExpires(info) {
+		return "none"
+	}
+	return info.Timeout.String()
 }
 
 // expiry describes when a lock expires unless it is renewed.
 func expiry(info sema.Info) string {
+	if wire.NeverExpires(info) {
+		return "never"
+	}
 	if info.Sharing().Finished {
 		return "finished, kept until " + output.Time(info.ExpiresAt)
 	}
@@ -398,6 +418,8 @@ func heldBy(info sema.Info) string {
 	case s.Finished:
 		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s",
 			info.Name, escape.Field(info.Owner), output.Time(info.ExpiresAt))
+	case wire.NeverExpires(info):
+		return fmt.Sprintf("%q is held by %s since %s, with no TTL", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt))
 	case s.Holders > 1:
 		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name,
 			escape.Field(info.Owner), output.Time(info.CreatedAt), s.Holders-1)

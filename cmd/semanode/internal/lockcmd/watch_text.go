@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // changeText prints one line for each event that it infers from a change.
@@ -108,6 +109,8 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bo
 			events = append(events, "released by "+output.Quote(h.Owner))
 		case now >= 0 && newlyRevoked(h.Cutoff(), after[now].Cutoff()):
 			events = append(events, "held by "+output.Quote(h.Owner)+", "+describeCutoff(after[now]))
+		case now >= 0 && wire.NeverExpires(h) != wire.NeverExpires(after[now]):
+			events = append(events, "held by "+output.Quote(h.Owner)+", TTL changed to "+ttl(after[now]))
 		}
 	}
 	for _, h := range after {
@@ -123,6 +126,9 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bo
 		}
 		if h.Expired {
 			event += ", expired"
+		}
+		if wire.NeverExpires(h) {
+			event += ", no TTL"
 		}
 		events = append(events, strings.Join(append([]string{event}, holderNotes(h)...), ", "))
 	}

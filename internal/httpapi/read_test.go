@@ -1,0 +1,30 @@
+package httpapi
+
+import (
+	"context"
+	"math"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport"
+)
+
+// lockWithoutTTL reports every name as held without a TTL.
+type lockWithoutTTL struct{ Backend }
+
+func (lockWithoutTTL) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
+	left := time.Duration(math.MaxInt64)
+	return transport.GetResult{Info: sema.Info{Name: req.Name, Owner: "ann", Token: 1, CreatedAt: time.Unix(1, 0)}, ExpiresIn: &left}, nil
+}
+
+func TestGetMarksLockWithoutTTL(t *testing.T) {
+	t.Parallel()
+	h := &harness{t: t, handler: New(Config{Backend: func(*http.Request) Backend { return lockWithoutTTL{fakeBackend{}} }})}
+	got := h.want(200, "GET", "/v1/get?name=a", "")
+	if !strings.Contains(got.text, `"neverExpires":true`) || strings.Contains(got.text, `"expires`) || got.body["free"] != false {
+		t.Errorf("got %s", got.text)
+	}
+}
