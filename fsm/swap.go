@@ -41,7 +41,7 @@ type SwapArgs struct {
 // SwapStep is the condition and the action for one name.
 type SwapStep struct {
 	Name     string
-	Token    uint64 // the expected [KeyState].Token
+	Token    uint64 // the expected [KeyState].Token; ReservedToken matches every Native name
 	Deadline Time   // the expected KeyState.Deadline, or 0 for any
 	Action   SwapAction
 	Owner    string        // SwapGrant
@@ -236,7 +236,7 @@ func (st *state) decideSwap(c *Command, r *SwapResult) error {
 	steps, created := c.Swap.Steps, 0
 	for i := range steps {
 		p, k := &steps[i], &r.Keys[i]
-		expected := p.Token == k.Token && (p.Deadline == 0 || p.Deadline == k.Deadline)
+		expected := (p.Token == k.Token || p.Token == ReservedToken && k.Native) && (p.Deadline == 0 || p.Deadline == k.Deadline)
 		if !expected && !failpoint.On(failpoint.SwapUnchecked) || k.Native && p.Action != SwapCheck {
 			return nil
 		}

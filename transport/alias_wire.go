@@ -36,7 +36,8 @@ type Method = wire.Method
 // returns errors as gRPC statuses. ExplainError returns [sema.ErrUpgrading] if a node rejected the call because it
 // does not support Terms, and otherwise err.
 //
-// Under lists the locks that enclose a Wait, for deadlock reports. Only this module sets it.
+// Under lists the locks that enclose a Wait, for deadlock reports. Only this module sets it. Steps,
+// SwapRequest and UnarySwap serve the Redis gateway, and are also only for this module.
 type Call = wire.Call
 
 // Answer is the response to a [Call]:
@@ -45,6 +46,7 @@ type Call = wire.Call
 //   - Info [sema.Info]: for all methods but Release
 //   - Released bool: for Release
 //   - Tickets []sema.Ticket: the first waiters, for Get
+//   - Swapped: for the Redis gateway; only this module uses it
 //   - Leader string: the leader's client address, if the call was forwarded
 type Answer = wire.Answer
 

@@ -223,7 +223,7 @@ func TestStreamRejectsUnencodableCalls(t *testing.T) {
 		s := newStream(t, node.conn)
 		longOwner, odd := newAcquire("a"), newAcquire("a")
 		longOwner.Owner = strings.Repeat("x", sema.MaxOwnerBytes+1)
-		odd.Method = 6
+		odd.Method = 7
 		for _, tc := range []struct {
 			what string
 			call *transport.Call
