@@ -17,6 +17,7 @@ require (
 	github.com/spf13/cobra v1.10.2 // command line of semanode
 	github.com/spf13/pflag v1.1.0 // cobra's flags, from which environment variables, config files and docs are derived
 	github.com/tidwall/btree v1.8.2 // copy-on-write ordered map, for paginated lists and for snapshots that do not block writes
+	github.com/yuin/gopher-lua v1.1.2 // Lua 5.1 in pure Go, for the scripts that Redis lock libraries send to the gateway; check the limits in internal/redis/script when upgrading
 	go.etcd.io/bbolt v1.5.0 // used by raft-boltdb, which requires an older version; newest that works with Go 1.25
 	go.opentelemetry.io/contrib/exporters/autoexport v0.71.0 // semanode serve: configures the span exporter from environment variables; newest that works with Go 1.25
 	go.opentelemetry.io/otel v1.46.0 // tracing: attributes and context propagation; newest that works with Go 1.25
