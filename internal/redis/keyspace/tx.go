@@ -82,7 +82,7 @@ func (k *key) left() time.Duration {
 // writable returns an error if the key belongs to a native client. The state machine enforces this too.
 func (k *key) writable() error {
 	if k.before.Native {
-		return fmt.Errorf("%q is held or reserved by a native Sema client, and the gateway cannot change it", k.name)
+		return fmt.Errorf("cannot change %q: it is held or reserved by a native Sema client, or by a gateway with another identity", k.name)
 	}
 	return nil
 }
