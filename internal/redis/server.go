@@ -43,7 +43,7 @@ type Server struct {
 	running  sync.WaitGroup // Serve calls and connections
 
 	mu              sync.Mutex
-	listeners       map[net.Listener]struct{}
+	listeners       []net.Listener
 	conns           map[*conn]struct{}
 	unauthenticated *connlimit.FIFO
 	rejecting       int
@@ -62,7 +62,6 @@ func Open(config Config) (*Server, error) {
 		scriptSlots:     make(chan struct{}, min(2*runtime.GOMAXPROCS(0), maxScripts)),
 		readiness:       readiness{turn: make(chan struct{}, 1)},
 		draining:        make(chan struct{}),
-		listeners:       make(map[net.Listener]struct{}),
 		conns:           make(map[*conn]struct{}),
 		unauthenticated: connlimit.NewFIFO(connlimit.MaxPending),
 	}
@@ -86,7 +85,7 @@ func (s *Server) Serve(listener net.Listener) error {
 		s.mu.Unlock()
 		return nil
 	}
-	s.listeners[listener] = struct{}{}
+	s.listeners = append(s.listeners, listener)
 	s.running.Add(1)
 	s.mu.Unlock()
 	defer s.running.Done()
@@ -205,7 +204,7 @@ func (s *Server) drain() {
 		return
 	}
 	close(s.draining)
-	for listener := range s.listeners {
+	for _, listener := range s.listeners {
 		_ = listener.Close()
 	}
 	for c := s.unauthenticated.Evict(); c != nil; c = s.unauthenticated.Evict() {
