@@ -6,6 +6,7 @@ module github.com/semanode/sema/bench
 go 1.26.0
 
 require (
+	github.com/go-redsync/redsync/v4 v4.18.1 // the lock library for the Redis gateway
 	github.com/jackc/pgx/v5 v5.13.0 // PostgreSQL
 	github.com/redis/go-redis/v9 v9.24.1 // Redis
 	github.com/semanode/sema v0.0.0

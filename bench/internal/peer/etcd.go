@@ -110,6 +110,9 @@ func (r *etcdRunning) Stop() error {
 
 // Variants implements [Running]. Native clients connect to the leader, as Sema's do.
 func (r *etcdRunning) Variants(c workload.Case) []Variant {
+	if c.Clients == workload.Redsync {
+		return nil
+	}
 	if c.Clients.OverHTTP() {
 		return []Variant{
 			httpVariant("etcd, txn", c.Clients, r, r.endpoints, r.crashed, r.newTxnOverHTTP),

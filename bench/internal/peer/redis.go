@@ -94,6 +94,10 @@ func (r *redisRunning) Variants(c workload.Case) []Variant {
 	switch {
 	case c.Clients.OverHTTP(), c.Accounts() > 0, c.Clients == workload.Shared && waits:
 		return nil
+	case c.Clients == workload.Redsync:
+		return []Variant{{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {
+			return openRedsync(ctx, r.addr, workers, r.server.Err)
+		}}}
 	case c.Clients == workload.Shared:
 		return []Variant{{Column: column + ", pipelined", Open: r.pipelined(plain)}}
 	case c.Mode == workload.Permits, c.Mode == workload.Readers:
@@ -139,9 +143,11 @@ func (r *redisRunning) pipelined(locker redisLockerFunc) func(context.Context, i
 	}
 }
 
-func (r *redisRunning) client(pool int) *redis.Client {
+func (r *redisRunning) client(pool int) *redis.Client { return newRedisClient(r.addr, r.tls, pool) }
+
+func newRedisClient(addr string, tlsConfig *tls.Config, pool int) *redis.Client {
 	return redis.NewClient(&redis.Options{
-		Addr: r.addr, TLSConfig: r.tls, PoolSize: pool, ContextTimeoutEnabled: true,
+		Addr: addr, TLSConfig: tlsConfig, PoolSize: pool, ContextTimeoutEnabled: true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}, // the server does not support them
 	})
 }

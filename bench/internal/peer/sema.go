@@ -100,7 +100,7 @@ func binaryRevision(path string) (string, error) {
 func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Running, err error) {
 	ids := opts.nodeIDs()
 	raft := freeAddrs(len(ids))
-	r := &semaRunning{column: s.column, ids: ids, endpoints: freeAddrs(len(ids))}
+	r := &semaRunning{column: s.column, binary: s.binary, ids: ids, endpoints: freeAddrs(len(ids))}
 	flags := s.flags
 	if opts.TLS {
 		certs, err := newCertificates(dir)
@@ -137,7 +137,7 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 
 type semaRunning struct {
 	nodes
-	column         string
+	column, binary string
 	ids, endpoints []string
 	pprof          []string    // empty without Options.Profile
 	tls            *tls.Config // nil without Options.TLS
@@ -165,6 +165,9 @@ func (r *semaRunning) Stop() error {
 func (r *semaRunning) Variants(c workload.Case) []Variant {
 	if c.Clients.OverHTTP() {
 		return []Variant{httpVariant(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
+	}
+	if c.Clients == workload.Redsync {
+		return []Variant{{Column: r.column, Open: r.openGateway}}
 	}
 	variant := func(column string, locker semaLockerFunc) Variant {
 		return Variant{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {

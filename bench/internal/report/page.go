@@ -22,6 +22,7 @@ const (
 	Cycle     = "cycle"
 	Clients   = "clients"
 	HTTP      = "http"
+	Gateway   = "gateway"
 	Handoff   = "handoff"
 	Permits   = "permits"
 	Readers   = "readers"
@@ -34,7 +35,7 @@ const (
 
 // Sections returns the names of all sections.
 func Sections() []string {
-	return []string{Headline, Cycle, Clients, HTTP, Handoff, Permits, Readers, Transfers, Poll, Idle, Failover, Rolling}
+	return []string{Headline, Cycle, Clients, HTTP, Gateway, Handoff, Permits, Readers, Transfers, Poll, Idle, Failover, Rolling}
 }
 
 // Cases returns the cases that a section shows.
@@ -58,6 +59,8 @@ func (s Settings) Cases(section string) []workload.Case {
 		return product(load.Cycle, s.Clients, workload.PerWorker, workload.TLS)
 	case HTTP:
 		return product(load.Cycle, waiters, workload.HTTP, workload.HTTPFollower)
+	case Gateway:
+		return product(load.Cycle, waiters, workload.Redsync)
 	case Handoff, Permits, Readers, Poll: // named after their modes
 		return product(load.Mode(section), waiters, workload.PerWorker, workload.Shared)
 	case Transfers:

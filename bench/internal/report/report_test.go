@@ -52,6 +52,7 @@ func data() report.Data {
 			run("transfers/shared/1", "Sema", "", 1, 900), run("transfers/shared/1", "Sema, nested", "", 1, 500),
 			run("transfers/shared/1", report.Baseline+", nested", "", 1, 500),
 			run("transfers-hot/shared/64", "Sema", "", 1, 2000), run("transfers-hot/shared/64", "etcd, nested", "", 1, 250),
+			run("cycle/redsync/64", "Sema", "", 1, 5000), run("cycle/redsync/64", "Redis", "", 1, 10_000),
 			run("cycle/http/64", "Sema", "", 1, 6000), run("cycle/http/64", "etcd, txn", "", 1, 1000),
 			run("cycle/http-follower/64", "Sema", "", 1, 4500), run("cycle/http-follower/64", "etcd, txn", "", 1, 900),
 			each, run("cycle/each/64", "etcd, txn", "", 1, 2000), run("cycle/each/64", "Redis", "", 1, 20_000),
@@ -126,6 +127,7 @@ func TestTables(t *testing.T) {
 		{d.Transfers(), "| 10 / 64 | Sema | 2,000 | – | 0.500 / 2.50 |"},
 		{d.Transfers(), "|  | etcd, nested | 250 | 8.00× | 4.00 / 20.0 |"},
 		{d.Poll(), "| shared | Sema | 50,000 | – | 0.0200 / 0.100 | 0.0100 |"},
+		{d.Gateway(), "|  | Redis | 10,000 | 0.500× | 0.100 / 0.500 |"},
 		{d.OverHTTP(), "|  | etcd, txn | 1,000 | 6.00× | 1.00 / 5.00 |"},
 		{d.Failover(), "| Sema | 1.00 (0.900 to 1.20) | – | 0.0200 | – |"},
 		{d.Failover(), "| etcd | 2.00 | 0.500× | – | – |"},
@@ -152,7 +154,7 @@ func TestRollingFailover(t *testing.T) {
 // Missing measurements are not shown as zeros.
 func TestNothingMeasured(t *testing.T) {
 	d := report.Data{Settings: report.Settings{Workers: []int{1}, Waiters: 64}}
-	for _, text := range []string{d.CycleRatios(), d.Headline(), d.PerWorker(), d.IdleClients(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Permits(), d.Readers(), d.Transfers(), d.Poll(), d.Failover(), d.RollingFailover(), d.Details()} {
+	for _, text := range []string{d.CycleRatios(), d.Headline(), d.PerWorker(), d.IdleClients(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Gateway(), d.Permits(), d.Readers(), d.Transfers(), d.Poll(), d.Failover(), d.RollingFailover(), d.Details()} {
 		if text != "Not measured.\n" {
 			t.Errorf("got %q", text)
 		}

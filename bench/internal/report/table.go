@@ -38,6 +38,7 @@ var clientNames = map[workload.Clients]string{
 	workload.TLS:          "per worker, TLS",
 	workload.HTTP:         "HTTP, leader",
 	workload.HTTPFollower: "HTTP, follower",
+	workload.Redsync:      "redsync",
 }
 
 func label(column, setup string) string {
@@ -174,6 +175,9 @@ func (d Data) PerWorker() string { return d.withLatency(Clients, "cycles/s") }
 
 // OverHTTP returns the cycles per second over HTTP.
 func (d Data) OverHTTP() string { return d.withLatency(HTTP, "cycles/s") }
+
+// Gateway returns the cycles per second of redsync.
+func (d Data) Gateway() string { return d.withLatency(Gateway, "cycles/s") }
 
 // Permits returns the results for a counting semaphore.
 func (d Data) Permits() string {

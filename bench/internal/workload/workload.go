@@ -47,10 +47,12 @@ const (
 	HTTP Clients = "http"
 	// HTTPFollower is an HTTP/1.1 connection to one follower for each worker.
 	HTTPFollower Clients = "http-follower"
+	// Redsync is the redsync library with a connection for each worker. Sema serves it through one Redis gateway.
+	Redsync Clients = "redsync"
 )
 
 // Arrangements returns all values of Clients.
-func Arrangements() []Clients { return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower} }
+func Arrangements() []Clients { return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower, Redsync} }
 
 // OverHTTP reports whether the workers use HTTP instead of a native client.
 func (c Clients) OverHTTP() bool { return c == HTTP || c == HTTPFollower }
@@ -88,8 +90,8 @@ func ParseCase(text string) (Case, error) {
 		return Case{}, fmt.Errorf("invalid case %q: want clients from %v", text, Arrangements())
 	case err != nil || workers < 1 || workers > load.MaxWorkers:
 		return Case{}, fmt.Errorf("invalid case %q: want 1 to %d workers", text, load.MaxWorkers)
-	case c.Clients.OverHTTP() && c.Mode != load.Cycle:
-		return Case{}, fmt.Errorf("invalid case %q: HTTP supports only the mode %s", text, load.Cycle)
+	case (c.Clients.OverHTTP() || c.Clients == Redsync) && c.Mode != load.Cycle:
+		return Case{}, fmt.Errorf("invalid case %q: %s supports only the mode %s", text, c.Clients, load.Cycle)
 	}
 	return c, nil
 }
