@@ -1,0 +1,110 @@
+//go:build linux
+
+package gatewaytest
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "first seed of TestDifferential")
+	seeds     = flag.Uint64("seeds", 16, "number of seeds of TestDifferential")
+)
+
+const stepsPerSeed = 250
+
+// TestDifferential sends the same random commands to the gateway and to Redis, and compares the replies. It alternates
+// between two gateways at random, so that each often starts from an outdated view of a key.
+func TestDifferential(t *testing.T) {
+	t.Parallel()
+	redis, c := startRedis(t), startCluster(t, 1)
+	gateways := []string{c.startGateway(t), c.startGateway(t)}
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			g := generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+			for _, name := range []string{"a", "b:{c}", "d/é f"} {
+				g.keys = append(g.keys, fmt.Sprint(seed, name))
+			}
+			open := func(addr string) *conn {
+				c := connect(t, addr, 2+int(seed%2))
+				expect(t, c, []exchange{{[]string{"SELECT", fmt.Sprint(seed / 2 % 2)}, "+OK"}})
+				return c
+			}
+			reference, conns := open(redis), []*conn{open(gateways[0]), open(gateways[1])}
+			for range stepsPerSeed {
+				gateway := conns[g.IntN(len(conns))]
+				commands := g.step()
+				if g.oneIn(3) {
+					commands = append(commands, append([]string{"EVAL", dumpScript}, g.scriptArgs()...))
+				}
+				for _, args := range commands {
+					compare(t, gateway, reference, args)
+				}
+			}
+		})
+	}
+}
+
+const dumpScript = `local state = {}
+for i, key in ipairs(KEYS) do state[i] = {redis.call("get", key), redis.call("pttl", key)} end
+return state`
+
+func compare(t *testing.T, gateway, redis *conn, args []string) {
+	t.Helper()
+	got := gateway.must(t, args...)
+	if got.kind == '-' && strings.Contains(got.text, "cache") && createsBlindly(t, redis, args) {
+		return // Redis must not run it either
+	}
+	want := redis.must(t, args...)
+	if normalize(got).String() != normalize(want).String() {
+		t.Fatalf("%q\ngateway: %v\nRedis:   %v", args, got, want)
+	}
+}
+
+// createsBlindly reports whether args is a SET or MSET that would create a key without a condition.
+func createsBlindly(t *testing.T, redis *conn, args []string) bool {
+	absent := func(key string) bool { return redis.must(t, "EXISTS", key).text == "0" }
+	switch strings.ToUpper(args[0]) {
+	case "SET":
+		conditional := func(option string) bool { return option == "NX" || option == "XX" || option == "IFEQ" }
+		return len(args) > 2 && !slices.ContainsFunc(args[3:], conditional) && absent(args[1])
+	case "MSET":
+		for i := 1; i < len(args); i += 2 {
+			if absent(args[i]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// normalize rounds TTLs to days, and removes what depends on the Lua implementation from errors.
+func normalize(r reply) reply {
+	switch r.kind {
+	case ':':
+		n, _ := strconv.ParseInt(r.text, 10, 64)
+		for _, unit := range []int64{day.Milliseconds(), int64(day.Seconds())} {
+			if n > unit/2 {
+				r.text = fmt.Sprint((n + unit/2) / unit * unit)
+				break
+			}
+		}
+	case '-':
+		r.text, _, _ = strings.Cut(r.text, " script: ")
+		if strings.Contains(r.text, "user_script") {
+			r.text, _, _ = strings.Cut(r.text, " ")
+		}
+	}
+	r.items = slices.Clone(r.items)
+	for i, item := range r.items {
+		r.items[i] = normalize(item)
+	}
+	return r
+}
