@@ -45,7 +45,7 @@ func TestDifferential(t *testing.T) {
 					commands = append(commands, append([]string{"EVAL", dumpScript}, g.scriptArgs()...))
 				}
 				for _, args := range commands {
-					compare(t, gateway, reference, args)
+					compare(t, gateway, reference, g.keys, args)
 				}
 			}
 		})
@@ -56,11 +56,27 @@ const dumpScript = `local state = {}
 for i, key in ipairs(KEYS) do state[i] = {redis.call("get", key), redis.call("pttl", key)} end
 return state`
 
-func compare(t *testing.T, gateway, redis *conn, args []string) {
+// copyScript copies or deletes each key, with the suffix ARGV[1] for the source and ARGV[2] for the destination.
+const copyScript = `for _, key in ipairs(KEYS) do
+	redis.call("del", key .. ARGV[2])
+	redis.call("copy", key .. ARGV[1], key .. ARGV[2])
+end
+return "copied"`
+
+// compare sends a command to both servers. It allows for the intended differences that docs/redis.md lists.
+func compare(t *testing.T, gateway, redis *conn, keys, args []string) {
 	t.Helper()
 	got := gateway.must(t, args...)
 	if got.kind == '-' && strings.Contains(got.text, "cache") && createsBlindly(t, redis, args) {
 		return // Redis must not run it either
+	}
+	if got.kind == '-' && strings.HasPrefix(args[0], "EVAL") { // only the gateway discards the writes of a failed script
+		copyKeys := func(from, to string) {
+			command := slices.Concat([]string{"EVAL", copyScript, strconv.Itoa(len(keys))}, keys, []string{from, to})
+			expect(t, redis, []exchange{{command, `$"copied"`}})
+		}
+		copyKeys("", "~")
+		defer copyKeys("~", "")
 	}
 	want := redis.must(t, args...)
 	if normalize(got).String() != normalize(want).String() {

@@ -112,7 +112,7 @@ func testNativeLocks(t *testing.T, c *cluster, gateway *conn) {
 	expect(t, gateway, []exchange{
 		{[]string{"SET", "native", "library", "NX"}, "$-1"},
 		{[]string{"DEL", "native"}, "-"},
-		{[]string{"GET", "native"}, `$"cli"`},
+		{[]string{"GET", "native"}, `$"sema-lock:cli"`},
 		{[]string{"SET", "foreign", "library", "NX"}, "+OK"},
 	})
 	if out, code := c.cli(t, "acquire", "foreign", "--owner", "cli"); code != 3 {
