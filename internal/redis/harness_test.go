@@ -46,7 +46,8 @@ func (m *memory) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 			delete(m.locks, step.Name)
 		}
 		lock := m.locks[step.Name]
-		if lock.Token != step.Token || step.Deadline != 0 && step.Deadline != lock.Deadline || lock.Native && step.Action != wire.SwapCheck {
+		if lock.Token != step.Token || step.Deadline != 0 && step.Deadline != lock.Deadline ||
+			lock.Native && step.Action != wire.SwapCheck {
 			result.Applied = false
 		}
 	}
