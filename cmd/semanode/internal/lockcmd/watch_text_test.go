@@ -34,7 +34,7 @@ func TestWatchReportsEndedHolderOnce(t *testing.T) {
 func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	hold := func(token uint64, owner string) sema.Info {
-		return sema.Info{Token: token, Owner: owner, CreatedAt: at}
+		return sema.Info{Token: token, Owner: owner, Timeout: time.Minute, CreatedAt: at}
 	}
 	ticket := func(place int, owner string) sema.Ticket {
 		return sema.Ticket{Position: place, Owner: owner, Since: at.Add(time.Duration(place) * time.Second)}

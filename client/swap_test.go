@@ -1,0 +1,158 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+func swap(ctx context.Context, c *client.Client, steps ...wire.SwapStep) (wire.SwapResult, error) {
+	return c.Backend().(wire.Swapper).Swap(ctx, wire.SwapRequest{Steps: steps})
+}
+
+var grantForever = wire.SwapStep{Name: "a", Action: wire.SwapGrant, Owner: "me", TTL: wire.NoTTL}
+
+func TestSwapTakesEffectOnceAfterLostResponse(t *testing.T) {
+	test := func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		node.Intercept(func(_ context.Context, _ any, apply func() error) error {
+			node.Intercept(nil)
+			return errors.Join(apply(), fakenode.ErrLost)
+		})
+		got, err := swap(t.Context(), c, grantForever)
+		if err != nil || !got.Applied || got.Keys[0].Token != node.Holder("a").Token || got.Keys[0].Left != wire.NoTTL {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+		if got, err := swap(t.Context(), c, grantForever); err != nil || got.Applied {
+			t.Fatalf("a second request: got %+v, %v", got, err)
+		}
+		sent := node.Requests()
+		first, retry, next := sent[0].(wire.SwapRequest), sent[1].(wire.SwapRequest), sent[2].(wire.SwapRequest)
+		if first.Retry || !retry.Retry || retry.Attempt != first.Attempt || next.Attempt.LowestOpen <= first.Attempt.Seq {
+			t.Errorf("sent %+v", sent)
+		}
+	}
+	withLocalClient(t, test)
+	runVirtual(t, func(t *testing.T) { // through a follower
+		leader, follower := serve(t, nil), serve(t, newPeers(t))
+		follower.follow(leader.addr, "")
+		test(t, &leader.Node, dial(t, follower.addr))
+	})
+}
+
+func TestCanceledSwapIsNotSent(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		addr := refusingAddr(t)
+		c := dial(t, addr)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		if _, err := swap(ctx, c, grantForever); !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
+			t.Errorf("got %v, want a definite cancellation", err)
+		}
+		node := serveAt(t, addr, nil)
+		mustAcquire(t, c, "b")
+		if _, err := swap(ctx, c, grantForever); !errors.Is(err, context.Canceled) {
+			t.Errorf("with a connection: got %v", err)
+		}
+		if synctest.Wait(); len(node.Requests()) != 1 {
+			t.Errorf("the node received %+v", node.Requests())
+		}
+	})
+}
+
+// nodeWithoutSwap rejects every call of a multiplexed stream, as an older node rejects a Swap.
+type nodeWithoutSwap struct {
+	semav1.UnimplementedSemaServer
+	calls atomic.Int32
+}
+
+func (n *nodeWithoutSwap) Exchange(stream semav1.Sema_ExchangeServer) error {
+	unimplemented, err := proto.Marshal(status.New(codes.Unimplemented, "unknown method").Proto())
+	for err == nil {
+		var m *semav1.ExchangeRequest
+		if m, err = stream.Recv(); err == io.EOF {
+			return nil
+		}
+		for _, call := range m.GetCalls() {
+			n.calls.Add(1)
+			answer := &semav1.Answer{Id: call.GetId(), Response: &semav1.Answer_Error{Error: unimplemented}}
+			err = stream.Send(&semav1.ExchangeResponse{Answers: []*semav1.Answer{answer}})
+		}
+	}
+	return err
+}
+
+func TestSwapAtOlderNodeReturnsUpgrading(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		old, server := new(nodeWithoutSwap), grpc.NewServer()
+		semav1.RegisterSemaServer(server, old)
+		addr, follower := serveGRPC(t, server), serve(t, newPeers(t))
+		follower.follow(addr, "")
+		for _, c := range []*client.Client{dial(t, addr), dial(t, follower.addr)} {
+			var wg sync.WaitGroup
+			for range 5 {
+				wg.Go(func() {
+					if _, err := swap(t.Context(), c, grantForever); !errors.Is(err, sema.ErrUpgrading) || errors.Is(err, sema.ErrOutcomeUnknown) {
+						t.Errorf("got %v, want ErrUpgrading", err)
+					}
+				})
+			}
+			wg.Wait()
+		}
+		if n := old.calls.Load(); n != 10 {
+			t.Errorf("%d calls arrived on multiplexed streams, want 10", n)
+		}
+	})
+}
+
+func TestAwaitFreeWaitsForLockWithoutTTL(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		node.Ages = true
+		got, err := swap(t.Context(), c, grantForever)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.AwaitFree(withTimeout(t, 10*time.Minute), "a"); !errors.Is(err, context.DeadlineExceeded) || len(node.Requests()) > 30 {
+			t.Errorf("got %v after %d requests", err, len(node.Requests()))
+		}
+		time.AfterFunc(time.Second, func() {
+			_, _ = swap(t.Context(), c, wire.SwapStep{Name: "a", Token: got.Keys[0].Token, Action: wire.SwapEnd})
+		})
+		if err := c.AwaitFree(withTimeout(t, 2*time.Second), "a"); err != nil {
+			t.Errorf("after the release: %v", err)
+		}
+	})
+}
+
+// A caller without the read permission sees only ReservedToken for a native lock.
+func TestSwapChecksNativeLockByHiddenToken(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+		mustAcquire(t, c, "native")
+		hidden := func(name string, action wire.SwapAction) wire.SwapStep {
+			return wire.SwapStep{Name: name, Token: wire.ReservedToken, Action: action}
+		}
+		if got, err := swap(t.Context(), c, hidden("native", wire.SwapCheck), grantForever); err != nil || !got.Applied {
+			t.Errorf("got %+v, %v", got, err)
+		}
+		for _, step := range []wire.SwapStep{hidden("native", wire.SwapEnd), hidden("a", wire.SwapEnd), hidden("free", wire.SwapCheck)} {
+			if got, err := swap(t.Context(), c, step); err != nil || got.Applied {
+				t.Errorf("%+v: got %+v, %v", step, got, err)
+			}
+		}
+	})
+}
