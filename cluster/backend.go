@@ -55,7 +55,7 @@ func (b backend) leadingFor(call *transport.Call) (*leader.Leader, error) {
 	return b.leading()
 }
 
-// call serves an acquire, renewal or release, and waits for its response.
+// call serves an acquire, renewal, release or swap, and waits for its response.
 func (b backend) call(ctx context.Context, call *transport.Call) (info sema.Info, released bool, err error) {
 	l, err := b.leadingFor(call)
 	if err != nil {
@@ -73,7 +73,7 @@ func (b backend) start(s *transport.Started) bool {
 // Start implements [transport.Starter].
 func (b backend) Start(s *transport.Started) bool {
 	switch s.Method {
-	case transport.MethodAcquire, transport.MethodTouch, transport.MethodRelease:
+	case transport.MethodAcquire, transport.MethodTouch, transport.MethodRelease, wire.MethodSwap:
 		return b.start(s)
 	default:
 		return false
@@ -159,15 +159,11 @@ func (b backend) Revoke(ctx context.Context, req transport.RevokeRequest) (sema.
 
 // Swap implements [wire.Swapper].
 func (b backend) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
-	c, err := leader.SwapCommand(&req)
-	if err != nil {
+	call := req.Call()
+	if _, _, err := b.call(ctx, &call); err != nil {
 		return wire.SwapResult{}, err
 	}
-	l, err := b.leading()
-	if err != nil {
-		return wire.SwapResult{}, err
-	}
-	return l.Swap(ctx, c, req.Retry)
+	return *call.Swapped, nil
 }
 
 func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {

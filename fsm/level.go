@@ -21,7 +21,7 @@ const (
 // Level returns the feature level that a node must support to apply the command.
 func (c *Command) Level() int {
 	switch {
-	case c.Kind == Swap:
+	case c.Kind == Swap, c.Swap != nil:
 		return max(LevelSwap, int(c.MinLevel))
 	case c.Kind == Revoke, c.Terms != nil && (c.Terms.AtMost != 0 || isMulti(c.Terms)):
 		return max(LevelMulti, int(c.MinLevel))

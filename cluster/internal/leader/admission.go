@@ -5,10 +5,11 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 )
 
-// Admission is what the leader does with an acquire, wait, renewal or release before it reaches the
+// Admission is what the leader does with an acquire, wait, renewal, release or swap before it reaches the
 // log. The rules are the same for blocking and asynchronous calls: both go through [Leader.admit].
 
 // A decision is the result of [Leader.admit].
@@ -45,6 +46,8 @@ func ValidateCall(call *transport.Call) error {
 		return transport.TouchRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
 	case transport.MethodRelease:
 		return transport.ReleaseRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
+	case wire.MethodSwap:
+		return call.SwapRequest().Validate()
 	default:
 		return call.AcquireRequest().Validate()
 	}
@@ -59,6 +62,8 @@ func (l *Leader) admit(call *transport.Call, done preparation, a *admission) dec
 		c.Kind = fsm.Touch
 	case transport.MethodRelease:
 		c.Kind = fsm.Release
+	case wire.MethodSwap:
+		return l.admitSwap(call, done, a)
 	default:
 		c.Kind, c.Wait = fsm.Acquire, call.Method == transport.MethodWait
 		c.Owner, c.Timeout, c.Terms, c.Account = call.Owner, call.Timeout, call.Terms, (*fsm.Account)(call.Account)

@@ -44,7 +44,7 @@ func Abandon(s *transport.Started) {
 	}
 }
 
-// A blockingCall is an acquire, renewal or release for which a goroutine waits.
+// A blockingCall is an acquire, renewal, release or swap for which a goroutine waits.
 type blockingCall struct {
 	transport.Started
 	request request
@@ -54,8 +54,9 @@ type blockingCall struct {
 // Answered implements [transport.Asker].
 func (c *blockingCall) Answered() { c.done <- struct{}{} }
 
-// Call serves a valid acquire, renewal or release, and waits for its response or until ctx is done. It
-// recycles the call's memory only if the proposer can no longer refer to it.
+// Call serves a valid acquire, renewal, release or swap, and waits for its response or until ctx is done.
+// It stores the response to a swap in call. It recycles the call's memory only if the proposer can no longer
+// refer to it.
 func (l *Leader) Call(ctx context.Context, call *transport.Call) (info sema.Info, released bool, err error) {
 	c, _ := l.env.blockingCalls.Get().(*blockingCall)
 	if c == nil {
@@ -81,7 +82,7 @@ func (l *Leader) Call(ctx context.Context, call *transport.Call) (info sema.Info
 			return sema.Info{}, false, c.Err
 		}
 	}
-	info, released, err = c.Info, c.Released, c.Err
+	info, released, call.Swapped, err = c.Info, c.Released, c.Swapped, c.Err
 	*c = blockingCall{done: c.done}
 	l.env.blockingCalls.Put(c)
 	return info, released, err
@@ -167,6 +168,10 @@ func (r *request) complete(results []fsm.Result, err error) {
 		call.Err = l.env.NotLeader()
 	case err != nil:
 		call.Err = err
+	case result.Swap != nil && result.Swap.Full:
+		call.Err = l.env.Capacity.Reject(r.full)
+	case result.Swap != nil:
+		call.Swapped = swapResponse(result.Swap.Applied, result.Swap.Keys)
 	case r.full != nil && result.Err == nil && result.Info.Status == sema.ReleasedInTheMeanTime:
 		call.Err = l.env.Capacity.Reject(r.full)
 	default:

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"context"
 	"slices"
 
 	"github.com/semanode/sema/cluster/internal/capacity"
@@ -10,92 +9,72 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// SwapCommand returns the command for a request, or an error if the request is invalid.
-func SwapCommand(req *wire.SwapRequest) (fsm.Command, error) {
-	args := &fsm.SwapArgs{Steps: make([]fsm.SwapStep, len(req.Steps))}
-	for i, p := range req.Steps {
-		args.Steps[i] = fsm.SwapStep{Name: p.Name, Token: p.Token, Deadline: fsm.Time(p.Deadline), Action: fsm.SwapAction(p.Action),
-			Owner: p.Owner, TTL: p.TTL}
+// admitSwap is the part of admit that handles swaps. The rules for duplicates are those of [Leader.admitAcquire].
+func (l *Leader) admitSwap(call *wire.Call, done preparation, a *admission) decision {
+	c := &a.command
+	c.Kind, c.Name, c.Swap, c.Account = fsm.Swap, "", swapArgs(call.SwapRequest().Steps), (*fsm.Account)(call.Account)
+	if call.Err = c.Swap.Validate(); call.Err != nil { // a command that cannot be encoded would fail its whole entry
+		return respondNow
 	}
-	return fsm.Command{Kind: fsm.Swap, Swap: args, Attempt: req.Attempt, Account: (*fsm.Account)(req.Account)}, args.Validate()
-}
-
-// Swap serves a command from [SwapCommand], and waits for its response or until ctx is done. retry is true if the
-// attempt may have been sent before. The rules for duplicates and capacity are those of [Leader.admitAcquire].
-func (l *Leader) Swap(ctx context.Context, c fsm.Command, retry bool) (wire.SwapResult, error) {
-	if err := l.checkLevel(&c); err != nil {
-		return wire.SwapResult{}, err
+	if call.Err = l.checkLevel(c); call.Err != nil {
+		return respondNow
 	}
-	if !retry {
-		if keys, rejected := l.rejectSwapFromMemory(ctx, &c); rejected {
-			return swapResponse(false, keys), nil
+	var busy []fsm.KeyState
+	if !call.Retry && onlyCreates(c.Swap) && !failpoint.On(failpoint.SwapUnchecked) {
+		keys, reclaims := l.env.Machine.LookSwap(c, l.clock.now())
+		if !reclaims && slices.ContainsFunc(keys, func(k fsm.KeyState) bool { return k.Token != 0 }) {
+			busy = keys
 		}
 	}
-	full, err := l.checkSwapCapacity(ctx, &c, retry)
-	if err != nil {
-		return wire.SwapResult{}, err
-	}
-	r, err := l.Submit(ctx, c)
+	pending := l.pendingAttempts.mayContain(c.Attempt) // before any call of KnowsAttempt
 	switch {
-	case err != nil:
-		return wire.SwapResult{}, err
-	case r.Swap.Full:
-		return wire.SwapResult{}, l.env.Capacity.Reject(full)
+	case busy == nil || pending || l.env.Machine.KnowsAttempt("", c.Attempt):
+	case done.leaseValid || l.lease.isFresh():
+		call.Swapped = swapResponse(false, busy)
+		return respondNow
+	case !done.leaseChecked:
+		return verifyLease
 	}
-	return swapResponse(r.Swap.Applied, r.Swap.Keys), nil
+	if capacity.AcquireBytes(c) == 0 { // it locks no free name
+		return proposeUnless(call, l.checkClientRecord(c))
+	}
+	if !done.reclaimed && l.atQuota(c.Account) {
+		return reclaimExpired
+	}
+	if a.full = l.env.Capacity.Check(c, l.StateBytes()); a.full == nil {
+		return proposeCommand
+	}
+	if !pending && !call.Retry {
+		return proposeUnless(call, l.env.Capacity.Reject(a.full))
+	}
+	c.Swap.Full = true // see [Leader.rejectInLog]
+	return proposeUnless(call, l.checkClientRecord(c))
 }
 
-// rejectSwapFromMemory returns the state of the names if a swap only tries to lock free names and one of them is
-// busy. Any other swap goes through the log, because its caller may be checking that it still holds a lock.
-func (l *Leader) rejectSwapFromMemory(ctx context.Context, c *fsm.Command) (keys []fsm.KeyState, rejected bool) {
-	creates := false
-	for i := range c.Swap.Steps {
-		p := &c.Swap.Steps[i]
+// onlyCreates reports whether a swap locks a name and expects all of its names to be free. Any other swap goes
+// through the log, because its caller may be checking that it still holds a lock.
+func onlyCreates(a *fsm.SwapArgs) (creates bool) {
+	for i := range a.Steps {
+		p := &a.Steps[i]
 		if p.Token != 0 || p.Deadline != 0 {
-			return nil, false
+			return false
 		}
 		creates = creates || p.Creates()
 	}
-	if !creates || failpoint.On(failpoint.SwapUnchecked) {
-		return nil, false
-	}
-	for verified := false; ; verified = true {
-		keys, reclaims := l.env.Machine.LookSwap(c, l.clock.now())
-		switch {
-		case reclaims, !slices.ContainsFunc(keys, func(k fsm.KeyState) bool { return k.Token != 0 }):
-			return nil, false
-		case l.pendingAttempts.mayContain(c.Attempt) || l.env.Machine.KnowsAttempt("", c.Attempt): // in this order
-			return nil, false
-		case verified || l.lease.isFresh():
-			return keys, true
-		case !l.lease.verify(ctx, l.raft):
-			return nil, false
-		}
-	}
+	return creates
 }
 
-// checkSwapCapacity returns an error if there is no capacity for a swap. If another copy of the attempt may exist,
-// it instead marks the command so that the log records the rejection, and returns the shortage. A swap that locks no
-// free name needs only its client's record.
-func (l *Leader) checkSwapCapacity(ctx context.Context, c *fsm.Command, retry bool) (*capacity.Shortage, error) {
-	if capacity.AcquireBytes(c) == 0 {
-		return nil, l.checkClientRecord(c)
+func swapArgs(steps []wire.SwapStep) *fsm.SwapArgs {
+	args := &fsm.SwapArgs{Steps: make([]fsm.SwapStep, len(steps))}
+	for i, p := range steps {
+		args.Steps[i] = fsm.SwapStep{Name: p.Name, Token: p.Token, Deadline: fsm.Time(p.Deadline), Action: fsm.SwapAction(p.Action),
+			Owner: p.Owner, TTL: p.TTL}
 	}
-	l.reclaimForQuota(ctx, c.Account)
-	pending := l.pendingAttempts.mayContain(c.Attempt)
-	switch full := l.env.Capacity.Check(c, l.StateBytes()); {
-	case full == nil:
-		return nil, nil
-	case pending || retry:
-		c.Swap.Full = true
-		return full, l.checkClientRecord(c)
-	default:
-		return nil, l.env.Capacity.Reject(full)
-	}
+	return args
 }
 
-func swapResponse(applied bool, keys []fsm.KeyState) wire.SwapResult {
-	r := wire.SwapResult{Applied: applied, Keys: make([]wire.KeyState, len(keys))}
+func swapResponse(applied bool, keys []fsm.KeyState) *wire.SwapResult {
+	r := &wire.SwapResult{Applied: applied, Keys: make([]wire.KeyState, len(keys))}
 	for i, k := range keys {
 		r.Keys[i] = wire.KeyState{Token: k.Token, Owner: k.Owner, Deadline: int64(k.Deadline), Left: k.Left, Native: k.Native}
 	}
