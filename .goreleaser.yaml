@@ -72,6 +72,7 @@ nfpms:
     mtime: '{{ .CommitDate }}'
     contents:
       - {src: deploy/semanode.service, dst: /usr/lib/systemd/system/semanode.service}
+      - {src: deploy/semanode-redis.service, dst: /usr/lib/systemd/system/semanode-redis.service}
       - {src: deploy/semanode.sysusers, dst: /usr/lib/sysusers.d/semanode.conf}
       - {src: deploy/packages/generated/man/*, dst: /usr/share/man/man1/}
       - {src: deploy/packages/generated/completion/semanode.bash, dst: /usr/share/bash-completion/completions/semanode}

@@ -17,12 +17,15 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-const unitFile = "../../deploy/semanode.service"
+const (
+	unitFile        = "../../deploy/semanode.service"
+	gatewayUnitFile = "../../deploy/semanode-redis.service"
+)
 
-// unit returns the settings of the systemd unit. If a key is repeated, its values are joined.
-func unit(t *testing.T) map[string]string {
+// unit returns the settings of a systemd unit. If a key is repeated, its values are joined.
+func unit(t *testing.T, file string) map[string]string {
 	t.Helper()
-	data, err := os.ReadFile(unitFile)
+	data, err := os.ReadFile(file)
 	must(t, err)
 	settings := map[string]string{}
 	for line := range strings.Lines(string(data)) {
@@ -35,7 +38,7 @@ func unit(t *testing.T) map[string]string {
 
 // The unit's command line is valid, and its restart rules match the program's exit codes.
 func TestSystemdUnitMatchesProgram(t *testing.T) {
-	u := unit(t)
+	u := unit(t, unitFile)
 	line := strings.Fields(u["ExecStart"])
 	cmd, rest, err := cli.NewRoot("semanode").Find(line[1:])
 	must(t, err)
@@ -62,12 +65,34 @@ func TestSystemdUnitMatchesProgram(t *testing.T) {
 	}
 }
 
+// The gateway's unit runs the gateway as a user of its own, and restarts it after a panic.
+func TestGatewayUnitMatchesProgram(t *testing.T) {
+	u := unit(t, gatewayUnitFile)
+	cmd, rest, err := cli.NewRoot("semanode").Find(strings.Fields(u["ExecStart"])[1:])
+	must(t, err)
+	must(t, cmd.ParseFlags(rest))
+	if cmd.Name() != "redis-gateway" || u["Type"] != "notify" {
+		t.Errorf("ExecStart=%s, Type=%s", u["ExecStart"], u["Type"])
+	}
+	if u["RestartPreventExitStatus"] != fmt.Sprint(exitUsage) || !strings.Contains(u["Environment"], "GOTRACEBACK=crash") {
+		t.Error("the unit must restart the gateway after a panic, but not after a usage error")
+	}
+	if node := unit(t, unitFile); u["User"] == node["User"] || u["Group"] == node["Group"] {
+		t.Error("the gateway must not be able to read the node's files")
+	}
+	for _, file := range []string{"../../deploy/semanode.sysusers", "../../deploy/packages/rpm/pre"} {
+		data, err := os.ReadFile(file)
+		must(t, err)
+		expectContains(t, string(data), "\nu "+u["User"]+" ")
+	}
+}
+
 // After a panic or SIGQUIT, Go exits with the same code as for a usage error. With the unit's
 // environment it dies from a signal instead, so systemd restarts the node.
 func TestSystemdUnitDistinguishesCrashFromUsageError(t *testing.T) {
 	t.Parallel()
 	must(t, syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{})) // no core dumps from this process and its children
-	for env, want := range map[string]int{"": exitUsage, unit(t)["Environment"]: -1} {
+	for env, want := range map[string]int{"": exitUsage, unit(t, unitFile)["Environment"]: -1} {
 		p := startEnv(t, []string{env}, serveArgs(t, "--log-level", "off")...)
 		p.waitForStdout("is ready")
 		p.signal(syscall.SIGQUIT)
@@ -77,15 +102,21 @@ func TestSystemdUnitDistinguishesCrashFromUsageError(t *testing.T) {
 	}
 }
 
-// systemd-analyze accepts the unit and gives it a low exposure score.
+// systemd-analyze accepts the units and gives them a low exposure score.
 func TestSystemdAcceptsUnit(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
+	for _, file := range []string{unitFile, gatewayUnitFile} {
+		t.Run(filepath.Base(file), func(t *testing.T) { analyzeUnit(t, file) })
+	}
+}
+
+func analyzeUnit(t *testing.T, file string) {
 	const analyze = "systemd-analyze"
 	needPrograms(t, analyze)
-	data, err := os.ReadFile(unitFile)
+	data, err := os.ReadFile(file)
 	must(t, err)
-	path := filepath.Join(t.TempDir(), "semanode.service")
+	path := filepath.Join(t.TempDir(), filepath.Base(file))
 	must(t, os.WriteFile(path, []byte(strings.ReplaceAll(string(data), "/usr/bin/semanode", "/bin/true")), 0o600)) // systemd checks that the program exists
 	if out, err := exec.Command(analyze, "verify", path).CombinedOutput(); err != nil || len(out) != 0 {
 		t.Errorf("verify: %v\n%s", err, out)

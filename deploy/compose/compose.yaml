@@ -79,7 +79,7 @@ services:
     build: {context: job, args: {SEMA_IMAGE: *image}}
     init: true
     user: "65532" # only this user and root can read the client's key
-    environment:
+    environment: &client
       SEMANODE_ENDPOINTS: n1:7362,n2:7362,n3:7362
       SEMANODE_TLS_CA: /etc/semanode/ca.pem
       SEMANODE_TLS_CERT: /etc/semanode/jobs.pem
@@ -87,6 +87,22 @@ services:
     volumes: ["client:/etc/semanode:ro"]
     entrypoint: semanode lock nightly-backup --
     command: ["sh", "-c", "echo backing up under token $$SEMA_TOKEN"]
+    depends_on: {cert-client: {condition: service_completed_successfully}}
+
+  # The gateway for Redis lock libraries: "docker compose --profile redis up -d". It has no TLS and no
+  # password, so every program on this host and every container on this network can take locks through it.
+  # See docs/redis.md#security.
+  redis-gateway:
+    <<: *restricted
+    profiles: [redis]
+    image: *image
+    command: redis-gateway --listen :6390 --insecure --metrics-addr :7390
+    restart: unless-stopped
+    mem_limit: 512m
+    healthcheck: {disable: true} # the image's check is for nodes
+    environment: *client
+    ports: ["127.0.0.1:6390:6390"]
+    volumes: ["client:/etc/semanode:ro"]
     depends_on: {cert-client: {condition: service_completed_successfully}}
 
   # Start these with "docker compose --profile monitoring up -d". Grafana is at http://127.0.0.1:3000/.

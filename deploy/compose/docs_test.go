@@ -2,6 +2,8 @@ package compose_test
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -54,12 +56,36 @@ func TestDocumentedCommands(t *testing.T) {
 		t.Error("the client certificate was not renewed")
 	}
 
+	sh.run(sh.docCommands("Start the Redis gateway"))
+	dockertest.Until(t, func() error { return checkGatewayOwner("kept", "accounting") })
+
 	sh.run(sh.docCommands("Stop the cluster"))
 	for _, kind := range []string{"container ls -a", "volume ls", "network ls"} {
 		if left := sh.run("docker " + kind + " -q --filter label=com.docker.compose.project=" + name); left != "" {
 			t.Errorf("docker %s still shows\n%s", kind, left)
 		}
 	}
+}
+
+// checkGatewayOwner returns an error unless the gateway reports that owner holds the lock.
+func checkGatewayOwner(name, owner string) error {
+	conn, err := net.Dial("tcp", "127.0.0.1:6390")
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintf(conn, "*2\r\n$3\r\nGET\r\n$%d\r\n%s\r\n", len(name), name); err != nil {
+		return err
+	}
+	reply := make([]byte, 256)
+	n, err := conn.Read(reply)
+	if err == nil && !strings.Contains(string(reply[:n]), owner) {
+		err = fmt.Errorf("GET %s returned %q, want %s", name, reply[:n], owner)
+	}
+	return err
 }
 
 // shell runs the documented commands in a copy of deploy/compose.

@@ -36,7 +36,7 @@ func newProject(t *testing.T, command ...string) *project {
 	t.Helper()
 	p := &project{T: t, command: command, image: makeImages(t), files: "compose.yaml:testdata/images.yaml", certs: t.TempDir()}
 	t.Cleanup(func() {
-		p.compose("--profile", "job", "--profile", "monitoring", "down", "-v", "-t", "0", "--remove-orphans")
+		p.compose("--profile", "job", "--profile", "monitoring", "--profile", "redis", "down", "-v", "-t", "0", "--remove-orphans")
 	})
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -28,6 +28,7 @@ var update = flag.Bool("update", false, "regenerate components/monitoring/alerts
 
 // kinds are the types of all objects in the manifests.
 var kinds = map[string]func() metav1.Object{
+	"apps/v1 Deployment":                      func() metav1.Object { return new(appsv1.Deployment) },
 	"apps/v1 StatefulSet":                     func() metav1.Object { return new(appsv1.StatefulSet) },
 	"batch/v1 CronJob":                        func() metav1.Object { return new(batchv1.CronJob) },
 	"cert-manager.io/v1 Certificate":          func() metav1.Object { return new(certmanager.Certificate) },
@@ -255,5 +256,28 @@ func TestCronJobRunsUnderLock(t *testing.T) {
 	container := job.Spec.JobTemplate.Spec.Template.Spec.Containers[0]
 	if !slices.Contains(container.Command, "lock") {
 		t.Errorf("the job's command is %v, want semanode lock", container.Command)
+	}
+}
+
+// The gateway outlives the application, is reachable only from its pod, and has its certificate.
+func TestRedisGatewayIsSidecar(t *testing.T) {
+	text, err := os.ReadFile("example/redis-gateway.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pod := decode(t, text).(*appsv1.Deployment).Spec.Template.Spec
+	gateway := pod.InitContainers[0]
+	if gateway.RestartPolicy == nil || *gateway.RestartPolicy != corev1.ContainerRestartPolicyAlways {
+		t.Error("the gateway must have the restart policy Always, or the application never starts")
+	}
+	if !slices.Contains(gateway.Args, "--listen=127.0.0.1:6390") {
+		t.Errorf("the gateway has the arguments %v, want it to listen on loopback", gateway.Args)
+	}
+	if probe := gateway.LivenessProbe.HTTPGet; probe.Path != "/livez" || probe.Port.StrVal != gateway.Ports[0].Name {
+		t.Errorf("the liveness probe is %v, want /livez on the metrics port", probe)
+	}
+	certificate := only[*certmanager.Certificate](t, build(t, "example"), "sema-client")
+	if v := pod.Volumes[0]; v.Name != gateway.VolumeMounts[0].Name || v.Secret.SecretName != certificate.Spec.SecretName {
+		t.Errorf("the gateway does not mount the secret %s", certificate.Spec.SecretName)
 	}
 }

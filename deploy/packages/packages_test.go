@@ -215,6 +215,13 @@ func debLifecycle(t *testing.T, b built) {
 	m.wantOutput("leader", "semanode status")
 	m.wantOutput("token 1", "semanode lock job -- sh -c 'echo token $SEMA_TOKEN'")
 
+	// The gateway starts only when it is enabled, and takes locks from within its sandbox.
+	m.wantOutput("disabled", "systemctl is-enabled semanode-redis || true")
+	m.run("systemctl enable --now semanode-redis && systemctl reload semanode-redis")
+	m.wantOutput(":1", `bash -c 'exec 3<>/dev/tcp/127.0.0.1/6390
+		printf "%s\r\n" "*3" "\$5" SETNX "\$1" k "\$1" v >&3; head -n 1 <&3'`)
+	gateway := m.run("systemctl show -P MainPID semanode-redis")
+
 	// An upgrade restarts the node, keeps the settings without prompting, and loses no lock.
 	dockertest.Docker(t, "exec", "-d", m.id, "sh", "-c", "semanode lock work -- sh -c 'until [ -e /root/enough ]; do sleep 0.1; done'; echo $? >/root/code")
 	m.until("semanode get work")
@@ -222,6 +229,9 @@ func debLifecycle(t *testing.T, b built) {
 	m.run("dpkg -i /root/semanode_*.deb")
 	if now := m.run("systemctl show -P MainPID semanode"); now == before || now == "0" {
 		t.Errorf("the upgrade did not restart the node: PID %s before, %s after", before, now)
+	}
+	if now := m.run("systemctl show -P MainPID semanode-redis"); now == gateway || now == "0" {
+		t.Errorf("the upgrade did not restart the gateway: PID %s before, %s after", gateway, now)
 	}
 	m.run("grep 'id: n1' /etc/semanode/semanode.yaml")
 	m.run("semanode get work")
