@@ -170,11 +170,11 @@ func (p *process) stop() result {
 }
 
 // semanode runs a command to completion, in the test process if possible. Commands with process-wide
-// effects get their own process: lock reaps any child, bench changes GOMAXPROCS, and nodes redirect
+// effects get their own process: lock reaps any child, bench changes GOMAXPROCS, and servers redirect
 // global loggers.
 func semanode(t testing.TB, args ...string) result {
 	t.Helper()
-	if len(args) > 0 && slices.Contains([]string{"lock", "bench", "serve", "dev", "demo"}, args[0]) {
+	if len(args) > 0 && slices.Contains([]string{"lock", "bench", "serve", "redis-gateway", "dev", "demo"}, args[0]) {
 		return start(t, args...).result()
 	}
 	return runInProcess(t, nil, args...)

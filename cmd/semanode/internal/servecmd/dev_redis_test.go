@@ -1,0 +1,17 @@
+package servecmd
+
+import "testing"
+
+func TestDevGatewayIsNoMoreExposedThanNodes(t *testing.T) {
+	for _, c := range []struct {
+		redis, listen string
+		valid         bool
+	}{
+		{"127.0.0.1:6390", localHost, true}, {"unix:redis.sock", localHost, true}, {":6390", "0.0.0.0", true},
+		{":6390", localHost, false}, {"6390", localHost, false},
+	} {
+		if _, err := parseDevRedis(c.redis, c.listen); (err == nil) != c.valid {
+			t.Errorf("--redis %s --listen %s: error %v", c.redis, c.listen, err)
+		}
+	}
+}
