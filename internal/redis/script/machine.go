@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -28,7 +29,10 @@ const (
 // bytesPerStep is the length of string that one step may compare, hash or search.
 const bytesPerStep = 1024
 
-var errArrayLen = &LimitError{maxArrayLen, "array elements"}
+var (
+	errArrayLen   = &LimitError{maxArrayLen, "array elements"}
+	errStackSlots = &LimitError{maxStackSlots, "stack slots"}
+)
 
 func init() {
 	// Larger indexes are stored in a map, so that t[1e7] = 1 does not fill an array.
@@ -87,6 +91,7 @@ func newMachine() *machine {
 	m.main = root.NewFunction(m.runScript)
 	onError := m.onError
 	m.guard = root.NewFunction(func(l *lua.LState) int {
+		defer m.convertPanic()
 		l.Panic = onError // PCall has just replaced it
 		l.Call(l.GetTop()-1, lua.MultRet)
 		return l.GetTop()
@@ -180,16 +185,26 @@ func (m *machine) thread() *lua.LState {
 // protect calls the stack of l, which holds m.guard, a function and its arguments. It returns the value that the
 // function raised, or nil if the results are on the stack. The caller must check m.aborted first.
 func (m *machine) protect(l *lua.LState) lua.LValue {
-	err := l.PCall(l.GetTop()-1, lua.MultRet, nil)
-	if err == nil {
-		return nil
+	if err := l.PCall(l.GetTop()-1, lua.MultRet, nil); err != nil {
+		return err.(*lua.ApiError).Object
 	}
-	if e, ok := err.(*lua.ApiError); ok && e.Type == lua.ApiErrorRun {
-		return e.Object
-	}
-	message, _, _ := strings.Cut(err.Error(), "\n")
-	m.aborted = fmt.Errorf("ERR script failed with an internal error: %s", message)
 	return nil
+}
+
+// convertPanic is deferred within PCall, and aborts the run on any panic that is not a Lua error. PCall would build
+// a stack trace for such a panic, and that can panic again.
+func (m *machine) convertPanic() {
+	switch p := recover().(type) {
+	case nil:
+	case *lua.ApiError:
+		panic(p)
+	default:
+		// If the stack overflows as a function starts, gopher-lua looks up the line of instruction -1.
+		if e, ok := p.(runtime.Error); ok && strings.HasSuffix(e.Error(), "index out of range [-1]") {
+			m.abort(errStackSlots)
+		}
+		m.abort(fmt.Errorf("ERR script failed with an internal error: %v", p))
+	}
 }
 
 // onError unwinds to protect with the error on top of the stack.
@@ -200,7 +215,7 @@ func (m *machine) onError(l *lua.LState) {
 			m.abort(&LimitError{maxCallDepth, "nested calls"})
 		}
 		if strings.HasSuffix(string(message), " registry overflow") {
-			m.abort(&LimitError{maxStackSlots, "stack slots"})
+			m.abort(errStackSlots)
 		}
 	}
 	m.raising = false

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
@@ -217,6 +218,10 @@ func (r *rewriter) table(e *ast.TableExpr) {
 	elements := 0
 	for i, field := range e.Fields {
 		field.Key, field.Value = r.expr(field.Key), r.expr(field.Value)
+		spreads := i == len(e.Fields)-1 && isMultiple(field.Value)
+		if elements >= lua.FieldsPerFlush && (field.Key != nil || spreads) { // gopher-lua can overwrite the elements
+			r.err = &LimitError{lua.FieldsPerFlush - 1, "elements before a key or call in a table constructor"}
+		}
 		switch {
 		case field.Key != nil:
 			if i == elements { // the first field with a key
@@ -227,7 +232,7 @@ func (r *rewriter) table(e *ast.TableExpr) {
 			if _, constant := field.Key.(*ast.StringExpr); !constant {
 				field.Key = callOp(field.Key, opKey, field.Key)
 			}
-		case i == len(e.Fields)-1 && isMultiple(field.Value):
+		case spreads:
 			spread := callOp(e, opSpread, intExpr(e, elements), field.Value)
 			spread.AdjustRet = false
 			field.Value = spread
