@@ -42,7 +42,7 @@ func compile(source []byte) (s *Script, err error) {
 
 // checkTokens bounds the parser's stack and the size of the tree before either exists.
 func checkTokens(source []byte) error {
-	scanner, lexer, functions := parse.NewScanner(bytes.NewReader(source), chunkName), &parse.Lexer{}, 0
+	scanner, lexer := parse.NewScanner(bytes.NewReader(source), chunkName), &parse.Lexer{}
 	for range maxTokens + 1 {
 		token, err := scanner.Scan(lexer)
 		if err != nil {
@@ -53,10 +53,6 @@ func checkTokens(source []byte) error {
 			return nil
 		case parse.TGoto, parse.T2Colon: // not in Lua 5.1
 			return compileError(source, scanner.TokenError(token, "unexpected symbol"))
-		case parse.TFunction:
-			if functions++; functions > maxFunctions {
-				return &LimitError{maxFunctions, "functions"}
-			}
 		}
 	}
 	return &LimitError{maxTokens, "tokens"}

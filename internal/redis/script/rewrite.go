@@ -26,11 +26,14 @@ const (
 //	t[k] = v           (set)(t, k, v)
 //	x = {[k] = v, f()} (alloc)(size); x = {[(key)(k)] = v, (spread)(0, f())}
 //	x = function() end (alloc)(size); x = function() end
+//
+// It also avoids the constructs that gopher-lua compiles incorrectly; testdata/replies.txt has an example of each.
 type rewriter struct {
-	depth int
-	size  int // bytes that the tables and closures of the current statement need
-	names int // identifiers so far
-	err   error
+	depth     int
+	size      int // bytes that the tables and closures of the current statement need
+	names     int // identifiers so far
+	functions int // so far
+	err       error
 }
 
 // enter reports whether the tree may be one level deeper. If so, the caller must call leave.
@@ -77,24 +80,36 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 		return assign(s)
 	case *ast.LocalAssignStmt:
 		r.exprs(s.Exprs)
+		// gopher-lua treats "local f = function" like "local function f", for which alone it sets the last line.
+		if len(s.Exprs) == 1 && s.LastLine() == 0 {
+			if _, ok := s.Exprs[0].(*ast.FunctionExpr); ok {
+				s.Exprs = append(s.Exprs, at(s, &ast.NilExpr{}))
+			}
+		}
 	case *ast.FuncCallStmt:
 		s.Expr = r.expr(s.Expr)
 	case *ast.DoBlockStmt:
 		s.Stmts = r.block(s.Stmts)
 	case *ast.WhileStmt:
-		s.Condition = r.expr(s.Condition)
-		s.Stmts = append(r.alloc(s), r.block(s.Stmts)...) // each iteration evaluates the condition
+		exit := at(s, &ast.IfStmt{
+			Condition: at(s, &ast.UnaryNotOpExpr{Expr: s.Condition}),
+			Then:      []ast.Stmt{at(s, &ast.BreakStmt{})},
+		})
+		s.Condition, s.Stmts = at(s, &ast.TrueExpr{}), r.loopBody(s, slices.Insert(s.Stmts, 0, ast.Stmt(exit)))
 	case *ast.RepeatStmt:
 		s.Condition = r.expr(s.Condition)
-		s.Stmts = append(r.alloc(s), r.block(s.Stmts)...)
+		s.Stmts = append(r.alloc(s), r.loopBody(s, s.Stmts)...) // each iteration evaluates the condition
 	case *ast.IfStmt:
 		s.Condition, s.Then, s.Else = r.expr(s.Condition), r.block(s.Then), r.block(s.Else)
 	case *ast.NumberForStmt:
 		s.Init, s.Limit, s.Step = r.bound(s.Init, "initial value"), r.bound(s.Limit, "limit"), r.bound(s.Step, "step")
-		s.Stmts = r.block(s.Stmts)
+		s.Stmts = r.loopBody(s, s.Stmts)
 	case *ast.GenericForStmt:
+		// gopher-lua leaves the control variable uninitialized in "for k, v in next, t".
 		r.exprs(s.Exprs)
-		s.Stmts = r.block(s.Stmts)
+		local := at(s, &ast.LocalAssignStmt{Exprs: s.Exprs})
+		s.Exprs, s.Stmts = []ast.Expr{declare(local), declare(local), declare(local)}, r.loopBody(s, s.Stmts)
+		return at(s, &ast.DoBlockStmt{Stmts: []ast.Stmt{local, s}})
 	case *ast.FuncDefStmt:
 		target := s.Name.Func
 		if target == nil {
@@ -108,6 +123,40 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 	return stmt
 }
 
+// loopBody rewrites a block and starts it with an instruction that has no effect. gopher-lua computes a wrong target
+// for a backward jump that lands on another jump, as in "for k in pairs(t) do break end".
+func (r *rewriter) loopBody(loop ast.Stmt, stmts []ast.Stmt) []ast.Stmt {
+	local := at(loop, &ast.LocalAssignStmt{Exprs: []ast.Expr{at(loop, &ast.TrueExpr{})}})
+	variable, before := declare(local), r.functions
+	stmts = r.block(stmts)
+	if r.functions > before {
+		// A break closes upvalues only if a function refers to a variable of the loop's own block. Add one that never runs.
+		capture := at(loop, &ast.FunctionExpr{
+			ParList: &ast.ParList{},
+			Stmts:   []ast.Stmt{at(loop, &ast.ReturnStmt{Exprs: []ast.Expr{variable}})},
+		})
+		r.countFunction()
+		stmts = slices.Insert(stmts, 0, ast.Stmt(at(loop, &ast.IfStmt{
+			Condition: at(loop, &ast.FalseExpr{}),
+			Then:      []ast.Stmt{at(loop, &ast.ReturnStmt{Exprs: []ast.Expr{capture}})},
+		})))
+	}
+	return slices.Insert(stmts, 0, ast.Stmt(local))
+}
+
+func (r *rewriter) countFunction() {
+	if r.functions++; r.functions > maxFunctions {
+		r.err = &LimitError{maxFunctions, "functions"}
+	}
+}
+
+// declare adds a temporary variable to local and returns it.
+func declare(local *ast.LocalAssignStmt) ast.Expr {
+	name := fmt.Sprintf("(%d)", len(local.Names))
+	local.Names = append(local.Names, name)
+	return at(local, &ast.IdentExpr{Value: name})
+}
+
 // assign rewrites an assignment whose expressions are rewritten already. A multiple assignment evaluates everything
 // into temporary variables and then assigns from right to left.
 func assign(s *ast.AssignStmt) ast.Stmt {
@@ -116,26 +165,22 @@ func assign(s *ast.AssignStmt) ast.Stmt {
 			args := append([]ast.Expr{field.Object, field.Key}, s.Rhs...)
 			return at(s, &ast.FuncCallStmt{Expr: callOp(s, opSet, args...)})
 		}
-		if len(s.Rhs) == 1 {
+		// gopher-lua can skip the store in "variable = a and b".
+		if _, logical := s.Rhs[0].(*ast.LogicalOpExpr); len(s.Rhs) == 1 && !logical {
 			return s
 		}
 	}
 	local := at(s, &ast.LocalAssignStmt{})
-	temporary := func() ast.Expr {
-		name := fmt.Sprintf("(%d)", len(local.Names))
-		local.Names = append(local.Names, name)
-		return at(s, &ast.IdentExpr{Value: name})
-	}
 	for _, target := range s.Lhs {
 		if field, ok := target.(*ast.AttrGetExpr); ok {
 			local.Exprs = append(local.Exprs, field.Object, field.Key)
-			field.Object, field.Key = temporary(), temporary()
+			field.Object, field.Key = declare(local), declare(local)
 		}
 	}
 	local.Exprs = append(local.Exprs, s.Rhs...)
 	var stmts []ast.Stmt
 	for _, target := range s.Lhs {
-		stmts = append(stmts, assign(at(s, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{temporary()}})))
+		stmts = append(stmts, assign(at(s, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{declare(local)}})))
 	}
 	stmts = append(stmts, local)
 	slices.Reverse(stmts)
@@ -192,6 +237,7 @@ func (r *rewriter) expr(expr ast.Expr) ast.Expr {
 	case *ast.UnaryLenOpExpr:
 		e.Expr = r.expr(e.Expr)
 	case *ast.FunctionExpr:
+		r.countFunction()
 		before := r.names
 		e.Stmts = r.block(e.Stmts)
 		r.size += closureSize + upvalueSize*min(r.names-before, maxUpvalues)
