@@ -45,7 +45,7 @@ func (b uiBackend) ForceRelease(ctx context.Context, req transport.ForceReleaseR
 
 func (b uiBackend) Revoke(ctx context.Context, req transport.RevokeRequest) (sema.Info, error) {
 	info, err := b.client.Revoke(ctx, req.Name, req.Token, req.Grace)
-	if err == nil && info.Timeout == 0 && !wire.NeverExpires(info) { // a response was lost, and the lock has ended since
+	if err == nil && info.Timeout == 0 { // a response was lost, and the lock has ended since
 		return sema.Info{}, sema.ErrNotHeld
 	}
 	return info, err

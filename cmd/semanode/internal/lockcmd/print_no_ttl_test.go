@@ -31,9 +31,6 @@ func TestOutputMarksLockWithoutTTL(t *testing.T) {
 			t.Errorf("got %q, want %q", tc.got, tc.want)
 		}
 	}
-	if got := endsWithin(forever, 0); !strings.Contains(got, "no TTL") {
-		t.Errorf("revoke prints %q", got)
-	}
 	data, err := json.Marshal(description{info: forever, holders: []sema.Info{forever}, detailed: true}.toJSON())
 	if text := string(data); err != nil || strings.Count(text, `"neverExpires":true`) != 2 || strings.Contains(text, "expiresAt") {
 		t.Errorf("got %s, %v", data, err)

@@ -18,7 +18,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/text/escape"
-	"github.com/semanode/sema/internal/wire"
 )
 
 // The interval between progress messages doubles from the first value to the second.
@@ -121,17 +120,17 @@ func (r *revokeCmd) run(cmd *cobra.Command) error {
 		Also: alsoToJSON(info), Cutoff: cutoffToJSON(info)}
 	revoked := fmt.Sprintf("revoked %s from %s (token %d)", quoteNames(info), escape.Field(info.Owner), r.token)
 	switch {
-	case info.Timeout == 0 && !wire.NeverExpires(info): // the first response was lost, and the lock ended before the retry
+	case info.Timeout == 0: // the first response was lost, and the lock ended before the retry
 		result.Ended = true
 		return p.Result(result, "revoked %q (token %d); the lock has ended\n", r.name, r.token)
 	case r.wait == 0 && !r.waitForever:
-		return p.Result(result, "%s; %s\n", revoked, endsWithin(info, longestRemaining(info)))
+		return p.Result(result, "%s; %s\n", revoked, endsWithin(longestRemaining(info)))
 	}
 	progress := cmd.ErrOrStderr()
 	if r.quiet {
 		progress = io.Discard
 	}
-	fmt.Fprintf(progress, "semanode: %s; waiting for the holder to stop; %s\n", revoked, endsWithin(info, longestRemaining(info)))
+	fmt.Fprintf(progress, "semanode: %s; waiting for the holder to stop; %s\n", revoked, endsWithin(longestRemaining(info)))
 	if err := r.awaitEnd(cmd.Context(), c.Client, info, progress); err != nil {
 		if p.JSON {
 			err = errors.Join(p.Encode(result), err)
@@ -170,7 +169,7 @@ func (r *revokeCmd) awaitEnd(ctx context.Context, c *client.Client, info sema.In
 	for interval := minProgressInterval; ; interval = min(2*interval, maxProgressInterval) {
 		select {
 		case <-time.After(interval):
-			fmt.Fprintf(progress, "semanode: still waiting for %q; %s\n", r.name, endsWithin(info, time.Until(latest)))
+			fmt.Fprintf(progress, "semanode: still waiting for %q; %s\n", r.name, endsWithin(time.Until(latest)))
 		case err := <-done:
 			switch {
 			case err == nil:
@@ -189,10 +188,7 @@ func (r *revokeCmd) awaitEnd(ctx context.Context, c *client.Client, info sema.In
 // extends this.
 func longestRemaining(info sema.Info) time.Duration { return info.Cutoff().In + info.Timeout }
 
-func endsWithin(info sema.Info, left time.Duration) string {
-	if wire.NeverExpires(info) {
-		return `it has no TTL, so it lasts until its holder releases it or you run "semanode release --force"`
-	}
+func endsWithin(left time.Duration) string {
 	if left <= 0 {
 		return `its lease should have ended: check the cluster with "semanode status"`
 	}
