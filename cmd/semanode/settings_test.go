@@ -113,6 +113,8 @@ func otherValue(t *testing.T, f *pflag.Flag) string {
 		return "7m0s"
 	case "int", "uint64", "float64", "uint32", "uint", "int64":
 		return "7"
+	case "mode":
+		return "0660"
 	case "size":
 		return "700MB"
 	case "string", "stringSlice", "stringArray":
