@@ -63,7 +63,7 @@ func (g generator) expiry(option string) string {
 
 // set returns a SET command, whose options may conflict.
 func (g generator) set() []string {
-	options := [][]string{{"NX"}, {"NX"}, {"NX"}, {"XX"}, {"IFEQ", g.value()}, {}, {"NX", "XX"}}
+	options := [][]string{{"NX"}, {"NX"}, {"NX"}, {"XX"}, {g.pick("IFEQ", "IFNE"), g.value()}, {}, {"NX", "XX"}}
 	i := g.IntN(len(options))
 	options = options[i : i+1]
 	for range []int{0, 1, 1, 1, 1, 1, 2}[g.IntN(7)] {
@@ -160,7 +160,15 @@ func (g generator) script() string {
 
 func (g generator) statement() string {
 	key := fmt.Sprintf("KEYS[%d]", 1+g.IntN(len(g.keys)))
-	switch g.IntN(10) {
+	switch g.IntN(12) {
+	case 5:
+		return fmt.Sprintf(g.pick(
+			"do local a, b = %s, %s a, b = b, a out[#out + 1] = {a, b} end",
+			"do local t = {%s, %s} t[1], t[2] = t[2], t[1] out[#out + 1] = t end",
+			"for i = 3, 1, -1 do if i == %s then break end out[#out + 1] = %s end",
+			"do local a = %s a = %s and a or not a out[#out + 1] = a end",
+			"if %s then return %s end",
+		), g.expression(1), g.expression(1))
 	case 0:
 		return fmt.Sprintf(`if redis.call("get", %s) == ARGV[1] then %s else %s end`, key, g.statement(), g.statement())
 	case 1:
@@ -186,7 +194,11 @@ func (g generator) expression(depth int) string {
 	form := g.pick("{$a, $b}", "{$a, nil, $b}", "($a == $b)", "($a and $b)", "($a or $b)", "(not $a)", "type($a)", "(tonumber($a) or false)",
 		"tostring(tonumber($a))", "((tonumber($a) or 1) * 3 % 5)", "((tonumber($a) or 1) / 4)", "math.floor(tonumber($a) or 1.5)",
 		`(type($a) .. ":" .. (tonumber($b) or 7))`, "string.sub(type($a), 2, -2)", "string.len(ARGV[1])", "string.upper(type($a))",
-		"redis.sha1hex(type($a))", "($a + 1)")
+		"redis.sha1hex(type($a))", "($a + 1)", "($a < $b)", "($a .. $b)", "(-$a)", `select("#", $a, $b)`, "select(-1, $a, $b)",
+		"table.concat({$a, $b}, ARGV[1])", "{unpack({$a, $b})}", "(pcall(string.rep, $a, 2))", "math.max($a, $b)", "math.ceil($a)",
+		`string.format("%s %5.2f %d", type($a), $b, 3)`, `string.format("%q", ARGV[1])`, `{string.find(ARGV[1], "%w+")}`,
+		`{string.gsub(ARGV[2], "(%a)", "%1%1")}`, `(string.match(ARGV[1], "^%-?%d+$") or false)`, "{ARGV[1]:byte(1, 3)}",
+		"tostring(ARGV[3] * 100000)", "(tonumber(ARGV[1], 16) or false)", "(function(x, ...) return {..., x} end)($a, $b)")
 	return strings.NewReplacer("$a", g.expression(depth-1), "$b", g.expression(depth-1)).Replace(form)
 }
 
