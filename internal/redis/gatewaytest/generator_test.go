@@ -131,7 +131,8 @@ func (g generator) step() [][]string {
 		if g.oneIn(4) {
 			hash = strings.ToUpper(hash)
 		}
-		return [][]string{{"SCRIPT", "LOAD", script}, {"SCRIPT", "EXISTS", hash, unknownHash}, append([]string{"EVALSHA", hash}, g.scriptArgs()...)}
+		eval := append([]string{"EVALSHA", hash}, g.scriptArgs()...)
+		return [][]string{{"SCRIPT", "LOAD", script}, {"SCRIPT", "EXISTS", hash, unknownHash}, eval}
 	}
 	return [][]string{g.keyCommand()}
 }
@@ -146,12 +147,12 @@ func (g generator) otherCommand() []string {
 }
 
 func (g generator) scriptArgs() []string {
-	return slices.Concat([]string{strconv.Itoa(len(g.keys))}, g.keys, []string{g.value(), g.value(), strconv.FormatInt(day.Milliseconds(), 10)})
+	return slices.Concat([]string{fmt.Sprint(len(g.keys))}, g.keys, []string{g.value(), g.value(), fmt.Sprint(day.Milliseconds())})
 }
 
 // script returns a Lua program. It reads all keys first, because the gateway refuses to create a key that was not read.
 func (g generator) script() string {
-	lines := []string{`local out, old = {}, redis.call("mget", unpack(KEYS))`}
+	lines := []string{`local out, old = {}, redis.call("mget", unpack(KEYS))`, "local x, y = old[3], 2"}
 	for range 1 + g.IntN(4) {
 		lines = append(lines, g.statement())
 	}
@@ -160,14 +161,18 @@ func (g generator) script() string {
 
 func (g generator) statement() string {
 	key := fmt.Sprintf("KEYS[%d]", 1+g.IntN(len(g.keys)))
-	switch g.IntN(12) {
-	case 5:
+	switch g.IntN(14) {
+	case 5, 6, 7:
 		return fmt.Sprintf(g.pick(
 			"do local a, b = %s, %s a, b = b, a out[#out + 1] = {a, b} end",
 			"do local t = {%s, %s} t[1], t[2] = t[2], t[1] out[#out + 1] = t end",
 			"for i = 3, 1, -1 do if i == %s then break end out[#out + 1] = %s end",
 			"do local a = %s a = %s and a or not a out[#out + 1] = a end",
 			"if %s then return %s end",
+			"x = %s y = %s out[#out + 1] = {x, y}",
+			"x = %s or %s out[#out + 1] = x",
+			"y = %s and %s or y out[#out + 1] = y",
+			"x = not (%s and %s) out[#out + 1] = x",
 		), g.expression(1), g.expression(1))
 	case 0:
 		return fmt.Sprintf(`if redis.call("get", %s) == ARGV[1] then %s else %s end`, key, g.statement(), g.statement())
@@ -189,16 +194,18 @@ func (g generator) statement() string {
 func (g generator) expression(depth int) string {
 	if depth == 0 || g.oneIn(3) {
 		return g.pick("true", "false", "0", "3", "-2", "2.75", "-0.5", `"12"`, `"a"`, "ARGV[1]", "ARGV[2]", "old[1]", "old[2]", "#KEYS",
+			"x", "y", "x", "y", "(x or y)", "(x and y)", "(x == y)",
 			`redis.status_reply("FINE")`, `redis.error_reply("BUSY try later")`, `{ok = "yes"}`, `{err = "NO way"}`, "{}")
 	}
 	form := g.pick("{$a, $b}", "{$a, nil, $b}", "($a == $b)", "($a and $b)", "($a or $b)", "(not $a)", "type($a)", "(tonumber($a) or false)",
 		"tostring(tonumber($a))", "((tonumber($a) or 1) * 3 % 5)", "((tonumber($a) or 1) / 4)", "math.floor(tonumber($a) or 1.5)",
-		`(type($a) .. ":" .. (tonumber($b) or 7))`, "string.sub(type($a), 2, -2)", "string.len(ARGV[1])", "string.upper(type($a))",
+		`(type($a) .. ":" .. (tonumber($b) or 7))`, "string.sub(type($a), 2, -2)", "string.len(ARGV[1])",
+		"string.upper(type($a))",
 		"redis.sha1hex(type($a))", "($a + 1)", "($a < $b)", "($a .. $b)", "(-$a)", `select("#", $a, $b)`, "select(-1, $a, $b)",
 		"table.concat({$a, $b}, ARGV[1])", "{unpack({$a, $b})}", "(pcall(string.rep, $a, 2))", "math.max($a, $b)", "math.ceil($a)",
 		`string.format("%s %5.2f %d", type($a), $b, 3)`, `string.format("%q", ARGV[1])`, `{string.find(ARGV[1], "%w+")}`,
 		`{string.gsub(ARGV[2], "(%a)", "%1%1")}`, `(string.match(ARGV[1], "^%-?%d+$") or false)`, "{ARGV[1]:byte(1, 3)}",
-		"tostring(ARGV[3] * 100000)", "(tonumber(ARGV[1], 16) or false)", "(function(x, ...) return {..., x} end)($a, $b)")
+		"tostring(ARGV[3] * 100000)", "tonumber(#ARGV[1], 16)", "(function(a, ...) return {..., a, x} end)($a, $b)")
 	return strings.NewReplacer("$a", g.expression(depth-1), "$b", g.expression(depth-1)).Replace(form)
 }
 

@@ -165,7 +165,7 @@ func assign(s *ast.AssignStmt) ast.Stmt {
 			args := append([]ast.Expr{field.Object, field.Key}, s.Rhs...)
 			return at(s, &ast.FuncCallStmt{Expr: callOp(s, opSet, args...)})
 		}
-		// gopher-lua can skip the store in "variable = a and b".
+		// gopher-lua can skip the store in "variable = a and b", or store an intermediate result.
 		if _, logical := s.Rhs[0].(*ast.LogicalOpExpr); len(s.Rhs) == 1 && !logical {
 			return s
 		}
