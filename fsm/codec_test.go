@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -43,7 +44,7 @@ func TestCodecMatchesSchema(t *testing.T) {
 			t.Fatalf("the generated encoder's bytes decode to\n%+v, %v, want\n%+v", got, err, batch)
 		}
 	}))
-	for _, m := range []*fsm.Machine{withAccounts(t), withMultiLocks(t).m} {
+	for _, m := range []*fsm.Machine{withAccounts(t), withMultiLocks(t).m, withSwapLocks(t)} {
 		snapshot := snapshotOf(t, m)
 		message := decodeSnapshot(t, snapshot)
 		if err := checkUnknownFields(message.ProtoReflect()); err != nil {
@@ -61,8 +62,8 @@ func TestCodecMatchesSchema(t *testing.T) {
 func sameBatch(a, b fsm.Batch) bool {
 	return a.Stamp == b.Stamp && slices.EqualFunc(a.Commands, b.Commands, func(a, b fsm.Command) bool {
 		same := (a.Account == nil) == (b.Account == nil) && (a.Account == nil || *a.Account == *b.Account)
-		same = same && termsOf(a.Terms) == termsOf(b.Terms)
-		a.Account, b.Account, a.Terms, b.Terms = nil, nil, nil, nil
+		same = same && termsOf(a.Terms) == termsOf(b.Terms) && reflect.DeepEqual(a.Swap, b.Swap)
+		a.Account, b.Account, a.Terms, b.Terms, a.Swap, b.Swap = nil, nil, nil, nil, nil, nil
 		return same && a == b
 	})
 }
@@ -72,8 +73,8 @@ func drawBatch(t *rapid.T) fsm.Batch {
 	text := func(maxAllowed int) *rapid.Generator[string] { return rapid.StringN(0, -1, maxAllowed) }
 	moment := rapid.Map(rapid.Int64Range(0, math.MaxInt64), func(n int64) fsm.Time { return fsm.Time(n) })
 	commands := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) fsm.Command {
-		return fsm.Command{
-			Kind:     fsm.Kind(rapid.IntRange(1, int(fsm.Revoke)).Draw(t, "kind")),
+		c := fsm.Command{
+			Kind:     fsm.Kind(rapid.IntRange(1, int(fsm.Swap)).Draw(t, "kind")),
 			Name:     text(sema.MaxNameBytes).Draw(t, "name"),
 			Owner:    text(sema.MaxOwnerBytes).Draw(t, "owner"),
 			Timeout:  time.Duration(rapid.Int64().Draw(t, "timeout")),
@@ -88,11 +89,26 @@ func drawBatch(t *rapid.T) fsm.Batch {
 			Account: drawAccount(t),
 			Terms:   drawTerms(t),
 		}
+		if c.Kind == fsm.Swap {
+			c.Swap = drawSwap(t)
+		}
+		return c
 	}), 0, 4)
 	return fsm.Batch{
 		Stamp:    fsm.Stamp{Term: rapid.Uint64().Draw(t, "term"), Clock: moment.Draw(t, "clock"), Wall: rapid.Int64().Draw(t, "wall")},
 		Commands: commands.Draw(t, "commands"),
 	}
+}
+
+// drawSwap draws valid arguments of a swap.
+func drawSwap(t *rapid.T) *fsm.SwapArgs {
+	a := &fsm.SwapArgs{Reclaim: rapid.Bool().Draw(t, "reclaim"), Full: rapid.Bool().Draw(t, "full")}
+	for i := range rapid.IntRange(1, fsm.MaxSwapSteps).Draw(t, "steps") {
+		a.Steps = append(a.Steps, fsm.SwapStep{Name: strings.Repeat("n", i+1), Owner: "owner", Token: rapid.Uint64().Draw(t, "token"),
+			Deadline: fsm.Time(rapid.Int64Min(0).Draw(t, "deadline")), Action: fsm.SwapAction(rapid.IntRange(0, 3).Draw(t, "action")),
+			TTL: rapid.SampledFrom([]time.Duration{fsm.NoTTL, 1, math.MaxInt64}).Draw(t, "ttl")})
+	}
+	return a
 }
 
 // drawAccount draws an account, or none.
@@ -150,6 +166,13 @@ func batchMessage(b fsm.Batch) *logv1.Batch {
 					&logv1.Part{Name: p.Name, Permits: uint32(p.Permits), Weight: uint32(p.Weight), Shared: p.Shared})
 			}
 		}
+		if a := c.Swap; a != nil {
+			m.Swap = &logv1.Swap{Reclaim: a.Reclaim, Full: a.Full}
+			for _, p := range a.Steps {
+				m.Swap.Steps = append(m.Swap.Steps, &logv1.SwapStep{Name: p.Name, Token: p.Token, Deadline: int64(p.Deadline),
+					Action: logv1.SwapAction(p.Action), Owner: p.Owner, Ttl: int64(p.TTL)})
+			}
+		}
 		message.Commands = append(message.Commands, m)
 	}
 	return message
@@ -180,6 +203,13 @@ func generatedBatch(t fataler, body []byte) fsm.Batch {
 			}
 			c.Terms = &sema.Terms{Permits: int(t.Permits), Weight: int(t.Weight), Shared: t.Shared,
 				AtLeast: time.Duration(t.AtLeast), AtMost: time.Duration(t.AtMost), Also: sema.NewParts(parts...)}
+		}
+		if a := m.Swap; a != nil {
+			c.Swap = &fsm.SwapArgs{Reclaim: a.Reclaim, Full: a.Full}
+			for _, p := range a.Steps {
+				c.Swap.Steps = append(c.Swap.Steps, fsm.SwapStep{Name: p.Name, Token: p.Token, Deadline: fsm.Time(p.Deadline),
+					Action: fsm.SwapAction(p.Action), Owner: p.Owner, TTL: time.Duration(p.Ttl)})
+			}
 		}
 		b.Commands = append(b.Commands, c)
 	}
@@ -215,18 +245,20 @@ func TestAppendBatchRejectsUndecodableBatch(t *testing.T) {
 		return fsm.Batch{Commands: []fsm.Command{valid, c}}
 	}
 	for name, batch := range map[string]fsm.Batch{
-		"too many commands": {Commands: make([]fsm.Command, fsm.MaxCommands+1)},
-		"negative clock":    {Stamp: fsm.Stamp{Clock: -1}},
-		"no kind":           command(func(c *fsm.Command) { c.Kind = 0 }),
-		"unknown kind":      command(func(c *fsm.Command) { c.Kind = fsm.Revoke + 1 }),
-		"long name":         command(func(c *fsm.Command) { c.Name = strings.Repeat("n", sema.MaxNameBytes+1) }),
-		"name not UTF-8":    command(func(c *fsm.Command) { c.Name = "\xff" }),
-		"long owner":        command(func(c *fsm.Command) { c.Owner = strings.Repeat("o", sema.MaxOwnerBytes+1) }),
-		"owner not UTF-8":   command(func(c *fsm.Command) { c.Owner = "a\xc3" }),
-		"empty account":     command(func(c *fsm.Command) { c.Account = new(fsm.Account) }),
-		"long account":      command(func(c *fsm.Command) { c.Account = &fsm.Account{Identity: strings.Repeat("i", 65)} }),
-		"account not UTF-8": command(func(c *fsm.Command) { c.Account = &fsm.Account{Identity: "\xff"} }),
-		"negative deadline": command(func(c *fsm.Command) { c.Deadline = -1 }),
+		"too many commands":  {Commands: make([]fsm.Command, fsm.MaxCommands+1)},
+		"negative clock":     {Stamp: fsm.Stamp{Clock: -1}},
+		"no kind":            command(func(c *fsm.Command) { c.Kind = 0 }),
+		"unknown kind":       command(func(c *fsm.Command) { c.Kind = fsm.Swap + 1 }),
+		"swap without steps": command(func(c *fsm.Command) { c.Kind = fsm.Swap }),
+		"steps without swap": command(func(c *fsm.Command) { c.Swap = swap(grant("a", 0, 1)).Swap }),
+		"long name":          command(func(c *fsm.Command) { c.Name = strings.Repeat("n", sema.MaxNameBytes+1) }),
+		"name not UTF-8":     command(func(c *fsm.Command) { c.Name = "\xff" }),
+		"long owner":         command(func(c *fsm.Command) { c.Owner = strings.Repeat("o", sema.MaxOwnerBytes+1) }),
+		"owner not UTF-8":    command(func(c *fsm.Command) { c.Owner = "a\xc3" }),
+		"empty account":      command(func(c *fsm.Command) { c.Account = new(fsm.Account) }),
+		"long account":       command(func(c *fsm.Command) { c.Account = &fsm.Account{Identity: strings.Repeat("i", 65)} }),
+		"account not UTF-8":  command(func(c *fsm.Command) { c.Account = &fsm.Account{Identity: "\xff"} }),
+		"negative deadline":  command(func(c *fsm.Command) { c.Deadline = -1 }),
 	} {
 		if entry, err := fsm.AppendBatch(nil, batch); err == nil {
 			_, decoding := fsm.DecodeBatch(entry)

@@ -61,6 +61,13 @@
 // A maximum hold time or a [Revoke] sets the hold's cutoff, from which renewals fail. Neither changes
 // its deadline.
 //
+// # Swaps
+//
+// A [Swap] checks up to [MaxSwapSteps] names and, if all are as expected, creates, replaces or
+// releases their locks or sets their TTLs. It changes only locks that a Swap created, and never
+// takes a free name ahead of a waiter. Such a lock can have any TTL or none. A Touch of it fails;
+// releases by token, forced releases and revocation work as usual. The rules are in swap.go.
+//
 // # Errors
 //
 // A command that fails (not held, not found, invalid) produces an ordinary result. An undecodable

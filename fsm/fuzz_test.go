@@ -158,6 +158,7 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 		// For the queues of fullMachine: a new waiter, a retry, a rejection and a cancellation, then
 		// commands that grant to waiters.
 		entryOf(f, at(1), waiting("b", 5, 1), waiting("ä/1", 2, 4), waiting("b", 0, 0), cancel("ä/1", 4, 8)).Data,
+		entryOf(f, at(1), swap(grant("s", 0, fsm.NoTTL), grant("t", 0, 1)), swap(setTTL("s", 1, 1), end("t", 2))).Data,
 		entryOf(f, at(1), fsm.Command{Kind: fsm.Release, Name: "ä/1", Token: 2}, fsm.Command{Kind: fsm.ForceRelease, Name: "b", Token: 3},
 			fsm.Command{Kind: fsm.Expire, Name: "c", Token: 4}).Data,
 		entryOf(f, at(1), multiAcquire("x", 1, parseParts("new/2 b")...), multiAcquire("y", 2, parseParts("x y/shared")...)).Data,

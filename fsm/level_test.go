@@ -103,6 +103,7 @@ func TestEveryFieldHasAFeatureLevel(t *testing.T) {
 		"Terms":   fsm.LevelTerms, "Permits": fsm.LevelTerms, "Weight": fsm.LevelTerms, "Shared": fsm.LevelTerms, "AtLeast": fsm.LevelTerms,
 		"MinLevel": fsm.LevelFences,
 		"AtMost":   fsm.LevelMulti, "Also": fsm.LevelMulti,
+		"Swap": fsm.LevelSwap,
 	}
 	if c := (fsm.Command{Kind: fsm.Revoke}); c.Level() != fsm.LevelMulti {
 		t.Errorf("a Revoke has level %d, want %d", c.Level(), fsm.LevelMulti)

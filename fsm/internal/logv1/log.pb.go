@@ -463,7 +463,8 @@ func (x *Swap) GetFull() bool {
 type SwapStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The expected token of the oldest holder: absent for a free name, and 2^64-1 for one that is only reserved.
+	// The expected token of the oldest holder: absent for a free name. 2^64-1 matches any name that the
+	// command may not change.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	// The expected deadline in cluster time, or absent for any.
 	Deadline int64      `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
