@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host"
 )
 
@@ -14,6 +15,21 @@ func TestClockAdvancesFromBase(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if got := c.now(); got != 1000+3_000_000_000 {
 			t.Fatalf("got time %d, want the base plus 3 s", got)
+		}
+	})
+}
+
+func TestSwapQueuedBeforeAPauseReclaimsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := testLeader(1)
+		l.clock = newClock(0, host.System().Clock)
+		for _, pause := range []time.Duration{0, 5 * time.Second} {
+			args := new(fsm.SwapArgs)
+			e, _ := l.nextEntry(newProposal(fsm.Command{Kind: fsm.Swap, Swap: args}))
+			time.Sleep(pause)
+			if l.allowReclaims(e); args.Reclaim != (pause == 0) {
+				t.Errorf("after a pause of %v: Reclaim is %v", pause, args.Reclaim)
+			}
 		}
 	})
 }

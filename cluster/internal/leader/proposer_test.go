@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -87,6 +88,36 @@ func TestExpiriesGoLast(t *testing.T) {
 	}
 	if want := "2a 1c 3b 4a 1b "; order != want {
 		t.Fatalf("order %q, want %q", order, want)
+	}
+}
+
+// Swaps go after renewals, each of their names counts toward an entry, and the largest ones fit.
+func TestSwapsFillEntriesByName(t *testing.T) {
+	l := testLeader(maxEntryCommands)
+	l.level.Store(fsm.Level)
+	args := new(fsm.SwapArgs)
+	for i := range fsm.MaxSwapSteps {
+		args.Steps = append(args.Steps, fsm.SwapStep{Name: strings.Repeat(string(rune('a'+i)), sema.MaxNameBytes), Token: fsm.ReservedToken,
+			Deadline: fsm.Never, Action: fsm.SwapGrant, Owner: strings.Repeat("o", sema.MaxOwnerBytes), TTL: fsm.NoTTL})
+	}
+	for i := range 100 {
+		c := fsm.Command{Kind: fsm.Swap, Swap: args}
+		if i == 1 {
+			c = fsm.Command{Kind: fsm.Touch, Name: "a"}
+		}
+		if err := l.enqueue(newProposal(c)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	e, _ := l.nextEntry(<-l.queue)
+	for _, p := range e.batch {
+		e.commands = append(e.commands, p.commands...)
+	}
+	if len(e.commands) != maxEntryCommands/fsm.MaxSwapSteps || e.commands[0].Kind != fsm.Touch {
+		t.Errorf("got %d commands, the first of kind %d, want 31 swaps after the renewal", len(e.commands), e.commands[0].Kind)
+	}
+	if _, err := fsm.AppendBatch(nil, fsm.Batch{Commands: e.commands}); err != nil {
+		t.Error(err)
 	}
 }
 

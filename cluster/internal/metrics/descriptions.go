@@ -25,7 +25,7 @@ var (
 	descGrants = describe("grants_total", "Locks granted, either immediately or to the first waiter in a queue.", "to")
 	descEnded  = describe("holds_ended_total", "Locks that ended, by cause: released (by the holder, "+
 		"or after the minimum hold time), expired (reclaimed for a waiter or a new acquire), "+
-		"swept (after the retention period), forced (by an administrator), revoked or maximum (released or expired "+
+		"swept (expired without waiters), forced (by an administrator), revoked or maximum (released or expired "+
 		"after a revocation or the maximum hold time), or undone "+
 		"(the client left before it learned of the grant).", "how")
 	descRevocations = describe("revocations_total", "Successful revocation requests, including repeated ones.")
