@@ -78,7 +78,8 @@ func (m *swapModel) swap(c *fsm.Command) *fsm.SwapResult {
 	}
 	m.decided[c.Attempt.Seq] = false
 	for i, k := range m.keys(c) {
-		if p := c.Swap.Steps[i]; p.Token != k.Token || p.Deadline != 0 && p.Deadline != k.Deadline || k.Native && p.Action != fsm.SwapCheck {
+		p := c.Swap.Steps[i]
+		if p.Token != k.Token || p.Deadline != 0 && p.Deadline != k.Deadline || k.Native && p.Action != fsm.SwapCheck {
 			return &fsm.SwapResult{Keys: m.keys(c)}
 		}
 	}
@@ -157,7 +158,9 @@ func randomCommand(rng *rand.Rand, m *fsm.Machine, seq uint64) fsm.Command {
 
 // runSwaps applies random entries, with duplicates, to a machine and to a replica that is often restored from a
 // snapshot. change may modify each new command, and check receives each result.
-func runSwaps(t *testing.T, seed uint64, budget int, change func(*rand.Rand, *fsm.Command), check func(fsm.Time, *fsm.Command, fsm.Result)) {
+func runSwaps(t *testing.T, seed uint64, budget int,
+	change func(*rand.Rand, *fsm.Command), check func(fsm.Time, *fsm.Command, fsm.Result),
+) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	m, replica := fsm.NewWithEffects(budget), fsm.NewWithEffects(budget)
 	var now time.Duration

@@ -231,7 +231,8 @@ func TestSwapIsWatchedAndObserved(t *testing.T) {
 		}
 	})
 	w := m.Watch()
-	for i, p := range []fsm.SwapStep{grant("a", 0, time.Hour), setTTL("a", 1, fsm.NoTTL), grant("a", 1, 1), grant("a", 0, time.Hour), end("a", 3)} {
+	steps := []fsm.SwapStep{grant("a", 0, time.Hour), setTTL("a", 1, fsm.NoTTL), grant("a", 1, 1), grant("a", 0, time.Hour), end("a", 3)}
+	for i, p := range steps {
 		apply(t, m, entryOf(t, at(time.Duration(i)*time.Second), swap(p)))
 		if c := w.Take(); len(c.Held)+len(c.Free) != 1 || (len(c.Ended) == 1) != (i == 3) {
 			t.Errorf("%+v: got changes %+v", p, c)
