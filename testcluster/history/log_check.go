@@ -45,6 +45,7 @@ type loggedHold struct {
 	kept     fsm.Time // end of the minimum hold time
 	finished bool     // released before kept
 	ended    bool
+	swapped  bool    // a swap created it
 	leases   []lease // one for each change of deadline, in log order
 }
 
@@ -125,6 +126,8 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	a.storedAt = e.At
 	a.checkEffects(c, effects(r), report)
 	switch h := a.holds[r.Info.Token]; {
+	case c.Kind == fsm.Swap:
+		a.checkSwap(c, r, report)
 	case errors.As(r.Err, new(*sema.CutoffError)):
 		a.coverage.RejectedRenewals++
 		if h := a.holds[c.Token]; c.Kind == fsm.Touch && (h == nil || a.clock < h.cutoff) {

@@ -86,7 +86,8 @@ type queueHistory struct {
 }
 
 var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed it", fsm.Release: "a release",
-	fsm.Expire: "its expiry", fsm.ForceRelease: "a forced release", fsm.Cancel: "a cancellation by the leader"}
+	fsm.Expire: "its expiry", fsm.ForceRelease: "a forced release", fsm.Cancel: "a cancellation by the leader",
+	fsm.Swap: "a swap"}
 
 // replay applies a journal to a new state machine.
 func replay(j Journal, l Limits) (*replayedLog, error) {

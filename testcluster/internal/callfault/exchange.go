@@ -20,6 +20,7 @@ type faultyExchange struct {
 	grpc.ClientStream
 	calls   *Injector
 	client  semav1.SemaClient
+	swapper semav1.SwapperClient
 	sending chan struct{} // a mutex for senders that does not stop virtual time
 
 	mu     sync.Mutex
@@ -28,7 +29,7 @@ type faultyExchange struct {
 }
 
 func newFaultyExchange(inner grpc.ClientStream, c *Injector, cc grpc.ClientConnInterface) *faultyExchange {
-	return &faultyExchange{ClientStream: inner, calls: c, client: semav1.NewSemaClient(cc),
+	return &faultyExchange{ClientStream: inner, calls: c, client: semav1.NewSemaClient(cc), swapper: semav1.NewSwapperClient(cc),
 		sending: make(chan struct{}, 1), open: map[uint64]*semav1.Call{}}
 }
 
@@ -156,7 +157,7 @@ func (e *faultyExchange) RecvMsg(m any) error {
 // drawCopy randomly decides whether to send a copy of a completed call, and returns the delay.
 func (e *faultyExchange) drawCopy(a *semav1.Answer) (delay time.Duration, yes bool) {
 	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) ||
-		a.GetAcquire() != nil && isRejection(a.GetAcquire()) {
+		a.GetAcquire() != nil && isRejection(a.GetAcquire()) || a.GetSwap() != nil && isRejection(a.GetSwap()) {
 		return 0, false
 	}
 	return e.calls.Draw(Duplicate)
@@ -164,7 +165,7 @@ func (e *faultyExchange) drawCopy(a *semav1.Answer) (delay time.Duration, yes bo
 
 // modifiedState reports whether a call with this response may have modified the state.
 func modifiedState(call *semav1.Call, a *semav1.Answer) bool {
-	return call.GetAcquire() != nil || call.GetTouch() != nil || call.GetRelease() != nil ||
+	return call.GetAcquire() != nil || call.GetTouch() != nil || call.GetRelease() != nil || call.GetSwap() != nil ||
 		a.GetWait().GetInfo().GetStatus() == semav1.Status(sema.Acquired)
 }
 
@@ -178,6 +179,8 @@ func (e *faultyExchange) repeat(ctx context.Context, call *semav1.Call) {
 		_, _ = e.client.Touch(ctx, r.Touch)
 	case *semav1.Call_Release:
 		_, _ = e.client.Release(ctx, r.Release)
+	case *semav1.Call_Swap:
+		_, _ = e.swapper.Swap(ctx, r.Swap)
 	case *semav1.Call_Get:
 		_, _ = e.client.Get(ctx, r.Get)
 	case *semav1.Call_Wait:

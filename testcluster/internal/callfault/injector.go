@@ -152,10 +152,13 @@ func (c *Injector) Unary(ctx context.Context, method string, req, reply any, cc 
 	return nil
 }
 
-// isRejection reports whether a response rejects an acquire. Leaders reject from memory without recording
+// isRejection reports whether a response rejects an acquire or a swap. Leaders reject from memory without recording
 // the attempt, so a copy that the client did not send itself would be evaluated as a new request. Sema
 // does not guarantee to prevent that.
 func isRejection(reply any) bool {
+	if swapped, ok := reply.(*semav1.SwapResponse); ok {
+		return !swapped.GetApplied()
+	}
 	acquired, ok := reply.(*semav1.AcquireResponse)
 	return ok && acquired.GetInfo().GetStatus() == semav1.Status(sema.OwnedBySomeoneElse)
 }
@@ -164,7 +167,7 @@ func isRejection(reply any) bool {
 func modifiesState(method string) bool {
 	switch method {
 	case semav1.Sema_Acquire_FullMethodName, semav1.Sema_Touch_FullMethodName, semav1.Sema_TouchAll_FullMethodName,
-		semav1.Sema_Release_FullMethodName, semav1.Sema_ForceRelease_FullMethodName:
+		semav1.Sema_Release_FullMethodName, semav1.Sema_ForceRelease_FullMethodName, semav1.Swapper_Swap_FullMethodName:
 		return true
 	}
 	return false

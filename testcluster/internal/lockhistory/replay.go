@@ -73,6 +73,8 @@ func Replay(journal history.Journal, began time.Time) (*Log, error) {
 func (log *Log) addCommand(c fsm.Command, r fsm.Result) {
 	switch l := log.byToken[c.Token]; {
 	case r.Err != nil:
+	case c.Kind == fsm.Swap:
+		log.swap(c.Swap, r.Swap)
 	case c.Kind == fsm.Acquire && r.New:
 		log.grant(c, fsm.Grant{Info: r.Info, Deadline: r.Deadline})
 	case c.Kind == fsm.Acquire && r.Ticket != 0:
@@ -95,6 +97,22 @@ func (log *Log) addCommand(c fsm.Command, r fsm.Result) {
 	}
 	for _, f := range effects {
 		log.end(f.Ended, sema.EndReleased)
+	}
+}
+
+// swap records the grants and the new TTLs of a swap. Its result lists the locks that it ended as effects.
+func (log *Log) swap(args *fsm.SwapArgs, r *fsm.SwapResult) {
+	if !r.Applied || r.Repeated {
+		return
+	}
+	for i, step := range args.Steps {
+		k := r.Keys[i]
+		if step.Action == fsm.SwapGrant {
+			log.grant(fsm.Command{Name: step.Name, Owner: step.Owner}, fsm.Grant{Info: sema.Info{Token: k.Token}})
+		}
+		if l := log.byToken[k.Token]; l != nil && step.Action.SetsTTL() {
+			l.ttl, l.deadline, l.expiresAt = step.TTL, k.Deadline, log.wall.Add(step.TTL)
+		}
 	}
 }
 
