@@ -89,7 +89,13 @@ func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *C
 	cl = &Client{Name: name}
 	cl.net = c.net.Host(name, &cl.gate)
 	cl.calls = callfault.New(seed, func() { c.net.ResetDialled(involving(name)) })
-	cl.Client, err = client.New(client.Config{
+	cl.Client, err = c.connect(cl, endpoints)
+	return cl, err
+}
+
+// connect returns a new connection to the cluster from a client's machine.
+func (c *Cluster) connect(cl *Client, endpoints []string) (*client.Client, error) {
+	return client.New(client.Config{
 		Endpoints:  endpoints,
 		LookupHost: func(context.Context, string) ([]string, error) { return nil, errNoDNS },
 		Logger:     simlog.Gated(c.logger.Named(cl.Name), &cl.gate, nil),
@@ -99,7 +105,6 @@ func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *C
 			grpc.WithStreamInterceptor(cl.calls.Stream),
 		},
 	})
-	return cl, err
 }
 
 func (c *Cluster) closeClient(cl *Client) {

@@ -1,0 +1,34 @@
+//go:build failpoint
+
+package testcluster
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/testcluster/internal/redisload"
+)
+
+// TestFailpointsOfSwap breaks one rule of the gateway's command at a time, and passes if the clients' history shows it.
+func TestFailpointsOfSwap(t *testing.T) {
+	for name, what := range map[string]failpoint.Break{
+		"a swap changes a native lock":  failpoint.SwapOverwritesNative,
+		"a swap ignores its conditions": failpoint.SwapUnchecked,
+		"a retry is applied again":      failpoint.SwapRepeats,
+	} {
+		t.Run(name, func(t *testing.T) {
+			failpoint.Set(what)
+			defer failpoint.Set(failpoint.Nothing)
+			for run := range 10 {
+				violations := runGateways(t, 0, 0).violations
+				t.Logf("run %d: %.300s", run+1, fmt.Sprint(violations))
+				if errors.Is(violations, redisload.ErrNotLinearizable) {
+					return
+				}
+			}
+			t.Fatal("the history was linearizable in 10 runs")
+		})
+	}
+}

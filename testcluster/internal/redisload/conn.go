@@ -1,0 +1,54 @@
+package redisload
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema/internal/redis/resp"
+)
+
+// conn is a RESP2 connection for commands whose replies are not arrays and contain no line breaks.
+type conn struct {
+	net.Conn
+	r *bufio.Reader
+}
+
+func newConn(c net.Conn) *conn { return &conn{c, bufio.NewReader(c)} }
+
+// do sends a command and returns its reply. A malformed reply is returned as an error reply.
+func (c *conn) do(args []string) (resp.Value, error) {
+	if err := c.SetDeadline(time.Now().Add(callTimeout)); err != nil {
+		return resp.Value{}, err
+	}
+	request := fmt.Appendf(nil, "*%d\r\n", len(args))
+	for _, arg := range args {
+		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
+	}
+	if _, err := c.Write(request); err != nil {
+		return resp.Value{}, err
+	}
+	line, err := c.readLine()
+	switch {
+	case err != nil, line == "$-1":
+		return resp.Null(), err
+	case strings.HasPrefix(line, "$"):
+		line, err = c.readLine()
+		return resp.Bulk(line), err
+	case strings.HasPrefix(line, "+"):
+		return resp.Simple(line[1:]), nil
+	case strings.HasPrefix(line, ":"):
+		if n, err := strconv.ParseInt(line[1:], 10, 64); err == nil {
+			return resp.Int(n), nil
+		}
+	}
+	return resp.Error(strings.TrimPrefix(line, "-")), nil
+}
+
+func (c *conn) readLine() (string, error) {
+	line, err := c.r.ReadString('\n')
+	return strings.TrimSuffix(line, "\r\n"), err
+}
