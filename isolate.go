@@ -264,7 +264,7 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 			opts.Notify(fmt.Sprintf("%q was released during the request; retrying now", name))
 		case OwnedBySomeoneElse:
 			text := describeHolder(name, info)
-			if info.WaitingFor() == "" {
+			if !info.ExpiresAt.IsZero() { // a reservation or a lock without a TTL has none
 				text += " until at least " + formatTime(info.ExpiresAt)
 			}
 			opts.Notify(fmt.Sprintf("%s; retrying in %v", text, opts.SleepBetweenAttempts))

@@ -107,7 +107,8 @@ type Info struct {
 	// Owner is the descriptive label that was passed to Acquire. If a caller may acquire the name but
 	// not read it, the owner of another client's lock is reported as "somebody else".
 	Owner string
-	// Timeout is the TTL: how long the lock stays valid after the acquire or a renewal.
+	// Timeout is the TTL: how long the lock stays valid after the acquire or a renewal. It and ExpiresAt are
+	// zero for a lock without a TTL, which only the Redis gateway can create.
 	Timeout time.Duration
 	// Token is the fencing token. It is higher than the token of every earlier grant of any semaphore
 	// in the cluster. It is zero if there is no holder, or if another client holds the lock and the

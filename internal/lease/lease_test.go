@@ -211,7 +211,7 @@ func TestInterruptedLeaseStaysValid(t *testing.T) {
 		if time.Sleep(time.Minute - 1); l.Lost() {
 			t.Error("the lease expired early")
 		}
-		if time.Sleep(1); !l.Lost() {
+		if time.Sleep(time.Nanosecond); !l.Lost() {
 			t.Error("the lease did not expire")
 		}
 	})
