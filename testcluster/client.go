@@ -88,7 +88,7 @@ func (cl *Client) revokeOldest(ctx context.Context, name string, grace time.Dura
 func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *Client, err error) {
 	cl = &Client{Name: name}
 	cl.net = c.net.Host(name, &cl.gate)
-	cl.calls = callfault.New(seed, func() { c.net.ResetDialled(involving(name)) })
+	cl.calls = callfault.New(seed, func() { c.net.ResetDialled(func(from, _ string) bool { return from == name }) })
 	cl.Client, err = c.connect(cl, endpoints)
 	return cl, err
 }
