@@ -99,12 +99,16 @@ func TestOnlyFirstTryToLockIsRejectedFromMemory(t *testing.T) {
 		first, retry := asAttempt(swapGrant("a", time.Hour)), asAttempt(swapGrant("a", time.Hour))
 		retry.Retry = true
 		held := wantSwap(t, n, true, first)
+		other := swapGrant("a", time.Hour)
+		other.Steps[0].Owner = "other"
+		retry.Steps = other.Steps
 		for name, tc := range map[string]struct {
 			req     wire.SwapRequest
 			applied bool
 			entries int
 		}{
-			"first try":   {asAttempt(swapGrant("a", time.Hour)), false, 0},
+			"first try":   {asAttempt(other), false, 0},
+			"same owner":  {asAttempt(swapGrant("a", time.Hour)), false, 1},
 			"retry":       {retry, false, 1},
 			"duplicate":   {first, true, 1},
 			"check":       {swapStep(wire.SwapCheck, "a", 0, 0), false, 1},

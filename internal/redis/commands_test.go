@@ -278,6 +278,7 @@ func TestFailuresDoNotLookLikeRefusals(t *testing.T) {
 			{sema.ErrNoLeader, "TRYAGAIN nothing", "TRYAGAIN nothing"},
 			{sema.ErrDenied, "NOPERM nothing", "NOPERM nothing"},
 			{sema.ErrFull, "OOM nothing", "OOM nothing"},
+			{&sema.CutoffError{Reason: sema.Revoked}, "ERR nothing", "ERR nothing"},
 		} {
 			g.cluster.setHook(func(context.Context) error { return test.err })
 			c.play(fmt.Sprintf("SET k a NX => -%s...\nGET k => -%s...", test.write, test.read))

@@ -22,7 +22,7 @@ func (l *Leader) admitSwap(call *wire.Call, done preparation, a *admission) deci
 	var busy []fsm.KeyState
 	if !call.Retry && onlyCreates(c.Swap) && !failpoint.On(failpoint.SwapUnchecked) {
 		keys, reclaims := l.env.Machine.LookSwap(c, l.clock.now())
-		if !reclaims && slices.ContainsFunc(keys, func(k fsm.KeyState) bool { return k.Token != 0 }) {
+		if !reclaims && slices.ContainsFunc(keys, func(k fsm.KeyState) bool { return k.Token != 0 }) && !ownsAny(c.Swap, keys) {
 			busy = keys
 		}
 	}
@@ -62,6 +62,17 @@ func onlyCreates(a *fsm.SwapArgs) (creates bool) {
 		creates = creates || p.Creates()
 	}
 	return creates
+}
+
+// ownsAny reports whether a name already has the owner that the swap would give it. A script that takes a lock or
+// else checks its value would then conclude that it still holds the lock.
+func ownsAny(a *fsm.SwapArgs, keys []fsm.KeyState) bool {
+	for i, k := range keys {
+		if k.Token != 0 && k.Owner == a.Steps[i].Owner {
+			return true
+		}
+	}
+	return false
 }
 
 func swapArgs(steps []wire.SwapStep) *fsm.SwapArgs {

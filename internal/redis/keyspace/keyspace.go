@@ -92,7 +92,7 @@ func (k *Keyspace) swap(ctx context.Context, steps []wire.SwapStep, writes bool)
 // rejected reports whether err guarantees that a request had no effect.
 func rejected(err error) bool {
 	for _, known := range []error{sema.ErrInvalid, sema.ErrNotLeader, sema.ErrNoLeader, sema.ErrOverloaded, sema.ErrClosed,
-		sema.ErrUpgrading, sema.ErrMembership, sema.ErrDenied, sema.ErrUnauthenticated, sema.ErrLimit, sema.ErrFull} {
+		sema.ErrUpgrading, sema.ErrMembership, sema.ErrDenied, sema.ErrUnauthenticated, sema.ErrLimit, sema.ErrFull, sema.ErrNotHeld} {
 		if errors.Is(err, known) {
 			return true
 		}
