@@ -8,6 +8,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { buildSync } from "esbuild";
 
 process.chdir(dirname(fileURLToPath(import.meta.url)));
 const manifest = createRequire(import.meta.url).resolve("typescript/package.json");
@@ -26,4 +27,12 @@ for (const entry of ["index", "testing"]) {
   for (const extension of ["js", "d.ts"]) {
     writeFileSync(`dist/${entry}.${extension}`, `export * from "./cjs/${entry}.js";\n`);
   }
+}
+
+// The worker thread runs from a string: see src/embedded.ts.
+const worker = buildSync({ entryPoints: ["src/worker/main.ts"], bundle: true, platform: "node", write: false });
+for (const format of ["esm", "cjs"]) {
+  const path = `dist/${format}/embedded.js`;
+  const source = JSON.stringify(worker.outputFiles[0].text);
+  writeFileSync(path, readFileSync(path, "utf8").split('"WORKER_SOURCE"').join(source));
 }

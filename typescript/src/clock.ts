@@ -1,0 +1,28 @@
+// The clocks of the client, in milliseconds. All threads of a process read the same values.
+
+import { uptime } from "node:os";
+
+// Fake timers replace Date, performance and process.hrtime, but neither of these.
+const processUptime = process.uptime;
+const systemUptime = uptime;
+
+/** Returns the time of timers. NTP may slew it, and on Linux it stops while the machine is suspended. */
+export function monotonic(): number {
+  return processUptime() * 1000;
+}
+
+let offset = Number.NEGATIVE_INFINITY;
+
+/**
+ * Returns the time for leases, which includes suspensions. It may be up to 10 ms behind another thread's.
+ *
+ * The uptime of Linux includes suspensions but is rounded down. Its largest lead over the monotonic clock is therefore
+ * the best estimate of the difference between the two.
+ */
+export function leaseTime(): number {
+  if (process.platform !== "linux") return monotonic();
+  const sinceBoot = systemUptime() * 1000;
+  const now = monotonic();
+  offset = Math.max(offset, sinceBoot - now);
+  return now + offset;
+}

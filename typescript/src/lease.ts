@@ -1,0 +1,109 @@
+import { leaseTime } from "./clock.js";
+import { LockLostError, LockRevokedError } from "./errors.js";
+import type { CutoffReason } from "./types.js";
+
+/** Why a holder must stop its work. */
+export type Loss = CutoffReason | "lapsed" | "gone";
+
+// The cells of the shared memory. Times are values of leaseTime.
+const DEADLINE = 0; // negated once the lease has ended
+const MAXIMUM = 1; // the end of the maximum hold time, or 0
+const REVOKED = 2; // when the revocation was reported, or 0
+const GONE = 3; // 1 if the cluster has ended the lock
+
+/**
+ * Returns how long a holder may rely on a lock. A tenth of the TTL covers the strongest slewing by NTP, and the rest of
+ * the margin covers clock drift and the resolution of the clock.
+ */
+export function leaseDuration(ttl: number): number {
+  return ttl - ttl / 10 - (ttl / 100 + 20);
+}
+
+/**
+ * The time until which a holder may rely on its lock. It is in shared memory, so the holder's thread sees renewals
+ * without running its event loop. Once either thread has seen the lease end, no renewal revives it.
+ */
+export class Lease {
+  readonly cells: BigInt64Array;
+
+  constructor(cells: BigInt64Array) {
+    this.cells = cells;
+  }
+
+  static until(deadline: number): Lease {
+    const cells = new BigInt64Array(new SharedArrayBuffer(4 * BigInt64Array.BYTES_PER_ELEMENT));
+    cells[DEADLINE] = toCell(deadline);
+    return new Lease(cells);
+  }
+
+  get deadline(): number {
+    return Math.abs(this.#load(DEADLINE));
+  }
+
+  get maximum(): number {
+    return this.#load(MAXIMUM) || Number.POSITIVE_INFINITY;
+  }
+
+  /** Reports whether the lease has ended. A cutoff alone does not end it. */
+  ended(now: number): boolean {
+    for (;;) {
+      const deadline = Atomics.load(this.cells, DEADLINE);
+      if (deadline < 0n) return true;
+      if (now < deadline) return false;
+      Atomics.compareExchange(this.cells, DEADLINE, deadline, -deadline);
+    }
+  }
+
+  /** Returns the first reason why the holder must stop, if there is one. */
+  loss(now = leaseTime()): Loss | undefined {
+    const ended = this.ended(now);
+    const revoked = this.#load(REVOKED);
+    if (this.maximum <= Math.min(now, this.deadline, revoked || now)) return "maximum";
+    if (revoked) return "revoked";
+    if (ended) return this.#load(GONE) ? "gone" : "lapsed";
+    return undefined;
+  }
+
+  // Only the worker thread calls the remaining methods.
+
+  extend(deadline: number): void {
+    const old = Atomics.load(this.cells, DEADLINE);
+    if (!this.ended(leaseTime())) Atomics.compareExchange(this.cells, DEADLINE, old, toCell(deadline));
+  }
+
+  /** Records a cutoff from a response that has just arrived. An unknown reason counts as a revocation. */
+  cutOff(reason: CutoffReason, renewableFor: number): void {
+    const now = leaseTime();
+    if (this.loss(now)) return;
+    if (reason !== "maximum") Atomics.store(this.cells, REVOKED, toCell(now));
+    // A maximum that has passed is stored as the earliest time, so that it has passed on every thread's clock.
+    else Atomics.store(this.cells, MAXIMUM, renewableFor ? toCell(Math.min(this.maximum, now + renewableFor)) : 1n);
+  }
+
+  /** Records that the cluster has ended the lock. */
+  end(): void {
+    Atomics.store(this.cells, GONE, 1n);
+    Atomics.store(this.cells, DEADLINE, -toCell(Math.min(this.deadline, leaseTime())));
+  }
+
+  #load(cell: number): number {
+    return Number(Atomics.load(this.cells, cell));
+  }
+}
+
+function toCell(time: number): bigint {
+  return BigInt(Math.max(1, Math.floor(time)));
+}
+
+const descriptions: Record<Loss, string> = {
+  maximum: "has reached its maximum hold time",
+  revoked: "was revoked",
+  lapsed: "could not be renewed in time",
+  gone: "expired or was released by force",
+};
+
+export function lossError(lockName: string, loss: Loss, detail?: string): LockLostError {
+  const message = `lock ${JSON.stringify(lockName)} ${descriptions[loss]}${detail ? `: ${detail}` : ""}`;
+  if (loss === "lapsed" || loss === "gone") return new LockLostError(message, { lockName });
+  return new LockRevokedError(message, { lockName, reason: loss });
+}

@@ -1,0 +1,221 @@
+// Sends calls to a cluster. Every node accepts every call, so a failed try moves on to the next node.
+
+import { monotonic } from "../clock.js";
+import {
+  DeniedError,
+  LockRevokedError,
+  NotHeldError,
+  OutcomeUnknownError,
+  SemaError,
+  UnavailableError,
+} from "../errors.js";
+import type { Fields } from "../protocol.js";
+import type { Settings } from "../settings.js";
+import { Failure, REFUSED, Transport } from "./http.js";
+import { type Node, Nodes } from "./nodes.js";
+import { type Expectation, interpret } from "./response.js";
+import { Lane, Scope, sleep } from "./sync.js";
+
+/** The time limit of a call, apart from its wait. */
+export const CALL_TIME = 10_000;
+/** The time limit for one node. A try gets at most half of the remaining time, which leaves time for another node. */
+export const TRY_TIME = 2000;
+const MIN_TRY_TIME = 100;
+/** The shortest wait that is sent. Without any wait, a refusal would end the attempt and its queue position. */
+export const SHORT_WAIT = 50;
+const FIRST_PAUSE = 25;
+export const MAX_PAUSE = 1000;
+export const MAX_RETRY_AFTER = 5000;
+// A waiter must leave a failed node before the cluster drops its queue position, which takes 5 s.
+const FIRST_PROBE_AFTER = 500;
+const PROBE_INTERVAL = 1000;
+
+export interface Call extends Expectation {
+  method: "GET" | "POST";
+  path: string;
+  fields: object;
+  scope: Scope;
+  deadline: number;
+  /** Bounds the connections. It is absent if the caller has reserved one. */
+  lane?: Lane | undefined;
+  /** The end of the wait, if `waits` is set. */
+  waitUntil?: number;
+  under?: string;
+  /** Whether a try may have taken effect. `send` updates it. */
+  maybeApplied?: boolean;
+}
+
+/** The failed tries of one call. */
+export class Tries {
+  /** The nodes that have failed since the last time that all of them had. */
+  readonly failed = new Set<Node>();
+  readonly #reasons = new Map<string, string>();
+  readonly #nodes: Nodes;
+  #backoff = FIRST_PAUSE;
+
+  constructor(nodes: Nodes) {
+    this.#nodes = nodes;
+  }
+
+  get any(): boolean {
+    return this.#reasons.size > 0;
+  }
+
+  /** Records a failure, and returns the pause before the next try. */
+  note(node: Node | undefined, failure: Failure, maxRetryAfter: number): number {
+    for (const host of this.#nodes.unresolved()) this.#reasons.set(host, "cannot resolve the host name");
+    if (node) {
+      this.#reasons.set(node.name, failure.message);
+      if (failure.fault === "connection") return 0;
+      if (failure.fault === "node") this.#nodes.avoid(node);
+      this.failed.add(node);
+    }
+    const pause = Math.random() * this.#backoff;
+    this.#backoff = Math.min(2 * this.#backoff, MAX_PAUSE);
+    if (failure.fault !== "cluster" && !this.#nodes.all().every((other) => this.failed.has(other))) return pause;
+    this.failed.clear();
+    return pause + Math.min(failure.retryAfter, maxRetryAfter);
+  }
+
+  /** Returns the error for a call whose time is up. */
+  error({ maybeApplied, lockName }: Pick<Call, "maybeApplied" | "lockName">): SemaError {
+    const details = lockName ? { lockName } : {};
+    const list = [...this.#reasons].map(([node, why]) => `${node}: ${why}`).join("; ");
+    const tried = list && ` (tried ${list})`;
+    if (maybeApplied)
+      return new OutcomeUnknownError(`no response, so the request may have taken effect${tried}`, details);
+    let message = "no node completed the request in time";
+    if (!this.any) message = "the request was not sent in time: this process has too many requests";
+    else if ([...this.#reasons.values()].every((why) => why === REFUSED)) {
+      message = 'no node is listening: check the endpoints, or start a local cluster with "semanode dev"';
+    }
+    return new UnavailableError(message + tried, details);
+  }
+}
+
+export class Cluster {
+  readonly nodes: Nodes;
+  readonly transport: Transport;
+  /** HTTP/1.1 needs a connection for each request in progress. Each kind has its own share, so none starves another. */
+  readonly lanes = {
+    renewals: new Lane(32),
+    releases: new Lane(64),
+    undos: new Lane(16),
+    polls: new Lane(32),
+    calls: new Lane(64),
+  };
+  #mayRead = true;
+
+  constructor(settings: Settings) {
+    this.nodes = new Nodes(settings.endpoints);
+    this.transport = new Transport(settings);
+  }
+
+  /** Sends a call until it has a response, its time is up or it is canceled. */
+  async send(call: Call): Promise<Fields> {
+    const { lane, scope, deadline, maybeApplied: isRetry } = call;
+    const tries = new Tries(this.nodes);
+    while (monotonic() < deadline && (!lane || (await lane.enter(deadline, scope)))) {
+      let node: Node | undefined;
+      let pause: number;
+      try {
+        await this.transport.credentials.refresh(deadline);
+        node = await this.nodes.pick(tries.failed);
+        const body = await this.#try(node, call, tries.any);
+        this.nodes.preferred = node;
+        return body;
+      } catch (error) {
+        if (!(error instanceof Failure)) throw isRetry ? error : afterRetry(error, call);
+        call.maybeApplied ||= error.maybeApplied && call.method === "POST";
+        scope.check();
+        pause = tries.note(node, error, call.waits ? MAX_PAUSE : MAX_RETRY_AFTER);
+      } finally {
+        lane?.leave();
+      }
+      await sleep(Math.min(pause, deadline - monotonic()), scope);
+    }
+    scope.check();
+    throw tries.error(call);
+  }
+
+  async #try(node: Node | undefined, call: Call, repeated: boolean): Promise<Fields> {
+    const { method, path, scope, under } = call;
+    if (!node || scope.canceled) throw new Failure("no address", { maybeApplied: false });
+    const left = call.deadline - monotonic();
+    const fields: Fields = { ...call.fields };
+    let wait = 0;
+    if (call.waits) {
+      // A retry waits longer, in case the cluster was too slow for the first try.
+      wait = Math.ceil(Math.max((call.waitUntil ?? 0) - monotonic(), repeated ? 2 * SHORT_WAIT : SHORT_WAIT));
+      fields.wait = `${wait}ms`;
+    }
+    if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
+    const share = this.nodes.all().length > 1 || !call.waits ? 2 : 1;
+    const limit = (time: number) => Math.min(TRY_TIME, Math.max(MIN_TRY_TIME, time / share));
+    const exchange = this.transport.open(node, {
+      method,
+      target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
+      body: method === "POST" ? JSON.stringify(fields) : undefined,
+      under,
+      connectWithin: limit(left),
+      respondWithin: wait + limit(left - wait),
+    });
+    scope.interrupt = () => exchange.abort("canceled");
+    if (wait > FIRST_PROBE_AFTER) {
+      node.waits.set(exchange, call.lockName ?? "");
+      if (!node.probing) void this.#keepProbing(node, repeated ? TRY_TIME : TRY_TIME / 2);
+    }
+    try {
+      const response = await exchange.response;
+      if (!response.complete) exchange.limit(method === "GET" ? Math.max(left, MIN_TRY_TIME) : limit(left - wait));
+      const text = await exchange.read(response);
+      return interpret(response.statusCode ?? 0, response.headers["retry-after"], text, call);
+    } catch (error) {
+      // After an invalid response, the connection may be out of step with its requests.
+      if (error instanceof Failure && error.fault === "node") exchange.discard();
+      throw error;
+    } finally {
+      scope.interrupt = undefined;
+      node.waits.delete(exchange);
+      exchange.close();
+    }
+  }
+
+  /** Fails the waits at a node that hangs or has lost the leader. They get no response that could show it. */
+  async #keepProbing(node: Node, firstLimit: number): Promise<void> {
+    node.probing = true;
+    await sleep(FIRST_PROBE_AFTER);
+    for (let limit = firstLimit; node.waits.size > 0; limit = TRY_TIME) {
+      const [name = ""] = node.waits.values();
+      if (!(await this.#probe(node, name, limit))) {
+        for (const exchange of node.waits.keys()) exchange.abort("the node does not respond, or cannot reach a leader");
+      }
+      await sleep(PROBE_INTERVAL);
+    }
+    node.probing = false;
+  }
+
+  /** Reports whether a node can reach a leader, by a request that only the leader answers. */
+  async #probe(node: Node, name: string, limit: number): Promise<boolean> {
+    // A waiter without the permission to read may still renew, and no lock has this token.
+    const request = this.#mayRead
+      ? ({ method: "GET", path: "/v1/get", fields: { name } } as const)
+      : ({ method: "POST", path: "/v1/touch", fields: { name, token: String(2n ** 63n - 1n) } } as const);
+    try {
+      const accept = (_: Fields, status: number) => status === 200;
+      await this.#try(node, { ...request, accept, scope: new Scope(), deadline: monotonic() + 2 * limit }, false);
+    } catch (error) {
+      if (error instanceof Failure) return error.fault === "connection" || error.fault === "cluster";
+      if (error instanceof DeniedError) this.#mayRead = false;
+    }
+    return true;
+  }
+}
+
+/** A rejected retry does not prove that an earlier try had no effect. */
+function afterRetry(error: unknown, { maybeApplied, lockName }: Call): unknown {
+  const conclusive = error instanceof NotHeldError || error instanceof LockRevokedError;
+  if (!maybeApplied || conclusive || !(error instanceof SemaError)) return error;
+  const message = `an earlier try may have taken effect, and the retry failed: ${error.message}`;
+  return new OutcomeUnknownError(message, { lockName });
+}

@@ -1,0 +1,160 @@
+import http from "node:http";
+import https from "node:https";
+import { isIP, type Socket } from "node:net";
+import { messageOf } from "../errors.js";
+import type { Settings } from "../settings.js";
+import { Credentials } from "./credentials.js";
+import type { Node } from "./nodes.js";
+
+export const MAX_BODY = 64 << 20;
+export const REFUSED = "connection refused";
+
+/** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
+const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: 50_000 };
+
+const UNKNOWN_CA = "the node's certificate is from an unknown CA: check ca";
+const HINTS: [RegExp, string][] = [
+  [/ECONNREFUSED/, REFUSED],
+  [/wrong version number/, "the node does not use TLS: use http://, or omit ca"],
+  [/alert certificate required/, "the node requires a client certificate: pass cert and key"],
+  [/unable to verify|issuer certificate|self.signed/, UNKNOWN_CA],
+];
+
+/** One try has failed, and another one may succeed. */
+export class Failure extends Error {
+  /** The request may have taken effect. */
+  maybeApplied = true;
+  /** What is at fault: only this connection, the node, the node for now, or every node. */
+  fault: "connection" | "node" | "request" | "cluster" = "node";
+  /** The pause before the next round of tries. */
+  retryAfter = 0;
+
+  constructor(message: string, details?: Partial<Pick<Failure, "maybeApplied" | "fault" | "retryAfter">>) {
+    super(message);
+    Object.assign(this, details);
+  }
+}
+
+export interface HttpRequest {
+  method: "GET" | "POST";
+  target: string;
+  body?: string | undefined;
+  under?: string | undefined;
+  connectWithin: number;
+  respondWithin: number;
+}
+
+/** The connections to the nodes of one cluster. */
+export class Transport {
+  readonly credentials: Credentials;
+  readonly #serverName: string | undefined;
+  readonly #plain = new http.Agent(AGENT_OPTIONS);
+  // A resumed TLS session would keep the identity of a certificate that has been replaced.
+  readonly #secure = new https.Agent({ ...AGENT_OPTIONS, maxCachedSessions: 0 });
+
+  constructor(settings: Settings) {
+    this.credentials = new Credentials(settings);
+    this.#serverName = settings.serverName;
+  }
+
+  open(node: Node, request: HttpRequest): Exchange {
+    const { host, port, tls, path } = node.endpoint;
+    const { token, context } = this.credentials;
+    const headers: http.OutgoingHttpHeaders = { host: node.authority, "user-agent": "semanode-node" };
+    if (token) headers.authorization = `Bearer ${token}`;
+    if (request.under) headers["sema-under"] = request.under;
+    if (request.body) headers["content-type"] = "application/json";
+    const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
+    if (!tls) return new Exchange(http.request({ ...options, agent: this.#plain }), request);
+    const servername = this.#serverName ?? (isIP(host) ? "" : host);
+    const secure = { ...options, agent: this.#secure, servername, secureContext: context, rejectUnauthorized: true };
+    return new Exchange(https.request(secure), request);
+  }
+
+  closeIdle(): void {
+    for (const { freeSockets } of [this.#plain, this.#secure]) {
+      for (const socket of Object.values(freeSockets).flat()) socket?.destroy();
+    }
+  }
+}
+
+/** The last grant or renewal that arrived on each connection. */
+const lastGrants = new WeakMap<Socket, string>();
+
+/** One request and its response. Its promises reject with a Failure. The caller must close it. */
+export class Exchange {
+  readonly response: Promise<http.IncomingMessage>;
+  readonly #request: http.ClientRequest;
+  #timer: NodeJS.Timeout | undefined;
+  #sent = false;
+  #aborted: Failure | undefined;
+
+  constructor(request: http.ClientRequest, { body, connectWithin, respondWithin }: HttpRequest) {
+    this.#request = request;
+    this.response = new Promise((resolve, reject) => {
+      request.on("response", resolve).on("error", (error) => reject(this.failure(error)));
+    });
+    const connected = () => {
+      this.#sent = true;
+      this.limit(respondWithin);
+    };
+    if (request.reusedSocket) connected();
+    else {
+      this.limit(connectWithin);
+      request.on("socket", (socket) => socket.once("encrypted" in socket ? "secureConnect" : "connect", connected));
+    }
+    request.end(body);
+  }
+
+  /** Replaces the time limit. Without an argument, it removes the limit. */
+  limit(time?: number): void {
+    clearTimeout(this.#timer);
+    if (time !== undefined) this.#timer = setTimeout(() => this.abort("no response in time"), time);
+  }
+
+  abort(why: string): void {
+    this.#aborted ??= new Failure(why, { maybeApplied: this.#sent });
+    this.#request.destroy(this.#aborted);
+  }
+
+  /** Reads the whole body. */
+  read(response: http.IncomingMessage): Promise<string> {
+    const { socket } = response;
+    return new Promise((resolve, reject) => {
+      let text = "";
+      response.setEncoding("utf8").on("error", (error) => reject(this.failure(error)));
+      response.on("data", (chunk: string) => {
+        text += chunk;
+        if (text.length > MAX_BODY) this.abort("the response is too large");
+      });
+      response.on("end", () => {
+        // Two grants or renewals differ at least in their expiry, so an equal one is a copy of the earlier response.
+        if (text === lastGrants.get(socket)) {
+          socket.destroy();
+          return reject(new Failure("the response is a duplicate", { fault: "connection" }));
+        }
+        if (text.startsWith('{"status":"ACQUIRED"')) lastGrants.set(socket, text);
+        resolve(text);
+      });
+    });
+  }
+
+  failure(error: unknown): Failure {
+    if (this.#aborted) return this.#aborted;
+    const message = messageOf(error);
+    const hint = HINTS.find(([pattern]) => pattern.test(message))?.[1];
+    const fault = this.#request.reusedSocket ? "connection" : "node";
+    return new Failure(hint ?? message.trim(), { maybeApplied: this.#sent && !hint, fault });
+  }
+
+  /** Closes the connection, so that no later request uses it. */
+  discard(): void {
+    this.#request.socket?.destroy();
+  }
+
+  /** Ends the exchange. After a complete response, its connection stays open for the next request. */
+  close(): void {
+    this.limit();
+    this.#request.destroy();
+  }
+}

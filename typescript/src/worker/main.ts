@@ -1,0 +1,109 @@
+// The entry point of the worker thread. It runs the operations of protocol.ts.
+
+import { parentPort } from "node:worker_threads";
+import { monotonic } from "../clock.js";
+import { NotHeldError, packError } from "../errors.js";
+import type { AcquireRequest, Command, Grant, Operation } from "../protocol.js";
+import type { Change, HeldPart } from "../types.js";
+import { Acquire } from "./acquire.js";
+import { CALL_TIME, type Call } from "./cluster.js";
+import { Renewal } from "./renewal.js";
+import { post } from "./report.js";
+import { type Hold, Session } from "./session.js";
+import { Scope } from "./sync.js";
+import { watch } from "./watch.js";
+
+/** The cluster remembers a client ID for at least this long, so a shorter life would only multiply the IDs. */
+const MAX_SESSION_IDLE_TIME = 3_600_000;
+
+const sessions = new Map<string, { session: Session; active: number; used: number }>();
+/** The running operations and the open watches. */
+const scopes = new Map<number, Scope>();
+const watches = new Map<number, AsyncGenerator<Change, unknown>>();
+
+parentPort?.on("message", ({ cancel, start }: Command) => {
+  if (cancel) {
+    scopes.get(cancel)?.cancel();
+    scopes.delete(cancel);
+    void watches.get(cancel)?.return(undefined);
+    watches.delete(cancel);
+  }
+  if (start) void serve(start.id, start.settings, start.operation);
+});
+
+setInterval(() => {
+  for (const [settings, { active, used }] of sessions) {
+    if (active === 0 && monotonic() - used > MAX_SESSION_IDLE_TIME) sessions.delete(settings);
+  }
+}, MAX_SESSION_IDLE_TIME);
+
+async function serve(id: number, settings: string, operation: Operation): Promise<void> {
+  const entry = sessions.get(settings) ?? { session: new Session(JSON.parse(settings)), active: 0, used: 0 };
+  const scope = new Scope();
+  sessions.set(settings, entry);
+  scopes.set(id, scope);
+  entry.active++;
+  try {
+    if (operation.op === "acquire") await hold(id, entry.session, operation.request, scope);
+    else post({ id, value: await run(entry.session, operation, scope) });
+  } catch (error) {
+    post({ id, error: packError(error) });
+  } finally {
+    scopes.delete(id);
+    entry.active--;
+    entry.used = monotonic();
+  }
+}
+
+/** Acquires a lock and renews it. Renewal starts at once, because the program's thread may be blocked. */
+async function hold(id: number, session: Session, request: AcquireRequest, scope: Scope): Promise<void> {
+  const acquired = await new Acquire(session, request, scope).run();
+  const renewal = new Renewal(session, acquired, request.ttl);
+  const { token, also = [] } = acquired.hold;
+  const parts: Grant["parts"] = [toPart(acquired.hold), ...also.map(toPart)];
+  post({ id, value: { token, parts, key: acquired.key, cells: renewal.lease.cells } satisfies Grant, more: true });
+  await renewal.run(scope, () => post({ id, value: "", more: true }));
+  if (!scope.canceled) post({ id, value: renewal.failure });
+}
+
+function toPart({ name, slots = [], fence = "" }: Omit<Hold, "token">): HeldPart {
+  return { name, slots, fence };
+}
+
+async function run(session: Session, operation: Exclude<Operation, { op: "acquire" }>, scope: Scope): Promise<unknown> {
+  switch (operation.op) {
+    case "release":
+      return await session.release(operation.name, operation.token, operation.ttl);
+    case "undo":
+      return await session.undo(operation.name, operation.key, operation.lifetime);
+    case "disconnect":
+      return session.transport.closeIdle();
+    case "watch": {
+      let events = watches.get(operation.stream);
+      if (!events) {
+        const stream = new Scope();
+        events = watch(session, operation.prefix, stream);
+        scopes.set(operation.stream, stream);
+        watches.set(operation.stream, events);
+      }
+      return (await events.next()).value;
+    }
+    case "call": {
+      const { method, path, fields, expect } = operation;
+      const call: Call = {
+        method,
+        path,
+        fields,
+        scope,
+        lockName: fields.name as string | undefined,
+        lane: session.lanes.calls,
+        deadline: monotonic() + CALL_TIME,
+        accept: (body, status) => status === 200 && expect in body,
+      };
+      return await session.send(call).catch((error) => {
+        // The retry of a revocation may find that the holder has already obeyed it.
+        if (!(error instanceof NotHeldError && call.maybeApplied)) throw error;
+      });
+    }
+  }
+}

@@ -1,0 +1,98 @@
+import { lookup } from "node:dns/promises";
+import { isIP } from "node:net";
+import { monotonic } from "../clock.js";
+import type { Endpoint } from "../settings.js";
+import type { Exchange } from "./http.js";
+import { awaitAtMost } from "./sync.js";
+
+const LOOKUP_PATIENCE = 1000;
+const MAX_ADDRESS_AGE = 60_000;
+const MAX_ADDRESS_AGE_AFTER_FAILURE = 1000;
+
+/** One address of an endpoint. */
+export class Node {
+  readonly endpoint: Endpoint;
+  readonly address: string;
+  readonly authority: string;
+  /** Identifies the node in error messages. */
+  readonly name: string;
+  /** The requests that wait at this node, each with the name of its lock. */
+  readonly waits = new Map<Exchange, string>();
+  probing = false;
+
+  constructor(endpoint: Endpoint, address: string) {
+    const { host, port } = endpoint;
+    this.endpoint = endpoint;
+    this.address = address;
+    this.authority = `${host.includes(":") ? `[${host}]` : host}:${port}`;
+    this.name = address === host ? this.authority : `${this.authority} (${address})`;
+  }
+}
+
+/** The nodes of one endpoint. Lookups run in the background, because the program can occupy their thread pool. */
+class Addresses {
+  readonly endpoint: Endpoint;
+  nodes: Node[];
+  lookup: Promise<void> | undefined;
+  #updated: number;
+
+  constructor(endpoint: Endpoint) {
+    const literal = isIP(endpoint.host) !== 0;
+    this.endpoint = endpoint;
+    this.nodes = literal ? [new Node(endpoint, endpoint.host)] : [];
+    this.#updated = literal ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
+  }
+
+  refresh(maxAge: number): void {
+    if (this.lookup || monotonic() - this.#updated < maxAge) return;
+    const node = (address: string) => this.nodes.find((n) => n.address === address) ?? new Node(this.endpoint, address);
+    this.lookup = lookup(this.endpoint.host, { all: true })
+      .catch(() => this.nodes) // the last addresses stay in use, and Nodes.unresolved reports a name without any
+      .then((found) => {
+        this.nodes = [...new Set(found.map(({ address }) => address))].map(node);
+        this.#updated = monotonic();
+        this.lookup = undefined;
+      });
+  }
+}
+
+/** Chooses the node for each try. It prefers the node that responded last. */
+export class Nodes {
+  preferred: Node | undefined;
+  readonly #endpoints: Addresses[];
+
+  constructor(endpoints: Endpoint[]) {
+    this.#endpoints = endpoints.map((endpoint) => new Addresses(endpoint));
+  }
+
+  /** Returns all nodes, starting with the preferred one. */
+  all(): Node[] {
+    const nodes = this.#endpoints.flatMap((addresses) => addresses.nodes);
+    const first = this.preferred ? Math.max(0, nodes.indexOf(this.preferred)) : 0;
+    return first === 0 ? nodes : [...nodes.slice(first), ...nodes.slice(0, first)];
+  }
+
+  unresolved(): string[] {
+    return this.#endpoints.filter(({ nodes }) => nodes.length === 0).map(({ endpoint }) => endpoint.host);
+  }
+
+  /** Returns the first node that has not failed. It waits for lookups only if no address is known. */
+  async pick(failed: ReadonlySet<Node>): Promise<Node | undefined> {
+    let nodes = this.all();
+    for (const addresses of this.#endpoints) {
+      addresses.refresh(nodes.length > 0 ? MAX_ADDRESS_AGE : MAX_ADDRESS_AGE_AFTER_FAILURE);
+    }
+    if (nodes.length === 0) {
+      await awaitAtMost(LOOKUP_PATIENCE, Promise.all(this.#endpoints.map((addresses) => addresses.lookup)));
+      nodes = this.all();
+    }
+    return nodes.find((node) => !failed.has(node)) ?? nodes[0];
+  }
+
+  /** Makes later calls try this node last. */
+  avoid(node: Node): void {
+    for (const addresses of this.#endpoints) addresses.refresh(MAX_ADDRESS_AGE_AFTER_FAILURE); // it may have moved
+    const [first, second] = this.all();
+    if (first === node) this.preferred = second;
+  }
+}

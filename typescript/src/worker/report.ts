@@ -1,0 +1,30 @@
+// Messages to the program's thread.
+
+import { parentPort } from "node:worker_threads";
+import { monotonic } from "../clock.js";
+import type { Message } from "../protocol.js";
+import { awaitAtMost } from "./sync.js";
+
+const WARNING_INTERVAL = 5000;
+const MAX_LINGER = 5000;
+
+const lastWarnings = new Map<string, number>();
+let cleanups = 0;
+
+export function post(message: Message): void {
+  parentPort?.postMessage(message);
+}
+
+/** Emits a process warning, unless one of the same kind was emitted recently. An outage affects many calls at once. */
+export function warn(kind: "acquire" | "deadlock" | "release" | "undo", warning: string): void {
+  if (monotonic() < (lastWarnings.get(kind) ?? 0)) return;
+  lastWarnings.set(kind, monotonic() + WARNING_INTERVAL);
+  post({ warning });
+}
+
+/** Keeps the process alive for a cleanup, but not for as long as an outage may last. */
+export async function linger(cleanup: Promise<unknown>): Promise<void> {
+  if (cleanups++ === 0) post({ busy: true });
+  await awaitAtMost(MAX_LINGER, cleanup);
+  if (--cleanups === 0) post({ busy: false });
+}

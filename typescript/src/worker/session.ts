@@ -1,0 +1,92 @@
+import { monotonic } from "../clock.js";
+import { messageOf, NotHeldError } from "../errors.js";
+import type { AttemptKey, Fields } from "../protocol.js";
+import type { Cutoff, HeldPart } from "../types.js";
+import { Attempts } from "./attempts.js";
+import { CALL_TIME, type Call, Cluster } from "./cluster.js";
+import { Queues } from "./queue.js";
+import { linger, warn } from "./report.js";
+import { awaitAtMost, type Lane, Scope } from "./sync.js";
+
+/** How long a caller waits for a release or an undo, which then continues in the background. */
+const RELEASE_PATIENCE = 5000;
+export const UNDO_PATIENCE = 1000;
+const MAX_RELEASE_TIME = 60_000;
+const MAX_UNDO_TIME = 600_000;
+
+/** The response to a successful acquire or renewal. */
+export interface Hold extends Partial<HeldPart> {
+  name: string;
+  token: bigint;
+  also?: (Partial<HeldPart> & { name: string })[];
+  cutoff?: Cutoff;
+}
+
+export function isHold(body: Fields, status: number, name: string): boolean {
+  return status === 200 && body.status === "ACQUIRED" && body.name === name && typeof body.token === "bigint";
+}
+
+/** The state that all clients with equal settings share, and the calls that keep or end a lock. */
+export class Session extends Cluster {
+  readonly attempts = new Attempts();
+  readonly queues = new Queues();
+
+  async renew(name: string, token: bigint, deadline: number, scope: Scope): Promise<Hold> {
+    const body = await this.send({
+      method: "POST",
+      path: "/v1/touch",
+      fields: { name, token: String(token) },
+      lockName: name,
+      lane: this.lanes.renewals,
+      deadline,
+      scope,
+      accept: (body, status) => isHold(body, status, name) && body.token === token,
+    });
+    return body as unknown as Hold;
+  }
+
+  /** Releases a lock. It resolves with false only if the cluster had certainly ended the lock before. */
+  async release(name: string, token: bigint, ttl: number): Promise<boolean> {
+    const within = Math.min(Math.max(ttl, RELEASE_PATIENCE), MAX_RELEASE_TIME);
+    const call = releaseCall(name, { token: String(token) }, this.lanes.releases, within);
+    let intact: boolean | undefined;
+    const released = this.send(call).then(
+      () => {
+        intact = true;
+      },
+      (error) => {
+        intact = !(error instanceof NotHeldError) || call.maybeApplied === true;
+        if (error instanceof NotHeldError) return;
+        warn("release", `could not release lock ${JSON.stringify(name)}, which will expire: ${messageOf(error)}`);
+      },
+    );
+    await awaitAtMost(RELEASE_PATIENCE, released);
+    if (intact === undefined) warn("release", `could not release lock ${JSON.stringify(name)} yet, still trying`);
+    return intact ?? true;
+  }
+
+  /** Removes the queue position or lock of an attempt, retrying for about as long as that lock could last. */
+  undo(name: string, key: AttemptKey, lifetime: number, patience = UNDO_PATIENCE): Promise<void> {
+    const undone = this.send(releaseCall(name, key, this.lanes.undos, Math.min(lifetime + CALL_TIME, MAX_UNDO_TIME)))
+      .catch((error) => {
+        if (error instanceof NotHeldError) return; // the attempt had not acquired the lock
+        warn("undo", `could not undo an acquire of ${JSON.stringify(name)}, which will expire: ${messageOf(error)}`);
+      })
+      .finally(() => this.attempts.end(key));
+    void linger(undone);
+    return awaitAtMost(patience, undone);
+  }
+}
+
+function releaseCall(name: string, fields: object, lane: Lane, within: number): Call {
+  return {
+    method: "POST",
+    path: "/v1/release",
+    fields: { name, ...fields },
+    lockName: name,
+    lane,
+    deadline: monotonic() + within,
+    scope: new Scope(),
+    accept: (body, status) => status === 200 && "released" in body,
+  };
+}

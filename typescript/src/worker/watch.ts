@@ -1,0 +1,82 @@
+import { monotonic } from "../clock.js";
+import { LimitReachedError, SemaError } from "../errors.js";
+import type { Change } from "../types.js";
+import { CALL_TIME, type Cluster, MAX_PAUSE, MAX_RETRY_AFTER, TRY_TIME, Tries } from "./cluster.js";
+import { Failure, MAX_BODY } from "./http.js";
+import type { Node } from "./nodes.js";
+import { interpret } from "./response.js";
+import { type Scope, sleep } from "./sync.js";
+
+/** A watch has failed if it is silent for this long. Nodes send a comment every 15 s. */
+const MAX_SILENCE = 20_000;
+
+/** Yields the events of a watch. Once it has delivered the whole state, it fails over without a time limit. */
+export async function* watch(cluster: Cluster, prefix: string, scope: Scope): AsyncGenerator<Change, never> {
+  let tries = new Tries(cluster.nodes);
+  let deadline = monotonic() + CALL_TIME;
+  for (;;) {
+    await cluster.transport.credentials.refresh(monotonic() + CALL_TIME);
+    const node = await cluster.nodes.pick(tries.failed);
+    let delivered = Number.POSITIVE_INFINITY;
+    try {
+      scope.check();
+      if (!node) throw new Failure("no address");
+      for await (const change of events(cluster, node, prefix, scope)) {
+        delivered = Math.min(delivered, monotonic());
+        if (change.synced) deadline = Number.POSITIVE_INFINITY;
+        yield change;
+      }
+      throw new Failure("the node ended the watch");
+    } catch (error) {
+      scope.check();
+      if (error instanceof Failure) {
+        // A short connection counts toward the backoff, because each one resends the whole state.
+        if (monotonic() - delivered > MAX_PAUSE) tries = new Tries(cluster.nodes);
+        const pause = tries.note(node, error, MAX_RETRY_AFTER);
+        if (monotonic() + pause >= deadline) throw tries.error({});
+        await sleep(pause, scope);
+      } else if (error instanceof LimitReachedError && error.retryAfter && deadline === Number.POSITIVE_INFINITY) {
+        // All watchers of a failed node arrive at the others at the same time.
+        await sleep(Math.min(error.retryAfter, MAX_RETRY_AFTER) + Math.random() * MAX_PAUSE, scope);
+      } else throw error;
+    }
+  }
+}
+
+/** Yields the server-sent events of one connection. It reads only as fast as the consumer. */
+async function* events(cluster: Cluster, node: Node, prefix: string, scope: Scope): AsyncGenerator<Change, void> {
+  const target = `/v1/watch?${new URLSearchParams({ prefix })}`;
+  const exchange = cluster.transport.open(node, {
+    method: "GET",
+    target,
+    connectWithin: TRY_TIME,
+    respondWithin: TRY_TIME,
+  });
+  scope.interrupt = () => exchange.abort("canceled");
+  try {
+    const response = await exchange.response;
+    const { statusCode = 0, headers } = response;
+    if (statusCode !== 200)
+      interpret(statusCode, headers["retry-after"], await exchange.read(response), { accept: () => false });
+    let rest = "";
+    for await (const chunk of response.setEncoding("utf8") as AsyncIterable<string>) {
+      exchange.limit();
+      rest += chunk;
+      if (rest.length > MAX_BODY) throw new Failure("an event is too large");
+      const lines = chunk.includes("\n") ? rest.split("\n") : [rest];
+      rest = lines.pop() ?? "";
+      // A node sends the data of each event on one line.
+      for (const line of lines) {
+        if (line.startsWith("event: error")) throw new Failure("the node ended the watch with an error");
+        if (!line.startsWith("data:")) continue;
+        const body = interpret(200, undefined, line.slice("data:".length), { accept: () => true });
+        yield { restart: false, semaphores: [], ended: [], synced: false, ...body };
+      }
+      exchange.limit(MAX_SILENCE);
+    }
+  } catch (error) {
+    throw error instanceof SemaError || error instanceof Failure ? error : exchange.failure(error);
+  } finally {
+    exchange.close();
+  }
+}
