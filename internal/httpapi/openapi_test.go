@@ -33,7 +33,6 @@ type documentedOperation struct {
 
 type parameter struct {
 	Name   string
-	In     string
 	Schema *schema
 }
 
@@ -155,9 +154,7 @@ func TestDocumentHasTheRoutes(t *testing.T) {
 		}
 		want := map[string]string{}
 		for _, p := range operation.Parameters {
-			if p.In == "query" {
-				want[p.Name] = p.Schema.Type
-			}
+			want[p.Name] = p.Schema.Type
 		}
 		for _, m := range operation.RequestBody.Content {
 			for name, property := range d.schema(m.Schema).Properties {
