@@ -1,0 +1,168 @@
+// Installs the package as docs/typescript.md describes, and runs the page's examples in the resulting project.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { build, transform } from "esbuild";
+import { startNode } from "semanode/testing";
+
+const source = fileURLToPath(new URL("..", import.meta.url));
+const page = readFileSync(join(source, "../docs/typescript.md"), "utf8");
+const blocks = (language) => [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"))].map((m) => m[1]);
+const examples = blocks("ts");
+const quickStart = examples[0];
+const quickStartOutput = /^writing under token \d+$/m;
+
+const root = mkdtempSync(join(tmpdir(), "semanode-package-"));
+const project = join(root, "project");
+const env = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(SEMANODE_|GIT_|NODE_TEST_)/.test(name))),
+  npm_config_prefer_offline: "true",
+  npm_config_audit: "false",
+  npm_config_update_notifier: "false",
+};
+
+async function run(cwd, [command, ...args], variables) {
+  try {
+    return (await promisify(execFile)(command, args, { cwd, env: { ...env, ...variables }, timeout: 180_000 })).stdout;
+  } catch (error) {
+    throw new Error(`${error.message}\n${error.stdout}`);
+  }
+}
+
+/** Runs a program against a node of its own, and returns its output. */
+async function runProgram(file, cwd = project) {
+  const node = await startNode();
+  return run(cwd, [process.execPath, file], { SEMANODE_ENDPOINTS: node.endpoints.join() }).finally(node.stop);
+}
+
+/** Writes files to the project, and compiles them with strict checks that include the package's declarations. */
+async function compile(name, files, options) {
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(project, file), text);
+  const compilerOptions = {
+    target: "es2022",
+    module: "node16", // unlike nodenext, it rejects ES module declarations for a `require`
+    strict: true,
+    types: ["node"],
+    typeRoots: [join(source, "node_modules/@types")],
+    ...options,
+  };
+  writeFileSync(join(project, `${name}.json`), JSON.stringify({ compilerOptions, files: Object.keys(files) }));
+  await run(project, [join(source, "node_modules/.bin/tsc"), "-p", `${name}.json`]);
+}
+
+/** Moves the statements after the imports into a function, because CommonJS has no top-level await. */
+function withoutTopLevelAwait(program) {
+  const [, imports, statements] = /^((?:import .*\n)+)([\s\S]*)$/.exec(program);
+  return `${imports}async function main() {${statements}}\nmain();\n`;
+}
+
+describe("the installed package", { concurrency: 4 }, () => {
+  before(async () => {
+    // Commit the working tree to a new repository, so that the clone has uncommitted changes but no ignored files.
+    const origin = join(root, "origin");
+    const files = await run(source, ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
+    for (const file of files.split("\0").filter((file) => file && existsSync(join(source, file)))) {
+      cpSync(join(source, file), join(origin, "typescript", file));
+    }
+    const commit = "git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -qm test";
+    await run(origin, ["sh", "-ec", `git init -q; git add .; ${commit}; git clone -q . ../sema`]);
+
+    mkdirSync(project);
+    writeFileSync(join(project, "package.json"), "{}");
+    await run(project, ["sh", "-ec", blocks("sh")[0]]);
+    for (const dir of [origin, join(root, "sema")]) rmSync(dir, { recursive: true });
+  });
+  after(() => rmSync(root, { recursive: true }));
+
+  test("is private and has only the build, with no dependencies", () => {
+    const modules = join(project, "node_modules");
+    assert.deepEqual(readdirSync(modules).sort(), [".package-lock.json", "semanode"]);
+    assert.deepEqual(readdirSync(join(modules, "semanode")).sort(), ["dist", "package.json"]);
+    assert.equal(JSON.parse(readFileSync(join(modules, "semanode/package.json"), "utf8")).private, true);
+  });
+
+  test("runs the quick start as an ES module", async () => {
+    writeFileSync(join(project, "plain.mjs"), quickStart);
+    assert.match(await runProgram("plain.mjs"), quickStartOutput);
+  });
+
+  test("runs the quick start as CommonJS", async () => {
+    const { code } = await transform(withoutTopLevelAwait(quickStart), { format: "cjs" });
+    assert.match(code, /require\("semanode"\)/);
+    writeFileSync(join(project, "plain.cjs"), code);
+    assert.match(await runProgram("plain.cjs"), quickStartOutput);
+  });
+
+  test("exports the same objects to import and require", async () => {
+    const program = `const assert = require("node:assert");
+      for (const entry of ["semanode", "semanode/testing"]) import(entry).then((imported) => {
+        for (const [name, value] of Object.entries(require(entry))) assert.strictEqual(imported[name], value, name);
+      });`;
+    await run(project, [process.execPath, "-e", program]);
+  });
+
+  test("type-checks and runs every example of the manual", async () => {
+    assert.ok(examples.length >= 5, `found only ${examples.length} examples`);
+    await compile("examples", Object.fromEntries(examples.map((text, i) => [`example${i}.mts`, text])));
+    for (const [i, text] of examples.entries()) {
+      const output = await runProgram(`example${i}.mjs`);
+      for (const [, line] of text.matchAll(/\/\/ prints: (.*)/g))
+        assert.ok(output.includes(line), `${text}\n${output}`);
+    }
+  });
+
+  test("supports await using and strict types in both module systems", async () => {
+    const program = withoutTopLevelAwait(`import assert from "node:assert/strict";
+import { Client } from "semanode";
+import { startNode } from "semanode/testing";
+      await using node = await startNode();
+      const client: Client = node.client();
+      {
+        await using lock = await client.lock("job");
+        // @ts-expect-error: a token is a bigint
+        lock.token satisfies number;
+        assert.equal(await node.client().tryLock("job"), null);
+      }
+      await using again = await node.client().tryLock("job");
+      console.log(typeof again?.token);`);
+    await compile("using", { "using.mts": program, "using.cts": program });
+    await compile("bundler", { "using-bundler.ts": program }, { module: "preserve", noEmit: true });
+    for (const file of ["using.mjs", "using.cjs"]) {
+      assert.equal(await run(project, [process.execPath, file]), "bigint\n");
+    }
+  });
+
+  for (const [format, file, keepNames] of [
+    ["esm", "bundle.mjs", false],
+    ["cjs", "bundle.cjs", true],
+  ]) {
+    test(`renews a lock in a minified ${format} bundle while the event loop is blocked`, async () => {
+      const contents = withoutTopLevelAwait(`${quickStart}
+        await client.withLock("renewed", { ttl: 3000 }, async (lock) => {
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000);
+          lock.check();
+          console.log("rival:", await new Client().tryLock("renewed"));
+        });`);
+      const dir = join(root, format); // has no node_modules
+      const options = { bundle: true, minify: true, platform: "node", target: "node20", format, keepNames };
+      const { warnings } = await build({
+        ...options,
+        stdin: { contents, resolveDir: project },
+        outfile: join(dir, file),
+      });
+      assert.deepEqual(warnings, []);
+      const output = await runProgram(file, dir);
+      assert.match(output, quickStartOutput);
+      assert.match(output, /^rival: null$/m);
+    });
+  }
+});
+
+test("the lockfile names no registry", () => {
+  assert.doesNotMatch(readFileSync(join(source, "package-lock.json"), "utf8"), /"resolved"/);
+});
