@@ -1,7 +1,7 @@
 # The commands in CONTRIBUTING.md, for people and for CI.
 tool = go tool -modfile=tools/go.mod
 
-.PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python test ci
+.PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python typescript test ci
 .PHONY: conformance bench size race chaos verdicts disk vulncheck generate fuzz
 
 # Builds a static, reproducible binary. If the sources have no Git history, set the version
@@ -58,7 +58,7 @@ reproducible:
 	diff -r "$$dir/one.image" "$$dir/another.image"; cat "$$dir/one.image/index.json"
 
 # These targets are the CI steps of the same names; .ci/run --help lists all steps.
-lint long failpoint compat postgres webui python:
+lint long failpoint compat postgres webui python typescript:
 	.ci/run $@
 
 test:

@@ -74,7 +74,7 @@ func TestMentionedPagesExist(t *testing.T) {
 	testutil.SkipRace(t)
 	walk(t, func(path string) {
 		switch filepath.Ext(path) {
-		case ".go", ".py", ".proto", ".yaml", ".json", ".service", ".tmpl":
+		case ".go", ".py", ".ts", ".proto", ".yaml", ".json", ".service", ".tmpl":
 		default:
 			if path != "Makefile" {
 				return
@@ -138,14 +138,14 @@ func TestImportsFollowPackageOrder(t *testing.T) {
 	}
 }
 
-// walk calls visit with every file of the repository that is not hidden.
+// walk calls visit with every file of the repository that is not hidden, test data or an npm dependency.
 func walk(t *testing.T, visit func(path string)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		switch hidden := strings.HasPrefix(entry.Name(), ".") && path != "."; {
 		case err != nil:
 			return err
-		case entry.IsDir() && (hidden || entry.Name() == "testdata"):
+		case entry.IsDir() && (hidden || entry.Name() == "testdata" || entry.Name() == "node_modules"):
 			return filepath.SkipDir
 		case entry.Type().IsRegular() && !hidden:
 			visit(filepath.ToSlash(path))

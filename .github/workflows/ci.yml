@@ -44,7 +44,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [scripts long, python conformance, webui postgres redis bench, docker, kubernetes]
+        steps: [scripts long, python typescript conformance, webui postgres redis bench, docker, kubernetes]
     steps:
       - uses: actions/checkout@v4
         with:

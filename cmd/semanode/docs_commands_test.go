@@ -101,6 +101,9 @@ func TestDocumentedNames(t *testing.T) {
 	must(t, err)
 	var tests strings.Builder
 	must(t, filepath.WalkDir("../..", func(path string, _ os.DirEntry, err error) error {
+		if filepath.Base(path) == "node_modules" {
+			return filepath.SkipDir
+		}
 		if err != nil || !strings.HasSuffix(path, ".go") {
 			return err
 		}
