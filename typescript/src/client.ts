@@ -175,8 +175,10 @@ export class Client implements AsyncDisposable {
         this.#abandon(id, lock, "the client was closed");
         thread.drop(id);
       }
-      while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
-      if (this.#used) await this.#send({ op: "disconnect" });
+      do {
+        await Promise.allSettled(this.#pending);
+        if (this.#used) await this.#send({ op: "disconnect" });
+      } while (this.#pending.size > 0); // a grant that crossed its cancellation is being undone
     });
     return this.#closed;
   }

@@ -11,6 +11,9 @@ const MAXIMUM = 1; // the end of the maximum hold time, or 0
 const REVOKED = 2; // when the revocation was reported, or 0
 const GONE = 3; // 1 if the cluster has ended the lock
 
+/** Replaces a maximum that one thread has seen pass, because the other thread's clock may be slightly behind. */
+const LONG_AGO = 1n;
+
 /**
  * Returns how long a holder may rely on a lock. A tenth of the TTL covers the strongest slewing by NTP, and the rest of
  * the margin covers clock drift and the resolution of the clock.
@@ -58,7 +61,10 @@ export class Lease {
   loss(now = leaseTime()): Loss | undefined {
     const ended = this.ended(now);
     const revoked = this.#load(REVOKED);
-    if (this.maximum <= Math.min(now, this.deadline, revoked || now)) return "maximum";
+    if (this.maximum <= Math.min(now, this.deadline, revoked || now)) {
+      Atomics.store(this.cells, MAXIMUM, LONG_AGO);
+      return "maximum";
+    }
     if (revoked) return "revoked";
     if (ended) return this.#load(GONE) ? "gone" : "lapsed";
     return undefined;
@@ -76,8 +82,8 @@ export class Lease {
     const now = leaseTime();
     if (this.loss(now)) return;
     if (reason !== "maximum") Atomics.store(this.cells, REVOKED, toCell(now));
-    // A maximum that has passed is stored as the earliest time, so that it has passed on every thread's clock.
-    else Atomics.store(this.cells, MAXIMUM, renewableFor ? toCell(Math.min(this.maximum, now + renewableFor)) : 1n);
+    else if (renewableFor === 0) Atomics.store(this.cells, MAXIMUM, LONG_AGO);
+    else Atomics.store(this.cells, MAXIMUM, toCell(Math.min(this.maximum, now + renewableFor)));
   }
 
   /** Records that the cluster has ended the lock. */

@@ -64,6 +64,7 @@ export class HeldLock implements Lock {
   readonly release = (): Promise<void> => {
     this.loss();
     this.#released ??= this.#release();
+    this.#released.catch(() => {}); // a caller need not wait for the result
     return this.#released;
   };
 
