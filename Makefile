@@ -72,6 +72,7 @@ ci:
 # CONFORMANCE='-v -drivers go'; see conformance/README.md.
 RUNS ?= 1
 conformance:
+	cd typescript && npm ci --prefer-offline --no-audit --no-fund --ignore-scripts && npm run build
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
 # Compares Sema with other systems and updates docs/benchmarks.md. BENCH passes flags, such as

@@ -1,0 +1,147 @@
+// The conformance driver for the TypeScript client. It tests the build in typescript/dist.
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import clock from "./clock.cjs";
+
+// The package binds its clock functions when it loads, so it has to load after clock.cjs.
+const semanode = await import("../../../typescript/dist/index.js");
+
+/**
+ * @typedef {InstanceType<typeof semanode.Client>} Client
+ * @typedef {object} Acquire The fields of an acquire command. Durations are in microseconds.
+ * @property {string} id
+ * @property {string} name
+ * @property {string} owner
+ * @property {number} ttl
+ * @property {number} [wait]
+ * @property {number} [permits]
+ * @property {number} [atLeast]
+ * @property {number} [atMost]
+ * @property {{ name: string, permits?: number }[]} [also]
+ */
+
+/** Milliseconds between two checks of a held lock. */
+const CHECK_INTERVAL = 10;
+/** Milliseconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed. */
+const BUSY_BEFORE_CANCEL = 5;
+
+/**
+ * @param {string} event
+ * @param {object} fields
+ */
+function emit(event, fields) {
+  console.log(JSON.stringify({ event, ...fields }));
+}
+
+/** @param {number | undefined} micros */
+function milliseconds(micros) {
+  return micros === undefined ? undefined : micros / 1000;
+}
+
+/** Runs one acquire and its block with `withLock`, and reports them to the suite. */
+class Acquisition {
+  #controller = new AbortController();
+  #leave = false;
+  #confirmed = 0;
+  #left = 0;
+
+  /**
+   * @param {Client} client
+   * @param {Acquire} command
+   */
+  async run(client, { id, name, owner, ttl, wait, permits, atLeast, atMost, also }) {
+    const options = {
+      owner,
+      permits,
+      also,
+      ttl: milliseconds(ttl),
+      wait: milliseconds(wait),
+      atLeast: milliseconds(atLeast),
+      atMost: milliseconds(atMost),
+      signal: this.#controller.signal,
+    };
+    const result = await client
+      .withLock(name, options, (lock) => this.#block(id, lock))
+      .then(
+        () => ({ outcome: "released" }),
+        (error) => ({ outcome: this.#outcome(error), reason: error.reason, error: String(error) }),
+      );
+    emit("ended", { id, confirmed: this.#confirmed, at: this.#left, ...result });
+  }
+
+  release() {
+    this.#leave = true;
+  }
+
+  cancel() {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_BEFORE_CANCEL);
+    this.#controller.abort();
+    this.release();
+  }
+
+  /**
+   * @param {string} id
+   * @param {import("../../../typescript/dist/index.js").Lock} lock
+   */
+  async #block(id, { token, signal, check }) {
+    emit("acquired", { id, token: String(token), at: clock.now() });
+    if (signal.aborted) emit("lost", { id });
+    signal.addEventListener("abort", () => emit("lost", { id }));
+    while (!this.#leave) {
+      const now = clock.now(); // read first, so that a delay cannot make a correct client look late
+      try {
+        check();
+        this.#confirmed = now;
+      } catch (error) {
+        if (!(error instanceof semanode.LockLostError)) throw error;
+      }
+      await sleep(CHECK_INTERVAL);
+    }
+    this.#left = clock.now();
+  }
+
+  /** @param {unknown} error */
+  #outcome(error) {
+    if (error instanceof semanode.LockLostError) return "lost";
+    if (error instanceof semanode.LockHeldError) return "busy";
+    if (error instanceof semanode.UnavailableError || error instanceof semanode.OutcomeUnknownError) {
+      return "unavailable";
+    }
+    return error === this.#controller.signal.reason ? "canceled" : "failed";
+  }
+}
+
+/** @type {Record<string, { client: Client, endpoints: string[] }>} */
+const clients = {};
+/** @type {Record<string, Acquisition>} */
+const acquisitions = {};
+
+emit("ready", { features: ["in-process", "cancel", "slew", "copy", "cutoff", "multi"] });
+for await (const line of createInterface({ input: process.stdin })) {
+  const command = JSON.parse(line);
+  switch (command.op) {
+    case "open":
+    case "copy": {
+      // A program copies a client by passing the same options again.
+      const { endpoints } = command.op === "copy" ? clients[command.from] : command;
+      clients[command.client] = { client: new semanode.Client({ endpoints }), endpoints };
+      break;
+    }
+    case "acquire":
+      acquisitions[command.id] = new Acquisition();
+      void acquisitions[command.id].run(clients[command.client].client, command);
+      break;
+    case "release":
+      acquisitions[command.id].release();
+      break;
+    case "cancel":
+      acquisitions[command.id].cancel();
+      break;
+    case "slew":
+      emit("slewed", { lag: clock.slew(command.ppm ?? 0) });
+      break;
+    default:
+      throw new Error(`unsupported command ${command.op}`);
+  }
+}
+process.exit(0); // do not wait for running blocks
