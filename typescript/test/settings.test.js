@@ -1,0 +1,97 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Client, InvalidRequestError, LockLostError, LockRevokedError, SemaError } from "../dist/esm/index.js";
+import { readSettings } from "../dist/esm/settings.js";
+import { mockNode } from "./mock.js";
+
+const token = (letter) => `sema_${letter.repeat(48)}`;
+
+test("endpoints accept the forms of the command line", () => {
+  for (const [address, host, port, tls = false, path = ""] of [
+    ["n1", "n1", 7362],
+    [":9", "127.0.0.1", 9],
+    ["::1", "::1", 7362],
+    ["[::1]:9", "::1", 9],
+    ["http://n1", "n1", 80],
+    ["HTTPS://n1/locks/", "n1", 443, true, "/locks"],
+    ["grpcs://n1", "n1", 7362, true],
+    ["dns:///n1:9", "n1", 9],
+  ]) {
+    assert.deepEqual(readSettings({ endpoints: [address] }).endpoints, [{ host, port, tls, path }], address);
+  }
+});
+
+test("options take precedence over variables", (t) => {
+  Object.assign(process.env, { SEMANODE_ENDPOINTS: '"localhost:1, localhost:2"', SEMANODE_AUTH_TOKEN: token("a") });
+  t.after(() => {
+    delete process.env.SEMANODE_ENDPOINTS;
+    delete process.env.SEMANODE_AUTH_TOKEN;
+  });
+  const summary = (settings) => [settings.token, ...settings.endpoints.map(({ port }) => port)];
+  assert.deepEqual(summary(readSettings({})), [token("a"), 1, 2]);
+  assert.deepEqual(summary(readSettings({ endpoints: ":3", token: token("b") })), [token("b"), 3]);
+});
+
+test("invalid settings are rejected without repeating a secret", () => {
+  for (const options of [
+    ...["", "7362", "n1:0", "n1:65536", "ftp://n1", "[n1]", "user:secret@n1", [], [7]].map((endpoints) => ({
+      endpoints,
+    })),
+    { token: "secret" },
+    { tokenFile: "secret" },
+    { endpoints: "n1.invalid", token: token("a") },
+    { ca: "missing.pem" },
+    { ca: Buffer.from("secret") },
+    { key: "key.pem" },
+    { endpoints: "http://n1.invalid", ca: "ca.pem" },
+    { endpoint: "n1.invalid" },
+  ]) {
+    const expected = (error) => error instanceof InvalidRequestError && !error.message.includes("secret");
+    assert.throws(() => readSettings(options) && new Client(options), expected, JSON.stringify(options));
+  }
+});
+
+test("invalid arguments are rejected before any request", async (t) => {
+  const node = await mockNode(t);
+  const client = node.client();
+  for (const options of [
+    ...[0, -1, Number.NaN, "30s"].map((ttl) => ({ ttl })),
+    ...[{ wait: -1 }, { atMost: 0 }, { permits: 0 }, { weight: 1.5 }, { shared: "no" }, { signal: {} }],
+    ...[{ also: "b" }, { also: [{ name: "b", ttl: 1 }] }, { timeout: 1000 }, null],
+  ]) {
+    await assert.rejects(client.lock("a", options), InvalidRequestError, JSON.stringify(options));
+  }
+  await assert.rejects(client.lock("\ud800"), InvalidRequestError);
+  await assert.rejects(client.withLock("a", {}), InvalidRequestError);
+  await assert.rejects(client.revoke("a", 7), InvalidRequestError);
+  assert.deepEqual(node.log, []);
+});
+
+test("a token file is read again when it changes", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "semanode-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const tokenFile = join(directory, "token");
+  writeFileSync(tokenFile, `\ufeff${token("a")}\r\n`, "utf16le");
+  const node = await mockNode(t);
+  const client = node.client({ endpoints: `${node.endpoint}/base`, tokenFile });
+  await client.get("a");
+  assert.equal(node.log[0].path, "/base/v1/get");
+  assert.equal(node.log[0].headers.authorization, `Bearer ${token("a")}`);
+  writeFileSync(tokenFile, token("b"));
+  while (node.log.at(-1).headers.authorization !== `Bearer ${token("b")}`) await client.get("a");
+});
+
+test("instanceof matches the errors of another copy of the package", () => {
+  const other = createRequire(import.meta.url)("../dist/cjs/index.js");
+  class Custom extends LockLostError {}
+  assert.notEqual(other.LockRevokedError, LockRevokedError);
+  for (const type of [LockRevokedError, LockLostError, SemaError])
+    assert.ok(new other.LockRevokedError("") instanceof type);
+  for (const type of [LockRevokedError, Custom]) assert.ok(!(new other.LockLostError("") instanceof type));
+  assert.ok(new Custom("") instanceof Custom);
+  assert.ok(!(null instanceof SemaError));
+});
