@@ -76,8 +76,10 @@ export class Queues {
     const { queue } = ticket;
     if (!queue.local.delete(ticket) && !queue.admitted.delete(ticket)) return;
     if (ticket.connected) this.#connected--;
-    this.confirm(ticket);
-    if (queue.admitted.size === 0) this.#queues.delete(queue.key);
+    queue.joining.delete(ticket);
+    // Pending cancellations run first. Otherwise each waiter of a canceled crowd would connect before its own arrives.
+    if (queue.local.size > 0) setImmediate(() => this.#admit(queue));
+    else if (queue.admitted.size === 0) this.#queues.delete(queue.key);
   }
 
   #admit({ local, admitted, joining }: Queue): void {
