@@ -1,0 +1,40 @@
+// The client in the conditions of a Node.js process. Each test runs a program in test/programs.
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import { startNode } from "semanode/testing";
+import { awaitState, startProgram, timeout } from "./fixtures.js";
+
+describe("a process", { concurrency: true, timeout }, () => {
+  let node;
+  before(async () => {
+    node = await startNode();
+  });
+  after(() => node?.stop());
+  const start = (t, file, ...args) => startProgram(t, file, args, { SEMANODE_ENDPOINTS: node.endpoints.join() });
+
+  it("keeps its lock while the event loop is blocked", (t) => start(t, "blocked.js").exited);
+
+  it("fails its first check after a stop that outlasts the TTL", { skip: process.platform === "win32" }, async (t) => {
+    const { child, exited, firstOutput } = start(t, "stopped.js");
+    await firstOutput;
+    await node.client().withLock("stopped", async () => {
+      child.kill("SIGCONT");
+      await exited;
+    });
+  });
+
+  for (const kind of ["cluster", "worker_threads"]) {
+    it(`has separate identities under ${kind}`, (t) => start(t, "copies.js", kind).exited);
+  }
+
+  for (const when of ["before", "after"]) {
+    it(`ignores fake timers installed ${when} the import`, (t) => start(t, "fake-timers.js", when).exited);
+  }
+
+  it("exits while its client is idle, and leaves nothing behind", async (t) => {
+    assert.equal(await start(t, "idle.js").exited, "");
+    await awaitState(t, node.client(), "idle", 0, 0);
+  });
+
+  it("has no unhandled rejections", (t) => start(t, "rejections.js").exited);
+});
