@@ -60,7 +60,6 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
       Array.from({ length: 20 }, (_, i) => i * nameCount),
     );
     assert.ok(proxy.peak > 0 && proxy.peak <= maxConnections, `${proxy.peak} connections`);
-    assert.ok(proxy.total < 2000, `${proxy.total} connections in total`); // aborted waiters do not connect
     await Promise.all(blockers.map((blocker) => blocker.release()));
     await eventually(t, async () => (await list(`${prefix}/`)).length === 0);
   }
@@ -68,6 +67,19 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
   it("10,000 waiters for one name starve neither renewals nor other names", (t) => crowd(t, "one", 1, 128));
 
   it("10,000 waiters for 250 names starve neither renewals nor other names", (t) => crowd(t, "many", 250, 400));
+
+  it("waiters that are aborted together do not connect one after another", async (t) => {
+    // The TLS handshake never completes, so each admitted waiter leaves as soon as it is aborted.
+    const proxy = await startProxy(t, node);
+    proxy.cut = true;
+    const client = node.client({ endpoints: `https://${proxy.endpoints[0]}` });
+    const controller = new AbortController();
+    const waiters = Array.from({ length: 2000 }, () => client.lock("crowd", { signal: controller.signal }));
+    await eventually(t, () => proxy.total > 0);
+    controller.abort();
+    await Promise.allSettled(waiters);
+    assert.ok(proxy.total < 200, `${proxy.total} connections`);
+  });
 
   it("an aborted waiter leaves the queue", async (t) => {
     await rival.withLock("queued", { ttl: longTTL }, async ({ name }) => {
