@@ -111,6 +111,7 @@ func TestOperatorQuestionsAfterRestarts(t *testing.T) {
 	}
 
 	// Every node has the records, including the one that was down when a lock ended.
+	c.waitCaughtUp(l.Client)
 	for _, addr := range c.grpc {
 		sh.endpoints = addr
 		wantRows("jobs/", []string{"jobs/hourly", "jobs/nightly"}, "history", "jobs/", "--stale")

@@ -123,6 +123,10 @@ func TestRandomPairsProgressThroughFailover(t *testing.T) {
 	needPrograms(t, "flock")
 	c, dir := startNodes(t, 3), t.TempDir()
 	cl := c.client()
+	sh := shell{t, c.endpoints()}
+	testutil.Until(t, "the leader has enabled multi-locks", func() bool { // it rejects them for a moment if a node starts late
+		return sh.run("acquire", "probe/a", "--also", "probe/b", "--ttl", "1s").code == exitOK
+	})
 	stdin, keepOpen := pipe(t) // see childMain
 	defer keepOpen.Close()
 	ctx, stop := context.WithCancel(t.Context())

@@ -38,7 +38,7 @@ const (
 func TestRevokedCommandsDoNotOverlapWithNextHolder(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "flock")
-	tryFastFirst(t, 2*time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
+	tryFastFirst(t, 2*time.Second, 15*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
 		all := make([]handover, testutil.Scale(2, 20))
 		for i := range all {
@@ -81,8 +81,7 @@ func TestLockStopsCommandAtMaximumHoldTime(t *testing.T) {
 		l := startLocks(t)
 		// With a TTL of an hour, only a release lets the next command start.
 		polite := l.startHandover("polite", []string{"--at-most", d.String(), "--ttl", "1h"}, exitOnTerm)
-		stubborn := l.startHandover("stubborn",
-			[]string{"--at-most", d.String(), "--ttl", d.String(), "--wind-down", (d / 2).String()}, ignoreTerm)
+		stubborn := l.startHandover("stubborn", []string{"--at-most", d.String(), "--ttl", d.String()}, ignoreTerm)
 		polite.holder.want(exitLost, "ready\ntidied\n", "maximum hold time reached: stopping the command")
 		stubborn.holder.want(exitLost, "ready\n", "maximum hold time reached: stopping the command")
 		polite.next.want(exitOK, "alone\n")

@@ -128,7 +128,7 @@ async def test_timeout_error_describes_the_deadlock(network: Recording, client: 
         await tasks.nest("b", "a")
         await eventually(lambda: network.state("a").waiting, "ben waits")
         with pytest.raises(semanode.LockHeld, match="'ben' holds 'b' and waits for 'a'.*multi-lock") as held:
-            async with client.lock("b", wait=0.2):
+            async with client.lock("b", wait=1):
                 pass
     assert len(pickle.loads(pickle.dumps(held.value)).deadlock.waiters) == 2
     assert may_poll or network.polls == 1

@@ -23,7 +23,8 @@ func TestIncident(t *testing.T) {
 	leader := c.leader()
 	by := c.client((leader + 1) % 3)
 	c.release(by, "jobs/nightly", c.hold(by, "jobs/nightly", "cron@db-7"))
-	lost, err := by.Acquire(t.Context(), "billing", "stalled-worker", sema.MinTimeout)
+	// The next worker must be queued before this lock expires, or its record has no wait.
+	lost, err := by.Acquire(t.Context(), "billing", "stalled-worker", 5*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
