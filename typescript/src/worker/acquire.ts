@@ -25,6 +25,8 @@ const POLL_INTERVAL = 1000;
 const RESPONSE_TIME = 500;
 /** The time that even the shortest wait has for connecting and for its response. */
 const MIN_TIME_LIMIT = 1000;
+/** If the last response is late, a refusal from this long before the end of the wait is the result. */
+const MAX_REFUSAL_AGE = 2000;
 /** An acquire fails if this many of its grants expire before the client can renew them. */
 const MAX_EXPIRED_GRANTS = 3;
 
@@ -181,6 +183,7 @@ export class Acquire {
     // The first request is short, because only a response confirms the queue position and lets the next waiter join.
     let queued = false;
     let warned = false;
+    let recentRefusal: Fields | undefined;
     for (;;) {
       if (queued && !attempt.retry && !queues.connect(ticket)) {
         await sleep(Math.min(POLL_INTERVAL, this.#left - SHORT_WAIT), this.#scope);
@@ -192,6 +195,7 @@ export class Acquire {
         if (body.status !== BUSY) return body;
         attempt.needsUndo = true;
         if (this.#left <= 0) return body;
+        if (this.#left <= MAX_REFUSAL_AGE) recentRefusal = body;
         if (body.deadlock && !warned) {
           warned = true;
           warn("deadlock", `still waiting for ${JSON.stringify(this.#name)}: ${(body.deadlock as Deadlock).message}`);
@@ -206,6 +210,8 @@ export class Acquire {
           if (attempt.retry) await sleep(Math.min(POLL_INTERVAL, this.#left), this.#scope);
         } else if (isTransient(error) && this.#left > 0) {
           warn("acquire", `still trying to acquire ${JSON.stringify(this.#name)}: ${error.message}`);
+        } else if (isTransient(error) && recentRefusal) {
+          return recentRefusal; // the undo takes back any grant that was on its way
         } else throw error;
         attempt.retry = attempt.needsUndo;
       }

@@ -11,7 +11,7 @@ import {
 } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Settings } from "../settings.js";
-import { Failure, REFUSED, Transport } from "./http.js";
+import { Failure, REFUSED, TIMED_OUT, Transport } from "./http.js";
 import { type Node, Nodes } from "./nodes.js";
 import { type Expectation, interpret } from "./response.js";
 import { Lane, Scope, sleep } from "./sync.js";
@@ -65,7 +65,8 @@ export class Tries {
   note(node: Node | undefined, failure: Failure, maxRetryAfter: number): number {
     for (const host of this.#nodes.unresolved()) this.#reasons.set(host, "cannot resolve the host name");
     if (node) {
-      this.#reasons.set(node.name, failure.message);
+      // The last try has little time, so its timeout must not hide an earlier reason, such as a rejected certificate.
+      if (failure.message !== TIMED_OUT || !this.#reasons.has(node.name)) this.#reasons.set(node.name, failure.message);
       if (failure.fault === "connection") return 0;
       if (failure.fault === "node") this.#nodes.avoid(node);
       this.failed.add(node);

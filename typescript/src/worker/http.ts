@@ -8,6 +8,7 @@ import type { Node } from "./nodes.js";
 
 export const MAX_BODY = 64 << 20;
 export const REFUSED = "connection refused";
+export const TIMED_OUT = "no response in time";
 
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: 50_000 };
@@ -109,7 +110,7 @@ export class Exchange {
   /** Replaces the time limit. Without an argument, it removes the limit. */
   limit(time?: number): void {
     clearTimeout(this.#timer);
-    if (time !== undefined) this.#timer = setTimeout(() => this.abort("no response in time"), time);
+    if (time !== undefined) this.#timer = setTimeout(() => this.abort(TIMED_OUT), time);
   }
 
   abort(why: string): void {
