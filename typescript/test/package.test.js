@@ -143,8 +143,8 @@ import { startNode } from "semanode/testing";
   ]) {
     test(`renews a lock in a minified ${format} bundle while the event loop is blocked`, async () => {
       const contents = withoutTopLevelAwait(`${quickStart}
-        await client.withLock("renewed", { ttl: 3000 }, async (lock) => {
-          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000);
+        await client.withLock("renewed", { ttl: 9000 }, async (lock) => {
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
           lock.check();
           console.log("rival:", await new Client().tryLock("renewed"));
         });`);

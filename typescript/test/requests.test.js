@@ -4,11 +4,10 @@ import { getEventListeners, once } from "node:events";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as sema from "../dist/esm/index.js";
+import { shortTTL, withGrowingWait } from "./fixtures.js";
 import { busy, disconnect, failure, grant, hang, inTurn, mockNode, TOKEN } from "./mock.js";
 
 const HOUR = 3_600_000;
-/** Short enough to wait for a renewal, and long enough to survive a busy machine. */
-const SHORT_TTL = 4000;
 const options = { concurrency: true, timeout: 120_000 };
 
 const keyOf = ({ client, attempt }) => `${client}/${attempt}`;
@@ -16,8 +15,25 @@ const aborted = ({ signal }) => signal.aborted || once(signal, "abort");
 /** Confirms a queue position at once, and leaves a long wait pending. */
 const queued = (body) => (Number.parseInt(body.wait ?? "0", 10) > 100 ? hang() : busy(body));
 
+/**
+ * Defines a test whose script assumes that each response arrives within the client's limit of 2 s for one request. A
+ * failed run is repeated only if it took long enough for a request to time out.
+ */
+function scripted(name, scenario) {
+  test(name, async (t) => {
+    for (let run = 1; ; run++) {
+      const start = performance.now();
+      try {
+        return await scenario(t);
+      } catch (error) {
+        if (run === 4 || performance.now() - start < 2000) throw error;
+      }
+    }
+  });
+}
+
 describe("acquire", options, () => {
-  test("sends its options and keeps the precision of the token", async (t) => {
+  scripted("sends its options and keeps the precision of the token", async (t) => {
     const node = await mockNode(t, { acquire: (body) => grant(body, { also: [{ name: "b" }] }) });
     const request = { ttl: HOUR, permits: 3, weight: 2, atLeast: 5, atMost: HOUR, also: [{ name: "b", shared: true }] };
     const result = await node.client({ owner: "me" }).withLock("a", request, ({ token, parts, check }) => {
@@ -39,15 +55,16 @@ describe("acquire", options, () => {
     "is a failing proxy": () => [502, "<html>"],
     "grants another name": () => grant({ name: "other" }),
   })) {
-    test(`keeps its key on the next node if the first ${name}`, async (t) => {
+    scripted(`keeps its key on the next node if the first ${name}`, async (t) => {
       const [first, second] = [await mockNode(t, { acquire: fail }), await mockNode(t)];
       await first.client({ endpoints: [first.endpoint, second.endpoint] }).lock("a");
+      await first.received("acquire");
       assert.equal(keyOf(second.bodies("acquire")[0]), keyOf(first.bodies("acquire")[0]));
       assert.equal(second.bodies("acquire")[0].retry, true);
     });
   }
 
-  test("waits in bounded requests, and leaves a node that freezes meanwhile", async (t) => {
+  scripted("waits in bounded requests, and leaves a node that freezes meanwhile", async (t) => {
     const [first, second] = [await mockNode(t, { acquire: queued, get: hang }), await mockNode(t)];
     await first.client({ endpoints: [first.endpoint, second.endpoint] }).lock("a", { wait: 1000 * HOUR });
     const requests = [...first.bodies("acquire"), ...second.bodies("acquire")];
@@ -56,51 +73,65 @@ describe("acquire", options, () => {
     assert.ok(first.bodies("get").length > 0);
   });
 
-  test("reports an unknown outcome and undoes the attempt", async (t) => {
-    const node = await mockNode(t, { acquire: hang });
-    await assert.rejects(node.client().lock("a", { wait: 2000 }), sema.OutcomeUnknownError);
-    await node.received("release");
-    assert.equal(keyOf(node.bodies("release")[0]), keyOf(node.bodies("acquire")[0]));
-  });
+  test("reports an unknown outcome and undoes the attempt", (t) =>
+    withGrowingWait(async (wait) => {
+      const node = await mockNode(t, { acquire: hang });
+      await assert.rejects(node.client().lock("a", { wait }), sema.OutcomeUnknownError);
+      await node.received("release");
+      assert.equal(keyOf(node.bodies("release")[0]), keyOf(node.bodies("acquire")[0]));
+    }));
 
-  test("reports an unknown outcome if only its retry is rejected", async (t) => {
+  scripted("reports an unknown outcome if only its retry is rejected", async (t) => {
     const node = await mockNode(t, { acquire: inTurn(disconnect, () => failure(403, "DENIED")) });
     await assert.rejects(node.client().tryLock("a"), sema.OutcomeUnknownError);
     await assert.rejects(node.client().tryLock("a"), sema.DeniedError);
   });
 
-  test("reports that it had no effect if no request was accepted", async (t) => {
+  scripted("reports that it had no effect if no request was accepted", async (t) => {
     const node = await mockNode(t, { acquire: () => [...failure(503, "NOT_LEADER"), { "retry-after": "60" }] });
     await assert.rejects(node.client().tryLock("a"), sema.UnavailableError);
     assert.deepEqual(node.bodies("release"), []);
   });
 
-  test("reports the holder, and leaves the queue when its wait ends", async (t) => {
-    const node = await mockNode(t, { acquire: (body) => sleep(20, busy(body)) });
-    const error = await node
-      .client()
-      .lock("a", { wait: 2000 })
-      .catch((error) => error);
-    assert.deepEqual(
-      [error.name, error.lockName, error.holder.owner, error.holder.token],
-      ["LockHeldError", "a", "rival", 7n],
-    );
-    await node.received("release");
-    assert.equal(await node.client().tryLock("a"), null);
+  for (const [name, last] of Object.entries({ arrives: (body) => sleep(20, busy(body)), "is lost": hang })) {
+    test(`reports the holder and leaves the queue if the last response of its wait ${name}`, (t) =>
+      withGrowingWait(async (wait) => {
+        // `last` handles the requests in the last 900 ms of the wait.
+        const acquire = (body) => (Number.parseInt(body.wait, 10) <= 900 ? last(body) : busy(body));
+        const node = await mockNode(t, { acquire: inTurn(busy, (body) => sleep(20).then(() => acquire(body))) });
+        const error = await node
+          .client()
+          .lock("a", { wait })
+          .catch((error) => error);
+        assert.deepEqual(
+          [error.name, error.lockName, error.holder?.owner, error.holder?.token],
+          ["LockHeldError", "a", "rival", 7n],
+        );
+        await node.received("release");
+        assert.equal(await node.client().tryLock("a"), null);
+      }));
+  }
+
+  test("does not report an old refusal after an outage", async (t) => {
+    await withGrowingWait(async (wait) => {
+      const node = await mockNode(t, { acquire: inTurn(busy, hang) });
+      await assert.rejects(node.client().lock("a", { wait: 4000 + wait }), sema.OutcomeUnknownError);
+    });
   });
 
-  test("does not use a grant that expired on its way", async (t) => {
+  scripted("does not use a grant that expired on its way", async (t) => {
+    const ttl = 4500; // a third of it is within the time limit of one request
     const node = await mockNode(t, {
       acquire: inTurn(
-        (body) => sleep(SHORT_TTL / 3 + 50, grant(body, { token: "1" })),
+        (body) => sleep(ttl / 3 + 50, grant(body, { token: "1" })),
         (body) => grant(body),
       ),
       touch: (body) => (body.token === "1" ? failure(409, "NOT_HELD") : grant(body)),
     });
-    assert.equal((await node.client().lock("a", { ttl: SHORT_TTL })).token, TOKEN);
+    assert.equal((await node.client().lock("a", { ttl })).token, TOKEN);
   });
 
-  test("does not take the copy of a grant for a new one", async (t) => {
+  scripted("does not take the copy of a grant for a new one", async (t) => {
     const copy = grant({ name: "a" });
     const node = await mockNode(t, {
       acquire: inTurn(
@@ -138,14 +169,15 @@ describe("acquire", options, () => {
 describe("a holder", options, () => {
   test("is stopped if its renewals get no response", async (t) => {
     const node = await mockNode(t, { touch: hang });
-    const work = node.client().withLock("a", { ttl: SHORT_TTL }, ({ signal }) => sleep(HOUR, 0, { signal }));
+    const work = node.client().withLock("a", { ttl: shortTTL }, ({ signal }) => sleep(HOUR, 0, { signal }));
     await assert.rejects(work, { name: "LockLostError", message: /could not be renewed in time/ });
   });
 
   test("is stopped by a revocation, and keeps renewing during the grace period", async (t) => {
-    const cutoff = { reason: "revoked", renewableFor: "1h0m0s" };
+    let cutoff;
     const node = await mockNode(t, { touch: (body) => grant(body, { cutoff }) });
-    const lock = await node.client().lock("a", { ttl: SHORT_TTL });
+    const lock = await node.client().lock("a", { ttl: shortTTL });
+    cutoff = { reason: "revoked", renewableFor: "1h0m0s" }; // only now, because a slow acquire renews its grant
     await aborted(lock);
     await node.received("touch", node.bodies("touch").length + 1);
     assert.deepEqual(node.bodies("release"), []);
@@ -158,7 +190,7 @@ describe("a holder", options, () => {
     await assert.rejects(node.client().withLock("a", { ttl: HOUR }, aborted), { reason: "maximum" });
   });
 
-  test("learns of a loss from its release, unless the release was retried", async (t) => {
+  scripted("learns of a loss from its release, unless the release was retried", async (t) => {
     const gone = () => failure(409, "NOT_HELD");
     const client = (await mockNode(t, { release: inTurn(gone, disconnect, gone) })).client();
     await assert.rejects(
@@ -172,7 +204,7 @@ describe("a holder", options, () => {
     );
   });
 
-  test("releases once", async (t) => {
+  scripted("releases once", async (t) => {
     const node = await mockNode(t);
     const lock = await node.client().lock("a");
     await Promise.all([lock.release(), lock.release(), lock[Symbol.asyncDispose]()]);

@@ -9,7 +9,7 @@ import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
 import { DeniedError, UnauthenticatedError } from "semanode";
 import { startNode } from "semanode/testing";
-import { binary, eventually, startProgram, timeout } from "./fixtures.js";
+import { binary, eventually, startProgram, timeout, withGrowingWait } from "./fixtures.js";
 
 describe("a client of a secured node", { concurrency: true, timeout }, () => {
   const dir = mkdtempSync(join(tmpdir(), "semanode-security-"));
@@ -81,8 +81,10 @@ describe("a client of a secured node", { concurrency: true, timeout }, () => {
     ["for another name", { ca, serverName: "other.sema" }, /does not match/],
   ]) {
     it(`rejects a node certificate ${title}`, async () => {
-      const acquire = node.client({ ...options, tokenFile }).lock("billing/untrusted", { wait: 5000 });
-      await assert.rejects(acquire, { name: "UnavailableError", message });
+      const client = node.client({ ...options, tokenFile });
+      await withGrowingWait((wait) =>
+        assert.rejects(client.lock("billing/untrusted", { wait }), { name: "UnavailableError", message }),
+      );
     });
   }
 });
