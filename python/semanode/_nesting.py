@@ -41,13 +41,16 @@ class NestedWait:
     """A waiting request that has declared enclosing locks."""
 
     request: Request
+    logged: set[tuple[str, Deadlock]]
+    """The warnings of the session, by name. Thousands of tasks can inherit one lock and wait for the same name."""
     deadlock: Deadlock | None = None
     """The deadlock of this request according to the last poll."""
     warned: bool = False
 
     def warn(self, deadlock: Deadlock) -> None:
-        if not self.warned:
-            self.warned = True
+        warned, self.warned = self.warned, True
+        if not warned and (self.request.name, deadlock) not in self.logged:
+            self.logged.add((self.request.name, deadlock))
             _log.log(logging.WARNING, "still waiting for %r: %s", self.request.name, deadlock)
 
 
@@ -60,6 +63,7 @@ class Nesting:
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._waits: set[NestedWait] = set()
+        self._logged: set[tuple[str, Deadlock]] = set()
         self._poller: asyncio.Task[None] | None = None
         self._confirmed: dict[Command, bool] = {}
 
@@ -88,7 +92,7 @@ class Nesting:
     @contextmanager
     def waiting(self, request: Request) -> Iterator[NestedWait]:
         """Look for a deadlock of a request for as long as the block runs."""
-        self._waits.add(wait := NestedWait(request))
+        self._waits.add(wait := NestedWait(request, self._logged))
         self._poller = self._poller or asyncio.create_task(self._poll())
         try:
             yield wait
@@ -97,6 +101,7 @@ class Nesting:
             if not self._waits and self._poller:
                 self._poller.cancel()
                 self._poller = None
+                self._logged.clear()
 
     async def _poll(self) -> None:
         while True:
@@ -109,6 +114,7 @@ class Nesting:
             except Exception as error:
                 _log.log(logging.DEBUG, "could not check for deadlocks: %s", error)
                 deadlocks = ()
+            self._logged -= {entry for entry in self._logged if entry[1] not in deadlocks}
             for wait in self._waits:
                 wait.deadlock = next((d for d in deadlocks if wait.request.is_part_of(d)), None)
                 if wait.deadlock:
