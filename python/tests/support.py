@@ -175,6 +175,7 @@ def started(
 
 
 def output_of(script: str, *args: Any, **options: Any) -> str:
+    """Return a script's output without deadlock warnings, which depend on how long its tasks happen to wait."""
     with started(script, *args, **options) as child:
         assert child.stdout
-        return child.stdout.read().strip()
+        return "".join(line for line in child.stdout if not line.startswith("still waiting for ")).strip()

@@ -158,7 +158,7 @@ async def test_nested_waiter_leaves_a_stalled_local_queue(network: Recording, cl
             await tasks.nest("a")
         await tasks.nest("b", "a")
         waiters = [asyncio.create_task(client.lock("b").acquire_async()) for _ in range(3)]
-        await eventually(lambda: len(caplog.messages) == 4, "all nested waiters are warned")
+        await eventually(lambda: len(caplog.messages) == 2, "there is a warning for each name")
         assert (network.state("a").waiting, network.state("b").waiting) == (2, 1)  # the others add no information
         for waiter in waiters:
             waiter.cancel()

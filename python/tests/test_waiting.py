@@ -48,11 +48,7 @@ def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> No
             print([number for _, number in sorted(served)] == list(range(10_000)), files < 512)
         asyncio.run(main())
         """
-    output = output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (1024, 1024), patience=240)
-    *warnings, result = output.splitlines()  # the tasks inherit the first lock, so they seem to wait for themselves
-    assert result == "True True"
-    assert len(warnings) < 1000
-    assert all("suspected deadlock" in line for line in warnings)
+    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (1024, 1024), patience=240) == "True True"
 
 
 @linux
