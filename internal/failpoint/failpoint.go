@@ -59,4 +59,7 @@ const (
 	SwapOverwritesNative       // a swap changes exclusive locks that it did not create
 	SwapUnchecked              // a swap ignores the expected token and deadline
 	SwapRepeats                // a repeated swap counts as a new one
+	ReclaimForgotten           // a repeated multi-lock does not report that its first copy reclaimed an expired lock
+	LevelDropsGrants           // the leader discards the results of the entry that raises the feature level
+	NamesUncounted             // the quota on names ignores those that waiting multi-locks have not reached yet
 )
