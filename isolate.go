@@ -258,6 +258,10 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 			}
 			opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; retrying now", name))
 		case ForcedReleased:
+			if info.Owner == "" {
+				opts.Notify(fmt.Sprintf("reclaimed an expired lock that blocked %q; retrying now", name))
+				break
+			}
 			opts.Notify(fmt.Sprintf("reclaimed %q from %s, which last renewed it at %s; retrying now",
 				cmp.Or(info.Name, name), info.Owner, formatTime(info.UpdatedAt)))
 		case ReleasedInTheMeanTime:

@@ -17,7 +17,8 @@ const (
 	OwnedBySomeoneElse Status = 3
 	// ForcedReleased means that this call reclaimed an expired lock, which Info describes. Its holder
 	// most likely died while working. The semaphore is now free, or was granted to the first waiter in
-	// its queue. The caller does not hold it and should retry immediately.
+	// its queue. The caller does not hold it and should retry immediately. If the request for a
+	// multi-lock had to be sent again, Info has only the status and the request's name.
 	ForcedReleased Status = 4
 )
 

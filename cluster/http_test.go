@@ -174,3 +174,50 @@ func TestHTTPWatchStreamsChanges(t *testing.T) {
 		}
 	})
 }
+
+// A request that reclaims an expired lock uses two attempts, and its copies must follow it to the second.
+func TestHTTPRepeatedAcquireAfterReclaimReturnsTheGrant(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	for kind, options := range map[string]string{
+		"exclusive":               `"name": "a"`,
+		"permits":                 `"name": "a", "permits": 2`,
+		"multi-lock, first name":  `"name": "a", "also": [{"name": "b"}]`,
+		"multi-lock, second name": `"name": "b", "also": [{"name": "a"}]`,
+	} {
+		runSimulated(t, kind, func(t *testing.T) {
+			h, _ := startWithMemory(t, 3, 100_000)
+			h.awaitCurrentLevel()
+			post := func(n *cluster.Node, wait string) (token string) {
+				t.Helper()
+				resp, err := h.httpRequest(t.Context(), "", n, "POST", "/v1/acquire",
+					fmt.Sprintf(`{%s, "owner": "next", "timeout": "1h", "attempt": "key", "wait": %q}`, options, wait))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer resp.Body.Close()
+				var got struct{ Status, Token string }
+				if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || resp.StatusCode != http.StatusOK {
+					t.Fatalf("with a wait of %s: got %s, %+v, %v, want a grant", wait, resp.Status, got, err)
+				}
+				return got.Token
+			}
+			mustHold(t, h.leader(), "a", time.Second)
+			time.Sleep(2 * time.Second)
+			token := post(h.leader(), "0s")
+			repeat := func() {
+				t.Helper()
+				for _, n := range h.nodes {
+					for _, wait := range []string{"0s", "1s"} {
+						if again := post(n, wait); again != token {
+							t.Errorf("a copy got token %s, want %s", again, token)
+						}
+					}
+				}
+			}
+			repeat()
+			fillCluster(t, h.leader(), "filler/")
+			repeat()
+		})
+	}
+}

@@ -257,7 +257,11 @@ func (st *state) replayOutcome(c *Command, o outcome) Result {
 			}
 		}
 		return Result{Err: sema.ErrAttemptFinished} // the hold was granted and has ended since
-	case isMulti(c.Terms): // a reclaimed hold may have had any of the names, so it is not described again
+	case isMulti(c.Terms) && o.status == sema.ForcedReleased && !failpoint.On(failpoint.ReclaimForgotten):
+		// The status must be repeated, because its caller continues with another attempt. The hold is not described,
+		// because the outcome does not record which of the names it had.
+		return Result{Info: sema.Info{Status: sema.ForcedReleased, Name: c.Name}}
+	case isMulti(c.Terms):
 		if v := st.lookMulti(newMultiLock(c.Name, c.Terms), st.clock); v.Held && o.status == sema.OwnedBySomeoneElse {
 			return Result{Info: v.Info}
 		}

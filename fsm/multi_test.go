@@ -386,6 +386,9 @@ func TestMultiLockTryReclaimsOnlyIfNothingElseBlocks(t *testing.T) {
 	if r := c.acquire("M3", "a b c", try, c.reclaiming); r.Info.Status != sema.ForcedReleased {
 		t.Errorf("got %+v, want ForcedReleased", r)
 	}
+	if r := c.run(c.requests["M3"].Command); r.Info != (sema.Info{Status: sema.ForcedReleased, Name: "a"}) {
+		t.Errorf("a duplicate got %+v, want only ForcedReleased and the name", r)
+	}
 	c.expect("")
 }
 

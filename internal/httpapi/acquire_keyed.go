@@ -38,8 +38,9 @@ func (op *operation) decide(ctx context.Context, req transport.AcquireRequest, u
 		switch {
 		case errors.Is(err, sema.ErrFull): // another copy may be queued or granted, or may still arrive
 			req.Retry = true
-			if info, undecided := op.acquire(ctx, req); undecided != nil || info.Status == sema.Acquired {
-				return info, undecided
+			info, undecided := op.acquire(ctx, req)
+			if undecided != nil || info.Status == sema.Acquired || info.Status == sema.ForcedReleased {
+				return info, undecided // after ForcedReleased, the next attempt may hold the lock
 			}
 			return sema.Info{}, err
 		case !over && !errors.Is(err, sema.ErrAttemptFinished): // ErrAttemptFinished: another copy may have been rejected
