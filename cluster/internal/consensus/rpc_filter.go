@@ -13,12 +13,13 @@ import (
 )
 
 // rpcFilter sits between the network and raft's main loop, which handles requests from other nodes one
-// at a time. It modifies, delays or responds to four kinds of requests that raft would mishandle:
+// at a time. It modifies, delays or responds to five kinds of requests that raft would mishandle:
 //
 //   - Heartbeats; see handleHeartbeat.
 //   - Entries; see termBeyondSender and amendAppend.
 //   - Vote requests; see filterVoteRequest.
 //   - Snapshots; see receiveSnapshot.
+//   - Leadership transfers; see endLostCandidacy.
 type rpcFilter struct {
 	cfg      filterConfig
 	requests <-chan raft.RPC // from the network
@@ -107,8 +108,27 @@ func (f *rpcFilter) dispatch(rpc raft.RPC) {
 			return
 		}
 		f.filterVoteRequest(rpc, req.ID, func([]byte) { req.LeadershipTransfer = true })
+	case *raft.TimeoutNowRequest:
+		f.endLostCandidacy(req)
+		f.queue(rpc)
 	default:
 		f.queue(rpc)
+	}
+}
+
+// endLostCandidacy makes this node a follower if it lost an election to the leader that now transfers leadership to it.
+//
+// Such a node accepts the winner's entries, but remains a candidate until its election times out, and a candidate
+// ignores the request to start an election. Only a newer term ends the candidacy sooner, so raft gets a vote request
+// for the next term. It never grants that vote, because the request has an empty log.
+func (f *rpcFilter) endLostCandidacy(req *raft.TimeoutNowRequest) {
+	node := f.node.Load()
+	if node == nil || node.State() != raft.Candidate {
+		return
+	}
+	if _, leader := node.LeaderWithID(); leader != "" && leader == raft.ServerID(req.ID) {
+		vote := &raft.RequestVoteRequest{RPCHeader: req.RPCHeader, Term: node.CurrentTerm() + 1, LeadershipTransfer: true}
+		f.queue(raft.RPC{Command: vote, RespChan: make(chan raft.RPCResponse, 1)})
 	}
 }
 

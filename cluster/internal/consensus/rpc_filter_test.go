@@ -9,6 +9,69 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// A node that lost an election remains a candidate in raft, although it accepts the winner's entries.
+func TestLoserOfAnElectionAcceptsATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, inmem := raft.NewInmemTransport("n1")
+		_, winner := raft.NewInmemTransport("n2")
+		inmem.Connect("n2", winner)
+		requests := make(chan raft.RPC)
+		f := newRPCFilter(requests, filterConfig{})
+		defer f.close()
+		conf := raft.DefaultConfig()
+		conf.LocalID, conf.LogOutput = "n1", io.Discard
+		store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}, {ID: "n2", Address: "n2"}}}
+		if err := raft.BootstrapCluster(conf, store, store, snapshots, inmem, members); err != nil {
+			t.Fatal(err)
+		}
+		r, err := raft.NewRaft(conf, &raft.MockFSM{}, store, store, snapshots, filteredTransport{inmem, f})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() {
+			if err := r.Shutdown().Error(); err != nil {
+				t.Error(err)
+			}
+		}()
+		f.node.Store(&runningRaft{Raft: r})
+		send := func(command any) {
+			requests <- raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}
+			synctest.Wait()
+		}
+		vote := func(granted bool) {
+			t.Helper()
+			select {
+			case rpc := <-winner.Consumer():
+				rpc.Respond(&raft.RequestVoteResponse{Term: rpc.Command.(*raft.RequestVoteRequest).Term, Granted: granted}, nil)
+			default:
+				t.Fatal("the node did not start an election")
+			}
+			synctest.Wait()
+		}
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n2"), Addr: []byte("n2")}
+
+		send(&raft.TimeoutNowRequest{RPCHeader: header})
+		vote(false)
+		term := r.CurrentTerm()
+		send(&raft.TimeoutNowRequest{RPCHeader: header})
+		if r.CurrentTerm() != term {
+			t.Fatal("a duplicate request interrupted the election")
+		}
+		send(&raft.AppendEntriesRequest{RPCHeader: header, Term: term})
+		if _, leader := r.LeaderWithID(); leader != "n2" || r.State() != raft.Candidate {
+			t.Fatalf("the node is a %v with leader %q; if raft now makes it a follower, remove endLostCandidacy", r.State(), leader)
+		}
+		send(&raft.TimeoutNowRequest{RPCHeader: header})
+		vote(true)
+		if r.State() != raft.Leader {
+			t.Errorf("the node is a %v, want the leader", r.State())
+		}
+		inmem.DisconnectAll()
+		time.Sleep(time.Minute) // lets the requests in progress time out
+	})
+}
+
 // Heartbeats that could change the node's state must go through raft's main loop. The others bypass it.
 func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
