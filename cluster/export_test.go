@@ -172,3 +172,9 @@ func WatchMachine(m *fsm.Machine) (serve func(context.Context, transport.WatchRe
 	ws := watch.NewHub(m, stopping)
 	return ws.Watch, func() { close(stopping); ws.Close() }
 }
+
+// Machine returns the node's state machine.
+func (n *Node) Machine() *fsm.Machine { return n.machine }
+
+// RaiseLevel commits the mark of a feature level. The node must be the leader.
+func (n *Node) RaiseLevel(level int) error { return n.leader.Load().RaiseLevel(level) }

@@ -18,12 +18,15 @@ import (
 )
 
 // also returns the options of a multi-lock with the given further names.
-func also(names ...string) sema.Terms {
-	parts := make([]sema.Part, len(names))
+func also(names ...string) sema.Terms { return sema.Terms{Also: sema.NewParts(parts(names...)...)} }
+
+// parts returns an exclusive part for each name.
+func parts(names ...string) []sema.Part {
+	list := make([]sema.Part, len(names))
 	for i, name := range names {
-		parts[i].Name = name
+		list[i].Name = name
 	}
-	return sema.Terms{Also: sema.NewParts(parts...)}
+	return list
 }
 
 // mustHold acquires a lock, and fails the test unless it is granted.

@@ -290,3 +290,30 @@ func TestUnenforcedQuotasAreLogged(t *testing.T) {
 
 // upgrade makes a node that simulates an older version run as the current one.
 func upgrade(cfg *cluster.Config) { cfg.Host.Level = 0 }
+
+// An entry grants to a limited number of waiters, and the next entry continues, even if it only raises the level.
+func TestRaisingTheLevelDeliversDeferredGrants(t *testing.T) {
+	testutil.Slow(t)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		h.awaitCurrentLevel()
+		n, ctx := h.leader(), testContext(t)
+		mustHold(t, n, "catalog", time.Hour)
+		readers := make([]*pendingWait, 3*fsm.MaxEffects)
+		for i := range readers {
+			readers[i] = beginWait(t, n.WithTerms(sema.Terms{Shared: true}), "catalog", time.Hour)
+		}
+		if err := n.Release(ctx, "catalog"); err != nil {
+			t.Fatal(err)
+		}
+		if !n.Machine().Unserved() {
+			t.Fatal("the release deferred no grants")
+		}
+		if err := n.RaiseLevel(fsm.Level); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range readers {
+			r.granted(t)
+		}
+	})
+}

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"iter"
+
 	"github.com/semanode/sema"
 )
 
@@ -111,9 +113,42 @@ func (st *state) checkClusterQuota(a *Account, holds, newNames int) error {
 	case exceeds(st.allHolds(), holds, a.AllHolds):
 		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
 	case exceeds(st.semaphores.used, newNames, a.AllNames):
-		return &sema.LimitError{Of: "locked names in the cluster", Most: uint64(a.AllNames)}
+		return a.NamesError()
 	}
 	return nil
+}
+
+// NamesError returns the error for a command that exceeds AllNames.
+func (a *Account) NamesError() error {
+	return &sema.LimitError{Of: "locked names in the cluster", Most: uint64(a.AllNames)}
+}
+
+// NewLocks iterates over the names on which a command may add a hold or a ticket.
+func (c *Command) NewLocks() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		switch {
+		case c.Kind == Swap && !c.Swap.Full:
+			for i := range c.Swap.Steps {
+				if p := &c.Swap.Steps[i]; p.Creates() && !yield(p.Name) {
+					return
+				}
+			}
+		case c.Kind == Acquire && c.Token != NoHold && yield(c.Name):
+			for p := range termsOf(c.Terms).Also.All() {
+				if !yield(p.Name) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// MaxNewLocks returns the number of names in [Command.NewLocks].
+func (c *Command) MaxNewLocks() (n int) {
+	for range c.NewLocks() {
+		n++
+	}
+	return n
 }
 
 // exceeds reports whether adding to a usage violates a quota, which is 0 if there is none.
@@ -157,6 +192,20 @@ func (m *Machine) AllHolds() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.allHolds()
+}
+
+// AllNames returns the number of names in the local state that are in use or requested by a waiting multi-lock. It
+// also returns how many of the given names are not among them.
+func (m *Machine) AllNames(names []string) (counted, added int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ss := &m.state.semaphores
+	for _, name := range names {
+		if _, used := ss.get(name); !used && ss.requested[name] == nil {
+			added++
+		}
+	}
+	return ss.used + ss.unreached, added
 }
 
 // Total returns the usage of all clients together in the local state.

@@ -338,7 +338,20 @@ func (c *checker) checkCounts() {
 			}
 		}
 	}
+	names := map[string]bool{} // in use, or requested by a waiter
+	for name, d := range c.state {
+		names[name] = true
+		for _, w := range d.Line {
+			for _, p := range c.requests[w.Owner].parts {
+				names[p.Name] = true
+			}
+		}
+	}
+	given := slices.AppendSeq([]string{"unused"}, maps.Keys(names))
 	for _, m := range []*fsm.Machine{c.m, c.replica} {
+		if counted, added := m.AllNames(given); counted != len(names) || added != 1 {
+			c.t.Fatalf("AllNames = %d, %d, want %d, 1: %s", counted, added, len(names), c)
+		}
 		if got := m.Counts(); got != want {
 			c.t.Fatalf("Counts = %+v, want %+v: %s", got, want, c)
 		}

@@ -102,7 +102,7 @@ func (st *state) decideMulti(c *Command) (Result, *hold) {
 	case v.Held && (v.Token == 0 || c.Token == 0 || c.Token == NoHold):
 		return Result{Info: v.Info}, nil
 	case v.Held && v.Token == c.Token && v.Deadline == c.Deadline && st.budget > 0:
-		first, r := st.evict(st.expiredBlockersOf(ml))
+		first, r := st.evict(st.expiredBlockersOf(ml, st.clock, st.budget))
 		return r, &first
 	}
 	return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
@@ -152,15 +152,30 @@ func (st *state) lookMulti(ml *multiLock, now Time) (v View) {
 	return v
 }
 
-// expiredBlockersOf returns the expired holds that block any name of ml, as far as the entry's budget
-// allows reclaiming them.
-func (st *state) expiredBlockersOf(ml *multiLock) (all []blocker) {
+// expiredBlockersOf returns up to limit expired holds that block any name of ml.
+func (st *state) expiredBlockersOf(ml *multiLock, now Time, limit int) (all []blocker) {
 	for i, p := range ml.parts {
-		if s, ok := st.semaphores.get(p.Name); ok && len(all) < st.budget {
-			all = append(all, s.expiredBlockers(ml.termsAt(i), st.clock, st.budget-len(all))...)
+		if s, ok := st.semaphores.get(p.Name); ok && len(all) < limit {
+			all = append(all, s.expiredBlockers(ml.termsAt(i), now, limit-len(all))...)
 		}
 	}
 	return all
+}
+
+// ExpiredBlockers returns up to limit expired holds that block an acquire of one or more names. It returns none if
+// anything else blocks the acquire too. terms may be nil.
+func (m *Machine) ExpiredBlockers(name string, terms *sema.Terms, now Time, limit int) (found []Deadline) {
+	request := termsOf(terms)
+	ml := newMultiLock(name, &request)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.state.lookMulti(ml, now).Token == 0 {
+		return nil
+	}
+	for _, b := range m.state.expiredBlockersOf(ml, now, limit) {
+		found = append(found, b.in.deadline(b.in.lookup(b.token)))
+	}
+	return found
 }
 
 // grantMulti adds a copy of h to every name of ml, and returns the first. The caller must have checked

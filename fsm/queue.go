@@ -239,6 +239,7 @@ func (st *state) addTicket(t *ticket) {
 	st.tickets.set(t)
 	st.size += t.size()
 	st.countTicket(t, 1)
+	st.semaphores.countRequest(t.multi(), 1)
 }
 
 func (st *state) removeTicket(t *ticket) {
@@ -246,6 +247,7 @@ func (st *state) removeTicket(t *ticket) {
 	delete(st.tickets.byAttempt, t.attempt)
 	st.size -= t.size()
 	st.countTicket(t, -1)
+	st.semaphores.countRequest(t.multi(), -1)
 }
 
 func (st *state) countTicket(t *ticket, delta int) {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"strings"
 	"time"
 
 	"github.com/semanode/sema"
@@ -168,10 +169,16 @@ type semaphores struct {
 	maxIdle    int          // capacity of idle
 	idle       []*semaphore // ring of the semaphores whose idle flag is set; some may be held again
 	oldestIdle int          // index of the oldest element of idle
+
+	// requested has the number of waiting multi-locks that request each name, and unreached is the number of these
+	// names that are not in use. Only the leader reads them; see [Machine.AllNames].
+	requested map[string]*int
+	unreached int
 }
 
 func newSemaphores() semaphores {
-	return semaphores{maxIdle: maxIdle, all: newOrderedMap(func(a, b entry[string, *semaphore]) bool { return a.key < b.key })}
+	return semaphores{maxIdle: maxIdle, requested: map[string]*int{},
+		all: newOrderedMap(func(a, b entry[string, *semaphore]) bool { return a.key < b.key })}
 }
 
 func (ss *semaphores) get(name string) (*semaphore, bool) {
@@ -186,6 +193,9 @@ func (ss *semaphores) len() int { return ss.held }
 // getOrCreate returns the semaphore for a free name. The caller must occupy it immediately.
 func (ss *semaphores) getOrCreate(name string, cow *copyOnWrite) *semaphore {
 	ss.used++
+	if ss.requested[name] != nil {
+		ss.unreached--
+	}
 	s, kept := ss.all.get(name)
 	if kept {
 		s.used = true
@@ -201,6 +211,9 @@ func (ss *semaphores) getOrCreate(name string, cow *copyOnWrite) *semaphore {
 // occupied.
 func (ss *semaphores) free(s *semaphore) {
 	ss.used--
+	if ss.requested[s.name] != nil {
+		ss.unreached++
+	}
 	s.used = false
 	if s.idle {
 		return
@@ -215,6 +228,29 @@ func (ss *semaphores) free(s *semaphore) {
 	ss.oldestIdle = (ss.oldestIdle + 1) % ss.maxIdle
 	if oldest.idle = false; !oldest.used {
 		ss.all.delete(oldest.name)
+	}
+}
+
+// countRequest adds (delta +1) or removes (delta -1) the names of a waiting multi-lock. ml may be nil.
+func (ss *semaphores) countRequest(ml *multiLock, delta int) {
+	if ml == nil {
+		return
+	}
+	for _, p := range ml.parts {
+		n := ss.requested[p.Name]
+		switch {
+		case n == nil:
+			first := 1
+			ss.requested[strings.Clone(p.Name)] = &first // otherwise the key would retain all names of the request
+		case *n+delta == 0:
+			delete(ss.requested, p.Name)
+		default:
+			*n += delta
+			continue
+		}
+		if _, used := ss.get(p.Name); !used {
+			ss.unreached += delta
+		}
 	}
 }
 

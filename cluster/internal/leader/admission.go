@@ -102,7 +102,8 @@ func (l *Leader) admitAcquire(call *transport.Call, done preparation, a *admissi
 			return verifyLease
 		}
 	}
-	if c.Token == 0 && !done.reclaimed && l.atQuota(c.Account) {
+	// A command that reclaims the lock on its only name needs no quota.
+	if (c.Token == 0 || c.MaxNewLocks() > 1) && !done.reclaimed && l.quotasReached(c).any() {
 		return reclaimExpired
 	}
 	switch a.full = l.env.Capacity.Check(c, l.StateBytes()); {
@@ -132,7 +133,7 @@ func (l *Leader) admitBlocking(ctx context.Context, call *transport.Call, a *adm
 		case verifyLease:
 			done.leaseChecked, done.leaseValid = true, l.lease.verify(ctx, l.raft)
 		case reclaimExpired:
-			l.reclaimForQuota(ctx, a.command.Account)
+			l.reclaimForQuota(ctx, &a.command)
 			done.reclaimed = true
 		default:
 			return d

@@ -38,6 +38,7 @@ type Leader struct {
 	queueFilled     chan struct{}   // signals that the queue has reached wakeProposerAt
 	pendingBytes    atomic.Int64    // the expected growth of the state from queued and in-flight commands
 	pendingAttempts pendingAttempts // the attempts of the acquires among these commands
+	pendingNames    pendingNames    // the names that they may lock, if they have a quota on names
 
 	level    atomic.Int32             // the feature level that all members support
 	outdated atomic.Pointer[[]string] // see SetOutdated; nil until it is called

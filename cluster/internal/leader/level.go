@@ -1,11 +1,13 @@
 package leader
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/failpoint"
 )
 
 // checkLevel ensures that every member can apply a command. If some do not support accounts yet, it
@@ -46,12 +48,23 @@ func (l *Leader) Level() int { return int(l.level.Load()) }
 // RaiseLevel commits a higher feature level, and then accepts commands of that level. The caller must have
 // checked that all members support it, and must block membership changes until RaiseLevel returns.
 func (l *Leader) RaiseLevel(level int) error {
-	l.raft.AwaitTransfer(l.ctx)
-	if _, err := l.awaitEntry(l.proposeEntry(newEntry(newProposal(fsm.Mark(level))))); err != nil {
+	if err := l.commitMark(newProposal(fsm.Mark(level))); err != nil {
 		return err
 	}
 	l.level.Store(int32(level))
 	return nil
+}
+
+// commitMark waits until the proposal is applied or the term has ended. Like any command, a mark must go through the
+// proposer, because its entry continues the grants that earlier ones deferred.
+func (l *Leader) commitMark(p *proposal) (err error) {
+	if failpoint.On(failpoint.LevelDropsGrants) {
+		l.raft.AwaitTransfer(l.ctx)
+		_, err = l.awaitEntry(l.proposeEntry(newEntry(p)))
+	} else if err = l.push(p); err == nil {
+		_, err = l.awaitResults(context.Background(), p)
+	}
+	return err
 }
 
 // SetOutdated records the members that keep the level from being raised, for the error that rejects

@@ -16,6 +16,9 @@ type proposal struct {
 	commands []fsm.Command // at most MaxProposalCommands, or maxEntryCommands in a bulk renewal
 	// extraNames is the number of names, beyond one per command, that multi-locks and swaps add to the commands.
 	extraNames int
+	// hasPendingNames and rejection are set by [Leader.applyNameQuota].
+	hasPendingNames bool
+	rejection       error // if not nil, it replaces the result of the last command
 	// claimed is set by the proposer when it adds the proposal to an entry, or by the caller when it gives up.
 	// Whichever sets it first wins.
 	claimed atomic.Bool

@@ -40,6 +40,11 @@ func (l *Leader) enqueue(p *proposal) error {
 		}
 		p.extraNames += l.env.Machine.Names(&p.commands[i]) - 1
 	}
+	return l.push(p)
+}
+
+// push is enqueue without the check of the feature level.
+func (l *Leader) push(p *proposal) error {
 	n := int64(len(p.commands))
 	queued := l.queued.Add(n)
 	if queued > int64(cap(l.queue)) {
@@ -47,6 +52,7 @@ func (l *Leader) enqueue(p *proposal) error {
 		l.countOverload(n)
 		return sema.ErrOverloaded
 	}
+	l.applyNameQuota(p)
 	l.countPending(p, +1)
 	l.queue <- p // cannot block, because queued is within the capacity
 	if queued >= l.wakeProposerAt.Load() {
@@ -67,6 +73,9 @@ func (l *Leader) countPending(p *proposal, delta int32) {
 	if c := p.last(); c.Kind == fsm.Acquire || c.Kind == fsm.Swap {
 		l.pendingBytes.Add(int64(delta) * capacity.AcquireBytes(c))
 		l.pendingAttempts.add(c.Attempt, delta)
+	}
+	if delta < 0 && p.hasPendingNames {
+		l.pendingNames.remove(p.last())
 	}
 }
 
@@ -236,7 +245,9 @@ func reclaimsExpired(c *fsm.Command) bool {
 	return c.Kind == fsm.Expire || c.Kind == fsm.Swap || c.Kind == fsm.Acquire && c.Token != 0
 }
 
-// proposeEntry submits an entry to Raft. The caller must then call awaitEntry.
+// proposeEntry submits an entry to Raft. The caller must then call completeEntry: whatever its commands are, their
+// results include the grants that earlier entries deferred. Only an entry without commands has no results, and
+// needs only awaitEntry.
 func (l *Leader) proposeEntry(e *entry) *entry {
 	for _, p := range e.batch {
 		e.commands = append(e.commands, p.commands...)
@@ -305,6 +316,9 @@ func (l *Leader) completeEntry(e *entry, completed chan<- completedEntry) {
 		n := len(p.commands)
 		for i := range n {
 			l.trackResult(&p.commands[i], &results[i])
+		}
+		if p.rejection != nil {
+			results[n-1] = fsm.Result{Err: p.rejection}
 		}
 		kept = kept || p.request == nil // such a proposal retains results, which belong to the entry
 		p.resolve(results[:n:n], nil)

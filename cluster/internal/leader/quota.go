@@ -23,37 +23,51 @@ type expiredScan struct {
 	nextAt  time.Time     // the earliest start of the next scan
 }
 
-// atQuota reports whether an acquire may exceed a quota on locks.
-func (l *Leader) atQuota(a *fsm.Account) bool {
-	own, all := l.quotasReached(a)
-	return own || all
+// reachedQuotas lists the quotas that a command may exceed.
+type reachedQuotas struct {
+	holds   bool // the identity's locks and waiters
+	tickets bool // the identity's waiters
+	cluster bool // the cluster's locks or names
 }
 
-// quotasReached reports whether an acquire may exceed the quota of its identity (own) or of the cluster
-// (all). It assumes that all pending acquires are granted.
-func (l *Leader) quotasReached(a *fsm.Account) (own, all bool) {
+func (q reachedQuotas) any() bool { return q != reachedQuotas{} }
+
+// quotasReached returns the quotas that an acquire or swap may exceed. It assumes that the command and all pending
+// ones lock every name that they request.
+func (l *Leader) quotasReached(c *fsm.Command) (q reachedQuotas) {
+	a, machine := c.Account, l.env.Machine
 	if a == nil {
-		return false, false
+		return q
 	}
-	pending := int(max(0, l.pendingBytes.Load()) / capacity.MinAcquireBytes)
-	if a.Holds != 0 {
-		usage := l.env.Machine.Usage(a.Identity)
-		own = usage.Holds+usage.Tickets+pending >= int(a.Holds)
+	added := c.MaxNewLocks() + int(max(0, l.pendingBytes.Load())/capacity.MinAcquireBytes)
+	if a.Holds != 0 || a.Tickets != 0 && c.Wait {
+		usage := machine.Usage(a.Identity)
+		q.holds = a.Holds != 0 && usage.Holds+usage.Tickets+added > int(a.Holds)
+		q.tickets = a.Tickets != 0 && c.Wait && usage.Tickets+added > int(a.Tickets)
 	}
-	if a.AllHolds != 0 || a.AllNames != 0 {
-		held := l.env.Machine.AllHolds() + pending // an upper bound for the number of names
-		all = a.AllHolds != 0 && held >= int(a.AllHolds) || a.AllNames != 0 && held >= int(a.AllNames)
+	q.cluster = a.AllHolds != 0 && machine.AllHolds()+added > int(a.AllHolds)
+	if a.AllNames != 0 && !q.cluster {
+		names, _ := machine.AllNames(nil)
+		q.cluster = names+added > int(a.AllNames)
 	}
-	return own, all
+	return q
 }
 
-// reclaimForQuota reclaims up to [maxExpiries] expired locks if an acquire may be rejected because of
-// them: those of the caller's identity, or of any identity if the cluster's quota is reached. A scan
+// reclaimForQuota reclaims the expired locks because of which an acquire or swap may be rejected.
+//
+// It begins with those that block a wait, which then needs no place in a queue. If that is not enough, it scans for
+// up to [maxExpiries] locks of the caller's identity, or of any identity if the cluster's quota is reached. A scan
 // reads all names, so scans may use at most a tenth of the time. Between scans, expired locks count
 // against the quotas.
-func (l *Leader) reclaimForQuota(ctx context.Context, a *fsm.Account) {
-	own, all := l.quotasReached(a)
-	if !own && !all || !l.clock.mayExpire() {
+func (l *Leader) reclaimForQuota(ctx context.Context, c *fsm.Command) {
+	if !l.clock.mayExpire() {
+		return
+	}
+	if c.Wait {
+		l.reclaim(ctx, l.env.Machine.ExpiredBlockers(c.Name, c.Terms, l.clock.now(), maxExpiries))
+	}
+	q := l.quotasReached(c)
+	if !q.holds && !q.cluster {
 		return
 	}
 	select {
@@ -66,18 +80,23 @@ func (l *Leader) reclaimForQuota(ctx context.Context, a *fsm.Account) {
 	if began.Before(l.expiredScan.nextAt) {
 		return
 	}
-	if own {
-		l.reclaimExpiredOf(ctx, func(identity string) bool { return identity == a.Identity })
+	if q.holds {
+		l.reclaimExpiredOf(ctx, func(identity string) bool { return identity == c.Account.Identity })
 	}
-	if all {
+	if q.cluster {
 		l.reclaimExpiredOf(ctx, func(string) bool { return true })
 	}
 	l.expiredScan.nextAt = time.Now().Add(expiredScanPauseFactor * time.Since(began))
 }
 
 func (l *Leader) reclaimExpiredOf(ctx context.Context, match func(identity string) bool) {
-	expired, err := l.env.Machine.Overdue(ctx, l.clock.now(), maxExpiries, match)
-	if err != nil || len(expired) == 0 {
+	if expired, err := l.env.Machine.Overdue(ctx, l.clock.now(), maxExpiries, match); err == nil {
+		l.reclaim(ctx, expired)
+	}
+}
+
+func (l *Leader) reclaim(ctx context.Context, expired []fsm.Deadline) {
+	if len(expired) == 0 {
 		return
 	}
 	commands := make([]fsm.Command, len(expired))

@@ -38,7 +38,7 @@ func (l *Leader) admitSwap(call *wire.Call, done preparation, a *admission) deci
 	if capacity.AcquireBytes(c) == 0 { // it locks no free name
 		return proposeUnless(call, l.checkClientRecord(c))
 	}
-	if !done.reclaimed && l.atQuota(c.Account) {
+	if !done.reclaimed && l.quotasReached(c).any() {
 		return reclaimExpired
 	}
 	if a.full = l.env.Capacity.Check(c, l.StateBytes()); a.full == nil {
