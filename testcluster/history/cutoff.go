@@ -52,7 +52,7 @@ func (g *grant) checkRenewals(f *finding, calls []*Op) {
 				}
 			}
 		}
-		if op.Class == CutOff && !g.mayBeAtMaximum(op.End) && !mayBeRevoked(calls, op.End, true) {
+		if op.Class == CutOff && !g.mayBeAtMaximum(op.End) && !g.mayBeRevoked(calls, op.End, true) {
 			f.add(newViolation(fmt.Sprintf("a renewal of token %d was rejected before its cutoff", g.token), []*Op{g.by, op}))
 		}
 	}
@@ -67,7 +67,7 @@ func (g *grant) checkSignal(f *finding, h *Hold, calls []*Op) {
 		wrong = fmt.Sprintf("was not signaled by its maximum hold time of %v", most)
 	case h.Stopped == sema.MaxHoldTime && !g.mayBeAtMaximum(h.StoppedAt):
 		wrong = "was stopped before its maximum hold time"
-	case h.Stopped == sema.Revoked && !mayBeRevoked(calls, h.StoppedAt, false):
+	case h.Stopped == sema.Revoked && !g.mayBeRevoked(calls, h.StoppedAt, false):
 		wrong = "was stopped without a revocation"
 	default:
 		return
@@ -83,8 +83,9 @@ func (g *grant) mayBeAtMaximum(at time.Duration) bool {
 
 // mayBeRevoked reports whether one of the calls can have revoked the lock at the given time and, if
 // afterGrace is set, whether its grace period can also have passed.
-func mayBeRevoked(calls []*Op, at time.Duration, afterGrace bool) bool {
+func (g *grant) mayBeRevoked(calls []*Op, at time.Duration, afterGrace bool) bool {
 	return slices.ContainsFunc(calls, func(op *Op) bool {
-		return op.Kind == Revoke && op.Start <= at && (!afterGrace || op.Start+op.Grace-sema.DriftMargin(op.Grace) <= at)
+		return op.Kind == Revoke && op.mayAffect(g) && op.Start <= at &&
+			(!afterGrace || op.Start+op.Grace-sema.DriftMargin(op.Grace) <= at)
 	})
 }

@@ -88,9 +88,15 @@
 //
 // A lock can expire from its deadline on. The deadline is the start of its acquire or of its last
 // successful renewal, plus its TTL, minus [sema.DriftMargin]. If the last deadline of its lock
-// handle is later, that applies instead. A lock may end once it can expire, once a release has
-// started (unless the release definitely failed), or once its client has stopped using the handle.
-// If the client never learned of the grant, the service may revoke it at any time.
+// handle is later, that applies instead. A lock may end once it can expire, once a release of it has
+// started, or once its client has stopped using the handle. If the client never learned of the
+// grant, the service may revoke it at any time. A release or revocation does not count if it
+// definitely failed, or if it had its response before the lock was requested.
+//
+// A release without a token applies to the locks that its client requested on that name before the
+// call returned, even if its outcome is unknown: the client turns it into requests for specific
+// tokens and attempts, which cannot end a later lock. The history does not show which of these locks
+// it chose, so each of them may end, and the response implies nothing about any of them.
 //
 // A lock that is released before its minimum hold time has passed is finished. It cannot be
 // renewed, and it keeps its permits until the start of its acquire plus that time, minus
@@ -119,7 +125,8 @@
 // The response "T is held" implies that T was granted before the call ended, and ended after the
 // call started. These responses and the rest of the model give every grant and every end an
 // earliest and a latest position in the order of all events, and no grant can be later than the
-// next one. If any of these ranges is empty, the history is not linearizable.
+// next one. The releases that apply to a lock follow from the history alone, whatever that order is.
+// If any of these ranges is empty, the history is not linearizable.
 //
 // All remaining constraints require that some lock is absent: the responses "the request fits" and
 // "T is not held", and every grant, which must fit. The algorithm therefore places each grant as

@@ -17,7 +17,7 @@ const (
 	Acquire Kind = iota + 1 // an acquire that does not wait
 	Wait                    // an acquire that waits in the queue
 	Touch                   // renews the lock Op.Token
-	Release                 // releases the lock Op.Token or, if that is zero, whatever the client holds under the name
+	Release                 // releases the lock Op.Token or, if that is zero, any lock that the client has requested on the name
 	Get                     // reads the holder through the log
 	Stale                   // reads the holder from a node's local state, which may be out of date
 	Force                   // force-releases the lock Op.Token
@@ -155,16 +155,24 @@ func (o *Op) touched() uint64 {
 	return cmp.Or(o.Info.Token, o.Token)
 }
 
-// mayEnd reports whether the op is a release that may have ended this lock. A release that returned
-// "not held" counts, because an earlier try of the same call may have succeeded.
+// mayEnd reports whether the op is a release that may have ended this lock.
 func (o *Op) mayEnd(g *grant) bool {
 	switch {
-	case o.Kind != Release && o.Kind != Force || o.Outcome == Failed && o.Class != NotHeld && o.Class != NotFound:
+	case o.Kind != Release && o.Kind != Force:
 		return false
-	case o.Kind == Release && o.Token == 0: // any lock that the client had requested by then
-		return g.by != nil && g.by.Client == o.Client && (!o.final() || !precedes(o, g.by))
+	case o.Kind == Release && o.Token == 0:
+		// The client chooses the locks before the call returns. A request that arrives later still applies only to those.
+		return g.by != nil && g.by.Client == o.Client && !precedes(o, g.by) && o.mayAffect(g)
 	}
-	return o.Token == g.token
+	return o.Token == g.token && o.mayAffect(g)
+}
+
+// mayAffect reports whether a release or revocation that applies to this lock may have changed it. A call that
+// returned "not held" or "not found" counts, because an earlier try of the same call may have succeeded.
+func (o *Op) mayAffect(g *grant) bool {
+	rejected := o.Outcome == Failed && o.Class != NotHeld && o.Class != NotFound
+	tooEarly := o.final() && g.by != nil && precedes(o, g.by)
+	return !rejected && !tooEarly
 }
 
 // final reports whether the op can have no effect after its end.

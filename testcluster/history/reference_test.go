@@ -115,8 +115,7 @@ func (r *reference) addHold(token uint64, owner string) {
 	if reported {
 		from = r.expiry(token, by)
 		for _, op := range r.h.Ops {
-			ender := op.Kind == history.Release || op.Kind == history.Force
-			if ender && op.Token == token && (op.Outcome != history.Failed || op.Class != history.Other) {
+			if refReleases(op, token, by) {
 				from = min(from, op.Start)
 			}
 		}
@@ -137,6 +136,18 @@ func (r *reference) addHold(token uint64, owner string) {
 	}
 }
 
+// refReleases reports whether op may release the lock that the acquire by was granted.
+func refReleases(op history.Op, token uint64, by history.Op) bool {
+	if op.Kind != history.Release && op.Kind != history.Force || op.Outcome == history.Failed && op.Class == history.Other {
+		return false
+	}
+	returnedFirst := op.Outcome != history.Pending && op.End < by.Start
+	if op.Token == 0 {
+		return op.Client == by.Client && !returnedFirst
+	}
+	return op.Token == token && (!returnedFirst || op.Outcome == history.Unknown)
+}
+
 // kept returns the end of the lock's minimum hold time, or the start of an earlier forced release.
 func (r *reference) kept(token uint64, by history.Op) time.Duration {
 	if by.Terms.AtLeast == 0 {
@@ -144,7 +155,7 @@ func (r *reference) kept(token uint64, by history.Op) time.Duration {
 	}
 	at := by.Start + by.Terms.AtLeast - sema.DriftMargin(by.Terms.AtLeast)
 	for _, op := range r.h.Ops {
-		if op.Kind == history.Force && op.Token == token && (op.Outcome != history.Failed || op.Class != history.Other) {
+		if op.Kind == history.Force && refReleases(op, token, by) {
 			at = min(at, op.Start)
 		}
 	}
@@ -174,6 +185,7 @@ func (r *reference) addResponse(op history.Op) {
 	roomFor := func(t sema.Terms) refStep { return refWhile(func(s refState) bool { return r.fits(s, t) }) }
 	switch {
 	case op.Outcome == history.Pending || op.Outcome == history.Unknown:
+	case op.Kind == history.Release && op.Token == 0:
 	case op.Class == history.NotFound && op.Kind != history.Stale:
 		r.add(op.Start, op.End, roomFor(sema.Terms{}))
 	case op.Class == history.NotHeld && op.Kind == history.Touch:

@@ -192,6 +192,9 @@ func (w *world) use(client string, i int, next func()) {
 func (w *world) release(client string, acquired history.Op, next func()) {
 	s, token := w.sems[acquired.Name], acquired.Info.Token
 	i := w.begin(client, history.Release, acquired.Name, token)
+	if token%4 == 0 { // the client library supplies the token
+		w.ops[i].Token = 0
+	}
 	w.send(i, func() (sema.Info, error) {
 		h := s.find(token)
 		if w.fault == wrongRelease {
