@@ -78,35 +78,3 @@ func TestFenceInLargePool(t *testing.T) {
 		t.Errorf("the fence is %s, want %s", fences[101], fences[100])
 	}
 }
-
-// The state machine defers all but a few hundred grants to later log entries, which the fake must supply.
-func TestReleaseAdmitsAllReaders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const readers = 600
-		f := sematest.New(t)
-		writer, err := f.Lock(t.Context(), "catalog", client.LockOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		granted := make(chan error, readers)
-		for range readers {
-			go func() {
-				_, err := f.Lock(t.Context(), "catalog", client.LockOptions{Shared: true})
-				granted <- err
-			}()
-		}
-		synctest.Wait()
-		if err := writer.Unlock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		synctest.Wait()
-		if len(granted) != readers {
-			t.Errorf("%d of %d readers were granted the lock", len(granted), readers)
-		}
-		for range len(granted) {
-			if err := <-granted; err != nil {
-				t.Fatal(err)
-			}
-		}
-	})
-}

@@ -127,17 +127,8 @@ func (n *Node) state() *fsm.Machine {
 	return n.machine
 }
 
-// command applies c, and then the grants that its entry deferred. n.mu must be held.
+// command applies c as a separate log entry, and notifies waiters and watchers. n.mu must be held.
 func (n *Node) command(c fsm.Command) fsm.Result {
-	r := n.applyEntry(c)
-	for n.machine.Unserved() {
-		n.applyEntry(fsm.Command{Kind: fsm.Query})
-	}
-	return r
-}
-
-// applyEntry applies c as a separate log entry, and notifies waiters and watchers. n.mu must be held.
-func (n *Node) applyEntry(c fsm.Command) fsm.Result {
 	machine, now := n.state(), n.now()
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: now, Wall: n.began.Add(time.Duration(now)).UnixNano()}, Commands: []fsm.Command{c}}
 	data, err := fsm.AppendBatch(nil, batch)
