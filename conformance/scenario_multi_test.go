@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -35,6 +36,22 @@ func multiLockAllOrNothing(s *scene) {
 
 	first.release()
 	second.release()
+}
+
+// multiLockLostReclaim: a single try reclaims an expired lock on its second name, and the response is lost. The response
+// to the retry does not describe that lock, and the client must continue nevertheless.
+func multiLockLostReclaim(s *scene) {
+	s.must(s.cluster.Observer().Abandon(s.ctx, "b", marked))
+	s.awaitLock("b", "it expired", func(l nodes.Lock) bool { return len(l.Holders) == 1 && l.Holders[0].Expired })
+	opts := also("b")
+	opts.tryOnce = true
+	fault := s.network().Inject(onlyMarked(stallResponses))
+	a := s.newClient().acquire("a", opts)
+	s.awaitHit(fault)
+	s.dropStalled()
+
+	s.requireHolder(a.awaitAcquired())
+	a.release()
 }
 
 // multiLockAcrossFailover: the leader is killed while each of two multi-locks has reserved a name that the other needs.

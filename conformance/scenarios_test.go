@@ -47,6 +47,7 @@ var scenarios = []scenario{
 
 	{name: "MultiLockAcrossFailover", run: multiLockAcrossFailover, target: nodes.Leader, requires: features{protocol.FeatureMulti}},
 	{name: "MultiLockOppositeOrders", run: multiLockOppositeOrders, requires: features{protocol.FeatureMulti}},
+	{name: "MultiLockLostReclaim", run: multiLockLostReclaim, requires: features{protocol.FeatureMulti}},
 	{name: "MultiLockAllOrNothing", run: multiLockAllOrNothing, requires: features{protocol.FeatureMulti}},
 
 	{name: "ExpiredGrant", run: expiredGrant},

@@ -36,6 +36,7 @@ type Holder struct {
 	Owner     string    `json:"owner"`
 	Token     uint64    `json:"holderToken,string"`
 	RenewedAt time.Time `json:"updatedAt"`
+	Expired   bool      `json:"expired"`
 }
 
 // Waiter is a client in the queue of a lock.
@@ -63,6 +64,11 @@ func (n *Node) Acquire(ctx context.Context, name, owner string) (uint64, error) 
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
+}
+
+// Abandon acquires a free lock with the shortest TTL, and never renews or releases it.
+func (n *Node) Abandon(ctx context.Context, name, owner string) error {
+	return n.call(ctx, "acquire", fields{"name": name, "owner": owner, "timeout": "100ms"}, new(struct{}))
 }
 
 // Release releases a lock. It retries across leader changes, and succeeds if the lock is no longer held.
