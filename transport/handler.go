@@ -33,6 +33,8 @@ type handler struct {
 	nodeID string
 	// fromNodes is true on the Raft port.
 	fromNodes bool
+
+	legacyPolls wire.LegacyPolls
 }
 
 // respond converts the dispatcher's result to that of a gRPC handler.
@@ -149,8 +151,10 @@ func (h *handler) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest) (*sem
 
 func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetResponse, error) {
 	ctx, c := h.caller(ctx)
-	got, err := c.Get(ctx, GetRequest{Name: m.GetName(), Stale: m.GetStale(), Line: int(m.GetLine()), Token: m.GetToken(),
-		Holders: int(m.GetHolders()), HoldersAfter: m.GetHoldersAfter()})
+	req := GetRequest{Name: m.GetName(), Stale: m.GetStale(), Line: int(m.GetLine()), Token: m.GetToken(),
+		Holders: int(m.GetHolders()), HoldersAfter: m.GetHoldersAfter()}
+	got, err := c.Get(ctx, req)
+	h.legacyPolls.Adjust(req, &got)
 	resp := wire.GetResultToWire(got)
 	wire.FitGet(resp)
 	return respond(ctx, h, c, resp, err)

@@ -1,0 +1,74 @@
+package wire
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+)
+
+func TestLegacyPollsVaryOnlyNamesThatCannotExpire(t *testing.T) {
+	t.Parallel()
+	granted := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	withoutTTL := sema.Info{Name: "a", Token: 1, CreatedAt: granted, UpdatedAt: granted}
+	withTTL := withoutTTL
+	withTTL.Timeout, withTTL.ExpiresAt = time.Minute, granted.Add(time.Minute)
+	renewed := withTTL
+	renewed.Token, renewed.UpdatedAt = 2, granted.Add(time.Second)
+	waiter := sema.Info{Name: "a", Timeout: time.Minute, CreatedAt: granted}
+	waiter.SetWaitingFor("b")
+
+	poll := GetRequest{Name: "a", Holders: 1000}
+	for _, c := range []struct {
+		name   string
+		req    GetRequest
+		got    GetResult
+		varies bool
+	}{
+		{"no TTL", poll, GetResult{Info: withoutTTL, Holders: []sema.Info{withoutTTL}}, true},
+		{"reserved", poll, GetResult{Info: waiter, Reserved: 1}, true},
+		{"reserved and held", poll, GetResult{Info: withTTL, Holders: []sema.Info{withTTL, renewed}, Reserved: 1}, true},
+		{"TTL", poll, GetResult{Info: withTTL, Holders: []sema.Info{withTTL}}, false},
+		{"not found", poll, GetResult{}, false},
+		{"fewer holders", GetRequest{Name: "a", Holders: 1}, GetResult{Info: withoutTTL}, false},
+		{"with the queue", GetRequest{Name: "a", Holders: 1000, Line: 10}, GetResult{Info: withoutTTL}, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var polls LegacyPolls
+			var previous time.Time
+			for range 100 {
+				got := c.got
+				got.Holders = slices.Clone(got.Holders)
+				polls.Adjust(c.req, &got)
+				if !c.varies {
+					if !reflect.DeepEqual(got, c.got) {
+						t.Fatalf("got %+v, want %+v", got, c.got)
+					}
+					continue
+				}
+				latest := latestUpdate(got)
+				if latest.Equal(previous) {
+					t.Fatalf("two polls in a row returned the update time %v", latest)
+				}
+				if skew := latest.Sub(latestUpdate(c.got)); skew < 0 || skew > time.Millisecond {
+					t.Fatalf("the update time is off by %v, want at most 1ms", skew)
+				}
+				if NeverExpires(got.Info) != NeverExpires(c.got.Info) {
+					t.Fatalf("NeverExpires changed for %+v", got.Info)
+				}
+				previous = latest
+			}
+		})
+	}
+}
+
+// latestUpdate returns the time of the latest change to any holder, or else the start of the reservation.
+func latestUpdate(got GetResult) time.Time {
+	times := []time.Time{got.Info.CreatedAt, got.Info.UpdatedAt}
+	for _, h := range got.Holders {
+		times = append(times, h.UpdatedAt)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
