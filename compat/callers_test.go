@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -17,14 +19,14 @@ type callers struct {
 	alice, bob, carol, dave, ci caller
 }
 
-func newCallers(t *testing.T, sema semav1.SemaClient) callers {
+func newCallers(t *testing.T, conn *grpc.ClientConn) callers {
 	t.Helper()
 	as := func(name, identity string) caller {
 		token, err := os.ReadFile(filepath.Join("testdata", identity+".token"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return caller{t: t, sema: sema, name: name, token: strings.TrimSpace(string(token))}
+		return caller{t: t, conn: conn, sema: semav1.NewSemaClient(conn), name: name, token: strings.TrimSpace(string(token))}
 	}
 	return callers{t, as("alice", "operator"), as("bob", "operator"), as("carol", "operator"), as("dave", "operator"), as("ci", "ci")}
 }
@@ -73,10 +75,13 @@ func (c callers) list(of release) *semav1.ListResponse {
 	return r
 }
 
-// clearDerivedFields clears the fields that depend on the time, and the totals that released nodes
+// clearDerivedFields clears the fields that depend on the time, and the totals that older releases
 // do not report.
 func clearDerivedFields(info *semav1.Info) {
 	info.ExpiresAt, info.Expired = nil, false
+	if cutoff := info.GetCutoff(); cutoff != nil {
+		cutoff.At, cutoff.RenewableFor = nil, nil
+	}
 	if sharing := info.GetSharing(); sharing != nil {
 		sharing.PermitsInUse, sharing.PermitLimit = 0, 0
 	}

@@ -21,6 +21,7 @@ const week = 7 * 24 * time.Hour
 // caller makes calls with a fixed client ID, so that another process can repeat them years later.
 type caller struct {
 	t     *testing.T
+	conn  *grpc.ClientConn
 	sema  semav1.SemaClient
 	name  string // 16 bytes or fewer
 	token string // an access token from the access file
@@ -29,7 +30,7 @@ type caller struct {
 }
 
 // dial connects to the client port of a node.
-func dial(t *testing.T, addr string, opts ...grpc.DialOption) semav1.SemaClient {
+func dial(t *testing.T, addr string, opts ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
 	opts = append(opts, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
 	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)
@@ -37,7 +38,7 @@ func dial(t *testing.T, addr string, opts ...grpc.DialOption) semav1.SemaClient 
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return semav1.NewSemaClient(conn)
+	return conn
 }
 
 func (c caller) context() context.Context {

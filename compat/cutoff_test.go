@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// TestRevocationStopsReleasedClients revokes the locks of released clients, which predate revocation. Each holds an
-// flock while it works and while it stops, so the next holder gets that flock only if the two do not overlap.
+// TestRevocationStopsReleasedClients revokes the locks of released clients, even if they predate revocation. Each holds
+// an flock while it works and while it stops, so the next holder gets that flock only if the two do not overlap.
 func TestRevocationStopsReleasedClients(t *testing.T) {
 	t.Parallel()
 	const ttl = 12 * time.Second
@@ -73,7 +73,8 @@ func TestRevocationStopsReleasedClients(t *testing.T) {
 }
 
 // TestMixedClusterRejectsNewRequests sends maximum hold times, multi-locks and revocations to every node at each
-// step of a rolling upgrade. They are rejected and change nothing until the last released node is gone.
+// step of a rolling upgrade from a release without them. They are rejected and change nothing until the last released
+// node is gone.
 func TestMixedClusterRejectsNewRequests(t *testing.T) {
 	t.Parallel()
 	requests := []string{
@@ -84,6 +85,9 @@ func TestMixedClusterRejectsNewRequests(t *testing.T) {
 		"revoke held --wait 0",
 	}
 	for _, from := range releases {
+		if from.multi {
+			continue // see TestRollingUpgradeKeepsMultiLocks
+		}
 		t.Run(from.commit, func(t *testing.T) {
 			t.Parallel()
 			program, c := currentProgram(t), startMixed(t, from, nil, nil)

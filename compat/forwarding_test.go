@@ -77,7 +77,9 @@ func (via route) start(t *testing.T, secure bool) string {
 
 // realTimeChecks matches the checks of the contract suites that need a response within a fraction of a second. They
 // fail on a busy machine, so only TestSuiteGo runs them.
-const realTimeChecks = "TestContract/.*/(context|isolate|limits|overdue|touch)|TestContract/.*/.*/(isolate|least|overdue|time_is_up)"
+const realTimeChecks = "TestContract/.*/(context|cutoff|isolate|limits|overdue|touch)|" +
+	"TestContract/.*/.*/(isolate|least|overdue|time_is_up|" +
+	"exactly_its_minimum_hold_time|before_its_deadline|timed-out_waiter)" // the last three, as eae0766d names them
 
 // TestForwardingGoClient runs testdata/goclient, compiled with the Go client and the contract suite of each release.
 func TestForwardingGoClient(t *testing.T) {

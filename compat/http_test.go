@@ -89,6 +89,48 @@ var httpScenario = []httpCall{
 	{"ci", `POST /v1/acquire {"name":"ci/3","timeout":"10m"}`, 429},
 }
 
+// multiHTTPScenario continues httpScenario, whose last token is 10, with the routes and fields that were released
+// together with multi-locks.
+var multiHTTPScenario = []httpCall{
+	{"operator", `POST /v1/acquire {"name":"m/a","owner":"alice","timeout":"10m","atMost":"1h","attempt":"m1",` +
+		`"also":[{"name":"m/pool","permits":3,"weight":2},{"name":"m/doc","shared":true}]}`, 200},
+	{"operator", `POST /v1/acquire {"name":"m/b","owner":"bob","also":[{"name":"m/a"}]}`, 409},
+	{"operator", `POST /v1/acquire {"name":"m/b","also":[{"name":"m/b"}]}`, 400},
+	{"operator", `POST /v1/touch {"name":"m/pool","token":"11"}`, 200},
+	{"operator", `GET /v1/list?prefix=m/&search=pool`, 200},
+
+	// The numbered waiter keeps its reservation for 5 seconds after the response.
+	{"operator", `POST /v1/acquire {"name":"m/b","owner":"bob","also":[{"name":"m/a"}],"wait":"1s",` +
+		`"client":"lib","attempt":"4","lowestOpen":4}`, 409},
+	{"operator", `GET /v1/get?name=m/b`, 200},
+	{"operator", `POST /v1/release {"name":"m/b","client":"lib","attempt":"4","lowestOpen":4}`, 409},
+
+	{"ci", `POST /v1/revoke {"name":"m/a","token":"11"}`, 403},
+	{"operator", `POST /v1/revoke {"name":"m/a","token":"99"}`, 409},
+	{"operator", `POST /v1/revoke {"name":"m/none","token":"11"}`, 404},
+	{"operator", `POST /v1/revoke {"name":"m/a","token":"11","grace":"5m"}`, 200},
+	{"operator", `POST /v1/touch {"name":"m/a","token":"11"}`, 200},
+	{"operator", `POST /v1/revoke {"name":"m/a","token":"11"}`, 200},
+	{"operator", `POST /v1/touch {"name":"m/a","token":"11"}`, 409},
+	{"operator", `GET /v1/get?name=m/a`, 200},
+	{"operator", `POST /v1/release {"name":"m/a","token":"11"}`, 200},
+
+	{"operator", `GET /v1/history?prefix=m/&owner=ali&since=2020-01-01T00:00:00Z&until=2200-01-01T00:00:00Z`, 200},
+	{"operator", `GET /v1/history?prefix=b&exact=true&token=2&pageSize=1`, 200},
+	{"operator", `GET /v1/history?at=2020-01-01T00:00:00Z`, 200},
+	{"operator", `GET /v1/history?pageToken=invalid`, 400},
+	{"operator", `GET /v1/history/top?prefix=b&by=held`, 200},
+	{"operator", `GET /v1/deadlocks?prefix=m/`, 200},
+}
+
+// scenario returns the requests that the release supports.
+func (r release) scenario() []httpCall {
+	if r.multi {
+		return slices.Concat(httpScenario, multiHTTPScenario)
+	}
+	return httpScenario
+}
+
 // TestHTTPResponses sends the same requests to a released node and a current one. The current node must return the
 // same status, headers and JSON values. It may add fields.
 func TestHTTPResponses(t *testing.T) {
@@ -103,7 +145,7 @@ func TestHTTPResponses(t *testing.T) {
 				return send(t, node, httpCall{identity: "operator", request: `POST /v1/acquire {"shared":true,` + attempt + `}`}).status == 409
 			})
 		}
-		for _, call := range httpScenario {
+		for _, call := range r.scenario() {
 			want, got := send(t, oldNode, call), send(t, newNode, call)
 			if want.status != call.status {
 				t.Fatalf("%.120s: the released node returned %v, but the scenario expects status %d", call.request, want, call.status)
@@ -116,22 +158,25 @@ func TestHTTPResponses(t *testing.T) {
 }
 
 // TestForwardingHTTP is like TestHTTPResponses, but sends the requests to a follower. It compares each route with the
-// same route in which the first release with an HTTP API takes the place of this version.
+// same route in which the release takes the place of this version. If the release has no HTTP API, the next one does.
 func TestForwardingHTTP(t *testing.T) {
 	t.Parallel()
-	baseline := func(r release) release {
-		if r == current {
-			return releases[slices.IndexFunc(releases, func(r release) bool { return r.http })]
-		}
-		return r
-	}
 	forRoutes(t, func(t *testing.T, from release, via route) {
 		if !via.follower.http || !from.http && via.leader == current {
 			t.Skip("the release has no HTTP API")
 		}
+		if !from.http {
+			from = releases[slices.IndexFunc(releases, func(r release) bool { return r.http })]
+		}
+		baseline := func(r release) release {
+			if r == current {
+				return from
+			}
+			return r
+		}
 		oldNode := "https://" + route{baseline(via.follower), baseline(via.leader)}.start(t, true)
 		newNode := "https://" + via.start(t, true)
-		for _, call := range httpScenario {
+		for _, call := range from.scenario() {
 			if call.status == http.StatusRequestEntityTooLarge {
 				continue // never forwarded, and the node may close the connection while the client still writes
 			}
@@ -235,6 +280,8 @@ func compareResponses(want, got httpResponse) (differences []string) {
 var variableFields = []string{
 	"message", "clusterId", "term", "commitIndex", "appliedIndex", "raftAddr", "grpcAddr", "access",
 	"stateBytes", "stateLimitBytes", "waitingLimit", "diskFreeBytes", "diskNeededBytes",
+	"expiresIn", "renewableFor", "waited", "held", "duration", "rules",
+	"file", "sha256", "bytes", "index", "clusterTime", "left", // of a backup
 }
 
 // compareJSON reports the parts of want that are missing or different in got. Both are values of the named field.

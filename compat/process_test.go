@@ -100,6 +100,17 @@ func command(t *testing.T, program string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// run runs a program that may fail, and returns its exit code and standard output.
+func run(t *testing.T, program string, args ...string) (code int, stdout []byte) {
+	t.Helper()
+	cmd := exec.Command(program, args...)
+	stdout, err := cmd.Output()
+	if cmd.ProcessState == nil {
+		t.Fatalf("%s: %v", cmd, err)
+	}
+	return cmd.ProcessState.ExitCode(), stdout
+}
+
 // waitTimeout is how long a test waits for anything before it fails. It is far longer than needed, as
 // the machine may be busy.
 const waitTimeout = 2 * time.Minute

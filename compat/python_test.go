@@ -54,7 +54,20 @@ func TestPythonProgram(t *testing.T) {
 	})
 }
 
-// TestForwardingPython runs the same program with the released package against a follower.
+// TestPythonMultiLocks is like TestPythonProgram for the API that was released together with multi-locks.
+func TestPythonMultiLocks(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		for _, p := range r.pairs() {
+			t.Run(p.String(), func(t *testing.T) {
+				t.Parallel()
+				command(t, python, pythonArgs("multi_lock.py", p.client.pythonPath(t), startOpenNode(t, p.node))...)
+			})
+		}
+	})
+}
+
+// TestForwardingPython runs program.py with the released package against a follower.
 func TestForwardingPython(t *testing.T) {
 	t.Parallel()
 	forRoutes(t, func(t *testing.T, from release, via route) {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema/internal/network/loopback"
 )
@@ -65,9 +66,17 @@ func TestRecord(t *testing.T) {
 	if r.sharing {
 		c.queueForPool(true)
 	}
+	if r.multi {
+		c.queueMultiLock(true)
+	}
 	c.bob.mustAcquire("behind the snapshot", 2, false)
 	restored.list("restored-wal", c)
 	restored.pack("restored-wal")
+
+	if r.multi {
+		recordHistory(t, r)
+		recordRedis(t, r)
+	}
 }
 
 // recordFiles writes the files that users create with semanode commands.
@@ -172,6 +181,9 @@ func (n *oldNode) fill(name string) {
 	if n.release.sharing {
 		c.fillSharing()
 	}
+	if n.release.multi {
+		c.fillMulti()
+	}
 	n.list(name, c)
 }
 
@@ -198,14 +210,30 @@ func (n *oldNode) awaitLimits() {
 
 func (n *oldNode) list(name string, c callers) {
 	n.t.Helper()
-	var text bytes.Buffer // protojson varies its white space on purpose
-	if err := json.Indent(&text, []byte(protojson.Format(c.list(n.release))), "", "  "); err != nil {
-		n.t.Fatal(err)
-	}
-	write(n.t, filepath.Join(n.release.testdata, name+".json"), text.String()+"\n")
+	writeMessage(n.t, filepath.Join(n.release.testdata, name+".json"), c.list(n.release))
 }
 
-// pack kills the node and records its data directory.
+func writeMessage(t *testing.T, file string, m proto.Message) {
+	t.Helper()
+	var text bytes.Buffer // protojson varies its white space on purpose
+	if err := json.Indent(&text, []byte(protojson.Format(m)), "", "  "); err != nil {
+		t.Fatal(err)
+	}
+	write(t, file, text.String()+"\n")
+}
+
+func readMessage(t *testing.T, file string, m proto.Message) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = protojson.Unmarshal(text, m)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// pack kills the node, if it still runs, and records its data directory.
 func (n *oldNode) pack(name string) {
 	n.t.Helper()
 	n.process.stop(os.Kill)

@@ -21,8 +21,8 @@ import (
 
 // recorded lists the data directories that a killed node of each release left behind. Each belongs to
 // a single-node cluster after the calls of [callers.fill] and, if the release supports them, those of
-// [callers.fillSharing]. NAME.tar.gz is the directory, and NAME.json lists the locks and queues that
-// the old node reported.
+// [callers.fillSharing] and [callers.fillMulti]. NAME.tar.gz is the directory, and NAME.json lists the locks
+// and queues that the old node reported.
 var recorded = []struct {
 	name, node string
 	identities bool // an access file was in use, so the log has entries of feature level 2
@@ -82,14 +82,35 @@ func checkBackup(t *testing.T, from release) {
 // a resumed waiter would otherwise wait a second for its queue position.
 func checkDirectory(t *testing.T, from release, dir, node, list string, identities bool) {
 	t.Helper()
-	network := memnet.New(memnet.Latency{}, 1)
-	t.Cleanup(func() { network.Close() })
-	machine := network.Host("127.0.0.1", new(gate.Gate))
-	cfg := cluster.Config{ID: node, DataDir: dir, RaftAddr: "127.0.0.1:0", GRPCAddr: "127.0.0.1:0", Host: host.Host{Network: machine}}
+	cfg := cluster.Config{ID: node, DataDir: dir}
 	if identities {
 		cfg.AccessFile = "testdata/access.yaml"
 		cfg.InsecureTokens = true // an in-memory connection does not count as loopback
 	}
+	_, conn := openNode(t, cfg)
+	c := newCallers(t, conn)
+
+	var want semav1.ListResponse
+	readMessage(t, filepath.Join(from.testdata, list+".json"), &want)
+	if got := c.list(from); !proto.Equal(got, &want) {
+		t.Fatalf("locks and queues are\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
+	}
+	c.check(&want, identities)
+	if from.sharing {
+		c.checkSharing()
+	}
+	if from.multi {
+		c.checkMulti(&want)
+	}
+}
+
+// openNode starts a node on an in-memory network, waits until it leads, and connects to it.
+func openNode(t *testing.T, cfg cluster.Config) (*cluster.Node, *grpc.ClientConn) {
+	t.Helper()
+	network := memnet.New(memnet.Latency{}, 1)
+	t.Cleanup(func() { network.Close() })
+	machine := network.Host("127.0.0.1", new(gate.Gate))
+	cfg.RaftAddr, cfg.GRPCAddr, cfg.Host = "127.0.0.1:0", "127.0.0.1:0", host.Host{Network: machine}
 	n, err := cluster.Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -100,21 +121,5 @@ func checkDirectory(t *testing.T, from release, dir, node, list string, identiti
 	if err := n.WaitLeader(ctx); err != nil {
 		t.Fatal(err)
 	}
-	c := newCallers(t, dial(t, n.GRPCAddr(), grpc.WithContextDialer(machine.Dial)))
-
-	var want semav1.ListResponse
-	text, err := os.ReadFile(filepath.Join(from.testdata, list+".json"))
-	if err == nil {
-		err = protojson.Unmarshal(text, &want)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := c.list(from); !proto.Equal(got, &want) {
-		t.Fatalf("locks and queues are\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
-	}
-	c.check(&want, identities)
-	if from.sharing {
-		c.checkSharing()
-	}
+	return n, dial(t, n.GRPCAddr(), grpc.WithContextDialer(machine.Dial))
 }

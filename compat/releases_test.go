@@ -13,15 +13,17 @@ type release struct {
 	sharing  bool   // has feature level 3: permits, shared locks and minimum hold times
 	watch    bool
 	http     bool // has the HTTP API and the Python package
+	multi    bool // has feature levels 4 to 6, the lock history, the Redis gateway and the TypeScript package
 }
 
 var releases = []release{
 	{commit: "787eaa9", testdata: "testdata"},
 	{commit: "aff331e", testdata: "testdata/aff331e", sharing: true, watch: true, http: true},
+	{commit: "eae0766d", testdata: "testdata/eae0766d", sharing: true, watch: true, http: true, multi: true},
 }
 
 // current is the version of this checkout.
-var current = release{commit: "current", sharing: true, watch: true, http: true}
+var current = release{commit: "current", sharing: true, watch: true, http: true, multi: true}
 
 // program returns the path of the release's binary.
 func (r release) program(t *testing.T) string {
@@ -32,8 +34,18 @@ func (r release) program(t *testing.T) string {
 // pythonPath returns the directory that contains the release's Python package.
 func (r release) pythonPath(t *testing.T) string {
 	t.Helper()
+	if r == current {
+		return currentPythonPath
+	}
 	return prepared(t, r.commit, "python")
 }
+
+// pairs returns the combinations of a client and a node that involve this version and r.
+func (r release) pairs() []pair { return []pair{{r, current}, {current, r}, {current, current}} }
+
+type pair struct{ client, node release }
+
+func (p pair) String() string { return p.client.commit + " calls " + p.node.commit }
 
 // currentProgram returns the path of the binary built from this checkout.
 func currentProgram(t *testing.T) string {
@@ -55,8 +67,19 @@ func prepared(t *testing.T, version, name string) string {
 // forHTTPReleases runs a parallel subtest for each release that has the HTTP API.
 func forHTTPReleases(t *testing.T, test func(*testing.T, release)) {
 	t.Helper()
+	forReleases(t, func(r release) bool { return r.http }, test)
+}
+
+// forMultiReleases runs a parallel subtest for each release that has multi-locks.
+func forMultiReleases(t *testing.T, test func(*testing.T, release)) {
+	t.Helper()
+	forReleases(t, func(r release) bool { return r.multi }, test)
+}
+
+func forReleases(t *testing.T, selected func(release) bool, test func(*testing.T, release)) {
+	t.Helper()
 	for _, r := range releases {
-		if r.http {
+		if selected(r) {
 			t.Run(r.commit, func(t *testing.T) {
 				t.Parallel()
 				test(t, r)

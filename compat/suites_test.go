@@ -91,8 +91,9 @@ func TestSuitePython(t *testing.T) {
 // cliTestFiles are the files in a release's cmd/semanode that test client commands against running nodes. The other
 // files need no node, or test the node itself.
 var cliTestFiles = []string{
-	"command_lost", "commands", "compatibility", "failover", "http", "lock", "members", "release_prefix",
-	"scheduled_jobs", "self_deadlock", "snapshot", "stalled", "terms", "tls", "token", "ui", "watch",
+	"client_commands", "command_lost", "commands", "compatibility", "failover", "http", "lock", "lock_also",
+	"lock_options", "members", "redis_gateway", "release_prefix", "revoke", "scheduled_jobs", "self_deadlock",
+	"snapshot", "stalled", "terms", "tls", "token", "ttl", "ui", "watch",
 }
 
 // outdatedCLITests are released tests that depend on behavior outside the compatibility guarantee.
@@ -112,7 +113,7 @@ func TestSuiteCLI(t *testing.T) {
 		var names []string
 		for _, file := range cliTestFiles {
 			source, err := os.ReadFile(filepath.Join(dir, file+"_test.go"))
-			if err != nil && !os.IsNotExist(err) { // older releases have fewer files
+			if err != nil && !os.IsNotExist(err) { // no release has all of the files
 				t.Fatal(err)
 			}
 			for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllSubmatch(source, -1) {

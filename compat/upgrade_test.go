@@ -114,6 +114,55 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	}
 }
 
+// TestRollingUpgradeKeepsMultiLocks upgrades a cluster that is at feature level 6. At each step, the multi-lock,
+// reservation and gateway lock from before the upgrade remain, and every node accepts such requests from both versions.
+func TestRollingUpgradeKeepsMultiLocks(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, from release) {
+		oldProgram, c := from.program(t), startMixed(t, from, nil, nil)
+		endpoints := strings.Join(c.grpc[:], ",")
+		awaitMultiLocks(t, from, endpoints)
+		holder := c.lock(oldProgram, "env", "--also", "pool", "--permits", "2", "--at-most", "1h")
+		waiter := c.queue(oldProgram, "reserved", "--also", "env")
+		eventually(t, "the multi-lock is queued", func() bool { return c.get("env").Waiting == 1 })
+		gateways := []redisConn{startGateway(t, from, endpoints), startGateway(t, current, endpoints)}
+		gateways[0].expect("SET forever value NX", "+OK")
+		before := map[string]hold{}
+		for _, name := range []string{"env", "pool", "reserved", "forever"} {
+			before[name] = c.get(name)
+		}
+
+		for n, step := range upgradeSteps {
+			c.advance(step)
+			for name, want := range before {
+				if got := c.get(name); got != want {
+					t.Errorf("%+v: %s is %+v, want %+v", step, name, got, want)
+				}
+			}
+			for i, addr := range c.grpc {
+				for _, by := range []release{from, current} {
+					name := fmt.Sprint(by.commit, "/", n, "/", i)
+					command(t, by.program(t), "acquire", name, "--also", name+"/also", "--at-most", "1h", "--ttl", "1h", "--endpoints", addr)
+					command(t, by.program(t), "revoke", name+"/also", "--wait", "0", "--endpoints", addr)
+				}
+			}
+			for i, gateway := range gateways {
+				gateway.expect("SET forever other NX", "$-1")
+				gateway.expect("SET key value NX EX 3600", "+OK")
+				gateways[1-i].expect("DELIFEQ key value", ":1")
+			}
+		}
+		if !holder.running() {
+			t.Errorf("%s has lost its lock", holder.cmd)
+		}
+		holder.stop(syscall.SIGTERM)
+		waiter.ready()
+		if out := c.run(oldProgram, "history", "key", "--exact", "-o", "json"); strings.Count(out, `"released"`) != 2*len(upgradeSteps) {
+			t.Errorf("want %d released locks in the history, got\n%s", 2*len(upgradeSteps), out)
+		}
+	})
+}
+
 // mixed is a cluster whose nodes run two versions.
 type mixed struct {
 	t                *testing.T

@@ -1,0 +1,74 @@
+package compat_test
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// cliScenario lists commands and their exit codes. It runs on a node on which "forever" is a lock without a TTL, so the
+// tokens count from 3. FILE stands for a backup.
+var cliScenario = []struct {
+	line string
+	code int
+}{
+	{"acquire m/a --owner alice --ttl 1h --at-most 2h --also m/pool --permits 3 --weight 2 --also m/doc --shared", 0},
+	{"acquire m/pool --owner bob --ttl 1h --permits 3 --at-least 30m", 0},
+	{"acquire m/b --owner carol --also m/a", 3},
+	{"acquire forever --owner carol", 3},
+	{"touch m/doc --token 3", 0},
+	{"release m/pool --token 4", 0},
+	{"get m/pool", 0},
+	{"get forever --holders 5", 0},
+	{"list", 0},
+	{"watch m/a --until-free --wait 1s", 3},
+	{"watch none --until-free", 0},
+	{"revoke m/a --grace 30m --wait 0", 0},
+	{"revoke m/a --token 3 --wait 0", 0},
+	{"revoke none --wait 0", 3},
+	{"touch m/a --token 3", 3},
+	{"snapshot save FILE", 0},
+	{"snapshot inspect FILE --holds", 0},
+	{"release m/a --token 3", 0},
+	{"release forever --force", 0},
+	{"release --force --prefix m/ --dry-run", 0},
+	{"release --force --prefix m/ --yes", 0},
+	{"history m/a --exact --since 1h --owner ali", 0},
+	{"history --token 2", 0},
+	{"history forever --top --by held", 0},
+	{"status", 0},
+	{"members", 0},
+}
+
+// TestCLIOutput runs the same commands with a released binary and the current one, each against its own node. The
+// current one must return the same exit codes and JSON values. It may add fields.
+func TestCLIOutput(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		want, got := runCLIScenario(t, r), runCLIScenario(t, current)
+		for i, c := range cliScenario {
+			for _, difference := range compareJSON("output", "", want[i], got[i]) {
+				t.Errorf("%s: %s", c.line, difference)
+			}
+		}
+	})
+}
+
+func runCLIScenario(t *testing.T, r release) []any {
+	t.Helper()
+	addr, backup := startOpenNode(t, r), filepath.Join(t.TempDir(), "backup")
+	startGateway(t, r, addr).expect("SET forever value NX", "+OK")
+	outputs := make([]any, len(cliScenario))
+	for i, c := range cliScenario {
+		args := append(strings.Fields(strings.ReplaceAll(c.line, "FILE", backup)), "-o", "json")
+		if !strings.HasPrefix(c.line, "snapshot inspect") {
+			args = append(args, "--endpoints", addr)
+		}
+		code, out := run(t, r.program(t), args...)
+		if err := json.Unmarshal(out, &outputs[i]); err != nil || code != c.code {
+			t.Fatalf("%s: %s exited with %d, want %d and JSON; output:\n%s", r.commit, c.line, code, c.code, out)
+		}
+	}
+	return outputs
+}

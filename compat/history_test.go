@@ -1,0 +1,102 @@
+package compat_test
+
+import (
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// TestRecordedHistory reads the history files of each release. history.tar.gz is the data directory that
+// [recordHistory] left behind, and history.json is the history that the old node reported.
+func TestRecordedHistory(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		dir := t.TempDir()
+		unpack(t, filepath.Join(r.testdata, "history.tar.gz"), dir)
+		var want semav1.HistoryResponse
+		readMessage(t, filepath.Join(r.testdata, "history.json"), &want)
+
+		// A node replays the log if it cannot read the files. A snapshot prevents that.
+		synctest.Test(t, func(t *testing.T) {
+			openNode(t, cluster.Config{ID: "n1", DataDir: dir, NoHistory: true, SnapshotThreshold: 1, SnapshotInterval: time.Second})
+			eventually(t, "the node has taken a snapshot", func() bool {
+				finished, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]")) // the pattern is valid
+				return len(finished) > 0
+			})
+		})
+		synctest.Test(t, func(t *testing.T) { // Virtual time is before the recording, so no record is too old.
+			_, conn := openNode(t, cluster.Config{ID: "n1", DataDir: dir})
+			if got := newCallers(t, conn).history(); !proto.Equal(got, &want) {
+				t.Errorf("the history is\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
+			}
+		})
+	})
+}
+
+// recordHistory records a node whose history has every end cause, a wait, a multi-lock and a summary.
+func recordHistory(t *testing.T, r release) {
+	t.Helper()
+	n := newOldNode(t, r, "n1")
+	n.serve("--peers", "n1="+n.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
+	n.awaitLimits()
+	c := newCallers(t, dial(t, n.grpc))
+
+	for seq := uint64(1); seq <= 120; seq++ {
+		c.bob.release("busy", c.bob.mustAcquire("busy", seq, false))
+	}
+	c.deployer().release("multi/env", c.deployer().mustAcquire("multi/env", 1, false))
+
+	revoked := c.alice.mustAcquire("contended", 1, false)
+	_, granted := c.carol.enqueue("contended", false)
+	c.alice.revoke("contended", revoked)
+	c.alice.release("contended", revoked)
+	if _, err := c.alice.sema.ForceRelease(c.alice.context(), &semav1.ForceReleaseRequest{Name: "contended", Token: c.granted(granted)}); err != nil {
+		t.Fatal(err)
+	}
+
+	short := durationpb.New(100 * time.Millisecond)
+	for name, options := range map[string]*semav1.Terms{
+		"expired": {Timeout: short, Permits: 2, Weight: 2},
+		"maximum": {Extra: &semav1.ExtraTerms{Timeout: short, AtMost: short}},
+	} {
+		c.as(name, options).mustAcquire(name, 1, false)
+		eventually(t, name+" is reclaimed", func() bool {
+			other := c.dave
+			other.name = time.Now().Format("05.000000000") // a new client for each try
+			info, err := other.acquire(name, 1, false)
+			if err != nil || info.GetStatus() != semav1.Status_ACQUIRED {
+				return false
+			}
+			other.release(name, info.GetToken())
+			return true
+		})
+	}
+
+	// A node writes its history files when it stops. It then reports the times as they are stored.
+	n.process.stop(syscall.SIGTERM)
+	n.pack("history")
+	n.serve("--peers", "n1="+n.raft, "--log-store", "boltdb")
+	writeMessage(t, filepath.Join(r.testdata, "history.json"), c.history())
+}
+
+// history returns all records and summaries.
+func (c callers) history() *semav1.HistoryResponse {
+	c.t.Helper()
+	r, err := semav1.NewHistorianClient(c.alice.conn).History(c.alice.context(), &semav1.HistoryRequest{PageSize: 1000})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	r.Coverage = nil
+	return r
+}

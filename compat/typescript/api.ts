@@ -1,0 +1,53 @@
+// Compiles only if the current package still has the public API of eae0766d. Additions are compatible. The script
+// check copies this file into the released package, next to a copy of the current one.
+import type * as Now from "../../../current/typescript/dist/cjs/index.js";
+import type * as NowTesting from "../../../current/typescript/dist/cjs/testing.js";
+import type * as Was from "../dist/cjs/index.js";
+import type * as WasTesting from "../dist/cjs/testing.js";
+
+type Assignable<From extends To, To> = [From, To];
+
+// Assignability alone would allow the removal of an optional field, so the types below also compare the keys.
+
+/** A type that programs pass to the package. */
+type Input<Old extends New, New, _ extends keyof New> = [Old, New];
+
+/** A type that programs receive from the package. */
+type Output<Old, New extends Old, _ extends keyof New> = [Old, New];
+
+export type Values = [Assignable<typeof Now, typeof Was>, Assignable<typeof NowTesting, typeof WasTesting>];
+
+export type Inputs = [
+  Input<Was.Abortable, Now.Abortable, keyof Was.Abortable>,
+  Input<Was.ClientOptions, Now.ClientOptions, keyof Was.ClientOptions>,
+  Input<Was.HistoryQuery, Now.HistoryQuery, keyof Was.HistoryQuery>,
+  Input<Was.LockOptions, Now.LockOptions, keyof Was.LockOptions>,
+  Input<Was.Mode, Now.Mode, keyof Was.Mode>,
+  Input<Was.Part, Now.Part, keyof Was.Part>,
+  Input<Was.ReadOptions, Now.ReadOptions, keyof Was.ReadOptions>,
+  Input<WasTesting.NodeOptions, NowTesting.NodeOptions, keyof WasTesting.NodeOptions>,
+];
+
+export type Outputs = [
+  Output<Was.Change, Now.Change, keyof Was.Change>,
+  Output<Was.ClusterStatus, Now.ClusterStatus, keyof Was.ClusterStatus>,
+  Output<Was.Cutoff, Now.Cutoff, keyof Was.Cutoff>,
+  Output<Was.CutoffReason, Now.CutoffReason, keyof Was.CutoffReason>,
+  Output<Was.Deadlock, Now.Deadlock, keyof Was.Deadlock>,
+  Output<Was.HeldPart, Now.HeldPart, keyof Was.HeldPart>,
+  Output<Was.History, Now.History, keyof Was.History>,
+  Output<Was.HistoryGap, Now.HistoryGap, keyof Was.HistoryGap>,
+  Output<Was.HistoryRecord, Now.HistoryRecord, keyof Was.HistoryRecord>,
+  Output<Was.HistorySummary, Now.HistorySummary, keyof Was.HistorySummary>,
+  Output<Was.Holder, Now.Holder, keyof Was.Holder>,
+  Output<Was.Lock, Now.Lock, keyof Was.Lock>,
+  Output<Was.LockState, Now.LockState, keyof Was.LockState>,
+  Output<Was.NodeStatus, Now.NodeStatus, keyof Was.NodeStatus>,
+  Output<Was.Reservation, Now.Reservation, keyof Was.Reservation>,
+  Output<Was.Waiter, Now.Waiter, keyof Was.Waiter>,
+  Output<Was.Client, Now.Client, keyof Was.Client>,
+  Output<Was.SemaError, Now.SemaError, keyof Was.SemaError>,
+  Output<Was.LockHeldError, Now.LockHeldError, keyof Was.LockHeldError>,
+  Output<Was.LimitReachedError, Now.LimitReachedError, keyof Was.LimitReachedError>,
+  Output<WasTesting.TestNode, NowTesting.TestNode, keyof WasTesting.TestNode>,
+];

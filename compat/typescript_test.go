@@ -1,0 +1,38 @@
+package compat_test
+
+import "testing"
+
+// TestTypeScriptProgram runs a program that uses only the released API, with each combination of package and node that
+// involves this version.
+func TestTypeScriptProgram(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		for _, p := range r.pairs() {
+			t.Run(p.String(), func(t *testing.T) {
+				t.Parallel()
+				runTypeScript(t, p.client, startOpenNode(t, p.node), p.node)
+			})
+		}
+	})
+}
+
+// TestTypeScriptThroughFollower runs the same program with the released package against a follower of another version
+// than its leader.
+func TestTypeScriptThroughFollower(t *testing.T) {
+	t.Parallel()
+	forMultiReleases(t, func(t *testing.T, r release) {
+		for _, via := range []route{{current, r}, {r, current}} {
+			t.Run(via.String(), func(t *testing.T) {
+				t.Parallel()
+				runTypeScript(t, r, via.start(t, false), current)
+			})
+		}
+	})
+}
+
+// runTypeScript runs typescript/program.ts against addr. The program also starts a node of the version testNode.
+func runTypeScript(t *testing.T, client release, addr string, testNode release) {
+	t.Helper()
+	makeBusyNames(t, addr)
+	command(t, "node", prepared(t, client.commit, "typescript/compat/program.js"), addr, testNode.program(t))
+}
