@@ -105,11 +105,8 @@ func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 		req.Timeout, req.Terms = t.GetTimeout().AsDuration(), &terms
 		if extra := t.GetExtra(); extra != nil {
 			req.Timeout = extra.GetTimeout().AsDuration()
-			err = cmp.Or(err, checkExtra(len(extra.GetAlso()), t.GetTimeout() != nil))
 		}
-		if m.GetTimeout() != nil {
-			err = ErrTimeoutBesideTerms
-		}
+		err = cmp.Or(err, checkTerms(t, m.GetTimeout() != nil))
 	}
 	return req, err
 }
@@ -132,6 +129,7 @@ func appendAcquire(b []byte, c *Call) []byte {
 
 // readAcquire is the inverse of appendAcquire.
 func (m *CallMessage) readAcquire(f *fields) {
+	var terms decodedTerms
 	outside := false // the TTL is set outside of the terms
 	for f.next() {
 		switch {
@@ -140,23 +138,19 @@ func (m *CallMessage) readAcquire(f *fields) {
 		case f.is(2, bytesType):
 			m.Owner = f.text()
 		case f.is(3, bytesType):
-			outside = true
-			if timeout := f.duration(); m.Terms == nil {
-				m.Timeout = timeout
-			}
+			m.Timeout, outside = f.duration(), true
 		case f.is(4, bytesType):
 			m.readAttempt(f)
 		case f.is(5, varintType) && m.Method == MethodWait:
 			m.Positions = f.bits != 0
 		case f.is(6, bytesType):
-			m.Terms = new(sema.Terms)
-			timeout, invalid := readTerms(f, m.Terms)
-			m.Timeout, m.Err = timeout, cmp.Or(m.Err, invalid)
+			terms.read(f)
 		case f.is(7, bytesType) && m.Method == MethodWait:
 			m.Under = m.Under.Append(readEnclosingLock(f))
 		}
 	}
-	if outside && m.Terms != nil && m.Err == nil {
-		m.Err = ErrTimeoutBesideTerms
+	if terms.present {
+		t := terms.terms()
+		m.Terms, m.Timeout, m.Err = &t, terms.ttl(), cmp.Or(m.Err, terms.check(outside))
 	}
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -286,7 +287,7 @@ func readTicket(f *fields, t *sema.Ticket) {
 		case f.is(3, bytesType):
 			t.Since = f.time()
 		case f.is(4, bytesType):
-			_, _ = readTerms(f, &t.Terms)
+			t.Terms = readTerms(f)
 		case f.is(5, varintType):
 			t.Names = countFromWire(f.bits)
 		}
@@ -304,8 +305,9 @@ func (f *fields) time() time.Time { return time.Unix(f.secondsNanos()).UTC() }
 // fields iterates over the fields of a message. As protobuf requires, its users skip unknown fields and
 // let the last of repeated values win.
 type fields struct {
-	rest []byte
-	err  error
+	rest    []byte
+	err     error
+	skipped protowire.Number // the first unknown field, or 0; see skip
 
 	num  protowire.Number
 	typ  protowire.Type
@@ -338,9 +340,13 @@ func (f *fields) next() bool {
 		if f.typ == varintType || f.typ == bytesType {
 			return true
 		}
+		f.skip()
 	}
 	return false
 }
+
+// skip records that the current field is unknown. next calls it for the wire types that no message uses.
+func (f *fields) skip() { f.skipped = cmp.Or(f.skipped, f.num) }
 
 // consumeTag, consumeVarint and consumeBytes are like protowire's functions, with a fast path for
 // one-byte values, which are the most common.

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -86,6 +87,8 @@ type extraTerms struct {
 	timeout, atMost time.Duration
 	also            []sema.Part // the first maxAlso parts
 	count           int         // the number of all parts
+
+	unknown, unknownInPart protowire.Number // the first unknown field of the message and of its parts, or 0
 }
 
 // read merges the message in the current field into e.
@@ -100,14 +103,19 @@ func (e *extraTerms) read(outer *fields) {
 			e.atMost = f.duration()
 		case f.is(3, bytesType):
 			if e.count++; e.count <= maxAlso {
-				e.also = append(e.also, readPart(&f))
+				p, unknown := readPart(&f)
+				e.also, e.unknownInPart = append(e.also, p), cmp.Or(e.unknownInPart, unknown)
 			}
+		default:
+			f.skip()
 		}
 	}
+	e.unknown = cmp.Or(e.unknown, f.skipped)
 	outer.leave(&f)
 }
 
-func readPart(outer *fields) (p sema.Part) {
+// readPart decodes the sema.v1.Part in the current field. It also returns its first unknown field, or 0.
+func readPart(outer *fields) (p sema.Part, unknown protowire.Number) {
 	f := outer.embedded()
 	for f.next() {
 		switch {
@@ -119,8 +127,10 @@ func readPart(outer *fields) (p sema.Part) {
 			p.Weight = countFromWire(f.bits)
 		case f.is(4, varintType):
 			p.Shared = f.bits != 0
+		default:
+			f.skip()
 		}
 	}
 	outer.leave(&f)
-	return p
+	return p, f.skipped
 }

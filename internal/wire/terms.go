@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -85,34 +86,84 @@ func appendTerms(b []byte, num protowire.Number, t *sema.Terms, timeout time.Dur
 	return protoenc.End(b, at)
 }
 
-// readTerms decodes the sema.v1.Terms in the current field. Its results apply only to a request: the TTL,
-// and an error if the request must be rejected.
-func readTerms(outer *fields, t *sema.Terms) (timeout time.Duration, invalid error) {
-	var extra extraTerms
-	hasTimeout := false
+// readTerms decodes the sema.v1.Terms of a response, in the current field. It ignores unknown fields.
+func readTerms(f *fields) sema.Terms {
+	var d decodedTerms
+	d.read(f)
+	return d.terms()
+}
+
+// decodedTerms is a decoded sema.v1.Terms.
+type decodedTerms struct {
+	present    bool
+	basic      sema.Terms // without the options in extra
+	timeout    time.Duration
+	hasTimeout bool
+	extra      extraTerms
+	unknown    protowire.Number // the first unknown field, or 0
+}
+
+// read merges the message in the current field into d.
+func (d *decodedTerms) read(outer *fields) {
+	d.present = true
 	f := outer.embedded()
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):
-			timeout, hasTimeout = f.duration(), true
+			d.timeout, d.hasTimeout = f.duration(), true
 		case f.is(2, varintType):
-			t.Permits = countFromWire(f.bits)
+			d.basic.Permits = countFromWire(f.bits)
 		case f.is(3, varintType):
-			t.Weight = countFromWire(f.bits)
+			d.basic.Weight = countFromWire(f.bits)
 		case f.is(4, varintType):
-			t.Shared = f.bits != 0
+			d.basic.Shared = f.bits != 0
 		case f.is(5, bytesType):
-			t.AtLeast = f.duration()
+			d.basic.AtLeast = f.duration()
 		case f.is(6, bytesType):
-			extra.read(&f)
+			d.extra.read(&f)
+		default:
+			f.skip()
 		}
 	}
+	d.unknown = cmp.Or(d.unknown, f.skipped)
 	outer.leave(&f)
-	if !extra.present {
-		return timeout, nil
+}
+
+func (d *decodedTerms) terms() sema.Terms {
+	t := d.basic
+	if d.extra.present {
+		t.AtMost, t.Also = d.extra.atMost, sema.NewParts(d.extra.also...)
 	}
-	t.AtMost, t.Also = extra.atMost, sema.NewParts(extra.also...)
-	return extra.timeout, checkExtra(extra.count, hasTimeout)
+	return t
+}
+
+// ttl returns the TTL of a request.
+func (d *decodedTerms) ttl() time.Duration {
+	if d.extra.present {
+		return d.extra.timeout
+	}
+	return d.timeout
+}
+
+// check is like checkTerms.
+func (d *decodedTerms) check(outside bool) error {
+	unknown := unknownOptions{terms: d.unknown, extra: d.extra.unknown, part: d.extra.unknownInPart}
+	return cmp.Or(unknown.err(), checkExtra(d.extra.count, d.extra.present && d.hasTimeout), checkOutside(outside))
+}
+
+// checkTerms returns an error if a request with these terms must be rejected. outside is true if the request also sets
+// its own timeout field.
+func checkTerms(m *semav1.Terms, outside bool) error {
+	extra := m.GetExtra()
+	return cmp.Or(findUnknownOptions(m).err(), checkExtra(len(extra.GetAlso()), extra != nil && m.GetTimeout() != nil),
+		checkOutside(outside))
+}
+
+func checkOutside(outside bool) error {
+	if outside {
+		return ErrTimeoutBesideTerms
+	}
+	return nil
 }
 
 func sharingToWire(info *sema.Info) *semav1.Sharing {
@@ -155,7 +206,7 @@ func readSharing(f *fields, info *sema.Info) {
 	for in.next() {
 		switch {
 		case in.is(1, bytesType):
-			_, _ = readTerms(&in, &s.Terms)
+			s.Terms = readTerms(&in)
 		case in.is(2, varintType):
 			s.Holders = countFromWire(in.bits)
 		case in.is(3, varintType):

@@ -512,6 +512,11 @@ func (x *Cutoff) GetRenewableFor() *durationpb.Duration {
 
 // Terms holds the options of an acquire. An acquire is granted when no waiter is ahead of it, and
 // its weight plus the weights of all holders is within the smallest of their permit limits.
+//
+// A node rejects a request with INVALID if its Terms, its ExtraTerms or one of its Parts has an
+// unknown field, so that a lock is never granted without an option that the client requested. On an
+// Exchange stream, only that call fails. Unknown fields are ignored elsewhere in a request, and
+// everywhere in a response.
 type Terms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The TTL. A request with terms sets it here and leaves its own timeout field unset. A node that
@@ -605,7 +610,8 @@ func (x *Terms) GetExtra() *ExtraTerms {
 	return nil
 }
 
-// ExtraTerms holds the options that need feature level 5.
+// ExtraTerms holds the options that need feature level 5. In a request, an unknown field is an
+// error; see Terms.
 type ExtraTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The TTL. A request with extra terms sets it here and leaves both other timeout fields unset. An
@@ -671,7 +677,8 @@ func (x *ExtraTerms) GetAlso() []*Part {
 	return nil
 }
 
-// Part is one further name of a multi-lock. The other fields are as in Terms.
+// Part is one further name of a multi-lock. The other fields are as in Terms. In a request, an
+// unknown field is an error.
 type Part struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
