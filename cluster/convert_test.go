@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 )
@@ -81,11 +82,14 @@ func TestConvertPreservesLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		testutil.Eventually(t, "all acknowledged locks are held", func() error {
+		testutil.Eventually(t, "the node serves reads", func() error {
 			_, err := node.Get(context.Background(), "last")
 			for j := range i {
 				_, err2 := node.Get(context.Background(), fmt.Sprintf("later/%d", j))
 				err = errors.Join(err, err2)
+			}
+			if errors.Is(err, sema.ErrNotFound) {
+				t.Fatalf("an acknowledged lock is missing after the conversion to %s: %v", to, err)
 			}
 			return err
 		})

@@ -81,6 +81,9 @@ func TestWaitsEndWithLeadership(t *testing.T) {
 		testutil.Eventually(t, "another node is the leader", func() error {
 			leader = h.leader()
 			_, err := leader.Get(t.Context(), name)
+			if errors.Is(err, sema.ErrNotFound) {
+				t.Fatalf("the next leader reports the held lock as free: %v", err)
+			}
 			return err
 		})
 		again := wait.enqueue(t.Context(), t, leader, name, "next", 1, true)

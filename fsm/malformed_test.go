@@ -127,18 +127,13 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	t.Logf("entry: %.1f bytes allocated per byte of input", float64(got)/float64(len(entry)))
 }
 
-// allocatedBytes returns how many bytes a call allocates. It takes the minimum of two runs, because
-// other goroutines also allocate.
+// allocatedBytes returns how many bytes a call allocates. It counts all goroutines, so the test must not be parallel.
 func allocatedBytes(call func()) uint64 {
-	least := uint64(math.MaxUint64)
-	for range 2 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		call()
-		runtime.ReadMemStats(&after)
-		least = min(least, after.TotalAlloc-before.TotalAlloc)
-	}
-	return least
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	call()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
 }
 
 // record returns a length-delimited field.

@@ -9,12 +9,14 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -246,16 +248,14 @@ func TestSentDistinguishesUnsentCalls(t *testing.T) {
 			}
 		}
 		node.kill()
-		for range 3 { // the first call may still use the old connection
-			ctx, sent := transport.WatchSent(testContext(t))
-			if _, err := node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"}); err == nil {
-				t.Fatal("a call to a stopped node succeeded")
-			}
-			if !sent.Maybe() {
-				return
-			}
+		testutil.Until(t, "the client notices the closed connection", func() bool { return node.conn.GetState() != connectivity.Ready })
+		ctx, sent := transport.WatchSent(testContext(t))
+		if _, err := node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"}); err == nil {
+			t.Fatal("a call to a stopped node succeeded")
 		}
-		t.Error("a refused connection counts as sent")
+		if sent.Maybe() {
+			t.Error("a refused connection counts as sent")
+		}
 	})
 }
 

@@ -57,7 +57,7 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 
 	sh.run(sh.docCommands("Start the Redis gateway"))
-	dockertest.Until(t, func() error { return checkGatewayOwner("kept", "accounting") })
+	dockertest.Until(t, func() error { return checkGatewayOwner(t, "kept", "accounting") })
 
 	sh.run(sh.docCommands("Stop the cluster"))
 	for _, kind := range []string{"container ls -a", "volume ls", "network ls"} {
@@ -67,8 +67,9 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 }
 
-// checkGatewayOwner returns an error unless the gateway reports that owner holds the lock.
-func checkGatewayOwner(name, owner string) error {
+// checkGatewayOwner fails the test if the gateway reports that owner does not hold the lock. It returns an error if
+// the gateway cannot respond yet.
+func checkGatewayOwner(t *testing.T, name, owner string) error {
 	conn, err := net.Dial("tcp", "127.0.0.1:6390")
 	if err != nil {
 		return err
@@ -82,10 +83,15 @@ func checkGatewayOwner(name, owner string) error {
 	}
 	reply := make([]byte, 256)
 	n, err := conn.Read(reply)
-	if err == nil && !strings.Contains(string(reply[:n]), owner) {
-		err = fmt.Errorf("GET %s returned %q, want %s", name, reply[:n], owner)
+	switch got := string(reply[:n]); {
+	case err != nil:
+		return err
+	case strings.HasPrefix(got, "-"):
+		return fmt.Errorf("GET %s returned the error %q", name, got)
+	case !strings.Contains(got, owner):
+		t.Fatalf("GET %s returned %q, want %s", name, got, owner)
 	}
-	return err
+	return nil
 }
 
 // shell runs the documented commands in a copy of deploy/compose.
