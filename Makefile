@@ -126,12 +126,10 @@ generate:
 	$(tool) buf lint
 	$(tool) buf generate
 
-# Runs each fuzz target for FUZZTIME.
+# Runs each fuzz target of all modules for FUZZTIME, with Go's coverage-guided fuzzer.
 FUZZTIME ?= 60s
 fuzz:
-	@for pkg in $$(go list ./...); do \
-		for target in $$(go test -list '^Fuzz' $$pkg | grep ^Fuzz); do \
-			echo "== $$pkg $$target"; \
-			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg || exit 1; \
-		done; \
+	@git grep --untracked -o '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' ':!*/testdata/*' | while IFS=': ' read -r file _ target; do \
+		echo "== $$file $$target"; \
+		go -C "$$(dirname "$$file")" test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) </dev/null || exit 1; \
 	done

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 func TestValidate(t *testing.T) {
@@ -63,7 +64,8 @@ func TestInvalidErrorNamesFieldValueAndLimit(t *testing.T) {
 	}
 }
 
-func FuzzValidateName(f *testing.F) {
+func FuzzValidateName(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, seed := range []string{"", "a", "a\nb", "\xff", strings.Repeat("é", 256), strings.Repeat("é", 257)} {
 		f.Add(seed)
 	}

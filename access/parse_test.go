@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // hash returns a hash that belongs to no token.
@@ -214,7 +215,8 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-func FuzzParse(f *testing.F) {
+func FuzzParse(tf *testing.F) {
+	f := fuzz.New(tf, 10_000)
 	f.Add([]byte(example))
 	f.Add([]byte("identities: &x [{name: a}]\nrules: *x\n"))
 	f.Add([]byte("limits: {holds: 0x10, burst: 1_0}\nrules: [[[[]]]]\n<<: {a: b}\n"))

@@ -12,6 +12,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/testutil/fuzz"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 func TestTokens(t *testing.T) {
@@ -53,11 +55,14 @@ func TestDamagedTokens(t *testing.T) {
 	}
 }
 
-func FuzzParseToken(f *testing.F) {
+func FuzzParseToken(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	f.Add("sema_" + strings.Repeat("A", 48))
 	f.Add("sema_" + strings.Repeat("-", 47) + "=")
 	f.Add("")
-	f.Add(string(access.NewToken()))
+	token := access.Token(secret.NewToken([secret.TokenRandom]byte{1, 2, 3}))
+	f.Add(string(token))
+	f.Add(token.Hash().String())
 	f.Fuzz(func(t *testing.T, text string) {
 		if token, err := access.ParseToken(text); err == nil && string(token) != text {
 			t.Errorf("%q became %q", text, token)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 var header = backup.Header{
@@ -183,7 +184,8 @@ func (f failing) Write([]byte) (int, error) { return 0, f.err }
 
 // Read accepts or refuses any input without a panic. What it accepts can be written and read again,
 // with the same header.
-func FuzzRead(f *testing.F) {
+func FuzzRead(tf *testing.F) {
+	f := fuzz.New(tf, 3000)
 	f.Add(encode(f, nil))
 	f.Add(encode(f, []byte("state")))
 	f.Add(encode(f, bytes.Repeat([]byte{7}, 70_000)))

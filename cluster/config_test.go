@@ -7,9 +7,11 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
-func FuzzParsePeers(f *testing.F) {
+func FuzzParsePeers(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, seed := range []string{"", "n1=10.0.0.1:7373", "n1=a:1,n2=b:2, n3=[::1]:3", "n1", "=a:1", "n1=", ",", "n1=a:1,,"} {
 		f.Add(seed)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fence"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // echoToken responds with the token that the middleware put into the context.
@@ -179,7 +180,8 @@ func TestStatus(t *testing.T) {
 }
 
 // A fence is accepted in one spelling only.
-func FuzzHeader(f *testing.F) {
+func FuzzHeader(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, seed := range []string{"", "0", "1", "+1", " 1", "01", "18446744073709551615", "18446744073709551616", "42,31,17", "42,", "1,2"} {
 		f.Add(seed)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // FuzzDecodeBatch, FuzzRestore and FuzzApply take a body and add the header and checksum, which random
@@ -20,7 +21,8 @@ import (
 
 // A body is either rejected with ErrMalformed, or is the only encoding of its values and decodes to the
 // same values in the generated decoder.
-func FuzzDecodeBatch(f *testing.F) {
+func FuzzDecodeBatch(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, entry := range seedEntries(f) {
 		f.Add(entry[5:])
 	}
@@ -34,7 +36,8 @@ func FuzzDecodeBatch(f *testing.F) {
 }
 
 // FuzzDecodeEntry is FuzzDecodeBatch with the header as part of the input.
-func FuzzDecodeEntry(f *testing.F) {
+func FuzzDecodeEntry(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, entry := range seedEntries(f) {
 		f.Add(entry)
 	}
@@ -59,7 +62,8 @@ func decodes(t *testing.T, entry []byte) (fsm.Batch, bool) {
 
 // A snapshot is either rejected with ErrMalformed and changes nothing, or is exactly what a machine
 // with its state would write.
-func FuzzRestore(f *testing.F) {
+func FuzzRestore(tf *testing.F) {
+	f := fuzz.New(tf, 5000)
 	for _, snapshot := range seedSnapshots(f) {
 		f.Add(snapshot[12 : len(snapshot)-trailerSize])
 	}
@@ -67,7 +71,8 @@ func FuzzRestore(f *testing.F) {
 }
 
 // FuzzRestoreFile is FuzzRestore with header and trailer as part of the input.
-func FuzzRestoreFile(f *testing.F) {
+func FuzzRestoreFile(tf *testing.F) {
+	f := fuzz.New(tf, 5000)
 	for _, snapshot := range seedSnapshots(f) {
 		f.Add(snapshot)
 	}
@@ -104,7 +109,8 @@ func restores(t *testing.T, file []byte) {
 }
 
 // Two machines that get the same entry both apply it, or both stop.
-func FuzzApply(f *testing.F) {
+func FuzzApply(tf *testing.F) {
+	f := fuzz.New(tf, 3000)
 	for _, entry := range seedEntries(f) {
 		f.Add(entry[5:], uint64(1))
 	}
@@ -113,7 +119,8 @@ func FuzzApply(f *testing.F) {
 }
 
 // FuzzApplyEntry is FuzzApply with the header as part of the input.
-func FuzzApplyEntry(f *testing.F) {
+func FuzzApplyEntry(tf *testing.F) {
+	f := fuzz.New(tf, 3000)
 	for _, entry := range seedEntries(f) {
 		f.Add(entry, uint64(1))
 	}
@@ -146,7 +153,7 @@ func applies(t *testing.T, before, data []byte, term uint64) {
 }
 
 // seedEntries returns entries with every kind of command, with queue operations, and with errors.
-func seedEntries(f *testing.F) (entries [][]byte) {
+func seedEntries(f *fuzz.F) (entries [][]byte) {
 	named := fsm.Command{Name: "ä/1", Owner: "x", Timeout: 1e9, Token: 2, Deadline: 70e9, Attempt: acquire("", 2, 4).Attempt}
 	var all []fsm.Command
 	for kind := fsm.Acquire; kind <= fsm.Revoke; kind++ {
@@ -172,7 +179,7 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 	return entries
 }
 
-func seedSnapshots(f *testing.F) [][]byte {
+func seedSnapshots(f *fuzz.F) [][]byte {
 	few, _ := withHolds(f, 3)
 	seeds := [][]byte{snapshotOf(f, fsm.New()), snapshotOf(f, fullMachine(f)), snapshotOf(f, withoutQueues(f)), snapshotOf(f, few),
 		snapshotOf(f, withAccounts(f)), snapshotOf(f, withMultiLocks(f).m)}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -132,7 +133,8 @@ func TestParseSchedule(t *testing.T) {
 	}
 }
 
-func FuzzParseSchedule(f *testing.F) {
+func FuzzParseSchedule(tf *testing.F) {
+	f := fuzz.New(tf, 10_000)
 	f.Add("12.5s leader kill 3s\n# comment\n1h2m3.4s c1 late-copies 0s")
 	f.Add("1ns all power-cut-all 2562047h47m16.854775807s")
 	f.Add(testcluster.DrawSchedule(1, time.Minute, time.Second, testcluster.Faults()).String())

@@ -28,6 +28,7 @@ import (
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -702,7 +703,8 @@ func TestAccountIsFixedAtAuthorization(t *testing.T) {
 	})
 }
 
-func FuzzDecodeAccount(f *testing.F) {
+func FuzzDecodeAccount(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	f.Add(wire.EncodeAccount(&transport.Account{Identity: "billing", Holds: 1, Tickets: 2, AllHolds: 3, AllNames: 1<<32 - 1}))
 	f.Add("")
 	f.Add(strings.Repeat("\x00", 17))

@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -108,7 +109,8 @@ var fuzzMethods = []struct {
 
 // The server responds to any bytes with a result or an error, and the backend receives only valid
 // requests.
-func FuzzRequests(f *testing.F) {
+func FuzzRequests(tf *testing.F) {
+	f := fuzz.New(tf, 3000)
 	for i, method := range fuzzMethods {
 		encoded, err := proto.Marshal(method.request)
 		if err != nil {
@@ -162,8 +164,9 @@ func isSemaError(err error) bool {
 }
 
 // The conversion functions accept any response without panicking.
-func FuzzAnswers(f *testing.F) {
-	encoded, err := proto.Marshal(&semav1.ListResponse{Infos: []*semav1.Info{transport.InfoToWire(sema.Info{Name: "a", ExpiresAt: time.Now()})}})
+func FuzzAnswers(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
+	encoded, err := proto.Marshal(&semav1.ListResponse{Infos: []*semav1.Info{transport.InfoToWire(sema.Info{Name: "a", ExpiresAt: cannedTime})}})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -167,7 +168,8 @@ func TestUnknownErrorCodeMatchesNoSentinel(t *testing.T) {
 	}
 }
 
-func FuzzErrorFromStatus(f *testing.F) {
+func FuzzErrorFromStatus(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, row := range wireErrors {
 		encoded, err := proto.Marshal(&semav1.ErrorDetail{Code: row.code,
 			Violations: []*semav1.FieldViolation{{Field: "name", Value: "x", Limit: "y"}}, Leader: &semav1.Leader{Id: "n1"}})

@@ -2,11 +2,9 @@ package transport_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"math"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -66,51 +64,6 @@ func orAbsent(d time.Duration) *durationpb.Duration {
 	return durationpb.New(d)
 }
 
-// acquireFromWire decodes the TTL and the lock options with the decoder for generated messages.
-func acquireFromWire(c *wire.Call, timeout *durationpb.Duration, terms *semav1.Terms) {
-	req, err := wire.AcquireFromWire(&semav1.AcquireRequest{Timeout: timeout, Terms: terms})
-	c.Timeout, c.Terms, c.Err = req.Timeout, req.Terms, err
-}
-
-// callFromWire returns the expected result of decoding a generated message.
-func callFromWire(m *semav1.Call) decodedCall {
-	got := decodedCall{ID: m.GetId(), Timeout: wire.MaxTimeout}
-	if us := m.GetTimeoutMicros(); us < uint64(wire.MaxTimeout/time.Microsecond) {
-		got.Timeout = time.Duration(us) * time.Microsecond
-	}
-	c := &got.Call
-	var attempt *semav1.Attempt
-	switch r := m.GetRequest().(type) {
-	case *semav1.Call_Acquire:
-		c.Method, c.Name, c.Owner = wire.MethodAcquire, r.Acquire.GetName(), r.Acquire.GetOwner()
-		acquireFromWire(c, r.Acquire.GetTimeout(), r.Acquire.GetTerms())
-		attempt = r.Acquire.GetAttempt()
-	case *semav1.Call_Wait:
-		c.Method, c.Name, c.Owner = wire.MethodWait, r.Wait.GetName(), r.Wait.GetOwner()
-		acquireFromWire(c, r.Wait.GetTimeout(), r.Wait.GetTerms())
-		attempt, c.Positions = r.Wait.GetAttempt(), r.Wait.GetPositions()
-	case *semav1.Call_Touch:
-		c.Method, c.Name, c.Token, attempt = wire.MethodTouch, r.Touch.GetName(), r.Touch.GetToken(), r.Touch.GetAttempt()
-	case *semav1.Call_Release:
-		c.Method, c.Name, c.Token, attempt = wire.MethodRelease, r.Release.GetName(), r.Release.GetToken(), r.Release.GetAttempt()
-	case *semav1.Call_Get:
-		c.Method, c.Name, c.Stale, c.Line, c.Token = wire.MethodGet, r.Get.GetName(), r.Get.GetStale(), int(r.Get.GetLine()), r.Get.GetToken()
-	case *semav1.Call_Cancel:
-		got.Cancel = true
-	default:
-		got.None = true
-	}
-	c.Attempt.Seq, c.Attempt.LowestOpen, c.Retry = attempt.GetSeq(), attempt.GetLowestOpen(), attempt.GetRetry()
-	switch id := attempt.GetClient(); len(id) {
-	case 0:
-	case 16:
-		copy(c.Attempt.Client[:], id)
-	default:
-		c.Err = &sema.InvalidError{Field: "attempt.client", Value: fmt.Sprint(len(id)), Limit: "16 bytes"}
-	}
-	return got
-}
-
 // answerToWire returns a response as a generated message.
 func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 	m := &semav1.Answer{Id: id, Leader: c.Leader}
@@ -151,28 +104,6 @@ func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 		m.Response = &semav1.Answer_Get{Get: got}
 	}
 	return m
-}
-
-// answerFromWire returns the expected result of decoding a generated response. For an error, it only
-// sets failed.
-func answerFromWire(m *semav1.Answer) (got decodedAnswer, failed bool) {
-	got.ID, got.Leader = m.GetId(), m.GetLeader()
-	switch r := m.GetResponse().(type) {
-	case *semav1.Answer_Acquire:
-		got.Method, got.Info = wire.MethodAcquire, wire.InfoFromWire(r.Acquire.GetInfo())
-	case *semav1.Answer_Wait:
-		got.Method, got.Info, got.Waits = wire.MethodWait, wire.InfoFromWire(r.Wait.GetInfo()), r.Wait.GetInfo() == nil
-		got.Place = sema.Place{Position: int(r.Wait.GetPosition()), Holder: wire.InfoFromWire(r.Wait.GetHolder())}
-	case *semav1.Answer_Touch:
-		got.Method, got.Info = wire.MethodTouch, wire.InfoFromWire(r.Touch.GetInfo())
-	case *semav1.Answer_Release:
-		got.Method, got.Released = wire.MethodRelease, r.Release.GetReleased()
-	case *semav1.Answer_Get:
-		got.Method, got.Info, got.Tickets = wire.MethodGet, wire.InfoFromWire(r.Get.GetInfo()), wire.LineFromWire(r.Get.GetLine())
-	case *semav1.Answer_Error:
-		failed = true
-	}
-	return got, failed
 }
 
 // drawText may exceed the maximum valid length, so that some lengths take two bytes.
@@ -430,92 +361,6 @@ func TestExchangeErrorsAreNeverNil(t *testing.T) {
 	if got, _, err := decodeAnswers(wire.AppendAnswer(nil, 1, odd)); err != nil || len(got) != 1 || got[0].Err == nil {
 		t.Errorf("unencodable error: read %+v, %v", got, err)
 	}
-}
-
-func exchangeSeeds(f *testing.F) {
-	attempt := sema.Attempt{Client: sema.ClientID(id16(1)), Seq: 3, LowestOpen: 2}
-	var requests, answers []byte
-	for method := wire.MethodAcquire; method <= wire.MethodGet; method++ {
-		c := wire.Call{Method: method, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt, Retry: true, Positions: true, Line: 7, Token: math.MaxUint64}
-		requests = wire.AppendCall(requests, uint64(method), &c, time.Second)
-		c.Info, c.Released, c.Leader, c.Tickets = cannedInfo, true, "n1:1", cannedQueue
-		answers = wire.AppendAnswer(answers, uint64(method), &c)
-		c.Err = errors.Join(sema.ValidateName(""), sema.ErrNotHeld)
-		answers = wire.AppendAnswer(answers, uint64(method), &c)
-	}
-	readers := wire.Call{Method: wire.MethodWait, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt,
-		Terms: &sema.Terms{Permits: 4, Weight: 3, Shared: true, AtLeast: time.Second}}
-	requests = wire.AppendCall(requests, 7, &readers, time.Second)
-	readers.Info = cannedInfo
-	readers.Info.SetSharing(sema.Sharing{Terms: *readers.Terms, Holders: 2, Finished: true, Slots: "0,3", Fence: "42,31"})
-	answers = wire.AppendAnswer(answers, 7, &readers)
-	multi := readers
-	multi.Terms = &sema.Terms{AtMost: time.Hour, Also: sema.NewParts(sema.Part{Name: "b", Permits: 3}, sema.Part{Name: "c", Shared: true})}
-	requests = wire.AppendCall(requests, 8, &multi, time.Second)
-	multi.Info.SetSharing(sema.Sharing{Terms: *multi.Terms, AlsoSlots: "0;", AlsoFences: "42;42"})
-	multi.Info.SetCutoff(sema.Cutoff{Reason: sema.Revoked, At: cannedTime, In: time.Second})
-	multi.Info.SetWaitingFor("b")
-	answers = wire.AppendAnswer(answers, 8, &multi)
-	requests = wire.AppendCancel(requests, 1)
-	answers = wire.AppendPlace(answers, 1, &sema.Place{Position: 1, Holder: cannedInfo}, "a")
-	answers = append(answers, 0x10, 0x01)
-	for _, whole := range [][]byte{requests, answers} {
-		f.Add(whole)
-		f.Add(whole[:len(whole)/2])
-	}
-	f.Add([]byte{})
-	f.Add([]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x07})       // a length beyond the end of the message
-	f.Add([]byte{0x0b, 0x0c, 0x0a, 0x02, 0x1a, 0x00, 0x0c}) // an end-group tag without a start
-	f.Add(wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodTouch, Name: strings.Repeat("x", 300)}, 0))
-}
-
-// The hand-written decoder accepts every message that the generated code accepts, with the same result.
-func FuzzExchangeRequests(f *testing.F) {
-	exchangeSeeds(f)
-	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := decodeCalls(data)
-		var m semav1.ExchangeRequest
-		if proto.Unmarshal(data, &m) != nil {
-			return
-		}
-		if err != nil || len(got) != len(m.GetCalls()) {
-			t.Fatalf("read %d calls, %v, want %d", len(got), err, len(m.GetCalls()))
-		}
-		if !bytes.Equal(marshal(t, &m), data) {
-			return
-		}
-		for i, c := range m.GetCalls() {
-			if want := callFromWire(c); !reflect.DeepEqual(got[i], want) {
-				t.Errorf("read %+v, want %+v", got[i], want)
-			}
-		}
-	})
-}
-
-func FuzzExchangeAnswers(f *testing.F) {
-	exchangeSeeds(f)
-	f.Fuzz(func(t *testing.T, data []byte) {
-		got, draining, err := decodeAnswers(data)
-		var m semav1.ExchangeResponse
-		if proto.Unmarshal(data, &m) != nil {
-			return
-		}
-		if err != nil || len(got) != len(m.GetAnswers()) || draining != m.GetDraining() {
-			t.Fatalf("read %d answers, %v, %v, want %d, %v", len(got), draining, err, len(m.GetAnswers()), m.GetDraining())
-		}
-		if !bytes.Equal(marshal(t, &m), data) {
-			return
-		}
-		for i, a := range m.GetAnswers() {
-			want, failed := answerFromWire(a)
-			if (got[i].Err != nil) != failed {
-				t.Errorf("read the error %v of %v", got[i].Err, a)
-			}
-			if got[i].Err = nil; !reflect.DeepEqual(got[i], want) {
-				t.Errorf("read %+v, want %+v", got[i], want)
-			}
-		}
-	})
 }
 
 // Encoding allocates nothing, because buffers are reused. Decoding allocates a call's strings, so that

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // decode decodes a POST with the given body and "Name: value" header into a Request.
@@ -74,7 +76,8 @@ func TestMalformedBodyNamesTheCause(t *testing.T) {
 
 // FuzzRequest checks the decoder against package json. A body is accepted exactly if package json decodes it and its
 // names are known and unique, and both produce the same values.
-func FuzzRequest(f *testing.F) {
+func FuzzRequest(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, body := range []string{
 		`{"name": "nightly", "owner": "host-a", "timeout": "1m", "wait": "PT10M", "attempt": "x"}`,
 		`{"name": "gpu", "permits": 4, "weight": 2, "shared": false, "atLeast": "5s"}`,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // newBoltFile returns a file in which a lot was written and removed. It has an inline bucket, which
@@ -166,7 +167,8 @@ func TestDamagedMetaPage(t *testing.T) {
 	}
 }
 
-func FuzzCheck(f *testing.F) {
+func FuzzCheck(tf *testing.F) {
+	f := fuzz.New(tf, 2000)
 	data, err := os.ReadFile(newBoltFile(f, false))
 	if err != nil {
 		f.Fatal(err)

@@ -9,11 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // ReadOnlyLog a segment never panics, whatever is in it. If Check accepts the segment, the log opens
 // and has the same entries.
-func FuzzSegment(f *testing.F) {
+func FuzzSegment(tf *testing.F) {
+	f := fuzz.New(tf, 200)
 	d := newDisk(f)
 	l := d.mustOpen(f)
 	store(f, l, batch(0, 1, 3, 100))

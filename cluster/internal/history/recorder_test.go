@@ -9,6 +9,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 func TestRestart(t *testing.T) {
@@ -195,7 +196,8 @@ func TestGapListIsBounded(t *testing.T) {
 }
 
 // FuzzFiles starts from arbitrary files. With valid set, it wraps data in a block with correct checksums.
-func FuzzFiles(f *testing.F) {
+func FuzzFiles(tf *testing.F) {
+	f := fuzz.New(tf, 1000)
 	seed := newNode(f)
 	seed.release("a", seed.acquire("a", &sema.Terms{Also: sema.NewParts(sema.Part{Name: "b", Shared: true})}))
 	for range 102 {

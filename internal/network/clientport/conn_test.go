@@ -18,6 +18,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
@@ -185,7 +186,8 @@ func TestFramesAreCounted(t *testing.T) {
 	}
 }
 
-func FuzzFrames(f *testing.F) {
+func FuzzFrames(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	f.Add(frames(f, 3, 1), 7)
 	f.Fuzz(func(t *testing.T, b []byte, cut int) {
 		cut = max(0, min(cut, len(b)))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 // helloConn is a connection that delivers a hello and records the response.
@@ -39,7 +40,8 @@ func isValidHello(data []byte) bool {
 
 // FuzzHello sends anything to the raft port of cluster 1. Only a correct hello is accepted, and
 // little is read beyond it.
-func FuzzHello(f *testing.F) {
+func FuzzHello(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	f.Add(hello)
 	f.Add(hello[:len(hello)-1])
 	f.Add(append(bytes.Clone(hello), "more"...))

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 func encode(args [][]byte) []byte {
@@ -145,7 +147,8 @@ func TestReadCommandOnMutatedInput(t *testing.T) {
 	}
 }
 
-func FuzzReadCommand(f *testing.F) {
+func FuzzReadCommand(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	f.Add([]byte("*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*1\r\n$0\r\n\r\n"))
 	f.Add([]byte("*1\r\n$999999999\r\n"))
 	f.Fuzz(checkReader)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 var (
@@ -225,7 +226,8 @@ func TestRandomScriptsStayWithinLimits(t *testing.T) {
 	}
 }
 
-func FuzzScript(f *testing.F) {
+func FuzzScript(tf *testing.F) {
+	f := fuzz.New(tf, 1000)
 	f.Add(unlock)
 	f.Add(`local s, t = "x", {} for i = 1, 99 do s = s .. s:gsub("(.)", "%1") t[#s] = {s} end return t`)
 	f.Fuzz(func(t *testing.T, source string) { _ = checkLimits(t, source) })

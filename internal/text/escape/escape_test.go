@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/text/escape"
 )
 
@@ -24,7 +25,8 @@ func TestEscapes(t *testing.T) {
 	}
 }
 
-func FuzzTextKeepsJSONValue(f *testing.F) {
+func FuzzTextKeepsJSONValue(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	f.Add("a\\\u202e\x7f\U000e0041\U000e0100\u3164\"\n")
 	f.Fuzz(func(t *testing.T, s string) {
 		s = strings.ToValidUTF8(s, "")

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 	_ "time/tzdata"
+
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 func timeIn(t testing.TB, zone, text string) time.Time {
@@ -112,7 +114,8 @@ func TestPrintedTimesCanBePasted(t *testing.T) {
 	}
 }
 
-func FuzzParsePeriod(f *testing.F) {
+func FuzzParsePeriod(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, text := range []string{"02:14", "yesterday 2:14pm CET", "2026-12-24T02:14:03.25+01:00", "1h30m ago", "@1798078440.5"} {
 		f.Add(text)
 	}

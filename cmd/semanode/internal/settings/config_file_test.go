@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 func TestParseConfigAcceptsValidForms(t *testing.T) {
@@ -87,7 +89,8 @@ func TestParseConfigReportsAllErrors(t *testing.T) {
 
 // For any input, the parser returns either an error, or entries with known, distinct keys and valid
 // line numbers.
-func FuzzConfigFile(f *testing.F) {
+func FuzzConfigFile(tf *testing.F) {
+	f := fuzz.New(tf, 10_000)
 	for _, seed := range []string{"id: n1\npeers:\n  n1: a:1\n  n2: b:2\nelection-timeout: 1s\n", "", "---\n...\n---", "id: [", "? [a]\n: b", "id: &a n1\npeers: *a", "<<: {id: x}", "peers: {n1: a:1}\n",
 		"\ufeffid: n1\r\n", "id: !!binary eA==", "{id: 'n1', id: n2}", "peers:\n- a=b:1\n- c=d:2", "%YAML 1.1\n---\nid: x", "id: |\n  a\n  b\n", "a: &x [*x]", "\xff\xfe", "- - - - -"} {
 		f.Add([]byte(seed))
