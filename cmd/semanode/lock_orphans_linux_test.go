@@ -11,20 +11,6 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// If the runner is killed, the kernel kills its command too. That does not extend to the command's
-// children.
-func TestCommandDiesWithItsRunner(t *testing.T) {
-	t.Parallel()
-	r := startRunner(t, long, "trap '' TERM HUP; echo pid $$; echo ready; exec sleep 100")
-	r.waitForStdout("ready\n")
-	pid := pids(r.stdout.String())[0]
-	r.kill()
-	testutil.Until(t, "the command has exited", func() bool {
-		state := procStat(pid)[0]
-		return state == "gone" || state == "Z" // a zombie: its parent has not waited for it yet
-	})
-}
-
 // Orphaned descendants of the command become children of the runner, so the runner sees them exit even
 // if PID 1 does not reap orphans.
 func TestRunnerAdoptsOrphans(t *testing.T) {

@@ -48,11 +48,3 @@ func cloneAndExit() (pid uintptr, errno syscall.Errno) {
 	}
 	return pid, errno
 }
-
-func reapOne(pid int) {
-	for {
-		if _, err := syscall.Wait4(pid, nil, 0, nil); err != syscall.EINTR {
-			return
-		}
-	}
-}

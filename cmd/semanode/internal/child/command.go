@@ -18,8 +18,13 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
+// HoldsEnv is the variable that lists the locks under which a process runs. Every released version of lock sets it,
+// so a value other than the command's identifies the command of a nested lock.
+const HoldsEnv = "SEMA_HOLDS"
+
 // A Command is a program that may run only while a lock is held. The guarantee that it stops in time
-// covers its whole process group, because its children do the protected work too.
+// covers its whole process group, because its children do the protected work too. On Linux it also covers
+// descendants in other groups of the session, such as the command of a nested lock.
 type Command struct {
 	Path     string   // result of LookPath
 	Args     []string // includes the program name as Args[0]

@@ -3,13 +3,15 @@
 package child
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -28,6 +30,8 @@ type group struct {
 	shared   int // ID of the group that it shares with other processes; 0 if it has its own, whose ID is pid
 	lease    Lease
 	terminal terminal
+	watchdog watchdog
+	tripwire tripwire
 
 	reaped  bool // the command has exited
 	gone    bool // all other processes of the group have exited too
@@ -37,6 +41,8 @@ type group struct {
 	stopBegan        time.Time // when the group was sent SIGTERM, or zero
 	cutOff           bool      // the stop began with a revocation or the maximum hold time
 	leftoversUntil   time.Time // end of the grace period for processes that outlive the command
+	firstKill        time.Time // when the group was first sent SIGKILL, or zero
+	outsidersStopped bool      // the processes outside the group were sent SIGTERM
 	warnedUnkillable bool      // the user was warned that the command survived SIGKILL
 }
 
@@ -45,7 +51,7 @@ type group struct {
 //
 // Signals are forwarded to the group. If the lock is lost, Run stops the group. It also stops processes
 // that the command leaves behind in its group, because they must not work once another client holds the
-// lock.
+// lock. A [watchdog] kills the command if this process is killed or suspended.
 //
 // The process must have no other children, because Run reaps every child that exits.
 func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
@@ -77,10 +83,7 @@ func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
 		g.outcome.Lost = true
 		c.Report(stopReason(lease) + " by the time the command exited")
 	}
-	if g.shared == 0 {
-		g.terminal.give(g.pid, syscall.Getpgrp())
-	}
-	g.terminal.close()
+	g.close()
 	return g.outcome, nil
 }
 
@@ -104,9 +107,8 @@ func (c *Command) start(lease Lease) (*group, error) {
 	} else if t.isOurs() && alone {
 		attr.Foreground, attr.Ctty = true, t.fd
 	}
-	dieWithParent(attr)
-	pid, err := syscall.ForkExec(c.Path, c.Args, &syscall.ProcAttr{Env: c.Env, Files: c.Files, Sys: attr})
-	if err != nil {
+	g := &group{Command: c, shared: shared, lease: lease, terminal: t}
+	if err := g.exec(attr); err != nil {
 		if attr.Foreground { // the child may have taken the terminal before exec failed
 			t.allowChanges()
 			t.set(syscall.Getpgrp())
@@ -120,10 +122,53 @@ func (c *Command) start(lease Lease) (*group, error) {
 	}
 	release()
 	t.allowChanges()
-	return &group{Command: c, pid: pid, shared: shared, lease: lease, terminal: t}, nil
+	return g, nil
 }
 
-// supervise returns when the command and its group have exited, or when processes of the group have
+// exec starts the watchdog and then the command.
+func (g *group) exec(attr *syscall.SysProcAttr) (err error) {
+	g.tripwire = newTripwire()
+	// If this process dies, the kernel kills a group that the command has to itself. In a shared group, the command
+	// must live until the watchdog has found its children, so the watchdog keeps the tripwire open.
+	var keep tripwire
+	if g.shared != 0 {
+		keep = g.tripwire
+	}
+	job := rand.Text()
+	if err := g.watchdog.start(job, lookupEnv(g.Env, HoldsEnv), keep); err != nil {
+		g.Report(fmt.Sprintf("cannot start the watchdog: %v: %s", err, withoutWatchdog))
+	}
+	if keep == nil || g.watchdog.pid == 0 {
+		dieWithParent(attr)
+	}
+	g.updateWatchdog()
+	env := SetEnv(g.Env, jobsEnv+"="+strings.TrimSpace(lookupEnv(g.Env, jobsEnv)+" "+job))
+	if g.pid, err = syscall.ForkExec(g.Path, g.Args, &syscall.ProcAttr{Env: env, Files: g.Files, Sys: attr}); err != nil {
+		g.watchdog.close()
+		closeAll(g.tripwire)
+		return err
+	}
+	if g.shared == 0 {
+		g.tripwire.arm(-g.pid)
+	} else {
+		g.tripwire.arm(g.pid)
+	}
+	return nil
+}
+
+const withoutWatchdog = "the command may outlive the lock if this process is killed or suspended"
+
+// close ends the watchdog and takes the terminal back.
+func (g *group) close() {
+	g.watchdog.close()
+	closeAll(g.tripwire)
+	if g.shared == 0 {
+		g.terminal.give(g.pid, syscall.Getpgrp())
+	}
+	g.terminal.close()
+}
+
+// supervise returns when the command, its group and its outsiders have exited, or when some of them have
 // survived SIGKILL.
 func (g *group) supervise(signals, suspend, children <-chan os.Signal) {
 	lost := g.lease.Context().Done()
@@ -132,9 +177,10 @@ func (g *group) supervise(signals, suspend, children <-chan os.Signal) {
 		if g.done() {
 			return
 		}
-		var poll <-chan time.Time
-		if g.reaped || g.stopping() { // otherwise SIGCHLD announces any change
-			poll = time.After(g.pollInterval())
+		g.updateWatchdog()
+		interval := g.pollInterval()
+		if !g.reaped && !g.stopping() { // SIGCHLD announces any change
+			interval = g.watchdog.updateInterval()
 		}
 		select {
 		case <-lost:
@@ -145,10 +191,19 @@ func (g *group) supervise(signals, suspend, children <-chan os.Signal) {
 		case sig := <-suspend:
 			g.forward(sig)
 		case <-children:
-		case <-poll:
+		case <-time.After(interval):
 		}
 		g.enforceStop()
 	}
+}
+
+// updateWatchdog passes the current deadline to the watchdog.
+func (g *group) updateWatchdog() {
+	pid := g.pid
+	if g.gone || g.reaped && g.shared != 0 { // the ID may be reused
+		pid = 0
+	}
+	g.watchdog.update(pid, g.lastKillAt(g.lease.Deadline()))
 }
 
 // reap collects the children that have exited or were suspended: the command and any adopted orphans.
@@ -156,6 +211,9 @@ func (g *group) reap() {
 	for {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WUNTRACED, nil)
+		if g.watchdog.fired() { // the lock counts as lost even if a renewal has succeeded since
+			g.stopLost()
+		}
 		switch {
 		case err == syscall.EINTR:
 			continue
@@ -164,7 +222,12 @@ func (g *group) reap() {
 			return
 		case err != nil || pid == 0:
 			return
-		case pid != g.pid:
+		case pid == g.watchdog.pid && !status.Stopped():
+			g.watchdog.pid = 0
+			if !g.stopping() {
+				g.Report("the watchdog has exited: " + withoutWatchdog)
+			}
+		case pid != g.pid || g.reaped:
 		case status.Stopped():
 			g.handleSuspended(status.StopSignal())
 		case status.Signaled():
@@ -196,13 +259,14 @@ func (g *group) done() bool {
 		return false
 	}
 	g.gone = g.gone || g.empty()
-	if g.gone {
-		return true
+	if g.gone && none(g.outsiders) {
+		// Without a list of processes, allow time for the watchdog of a nested lock that SIGKILL has ended.
+		return listsProcesses || time.Since(g.firstKill) >= g.grace()/2
 	}
 	if g.leftoversUntil.IsZero() {
 		g.leftoversUntil = time.Now().Add(g.grace())
 	}
-	g.outcome.Survivors = g.stopping() && !time.Now().Before(g.giveUpAt())
+	g.outcome.Survivors = g.unkillable()
 	return g.outcome.Survivors
 }
 
@@ -220,28 +284,8 @@ func (g *group) signal(sig syscall.Signal) {
 	case g.shared == 0:
 		_ = syscall.Kill(-g.pid, sig) // done checks whether it had an effect
 	default:
-		for _, one := range g.members() {
-			one.send(sig)
-		}
+		sendAll(g.members(), sig)
 	}
-}
-
-// members returns the processes of a command that shares its group. It also searches the group with the
-// command's pid, because shells and timeout move to a group of their own.
-func (g *group) members() []process { return groupMembers(g.shared, g.pid) }
-
-// empty reports whether every process of the group has exited. The command itself must have been
-// reaped.
-func (g *group) empty() bool {
-	if g.shared == 0 {
-		return errors.Is(syscall.Kill(-g.pid, 0), syscall.ESRCH)
-	}
-	for range 2 { // a process that exited during the first search may have left a child that the search missed
-		if len(g.members()) != 0 {
-			return false
-		}
-	}
-	return true
 }
 
 // stopLost stops the group because the lock was lost, was revoked or reached its maximum hold time.
@@ -266,11 +310,10 @@ func (g *group) killAt() time.Time {
 	return g.KillAt(g.stopBegan, g.lease.Deadline())
 }
 
-// giveUpAt returns when to stop waiting for killed processes. SIGKILL takes effect only when a process
+// unkillable reports whether it is time to stop waiting for killed processes. SIGKILL takes effect only when a process
 // returns from the kernel, where it may be stuck on an unresponsive disk or network.
-func (g *group) giveUpAt() time.Time {
-	killed := slices.MaxFunc([]time.Time{g.killAt(), g.stopBegan}, time.Time.Compare)
-	return killed.Add(max(g.WindDown/4, time.Second))
+func (g *group) unkillable() bool {
+	return !g.firstKill.IsZero() && time.Since(g.firstKill) >= max(g.WindDown/4, 2*time.Second)
 }
 
 // stop sends SIGTERM to the group, unless it is already time for SIGKILL.
@@ -296,10 +339,19 @@ func (g *group) enforceStop() {
 	if !g.stopping() {
 		return
 	}
-	if !now.Before(g.killAt()) {
+	switch {
+	case !now.Before(g.killAt()):
+		g.firstKill = cmp.Or(g.firstKill, now)
 		g.signal(syscall.SIGKILL) // repeated, because a process may have forked since the last signal
+		sendAll(g.outsiders(), syscall.SIGKILL)
+	case g.gone && !g.outsidersStopped:
+		// Until now, a nested lock in the group could forward SIGTERM. Many programs skip their cleanup at a second one.
+		g.outsidersStopped = true
+		outsiders := g.outsiders()
+		sendAll(outsiders, syscall.SIGTERM)
+		sendAll(outsiders, syscall.SIGCONT)
 	}
-	if !g.reaped && !g.warnedUnkillable && !now.Before(g.giveUpAt()) {
+	if !g.reaped && !g.warnedUnkillable && g.unkillable() {
 		g.warnedUnkillable = true
 		g.Report(fmt.Sprintf("process %d is still running after SIGKILL: another client may acquire the lock while it runs", g.pid))
 	}

@@ -13,6 +13,13 @@ import (
 // dieWithParent does nothing: only Linux supports it.
 func dieWithParent(*syscall.SysProcAttr) {}
 
+// A tripwire does nothing: only Linux supports it.
+type tripwire []int
+
+func newTripwire() tripwire { return nil }
+
+func (tripwire) arm(int) {}
+
 // adoptOrphans does nothing: init adopts orphans.
 func adoptOrphans() {}
 
@@ -33,11 +40,16 @@ func sharedGroup(alone bool) int { return 0 }
 
 func leaveGroup() (release func(), err error) { return nil, errors.ErrUnsupported }
 
-type process struct{}
+// listsProcesses reports whether [readProcessTable] is implemented.
+const listsProcesses = false
+
+func readProcessTable() processTable { return processTable{} }
+
+func (process) getenv(string) string { return "" }
 
 func (process) send(syscall.Signal) {}
 
-func groupMembers(...int) []process { return nil }
+func executable() (string, error) { return os.Executable() }
 
 func wakeAfter(time.Duration) (undo func(), err error) { return nil, errors.ErrUnsupported }
 

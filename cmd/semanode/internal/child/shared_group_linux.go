@@ -2,12 +2,8 @@ package child
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/signal"
-	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 	"unsafe"
@@ -55,72 +51,6 @@ func leaveGroup() (release func(), err error) {
 		return nil, err
 	}
 	return release, nil
-}
-
-// process describes a process as /proc does.
-type process struct {
-	pid, parent, group int
-	ended              bool
-	began              uint64 // start time; together with pid it identifies a process even if the pid is reused
-}
-
-func readProcess(pid int) (p process, ok bool) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return p, false
-	}
-	text := string(stat) // PID (NAME) STATE PARENT GROUP ..., where NAME may contain any character
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
-	if len(fields) < 20 {
-		return p, false
-	}
-	p = process{pid: pid, ended: strings.Contains("ZXx", fields[0])}
-	_, err = fmt.Sscan(fields[1]+" "+fields[2]+" "+fields[19], &p.parent, &p.group, &p.began)
-	return p, err == nil
-}
-
-// groupMembers returns the descendants of this process that are in one of the groups. It omits zombies
-// that another process must reap. An orphan becomes a child of this process (see [adoptOrphans]), so it
-// remains a descendant.
-func groupMembers(groups ...int) (all []process) {
-	proc, err := os.Open("/proc")
-	if err != nil {
-		return nil
-	}
-	defer proc.Close()
-	names, _ := proc.Readdirnames(-1)
-	children := map[int][]process{}
-	for _, name := range names {
-		if pid, err := strconv.Atoi(name); err == nil {
-			if p, ok := readProcess(pid); ok {
-				children[p.parent] = append(children[p.parent], p)
-			}
-		}
-	}
-	next := children[os.Getpid()]
-	for len(next) > 0 {
-		p := next[0]
-		next = append(next[1:], children[p.pid]...)
-		if slices.Contains(groups, p.group) && (!p.ended || p.parent == os.Getpid()) {
-			all = append(all, p)
-		}
-	}
-	return all
-}
-
-// send signals the process, unless its pid has been reused since.
-func (p process) send(sig syscall.Signal) {
-	fd, err := unix.PidfdOpen(p.pid, 0)
-	if err != nil { // the process is gone, or the kernel is older than 5.3
-		if err == unix.ENOSYS {
-			_ = unix.Kill(p.pid, sig)
-		}
-		return
-	}
-	defer unix.Close(fd)
-	if now, ok := readProcess(p.pid); ok && now.began == p.began {
-		_ = unix.PidfdSendSignal(fd, sig, nil, 0)
-	}
 }
 
 // wakeAfter arranges for SIGCONT to resume this process after d, and then every second, until undo is

@@ -74,6 +74,7 @@ func (t terminal) allowChanges() {
 
 // handleSuspended is called when a signal has suspended the command.
 func (g *group) handleSuspended(by syscall.Signal) {
+	g.updateWatchdog()
 	switch {
 	case g.stopping():
 	case g.shared != 0 && (by == syscall.SIGTSTP || by == syscall.SIGTTIN || by == syscall.SIGTTOU):
@@ -107,7 +108,7 @@ func (g *group) suspend(by syscall.Signal) {
 
 // mustStop reports whether the lock was lost, or the wind-down began, while this process was suspended.
 func (g *group) mustStop() bool {
-	return g.lease.Context().Err() != nil || time.Until(g.lease.Deadline()) < g.WindDown
+	return g.lease.Context().Err() != nil || g.watchdog.fired() || time.Until(g.lease.Deadline()) < g.WindDown
 }
 
 // suspendShared is suspend for a command that shares its group. A shell resumes the whole group at

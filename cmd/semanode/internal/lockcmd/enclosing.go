@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/child"
 	"github.com/semanode/sema/internal/nesting"
 	"github.com/semanode/sema/transport"
 )
@@ -21,7 +22,7 @@ var errSelfDeadlock = errors.New("waiting would deadlock")
 
 // holdsEnv is the variable in which lock passes all enclosing locks to its command, outermost first.
 // SEMA_NAME, SEMA_TOKEN and SEMA_OWNER describe only the innermost, and only its first name.
-const holdsEnv = "SEMA_HOLDS"
+const holdsEnv = child.HoldsEnv
 
 // enclosingHold is a lock that this process runs under. It includes the name and owner, because a token
 // is unique only within its cluster.

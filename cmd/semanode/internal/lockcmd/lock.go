@@ -46,8 +46,8 @@ with --also have SEMA_FENCE_2, SEMA_SLOT_2, SEMA_SLOTS_2, and so on.
 
 Lock forwards signals to CMD. If the lock cannot be renewed, is revoked or
 reaches --at-most, lock stops CMD's process group with SIGTERM and then SIGKILL
-before another client can acquire the lock. If CMD never starts, the lock is
-freed at once, even with --at-least.
+before another client can acquire the lock. CMD does not survive if lock is
+killed. If CMD never starts, the lock is freed at once, even with --at-least.
 
 Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 

@@ -1,0 +1,102 @@
+//go:build unix
+
+package child
+
+import (
+	"encoding/binary"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// watchdogName is the program name that makes this program run as a [watchdog]. It does not contain "semanode", so
+// that the watchdog survives "pkill -f semanode".
+const watchdogName = "sema-watchdog"
+
+// jobsEnv is the variable that holds a random ID for each enclosing lock command. The watchdog uses it to recognize
+// descendants of the command that have lost their parent.
+const jobsEnv = "SEMA_JOBS"
+
+// killTimeout is how long the watchdog keeps trying to kill processes.
+const killTimeout = time.Minute
+
+// The watchdog starts here and not in main, so that it works in every program that imports this package.
+func init() {
+	if len(os.Args) != 3 || os.Args[0] != watchdogName {
+		return
+	}
+	if lock, err := strconv.Atoi(os.Args[1]); err == nil {
+		runWatchdog(lock, os.Args[2])
+	}
+	os.Exit(0)
+}
+
+// runWatchdog is the main function of a [watchdog]. lock is the pid of the process that started it.
+func runWatchdog(lock int, job string) {
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP)
+	killJob(lock, int(awaitOrder().PID), job)
+}
+
+// awaitOrder reads orders from stdin, and returns the last one when it is due or the pipe has ended.
+func awaitOrder() (last order) {
+	for {
+		wait := time.Hour
+		if last.Due != 0 {
+			wait = min(wait, max(last.Due-monotonic(), 0))
+		}
+		// Linux may extend a timeout by 0.1% and more, so a long wait is made in steps.
+		n, err := unix.Poll([]unix.PollFd{{Fd: 0, Events: unix.POLLIN}}, int((wait/2 + time.Millisecond - 1).Milliseconds()))
+		switch {
+		case err != nil: // interrupted
+		case n == 0 && wait == 0:
+			return last
+		case n > 0:
+			var next order
+			if binary.Read(os.Stdin, binary.NativeEndian, &next) != nil {
+				return last
+			}
+			last = next
+		}
+	}
+}
+
+// killJob kills the command with the given pid, its group, and the descendants that are still in the session. It returns
+// when they have exited, because an enclosing lock command releases its lock only after the watchdog has.
+func killJob(lock, pid int, job string) {
+	seen := map[int]uint64{} // start times by pid; a killed process loses its parent and its environment
+	self := os.Getpid()
+	search := func() []process {
+		suspended := os.Getppid() == lock
+		found := readProcessTable().families(func(p process) bool {
+			if p.pid == self {
+				return false
+			}
+			began, ok := seen[p.pid]
+			return ok && began == p.began || pid != 0 && (p.pid == pid || p.group == pid) || suspended && p.parent == lock ||
+				slices.Contains(strings.Fields(p.getenv(jobsEnv)), job)
+		})
+		for _, p := range found {
+			seen[p.pid] = p.began
+		}
+		return slices.DeleteFunc(found, func(p process) bool { return p.ended })
+	}
+	search() // records the descendants while their parents live
+	if pid != 0 {
+		_ = syscall.Kill(-pid, syscall.SIGKILL)
+	}
+	killAll := func() []process {
+		found := search()
+		sendAll(found, syscall.SIGKILL)
+		return found
+	}
+	for pause, end := time.Millisecond, time.Now().Add(killTimeout); !none(killAll) && time.Now().Before(end); {
+		time.Sleep(pause)
+		pause = min(2*pause, 100*time.Millisecond)
+	}
+}
