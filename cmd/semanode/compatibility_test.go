@@ -16,7 +16,6 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/testutil"
 )
 
 // recordedDir describes what scripts could rely on in release 787eaa9: commands, flags, variables,
@@ -133,7 +132,7 @@ func sampleValue(f *pflag.Flag) string {
 // Commands still have the recorded JSON fields and exit codes.
 func TestReleasedOutputFieldsStillExist(t *testing.T) {
 	t.Parallel()
-	_, endpoints := startDev(t)
+	endpoints := startNodes(t, 3, "--election-timeout", slowElection.String()).endpoints()
 	dir := dataDir(t)
 	backup := filepath.Join(dir, "backup")
 	var lines []string
@@ -170,15 +169,8 @@ func TestReleasedOutputFieldsStillExist(t *testing.T) {
 	run("release b --force", at...)
 	run("status", at...)
 	run("members", at...)
-	// On a slow machine, these two can fail: a benchmark without samples, and a transfer that times out.
-	retry := func(line string, more ...string) {
-		testutil.Until(t, line+" succeeds", func() bool {
-			run(line, slices.Concat(more, at)...)
-			return slices.Contains(lines, line+": exits with 0")
-		})
-	}
-	retry("bench --duration 3s --warmup 0s --workers 1 --quiet", "--duration", "300ms", "--rate", "100") // faster than recorded
-	retry("transfer-leadership")
+	run("bench --duration 3s --warmup 0s --workers 1 --quiet", append([]string{"--rate", "100"}, at...)...)
+	run("transfer-leadership", at...)
 	run("remove n3", at...)
 	semanode(t, "cert", "ca", "--dir", dir)
 	run("cert show", filepath.Join(dir, "ca.pem"))

@@ -5,26 +5,23 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestDemoPassesItsChecks(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 4*time.Second, 16*time.Second, func(t testing.TB, duration time.Duration) {
-		temp := dataDir(t)
-		p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", duration.String())
-		text := p.result().mustSucceed(t)
-		expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
-		if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
-			t.Errorf("unexpected output:\n%s", text)
-		}
-		t.Log(text[strings.Index(text, "\n\n"):])
-		if left := contents(t, temp); len(left) != 0 {
-			t.Errorf("demo left %d files behind", len(left))
-		}
-	})
+	temp := dataDir(t)
+	p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", "8s")
+	text := p.result().mustSucceed(t)
+	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
+	if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
+		t.Errorf("unexpected output:\n%s", text)
+	}
+	t.Log(text[strings.Index(text, "\n\n"):])
+	if left := contents(t, temp); len(left) != 0 {
+		t.Errorf("demo left %d files behind", len(left))
+	}
 }
 
 // Ctrl-C stops the demo, which prints a summary of the results so far.

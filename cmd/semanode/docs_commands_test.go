@@ -15,7 +15,6 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
-	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -181,7 +180,7 @@ var (
 func (doc *docRunner) localize(text string) string {
 	text = hostPort.ReplaceAllStringFunc(text, func(addr string) string {
 		if doc.addrs[addr] == "" {
-			doc.addrs[addr] = loopback.FreeAddr()
+			doc.addrs[addr] = freeAddr()
 		}
 		return doc.addrs[addr]
 	})

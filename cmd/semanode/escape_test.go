@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
@@ -76,11 +75,12 @@ func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 	} {
 		checkBoth(sh.run, args...)
 	}
-	tryFastFirst(t, 50*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
-		for _, format := range []string{"text", "json"} {
-			wantEscaped(t, "acquire --wait -o "+format, sh.run("acquire", name, "--wait", wait.String(), "-o", format))
-		}
-	})
+	acquire := func(format string) *process {
+		return start(t, "acquire", name, "--wait", responseTime.String(), "-o", format, "--endpoints", l.endpoints)
+	}
+	for _, p := range []*process{acquire("text"), acquire("json")} {
+		wantEscaped(t, p.args, p.result())
+	}
 	check(sh.run, "remove", "n"+hidden)
 	check(offline, "lock", name, "--endpoints", l.endpoints, "--wait", "0", "--", "true")
 	check(offline, "lock", free, "--", "program"+hidden)

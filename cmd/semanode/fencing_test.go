@@ -115,48 +115,46 @@ func startResource(t testing.TB) *resource {
 // the next holder's token.
 func TestFencingStopsSuspendedHolder(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
-		endpoint := startEmbeddedNode(t).GRPCAddr()
-		c := newClient(t, endpoint)
-		type stalled struct {
-			*process
-			to       *resource
-			end      string
-			requests int // expected, including the next holder's
+	endpoint := startEmbeddedNode(t).GRPCAddr()
+	c := newClient(t, endpoint)
+	type stalled struct {
+		*process
+		to       *resource
+		end      string
+		requests int // expected, including the next holder's
+	}
+	holders := map[string]*stalled{
+		careful:  {end: "stopped: " + sema.ErrLost.Error(), requests: 2},
+		careless: {end: "refused: 412", requests: 3},
+	}
+	for how, h := range holders {
+		h.to = startResource(t)
+		h.process = startEnv(t, []string{holderEnv + "=" + how, resourceEnv + "=" + h.to.URL,
+			holderTTLEnv + "=" + shortTTL.String(), endpointsEnv + "=" + endpoint})
+		h.waitForStdout("holds")
+		h.signal(sigUser)
+		h.waitForStdout("accepted")
+		h.signal(sigStop)
+	}
+	for how, h := range holders {
+		next, err := c.Lock(testContext(t), how, client.LockOptions{Owner: "next"})
+		if err != nil {
+			t.Fatal(err)
 		}
-		holders := map[string]*stalled{
-			careful:  {end: "stopped: " + sema.ErrLost.Error(), requests: 2},
-			careless: {end: "refused: 412", requests: 3},
+		defer next.Unlock(t.Context())
+		if response, err := write(h.to.URL, next.Token()); response != "accepted" {
+			t.Fatalf("the next holder's write: %s, %v", response, err)
 		}
-		for how, h := range holders {
-			h.to = startResource(t)
-			h.process = startEnv(t, []string{holderEnv + "=" + how, resourceEnv + "=" + h.to.URL,
-				holderTTLEnv + "=" + ttl.String(), endpointsEnv + "=" + endpoint})
-			h.waitForStdout("holds")
-			h.signal(sigUser)
-			h.waitForStdout("accepted")
-			h.signal(sigStop)
+		h.signal(sigUser) // it writes as soon as it resumes
+		h.signal(sigCont)
+		h.waitForStdout(h.end)
+		h.to.mu.Lock()
+		defer h.to.mu.Unlock()
+		if h.to.requests != h.requests {
+			t.Errorf("%s holder: got %d requests, want %d", how, h.to.requests, h.requests)
 		}
-		for how, h := range holders {
-			next, err := c.Lock(testContext(t), how, client.LockOptions{Owner: "next"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer next.Unlock(t.Context())
-			if response, err := write(h.to.URL, next.Token()); response != "accepted" {
-				t.Fatalf("the next holder's write: %s, %v", response, err)
-			}
-			h.signal(sigUser) // it writes as soon as it resumes
-			h.signal(sigCont)
-			h.waitForStdout(h.end)
-			h.to.mu.Lock()
-			defer h.to.mu.Unlock()
-			if h.to.requests != h.requests {
-				t.Errorf("%s holder: got %d requests, want %d", how, h.to.requests, h.requests)
-			}
-			if len(h.to.tokens) != 2 || !slices.IsSorted(h.to.tokens) || h.to.tokens[1] != next.Token() {
-				t.Errorf("the resource accepted the tokens %v, want one older token and then %d", h.to.tokens, next.Token())
-			}
+		if len(h.to.tokens) != 2 || !slices.IsSorted(h.to.tokens) || h.to.tokens[1] != next.Token() {
+			t.Errorf("the resource accepted the tokens %v, want one older token and then %d", h.to.tokens, next.Token())
 		}
-	})
+	}
 }

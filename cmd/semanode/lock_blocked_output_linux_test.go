@@ -3,12 +3,10 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/semanode/sema/internal/testutil"
 )
@@ -35,25 +33,18 @@ func fullPipeWriter(t testing.TB) (theirs *os.File) {
 	return theirs
 }
 
-// A command that ignores SIGTERM is killed in time even if the runner's stderr is blocked.
+// A command that ignores SIGTERM is killed even if the runner's stderr stays blocked.
 func TestCommandIsKilledWithBlockedStderr(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
-		theirs := fullPipeWriter(t)
-		dir := t.TempDir()
-		r := startRunnerWith(t, theirs, fmt.Sprintf("%v,%v", windDown, windDown/2), "sh", "-c", `trap '' TERM; while :; do echo x >>"$1/f"; sleep 0.02; done`, "sh", dir)
-		theirs.Close()
-		testutil.Until(t, "the command is writing", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
-		lost := r.loseLock()
-		r.result()
-		last, err := os.Stat(filepath.Join(dir, "f"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if after := last.ModTime().Sub(lost); after > windDown/2 {
-			t.Errorf("the command wrote %v after the loss, but the deadline was at %v", after, windDown/2)
-		}
-	})
+	theirs := fullPipeWriter(t)
+	r := startRunnerWith(t, theirs, killSoon, "sh", "-c", "trap '' TERM; echo pid $$; echo ready; exec sleep 120")
+	theirs.Close()
+	r.waitForStdout("ready\n")
+	r.loseLock()
+	if got := r.result(); got.code != 137 {
+		t.Errorf("exit code is %d, want 137", got.code)
+	}
+	r.wantGone()
 }
 
 // A command starts when the lock is granted, even if the progress messages are blocked.

@@ -175,14 +175,10 @@ func pipe(t testing.TB) (theirs, ours *os.File) {
 	return theirs, ours
 }
 
-// loseLock makes the runner lose its lock, and returns the time of the loss.
-func (r *runner) loseLock() time.Time {
+// loseLock makes the runner lose its lock.
+func (r *runner) loseLock() {
 	r.t.Helper()
-	now := time.Now()
-	if err := r.hold.Close(); err != nil {
-		r.t.Fatal(err)
-	}
-	return now
+	must(r.t, r.hold.Close())
 }
 
 // want waits for the runner to exit and checks its exit code, output, outcome and messages. It also
@@ -254,6 +250,8 @@ const (
 	long = "1h,1h,24h"
 	// killSoon makes the runner send SIGKILL 200 ms after the loss, and wait for the processes without a limit.
 	killSoon = "1h,15m200ms"
+	// shortWindDown makes the runner send SIGKILL 300 ms after SIGTERM, however late that was.
+	shortWindDown = "400ms,1h"
 )
 
 // The exit code is that of the command, as a shell reports it.

@@ -19,25 +19,23 @@ import (
 // If the cluster fails, each command keeps running until its lock expires.
 func TestLockExitCodesAfterClusterFailure(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		// A failed release does not change the command's exit code.
-		unreleased := l.lock("unreleased", []string{"--timeout", ttl.String(), "--wind-down", "100ms"}, waitForFile+"exit 4")
-		// This command exits while semanode is suspended, so the time of its exit is unknown. If the
-		// lock has expired when semanode resumes, it counts as lost, even if the cluster is
-		// unreachable.
-		stopped := l.lock("stopped", []string{"--timeout", ttl.String()}, "echo pid $$; "+waitForFile+"exit 4")
-		unreleased.waitForStdout("ready\n")
-		stopped.waitForStdout("ready\n")
-		stopped.signal(syscall.SIGSTOP)
-		l.node.Kill()
-		unreleased.createFile()
-		stopped.createFile()
-		time.Sleep(ttl)
-		stopped.signal(syscall.SIGCONT)
-		stopped.want(exitLost, "ready\n", `"stopped": lock lost`)
-		unreleased.want(4, "ready\n", fmt.Sprintf(`cannot release "unreleased", which expires within %v: `, ttl))
-	})
+	l := startLocks(t)
+	// A failed release does not change the command's exit code.
+	unreleased := l.lock("unreleased", shortLease, waitForFile+"exit 4")
+	// This command exits while semanode is suspended, so the time of its exit is unknown. If the
+	// lock has expired when semanode resumes, it counts as lost, even if the cluster is
+	// unreachable.
+	stopped := l.lock("stopped", shortLease, "echo pid $$; "+waitForFile+"exit 4")
+	unreleased.waitForStdout("ready\n")
+	stopped.waitForStdout("ready\n")
+	stopped.signal(syscall.SIGSTOP)
+	l.node.Kill()
+	unreleased.createFile()
+	stopped.createFile()
+	time.Sleep(shortTTL)
+	stopped.signal(syscall.SIGCONT)
+	stopped.want(exitLost, "ready\n", `"stopped": lock lost`)
+	unreleased.want(4, "ready\n", fmt.Sprintf(`cannot release "unreleased", which expires within %v: `, shortTTL))
 }
 
 // A command has stopped before the next client acquires its lock. The holder is partitioned from a
@@ -45,47 +43,45 @@ func TestLockExitCodesAfterClusterFailure(t *testing.T) {
 // writing to a file.
 func TestPartitionedCommandStopsBeforeNextGrant(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		proxy := startCuttableListener(t, l.endpoints)
-		proxied := *l
-		proxied.endpoints = proxy.addr()
-		each := `trap '' TERM; echo ready; while :; do echo x >>"$1"; sleep 0.02; done`
-		p := proxied.lock("a", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, fmt.Sprintf("((%[1]s) & %[1]s) & %[1]s", each))
-		p.waitForStdoutCount("ready\n", 3)
-		token := l.get("a").Token
-		proxy.cut()
-		type grant struct {
-			hold    sema.Info
-			written os.FileInfo // the state of the file when the next client acquires the lock
-			err     error
+	l := startLocks(t)
+	proxy := startCuttableListener(t, l.endpoints)
+	proxied := *l
+	proxied.endpoints = proxy.addr()
+	each := `trap '' TERM; echo ready; while :; do echo x >>"$1"; sleep 0.02; done`
+	p := proxied.lock("a", safeLease, fmt.Sprintf("((%[1]s) & %[1]s) & %[1]s", each))
+	p.waitForStdoutCount("ready\n", 3)
+	token := l.get("a").Token
+	proxy.cut()
+	type grant struct {
+		hold    sema.Info
+		written os.FileInfo // the state of the file when the next client acquires the lock
+		err     error
+	}
+	passed := make(chan grant, 1)
+	ctx := testContext(t)
+	go func() {
+		next, err := l.Lock(ctx, "a", client.LockOptions{Owner: "next"})
+		if err != nil {
+			passed <- grant{err: err}
+			return
 		}
-		passed := make(chan grant, 1)
-		ctx := testContext(t)
-		go func() {
-			next, err := l.Lock(ctx, "a", client.LockOptions{Owner: "next"})
-			if err != nil {
-				passed <- grant{err: err}
-				return
-			}
-			written, err := os.Stat(p.file)
-			passed <- grant{next.Info(), written, err}
-		}()
-		next := <-passed
-		must(t, next.err)
-		p.want(exitLost, "ready\nready\nready\n", `"a": `+lostLine)
-		ahead := next.hold.CreatedAt.Sub(next.written.ModTime())
-		t.Logf("the last write was %v before the next grant", ahead)
-		if ahead <= 0 {
-			t.Errorf("the command wrote at %v, after the next grant at %v", next.written.ModTime(), next.hold.CreatedAt)
-		}
-		if later, err := os.Stat(p.file); err != nil || later.Size() != next.written.Size() {
-			t.Errorf("the command wrote after the next grant: %d bytes, then %v, %v", next.written.Size(), later.Size(), err)
-		}
-		if next.hold.Token <= token {
-			t.Errorf("got token %d, want more than %d", next.hold.Token, token)
-		}
-	})
+		written, err := os.Stat(p.file)
+		passed <- grant{next.Info(), written, err}
+	}()
+	next := <-passed
+	must(t, next.err)
+	p.want(exitLost, "ready\nready\nready\n", `"a": `+lostLine)
+	ahead := next.hold.CreatedAt.Sub(next.written.ModTime())
+	t.Logf("the last write was %v before the next grant", ahead)
+	if ahead <= 0 {
+		t.Errorf("the command wrote at %v, after the next grant at %v", next.written.ModTime(), next.hold.CreatedAt)
+	}
+	if later, err := os.Stat(p.file); err != nil || later.Size() != next.written.Size() {
+		t.Errorf("the command wrote after the next grant: %d bytes, then %v, %v", next.written.Size(), later.Size(), err)
+	}
+	if next.hold.Token <= token {
+		t.Errorf("got token %d, want more than %d", next.hold.Token, token)
+	}
 }
 
 // cuttableListener is a TCP proxy for a node that can simulate a partition.

@@ -37,35 +37,18 @@ func TestLockLossSendsSIGTERM(t *testing.T) {
 	r.want(5, "ready\ntidied\n", outcome{code: 5, lost: true}, lostLine)
 }
 
-// Processes that ignore SIGTERM are killed, with their children, a quarter of the wind-down before the
-// deadline. They are therefore gone before another client can acquire the lock.
-func TestLockLossKillsCommandBeforeDeadline(t *testing.T) {
+// Processes that ignore SIGTERM are killed, with their children. Package child tests the time of the signal.
+func TestLockLossKillsCommand(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
-		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), processTree("trap 'echo no' TERM"))
-		r.waitForTree()
-		lost := r.loseLock()
-		r.result()
-		took := time.Since(lost)
-		r.want(137, "ready\nready\nready\nno\nno\nno\n", outcome{code: 137, lost: true}, lostLine)
-		if took < windDown/4 || took >= windDown/2 {
-			t.Errorf("killed %v after lock lost, want %v to %v", took, windDown/4, windDown/2)
-		}
-	})
-}
-
-// After a force-release, the deadline is meaningless. The wind-down starts when the loss is detected.
-func TestLockLossKillsAfterWindDownIfDeadlineIsFar(t *testing.T) {
-	t.Parallel()
-	tryFastFirst(t, 400*time.Millisecond, 8*time.Second, func(t testing.TB, windDown time.Duration) {
-		r := startRunner(t, windDown.String()+",1h", processTree("trap '' TERM"))
-		r.waitForTree()
-		lost := r.loseLock()
-		r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
-		if took := time.Since(lost); took < windDown*3/4 {
-			t.Errorf("killed %v after lock lost, want at least %v", took, windDown*3/4)
-		}
-	})
+	for name, times := range map[string]string{"before the deadline": killSoon, "after a force-release": shortWindDown} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := startRunner(t, times, processTree("trap '' TERM"))
+			r.waitForTree()
+			r.loseLock()
+			r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
+		})
+	}
 }
 
 func TestKillTimeLeavesQuarterOfWindDown(t *testing.T) {
@@ -86,12 +69,10 @@ func TestKillTimeLeavesQuarterOfWindDown(t *testing.T) {
 // Children that ignore SIGTERM are killed even if their parent exits.
 func TestLockLossKillsChildrenOfExitedCommand(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 1200*time.Millisecond, 16*time.Second, func(t testing.TB, windDown time.Duration) {
-		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), processTree("trap '' TERM")+"& trap 'exit 6' TERM; wait; wait")
-		r.waitForTree()
-		r.loseLock()
-		r.want(6, "ready\nready\nready\n", outcome{code: 6, lost: true}, lostLine)
-	})
+	r := startRunner(t, shortWindDown, "("+processTree("trap '' TERM")+") & exec sleep 100")
+	r.waitForTree()
+	r.loseLock()
+	r.want(143, "ready\nready\nready\n", outcome{code: 143, lost: true}, lostLine)
 }
 
 // If the loss is detected too late for a wind-down, the command is killed without SIGTERM.
@@ -148,9 +129,7 @@ func TestLeftoverProcessesAreStoppedBeforeRelease(t *testing.T) {
 	})
 	t.Run("SIGTERM ignored", func(t *testing.T) {
 		t.Parallel()
-		tryFastFirst(t, 400*time.Millisecond, 8*time.Second, func(t testing.TB, windDown time.Duration) {
-			check(t, "trap '' TERM", windDown.String()+",1h", "ready\nready\nready\n")
-		})
+		check(t, "trap '' TERM", shortWindDown, "ready\nready\nready\n")
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -194,16 +193,14 @@ func TestTerminalIgnoresCtrlZWithoutJobControl(t *testing.T) {
 func TestTerminalKillsSuspendedPipelineBeforeExpiry(t *testing.T) {
 	needTerminal(t, "bash")
 	t.Parallel()
-	tryFastFirst(t, 2*time.Second, 12*time.Second, func(t testing.TB, ttl time.Duration) {
-		s := startSession(t, "1s,1s,"+ttl.String(), "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
-		s.waitForLine("ready")
-		s.types(ctrlZ)
-		s.waitForLine("report: " + lostLine)
-		s.types("go on\n")
-		if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
-			t.Error("the command ran after its lock had expired")
-		}
-	})
+	s := startSession(t, "1h,1h,1h1s", "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
+	s.waitForLine("ready")
+	s.types(ctrlZ)
+	s.waitForLine("report: " + lostLine)
+	s.types("go on\n")
+	if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
+		t.Error("the command ran after its lock had expired")
+	}
 }
 
 // If the command shares its process group and loses its lock, all of its descendants are stopped,

@@ -16,7 +16,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -192,22 +191,22 @@ func TestLockRejectsMissingProgram(t *testing.T) {
 
 func TestLockGivesUpAfterWait(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 300*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
-		l := startLocks(t)
-		l.acquire("taken")
-		patient := l.lock("taken", []string{"--wait", wait.String()}, "echo no")
-		l.lock("taken", []string{"--wait", "0"}, "echo no").want(exitNotAcquired, "", `not acquired: `)
-		for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet", "-q --wait " + wait.String()} { // -q prints nothing, so cron sends no mail
-			l.lock("taken", strings.Fields(flags), "echo no").want(exitNotAcquired, "")
-		}
-		patient.want(exitNotAcquired, "", `"taken" is held by somebody since `, "not acquired within")
-		if n := l.get("taken").Waiting; n != 0 {
-			t.Errorf("%d waiters remain, want 0", n)
-		}
-		l.endpoints = loopback.FreeAddr()
-		l.lock("taken", []string{"--wait", "300ms"}, "echo no").want(exitNotAcquired, "", "not acquired within 300ms: lock \"taken\": no leader found: ")
-		l.lock("taken", []string{"--wait", "300ms", "-q"}, "echo no").want(exitNotAcquired, "", "no leader found: ") // errors are reported, even with -q
-	})
+	l := startLocks(t)
+	l.acquire("taken")
+	patient := l.lock("taken", []string{"--wait", responseTime.String()}, "echo no")
+	quiet := l.lock("taken", []string{"-q", "--wait", responseTime.String()}, "echo no")
+	l.lock("taken", []string{"--wait", "0"}, "echo no").want(exitNotAcquired, "", `not acquired: `)
+	for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet"} { // -q prints nothing, so cron sends no mail
+		l.lock("taken", strings.Fields(flags), "echo no").want(exitNotAcquired, "")
+	}
+	quiet.want(exitNotAcquired, "")
+	patient.want(exitNotAcquired, "", `"taken" is held by somebody since `, "not acquired within")
+	if n := l.get("taken").Waiting; n != 0 {
+		t.Errorf("%d waiters remain, want 0", n)
+	}
+	l.endpoints = freeAddr()
+	l.lock("taken", []string{"--wait", "300ms"}, "echo no").want(exitNotAcquired, "", "not acquired within 300ms: lock \"taken\": no leader found: ")
+	l.lock("taken", []string{"--wait", "300ms", "-q"}, "echo no").want(exitNotAcquired, "", "no leader found: ") // errors are reported, even with -q
 }
 
 // Waiters report that they are queued and are served in FIFO order. A lock that is free causes no
@@ -258,20 +257,18 @@ func TestLockLeavesQueueOnSignal(t *testing.T) {
 
 func TestLockRenewsWhileCommandRuns(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		p := l.lock("job", []string{"--timeout", ttl.String(), "--wind-down", "100ms"}, waitForFile+"exit 4")
-		p.waitForStdout("ready\n")
-		testutil.Until(t, "the lock has outlived its TTL", func() bool {
-			info := l.get("job")
-			if info.Token == 0 {
-				t.Fatal("the lock was released while the command ran")
-			}
-			return info.ExpiresAt.Sub(info.CreatedAt) > 2*ttl
-		})
-		p.createFile()
-		p.want(4, "ready\n")
+	l := startLocks(t)
+	p := l.lock("job", shortLease, waitForFile+"exit 4")
+	p.waitForStdout("ready\n")
+	testutil.Until(t, "the lock has been renewed three times", func() bool {
+		info := l.get("job")
+		if info.Token == 0 {
+			t.Fatal("the lock was released while the command ran")
+		}
+		return info.ExpiresAt.Sub(info.CreatedAt) > shortTTL*7/4
 	})
+	p.createFile()
+	p.want(4, "ready\n")
 }
 
 // SIGINT is forwarded to the command, which decides when and how to exit. The lock is released only
@@ -315,15 +312,13 @@ func TestLockKeepsSIGHUPIgnored(t *testing.T) {
 // A force-release stops the command.
 func TestLockStopsCommandAfterForceRelease(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		p := l.lock("forced", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, "trap 'echo terminated; exit 0' TERM; "+waitForFile)
-		p.waitForStdout("ready\n")
-		if _, err := l.ForceRelease(testContext(t), "forced", l.get("forced").Token); err != nil {
-			t.Fatal(err)
-		}
-		p.want(exitLost, "ready\nterminated\n", `"forced": `+lostLine)
-	})
+	l := startLocks(t)
+	p := l.lock("forced", safeLease, "trap 'echo terminated; exit 0' TERM; "+waitForFile)
+	p.waitForStdout("ready\n")
+	if _, err := l.ForceRelease(testContext(t), "forced", l.get("forced").Token); err != nil {
+		t.Fatal(err)
+	}
+	p.want(exitLost, "ready\nterminated\n", `"forced": `+lostLine)
 }
 
 // A force-release that is detected only after the command has exited still counts as a loss, because
@@ -340,26 +335,24 @@ func TestLockReportsLossDetectedAtRelease(t *testing.T) {
 	p.want(exitLost, "ready\n", "detected at release")
 }
 
-// If semanode is suspended for longer than the TTL, it cannot stop its command. When it resumes, it
-// sends SIGKILL without SIGTERM, because another client may hold the lock.
+// If semanode is suspended for longer than the TTL, its command gets SIGKILL without SIGTERM, and semanode
+// reports the loss when it resumes.
 func TestLockKillsCommandAfterLongSuspension(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		p := l.lock("stopped", []string{"--timeout", ttl.String()}, processTree("trap 'echo terminated' TERM"))
-		p.waitForStdoutCount("ready\n", 3)
-		token := l.get("stopped").Token
-		p.signal(syscall.SIGSTOP)
-		next := l.lock("stopped", []string{"--quiet"}, waitForFile)
-		next.waitForStdout("ready\n")
-		if now := l.get("stopped").Token; now <= token {
-			t.Errorf("got token %d, want more than %d", now, token)
-		}
-		p.signal(syscall.SIGCONT)
-		p.want(exitLost, "ready\nready\nready\n", `"stopped": `+lostLine)
-		next.createFile()
-		next.want(0, "ready\n")
-	})
+	l := startLocks(t)
+	p := l.lock("stopped", shortLease, processTree("trap 'echo terminated' TERM"))
+	p.waitForStdoutCount("ready\n", 3)
+	token := l.get("stopped").Token
+	p.signal(syscall.SIGSTOP)
+	next := l.lock("stopped", []string{"--quiet"}, waitForFile)
+	next.waitForStdout("ready\n")
+	if now := l.get("stopped").Token; now <= token {
+		t.Errorf("got token %d, want more than %d", now, token)
+	}
+	p.signal(syscall.SIGCONT)
+	p.want(exitLost, "ready\nready\nready\n", `"stopped": `+lostLine)
+	next.createFile()
+	next.want(0, "ready\n")
 }
 
 // Usage errors are reported before any request is sent.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -18,9 +17,9 @@ func TestMembersJoinAndLeave(t *testing.T) {
 	endpointFlags := []string{"--endpoints", c.endpoints()}
 	join := func(id string) *process {
 		t.Helper()
-		grpc := loopback.FreeAddr()
-		p := start(t, "serve", "--id", id, "--data-dir", filepath.Join(c.dir, id), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", grpc,
-			"--join", loopback.FreeAddr()+","+c.raft[0], "--log-level", "error") // one working node is enough
+		grpc := freeAddr()
+		p := start(t, "serve", "--id", id, "--data-dir", filepath.Join(c.dir, id), "--raft-addr", freeAddr(), "--grpc-addr", grpc,
+			"--join", freeAddr()+","+c.raft[0], "--log-level", "error") // one working node is enough
 		p.waitForStdout("is ready")
 		return p
 	}
@@ -38,12 +37,6 @@ func TestMembersJoinAndLeave(t *testing.T) {
 	})
 	expectContains(t, semanode(t, append([]string{"members"}, endpointFlags...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
 
-	testutil.Until(t, "the transfer succeeds", func() bool { // it times out if the machine stalls
-		return strings.Contains(semanode(t, append([]string{"transfer-leadership", "n2"}, endpointFlags...)...).stdout, "node n2 is the leader")
-	})
-	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, endpointFlags...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {
-		t.Errorf("got %q", text)
-	}
 	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n7"}, endpointFlags...)...).mustFail(t, exitFailed), `"n7" is not a member`, "semanode members")
 	expectContains(t, semanode(t, append([]string{"remove", "n7"}, endpointFlags...)...).mustFail(t, exitFailed), `"n7" is not a member`)
 
@@ -53,7 +46,7 @@ func TestMembersJoinAndLeave(t *testing.T) {
 		t.Errorf("the removed node exited with %d and %q", r.code, r.stderr)
 	}
 	// A removed node that is restarted detects its removal again.
-	again := start(t, "serve", "--id", "n2", "--data-dir", filepath.Join(c.dir, "n2"), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", loopback.FreeAddr(), "--log-level", "error")
+	again := start(t, "serve", "--id", "n2", "--data-dir", filepath.Join(c.dir, "n2"), "--raft-addr", freeAddr(), "--grpc-addr", freeAddr(), "--log-level", "error")
 	if r := again.result(); r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") {
 		t.Errorf("the restarted removed node exited with %d and %q", r.code, r.stderr)
 	}
@@ -64,6 +57,16 @@ func TestMembersJoinAndLeave(t *testing.T) {
 	}
 	expectContains(t, semanode(t, append([]string{"remove", "n1"}, endpointFlags...)...).mustFail(t, exitFailed), "the only voter")
 	semanode(t, append([]string{"acquire", "a"}, endpointFlags...)...).mustSucceed(t)
+}
+
+func TestLeadershipIsTransferredToNamedNode(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 3, "--election-timeout", slowElection.String())
+	sh := shell{t, c.endpoints()}
+	next := localID((c.leader(c.client()) + 1) % 3)
+	expectContains(t, sh.run("transfer-leadership", next).mustSucceed(t), "node "+next+" is the leader")
+	sh.want(exitOK, map[string]any{"leader": next}, "transfer-leadership", next)
+	expectContains(t, sh.run("remove", next).mustSucceed(t), "node "+next+" was removed")
 }
 
 func TestMembersUsageErrors(t *testing.T) {

@@ -5,10 +5,10 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/testutil"
@@ -25,7 +25,9 @@ func (l *locks) startHandover(name string, flags []string, trap string) handover
 	holder := l.lock(name, flags, open+"flock -n 9 || exit; "+trap+"; (echo ready; exec sleep 120) & wait")
 	holder.waitForStdout("ready")
 	next := l.lock(name, []string{"-q"}, open+"flock -n 9 && echo alone || echo overlap")
-	l.waiting(name, 1)
+	testutil.Until(l.t, "the next command is queued or has run", func() bool {
+		return l.get(name).Waiting == 1 || next.stdout.String() != ""
+	})
 	return handover{holder, next}
 }
 
@@ -38,27 +40,25 @@ const (
 func TestRevokedCommandsDoNotOverlapWithNextHolder(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "flock")
-	tryFastFirst(t, 2*time.Second, 15*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		all := make([]handover, testutil.Scale(2, 20))
-		for i := range all {
-			name, flags := fmt.Sprint("job/", i), []string{"--ttl", ttl.String(), "--wind-down", (ttl / 2).String()}
-			revoke := []string{"revoke", name, "--wait", "0"}
-			if i%3 == 2 { // through the second name of a multi-lock
-				revoke[1] += "/also"
-				flags = append(flags, "--also", revoke[1])
-			}
-			if i%5 == 4 {
-				revoke = append(revoke, "--grace", (ttl / 2).String())
-			}
-			all[i] = l.startHandover(name, flags, []string{exitOnTerm, ignoreTerm}[i%2])
-			shell{t, l.endpoints}.run(revoke...).mustSucceed(t)
+	l := startLocks(t)
+	all := make([]handover, testutil.Scale(2, 20))
+	for i := range all {
+		name, flags := fmt.Sprint("job/", i), slices.Clone(safeLease)
+		revoke := []string{"revoke", name, "--wait", "0"}
+		if i%3 == 2 { // through the second name of a multi-lock
+			revoke[1] += "/also"
+			flags = append(flags, "--also", revoke[1])
 		}
-		for i, h := range all {
-			h.holder.want(exitLost, []string{"ready\ntidied\n", "ready\n"}[i%2], "lock revoked: stopping the command")
-			h.next.want(exitOK, "alone\n")
+		if i%5 == 4 {
+			revoke = append(revoke, "--grace", "4s")
 		}
-	})
+		all[i] = l.startHandover(name, flags, []string{exitOnTerm, ignoreTerm}[i%2])
+		shell{t, l.endpoints}.run(revoke...).mustSucceed(t)
+	}
+	for i, h := range all {
+		h.holder.want(exitLost, []string{"ready\ntidied\n", "ready\n"}[i%2], "lock revoked: stopping the command")
+		h.next.want(exitOK, "alone\n")
+	}
 }
 
 // This also shows that a handover detects an overlap.
@@ -77,47 +77,43 @@ func TestForcedReleaseOverlapsWithNextHolder(t *testing.T) {
 func TestLockStopsCommandAtMaximumHoldTime(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "flock")
-	tryFastFirst(t, time.Second, 6*time.Second, func(t testing.TB, d time.Duration) {
-		l := startLocks(t)
-		// With a TTL of an hour, only a release lets the next command start.
-		polite := l.startHandover("polite", []string{"--at-most", d.String(), "--ttl", "1h"}, exitOnTerm)
-		stubborn := l.startHandover("stubborn", []string{"--at-most", d.String(), "--ttl", d.String()}, ignoreTerm)
-		polite.holder.want(exitLost, "ready\ntidied\n", "maximum hold time reached: stopping the command")
-		stubborn.holder.want(exitLost, "ready\n", "maximum hold time reached: stopping the command")
-		polite.next.want(exitOK, "alone\n")
-		stubborn.next.want(exitOK, "alone\n")
+	l := startLocks(t)
+	// With a TTL of an hour, only a release lets the next command start.
+	polite := l.startHandover("polite", []string{"--at-most", "2.5s", "--ttl", "1h"}, exitOnTerm)
+	stubborn := l.startHandover("stubborn", append([]string{"--at-most", "2.5s"}, safeLease...), ignoreTerm)
+	polite.holder.want(exitLost, "ready\ntidied\n", "maximum hold time reached: stopping the command")
+	stubborn.holder.want(exitLost, "ready\n", "maximum hold time reached: stopping the command")
+	polite.next.want(exitOK, "alone\n")
+	stubborn.next.want(exitOK, "alone\n")
 
-		l.lock("brief", []string{"--at-most", "1h"}, "exit 5").want(5, "")
-		if got := l.lock("late", []string{"--at-most", "1ns"}, "exec sleep 120").result(); got.code != exitLost {
-			t.Errorf("a maximum that passes before the command starts: %+v", got)
-		}
-		l.wantFree("late")
-	})
+	l.lock("brief", []string{"--at-most", "1h"}, "exit 5").want(5, "")
+	if got := l.lock("late", []string{"--at-most", "1ns"}, "exec sleep 120").result(); got.code != exitLost {
+		t.Errorf("a maximum that passes before the command starts: %+v", got)
+	}
+	l.wantFree("late")
 }
 
 // During the grace period, lock keeps renewing and does not kill the command.
 func TestRevocationGraceDelaysSIGKILL(t *testing.T) {
 	t.Parallel()
-	tryFastFirst(t, 600*time.Millisecond, 4*time.Second, func(t testing.TB, ttl time.Duration) {
-		l := startLocks(t)
-		job := l.lock("job", []string{"--ttl", ttl.String()}, "trap 'echo stopping' TERM; "+waitForFile+"echo finished")
-		job.waitForStdout("ready")
-		revoke := start(t, "revoke", "job", "--grace", "1h", "-o", "json", "--endpoints", l.endpoints)
-		job.waitForStdout("stopping")
-		noticed := l.get("job").ExpiresAt
-		testutil.Until(t, "the lock has been renewed for longer than the wind-down", func() bool {
-			info := l.get("job")
-			return info.Token == 0 || info.ExpiresAt.Sub(noticed) > ttl*3/4
-		})
-		job.createFile()
-		job.want(exitLost, "ready\nstopping\nfinished\n", "lock revoked")
-		got := revoke.result()
-		if got.code != exitOK {
-			t.Errorf("revoke exited with %d", got.code)
-		}
-		expectContains(t, got.stdout, `"cutoff":{"reason":"revoked","at":"20`, `"ended":true`)
-		l.wantFree("job")
+	l := startLocks(t)
+	job := l.lock("job", shortLease, "trap 'echo stopping' TERM; "+waitForFile+"echo finished")
+	job.waitForStdout("ready")
+	revoke := start(t, "revoke", "job", "--grace", "1h", "-o", "json", "--endpoints", l.endpoints)
+	job.waitForStdout("stopping")
+	noticed := l.get("job").ExpiresAt
+	testutil.Until(t, "the lock has been renewed twice", func() bool {
+		info := l.get("job")
+		return info.Token == 0 || info.ExpiresAt.Sub(noticed) > shortTTL/2
 	})
+	job.createFile()
+	job.want(exitLost, "ready\nstopping\nfinished\n", "lock revoked")
+	got := revoke.result()
+	if got.code != exitOK {
+		t.Errorf("revoke exited with %d", got.code)
+	}
+	expectContains(t, got.stdout, `"cutoff":{"reason":"revoked","at":"20`, `"ended":true`)
+	l.wantFree("job")
 }
 
 func TestRevokeReportsOutcome(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -39,7 +38,7 @@ func TestServeRunsWithBlockedOutput(t *testing.T) {
 	for name, read := range map[string]bool{"never": false, "late": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client := loopback.FreeAddr()
+			client := freeAddr()
 			p := prepare(t, nil, nil, serveArgs(t, "--grpc-addr", client)...)
 			r, w := fullPipe(t)
 			p.cmd.Stdout, p.cmd.Stderr = w, w

@@ -211,7 +211,7 @@ func TestCommandsOverTLS(t *testing.T) {
 		{[]string{"--tls-ca", filepath.Join(other, "ca.pem")}, "not signed by a CA in --tls-ca"},
 		{append(s.tlsFlags(), "--tls-server-name", "n1.example.com"), "set --tls-server-name node.sema"},
 	} {
-		expectTimeout(t, append([]string{"get", "a", "--endpoints", s.endpoints()}, tc.flags...), tc.want)
+		defer startTimeout(t, append([]string{"get", "a", "--endpoints", s.endpoints()}, tc.flags...), tc.want)()
 	}
 	expectContains(t, semanode(t, append([]string{"get", "a", "--tls-server-name", "node.sema"}, s.tlsFlags()...)...).mustSucceed(t), "OWNED_BY_SOMEONE_ELSE")
 }
@@ -223,7 +223,7 @@ func TestProtocolMismatchIsExplained(t *testing.T) {
 	dir := t.TempDir()
 	semanode(t, "cert", "ca", "--dir", dir).mustSucceed(t)
 	node := startEmbeddedNode(t)
-	expectTimeout(t, []string{"get", "a", "--endpoints", node.GRPCAddr(), "--tls-ca", filepath.Join(dir, "ca.pem")},
-		"the node does not use TLS: remove --tls-ca")
+	defer startTimeout(t, []string{"get", "a", "--endpoints", node.GRPCAddr(), "--tls-ca", filepath.Join(dir, "ca.pem")},
+		"the node does not use TLS: remove --tls-ca")()
 	expectTimeout(t, []string{"get", "a", "--endpoints", node.RaftAddr()}, "check that this is not its Raft port")
 }

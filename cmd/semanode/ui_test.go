@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -94,7 +93,7 @@ func TestUIRequiresSecret(t *testing.T) {
 		t.Errorf("after Ctrl-C: %+v", r)
 	}
 
-	free := loopback.FreeAddr()
+	free := freeAddr()
 	expectContains(t, start(t, "ui", "--no-browser", "--endpoints", free).result().mustFail(t, exitFailed), "no node is listening at "+free)
 }
 

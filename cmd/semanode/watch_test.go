@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestWatchPrintsEventsAcrossReconnect(t *testing.T) {
@@ -73,12 +75,11 @@ func TestWatchUntilFree(t *testing.T) {
 	}
 	_, err := c.Acquire(t.Context(), "a", "alice", time.Hour)
 	must(t, err)
-	tryFastFirst(t, 50*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
-		r := semanode(t, "watch", "a", "--until-free", "--wait", wait.String(), "--endpoints", endpoint)
-		if r.code != exitBusy || !strings.Contains(r.stderr, "held by alice") || !strings.Contains(r.stderr, "still held after "+wait.String()) {
-			t.Errorf("watch of a held lock: %+v", r)
-		}
-	})
+	testutil.Slow(t)
+	r := semanode(t, "watch", "a", "--until-free", "--wait", responseTime.String(), "--endpoints", endpoint)
+	if r.code != exitBusy || !strings.Contains(r.stderr, "held by alice") || !strings.Contains(r.stderr, "still held after "+responseTime.String()) {
+		t.Errorf("watch of a held lock: %+v", r)
+	}
 	p := start(t, "watch", "a", "--until-free", "--endpoints", endpoint)
 	p.waitForStderr("waiting until it is free")
 	must(t, c.Release(t.Context(), "a"))
