@@ -10,7 +10,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, get_args
 
-from semanode import _arguments, _decorator, _process, _settings
+from semanode import _arguments, _decorator, _names, _process, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._cluster import Cluster
@@ -145,13 +145,14 @@ class Client:
         `name` is a format string with the function's parameter names, such as "accounts/{account.id}", or a function
         that takes the same arguments. Likewise, `also` has format strings as its names, or is a function that returns
         the list. `options` are those of `lock`. Use `current_lock` to get the token.
+
+        A call raises `InvalidRequest` if a name contains a memory address, as the default `repr` of an object does.
         """
         template = self.lock("" if callable(name) else name, **options)._options
-        parts = () if callable(also) else _arguments.also(also)
+        parts = also if callable(also) else _arguments.also(also)
 
         def decorator(function: F) -> F:
-            name_of = name if callable(name) else _decorator.name_template(name, function)
-            also_of = also if callable(also) else _decorator.parts_template(parts, function)
+            name_of, also_of = _names.name_function(name, function), _names.parts_function(parts, function)
 
             def lock_for(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Lock:
                 request = replace(template.request, name=_arguments.text("name", name_of(*args, **kwargs)))

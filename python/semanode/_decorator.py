@@ -6,15 +6,9 @@ import asyncio
 import contextlib
 import functools
 import inspect
-import re
-import string
 import sys
-from collections.abc import Callable, Coroutine, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, cast
-
-from semanode._errors import InvalidRequest
-from semanode._model import Part
 
 if TYPE_CHECKING:
     from semanode._lock import Lock
@@ -141,24 +135,3 @@ def _generator_error(function: object) -> TypeError:
 
 def _name(function: object) -> str:
     return getattr(function, "__qualname__", repr(function))
-
-
-def name_template(template: str, function: Callable[..., Any]) -> Callable[..., str]:
-    """Return a function that formats a lock name from the arguments of a call of `function`."""
-    signature = inspect.signature(function)
-    for _, field, _, _ in string.Formatter().parse(template):
-        if field is not None and re.split(r"[.\[]", field)[0] not in signature.parameters:
-            raise InvalidRequest(f"the lock name {template!r} uses {{{field}}}, which {_name(function)} does not take")
-
-    def name(*args: Any, **kwargs: Any) -> str:
-        bound = signature.bind(*args, **kwargs)
-        bound.apply_defaults()
-        return template.format_map(bound.arguments)
-
-    return name
-
-
-def parts_template(parts: Sequence[Part], function: Callable[..., Any]) -> Callable[..., list[Part]]:
-    """The same as `name_template`, for the other names of a multi-lock."""
-    templates = [(part, name_template(part.name, function)) for part in parts]
-    return lambda *args, **kwargs: [replace(part, name=name_of(*args, **kwargs)) for part, name_of in templates]
