@@ -83,6 +83,14 @@ class Entry:
         if self.caller.task:
             self.caller.thread.task_entries[self] = None
 
+    @property
+    def enclosing_names(self) -> list[str]:
+        """The names that stay held while the caller waits.
+
+        This omits semaphore permits from `acquire()`, because a dispatcher hands them to workers, which release them.
+        """
+        return [part.name for part in self.lease.request.parts if self.frame or part.shared or part.permits <= 1]
+
     def activate(self) -> None:
         """Record that the caller holds the lock."""
         self.active = True
@@ -107,14 +115,14 @@ def in_context() -> list[Entry]:
     return [entry for entry in _entered.get() if entry.active]
 
 
-def runs_under(caller: Caller, *, blocking: bool) -> list[Lease]:
-    """Return the leases that probably stay held while the caller waits, outermost first."""
+def runs_under(caller: Caller, *, blocking: bool) -> list[tuple[str, Lease]]:
+    """Return the names that probably stay held while the caller waits, with their leases, outermost first."""
     entries = in_context()
     if blocking and caller.task:  # the wait stops every task of the event loop
         entries = [
             entry for entry in list(caller.thread.task_entries) if entry.active and entry not in entries
         ] + entries
-    return list(dict.fromkeys(entry.lease for entry in entries))
+    return list(dict.fromkeys((name, entry.lease) for entry in entries for name in entry.enclosing_names))
 
 
 def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
@@ -122,10 +130,10 @@ def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
     entries = [
         entry
         for entry in in_context()
-        if name in entry.lease.request.names
+        if name in entry.enclosing_names
         and entry.caller[:2] == caller[:2]
         and entry.caller.task in (caller.task, None)  # None: the holder started the caller's event loop
     ]
     if blocking and caller.task:  # the wait stops every task of the event loop
-        entries += [entry for entry in list(caller.thread.task_entries) if name in entry.lease.request.names]
+        entries += [entry for entry in list(caller.thread.task_entries) if name in entry.enclosing_names]
     return list(dict.fromkeys(entry.lease for entry in entries))

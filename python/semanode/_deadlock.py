@@ -62,14 +62,18 @@ def find_enclosing(caller: Caller, request: Request, commands: Sequence[Command]
 
 
 async def declare(
-    session: Session, request: Request, deadline: Deadline, commands: Sequence[Command], leases: Sequence[Lease]
+    session: Session,
+    request: Request,
+    deadline: Deadline,
+    commands: Sequence[Command],
+    held: Sequence[tuple[str, Lease]],
 ) -> Request:
     """Add the enclosing locks of the same cluster to a request, so that the leader can find deadlocks."""
     confirmed = await session.nesting.confirm(commands, min(CHECK_TIME, deadline.left() / 2))
     under = [(command.name, command.token) for command in confirmed]
-    for lease in leases:
+    for name, lease in held:
         if not lease.lapsed and lease.session.backend.limits is session.backend.limits:  # the endpoints are the same
-            under += [(name, lease.hold.token) for name in lease.request.names]
+            under.append((name, lease.hold.token))
     return replace(request, under=tuple(under))
 
 

@@ -262,12 +262,12 @@ class Lock:
             request = Request(request.name, f"{socket.gethostname()}:{os.getpid()}", request.ttl, request.terms)
         commands, deadline = _nesting.enclosing_commands(), Deadline.after(wait)
         enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking)
-        leases = _caller.runs_under(caller, blocking=blocking)
+        held = _caller.runs_under(caller, blocking=blocking)
 
         async def acquire() -> Grant:
             declared = request
-            if wait != 0 and (commands or leases):
-                declared = await _deadlock.declare(session, request, deadline, commands, leases)
+            if wait != 0 and (commands or held):
+                declared = await _deadlock.declare(session, request, deadline, commands, held)
             return await self._acquire(session, declared, deadline, enclosing)
 
         return Entry(self, Lease(session, request, acquire, wind_down=self._options.wind_down), caller, frame, set())

@@ -89,6 +89,19 @@ async def test_request_declares_the_locks_of_its_context(network: Recording, cli
     assert declared() == ()
 
 
+async def test_permits_from_acquire_are_not_declared(network: Recording, client: semanode.Client) -> None:
+    async def declared() -> tuple[tuple[str, int], ...]:
+        with client.lock("inner"):
+            return network.requests[-1].under
+
+    permit, multi = client.lock("pool", permits=3), client.lock("a", also=[semanode.Part("pool", permits=3)])
+    assert await permit.acquire_async() and await multi.acquire_async()
+    async with client.lock("pool", permits=3):
+        assert await declared() == await asyncio.create_task(declared()) == (("a", 2), ("pool", 3))
+    permit.release()
+    multi.release()
+
+
 def test_command_is_declared_only_if_this_cluster_has_its_lock(network: Recording, client, monkeypatch) -> None:
     locks = [held_elsewhere(client, name, owner="cron") for name in ("jobs/a", "b")]
     monkeypatch.setenv("SEMA_HOLDS", "jobs%2Fa/1/cron b/2/elsewhere c/3/cron malformed")

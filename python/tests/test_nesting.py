@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from nodes import Nodes
-from support import PATIENCE, Network, eventually, held_elsewhere
+from support import PATIENCE, Network, eventually, held_elsewhere, wait_until
 
 import semanode
 from semanode.testing import FakeCluster
@@ -69,6 +69,47 @@ def test_only_a_request_that_cannot_fit_raises(client: semanode.Client) -> None:
     with client.lock("b", shared=True), client.lock("b", shared=True):
         with pytest.raises(semanode.SelfDeadlock), client.lock("b"):
             pass
+
+
+@pytest.mark.parametrize("also", [False, True])
+async def test_dispatcher_waits_for_permits_that_workers_release(network: Network, client, also: bool) -> None:
+    """The last acquire blocks the event loop, so a thread has to release the permit for it."""
+
+    def permit() -> semanode.Lock:
+        if also:
+            return client.lock("config", shared=True, also=[semanode.Part("pool", permits=2)])
+        return client.lock("pool", permits=2)
+
+    def release_for_waiter(held: semanode.Lock) -> None:
+        wait_until(lambda: network.state("pool").waiting, "the dispatcher waits")
+        held.release()
+
+    first, second, third, fourth = (permit() for _ in range(4))
+    assert first.acquire() and await second.acquire_async()
+    assert not permit().acquire(timeout=0.05) and not await permit().acquire_async(timeout=0.05)
+    with ThreadPoolExecutor(1) as worker:
+        releases = [worker.submit(release_for_waiter, first)]
+        assert await third.acquire_async()
+        releases.append(worker.submit(release_for_waiter, second))
+        assert fourth.acquire()
+    assert [release.result() for release in releases] == [None, None]
+    third.release()
+    fourth.release()
+    assert network.free("pool")
+
+
+@pytest.mark.parametrize("held", [{}, {"shared": True}, {"also": [semanode.Part("pool", permits=2)]}])
+def test_other_locks_from_acquire_raise(client: semanode.Client, held) -> None:
+    lock = client.lock("a", **held)
+    assert lock.acquire()
+    with pytest.raises(semanode.SelfDeadlock):
+        client.lock("a").acquire(timeout=PATIENCE)
+    lock.release()
+
+
+def test_acquire_raises_if_blocks_have_all_permits(client: semanode.Client) -> None:
+    with client.lock("a", permits=2, weight=2), pytest.raises(semanode.SelfDeadlock):
+        client.lock("a", permits=2).acquire(timeout=PATIENCE)
 
 
 async def test_reader_behind_a_waiting_writer_raises(network: Network, client: semanode.Client) -> None:
