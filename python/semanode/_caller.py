@@ -67,7 +67,7 @@ _entered: ContextVar[tuple[Entry, ...]] = ContextVar("semanode entries", default
 
 @dataclass(eq=False, slots=True)
 class Entry:
-    """One `with` block or `acquire()` call of a lock. Reentrant entries share a lease."""
+    """One `with` block, `acquire()` call or `to_thread` call of a lock. Nested entries may share a lease."""
 
     lock: Lock
     lease: Lease
@@ -77,6 +77,8 @@ class Entry:
     siblings: set[Entry]
     """The open entries of the lease, including this one."""
     active: bool = False
+    origin: Entry | None = None
+    """For the thread of `Lock.to_thread`, the entry under which it started."""
 
     def __post_init__(self) -> None:
         self.siblings.add(self)
@@ -97,7 +99,7 @@ class Entry:
         _entered.set((*in_context(), self))
 
     def close(self) -> bool:
-        """End the entry, and report whether it was the last one of its lease."""
+        """End the entry, and report whether it was the last one of its lease. Concurrent calls may both report True."""
         self.active, self.frame = False, None
         self.caller.thread.task_entries.pop(self, None)
         if self in _entered.get():

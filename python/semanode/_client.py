@@ -149,10 +149,11 @@ class Client:
         A call raises `InvalidRequest` if a name contains a memory address, as the default `repr` of an object does.
         """
         template = self.lock("" if callable(name) else name, **options)._options
-        parts = also if callable(also) else _arguments.also(also)
+        if not callable(also):
+            also = _arguments.also(also)
 
         def decorator(function: F) -> F:
-            name_of, also_of = _names.name_function(name, function), _names.parts_function(parts, function)
+            name_of, also_of = _names.name_function(name, function), _names.parts_function(also, function)
 
             def lock_for(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Lock:
                 request = replace(template.request, name=_arguments.text("name", name_of(*args, **kwargs)))

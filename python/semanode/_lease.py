@@ -56,6 +56,7 @@ class Lease:
         self._maximum = math.inf
         """The time of `_clock.now` at which the maximum hold time ends."""
         self._released = False
+        self._release_sent = False
         self._confirmed = False
         self._cause: Exception | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -218,8 +219,9 @@ class Lease:
 
     async def _release(self) -> None:
         self._stop()
-        if isinstance(self._cause, NotHeld):
+        if isinstance(self._cause, NotHeld) or self._release_sent:  # two threads may end their entries at once
             return
+        self._release_sent = True
         name, within = self.request.name, min(max(self._ttl, RELEASE_PATIENCE), MAX_RELEASE_TIME)
         try:
             self._confirmed = await self.session.backend.release(name, self.hold.token, within)

@@ -10,10 +10,11 @@ import weakref
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from functools import partial
 from types import FrameType, TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
-from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _runtime
+from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime
 from semanode._arguments import Seconds
 from semanode._backend import Request
 from semanode._caller import Caller, Entry, Scope
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
     from semanode._client import Client
 
 F = TypeVar("F", bound=Callable[..., Any])
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +56,8 @@ class Lock:
     so it should call `check`, or use `lost` or the `on_lost` callback. It raises `LockLost` at its end if another client
     may have held the lock in the meantime. A revocation and the end of the maximum hold time are reported in the same
     ways, as `LockRevoked`.
+
+    In a coroutine, run blocking work with `to_thread`. The thread of `asyncio.to_thread` would outlast a cancelled block.
     """
 
     def __init__(self, client: Client, options: Options) -> None:
@@ -77,8 +82,13 @@ class Lock:
     # The state of the caller's entry.
 
     def check(self) -> None:
-        """Raise `LockLost` if the lock is lost. This reads the clock, so it is correct even right after a pause."""
+        """Raise `LockLost` if the lock is lost. This reads the clock, so it is correct even right after a pause.
+
+        In the thread of `to_thread`, it also raises if an enclosing lock is lost or the waiting task is cancelled.
+        """
         lease = self._entry().lease
+        if work := _offload.work_under(lease):
+            work.check()
         if lease.lost:
             raise lease.loss()
 
@@ -146,6 +156,25 @@ class Lock:
             return False
 
         return Answer(locked)
+
+    # Blocking work.
+
+    async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call a function in a thread like `asyncio.to_thread`, and keep the lock until the function returns.
+
+        This also keeps the other locks of the calling code. None of them is released while the function runs, even if
+        its block ends, but a lease can still expire. The function should call `check` or use `lost` to stop in time.
+
+        If the task is cancelled, `check` raises `asyncio.CancelledError` in the thread, and the task receives its
+        cancellation when the function has returned. A function that has not started by then never runs. Raises
+        `NotHeld` if the lock is not held, and `LockLost` if a lock is lost before the function has returned.
+        """
+        own, caller = self._entry(), Caller.current()
+        # A worker inherits the context of its dispatcher, which includes the permits of other workers.
+        entries = [e for e in _caller.in_context() if e is own or e.enclosing_names or e.caller == caller]
+        if own not in entries:
+            entries.append(own)
+        return await _offload.Work(entries, partial(function, *args, **kwargs)).run()
 
     # Explicit acquire and release.
 
@@ -367,6 +396,7 @@ class Lock:
     def _entry_to_end(self, *, blocks: bool) -> Entry:
         """Return the caller's entry, or one that was handed to it. `blocks` permits another caller's block."""
         entry, scope = self._entry(), Scope.current()
+        entry = entry.origin or entry
         if entry.caller != scope.caller and (scope in self._outsiders or entry.frame and not blocks):
             raise NotHeld("another thread or task holds the lock", name=self.name)
         return entry

@@ -8,13 +8,17 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from semanode import _green, _log, _native
+from semanode import _green, _log, _native, _offload
 from semanode._errors import LockLost
 from semanode._lease import Lease
+from semanode._promise import Promise
 
 
 class LossEvent:
-    """Set when a lock is lost. It offers the reading methods of `threading.Event`."""
+    """Set when a lock is lost. It offers the reading methods of `threading.Event`.
+
+    In the thread of `Lock.to_thread`, it is set whenever `Lock.check` would raise, which includes a cancellation.
+    """
 
     def __init__(self, lease: Lease) -> None:
         self._lease = lease
@@ -24,19 +28,25 @@ class LossEvent:
 
     def is_set(self) -> bool:
         """Report whether the lock is lost. This reads the clock, like `Lock.check`."""
-        return self._lease.lost
+        work = _offload.work_under(self._lease)
+        return work.must_stop if work else self._lease.lost
 
     def wait(self, timeout: float | None = None) -> bool:
         """Block until the lock is lost or released, or for `timeout` seconds. Return whether it is lost."""
         if not self.is_set():
-            self._lease.ended.wait(timeout)
+            self._ended().wait(timeout)
         return self.is_set()
 
     async def wait_async(self) -> bool:
         """Wait until the lock is lost or released. Return whether it is lost."""
         if not self.is_set():
-            await self._lease.ended
+            await self._ended()
         return self.is_set()
+
+    def _ended(self) -> Promise[Any]:
+        if work := _offload.work_under(self._lease):
+            return work.stopped
+        return self._lease.ended
 
 
 def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:

@@ -9,7 +9,7 @@ import gc
 import inspect
 import re
 import string
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
@@ -29,23 +29,25 @@ def name_function(name: str | Callable[..., str], function: Callable[..., Any]) 
     """Return a function that computes the lock name for a call of `function`."""
     if not callable(name):
         return _template(name, function)
+    name_of = name
 
     def computed(*args: Any, **kwargs: Any) -> str:
-        return _checked(_arguments.text("name", name(*args, **kwargs)), (args, kwargs))
+        return _checked(_arguments.text("name", name_of(*args, **kwargs)), (args, kwargs))
 
     return computed
 
 
 def parts_function(
-    also: Sequence[Part] | Callable[..., Iterable[Part | str]], function: Callable[..., Any]
+    also: Iterable[Part | str] | Callable[..., Iterable[Part | str]], function: Callable[..., Any]
 ) -> Callable[..., list[Part]]:
     """The same as `name_function`, for the other names of a multi-lock."""
     if not callable(also):
-        templates = [(part, _template(part.name, function)) for part in also]
+        templates = [(part, _template(part.name, function)) for part in _arguments.also(also)]
         return lambda *args, **kwargs: [replace(part, name=name_of(*args, **kwargs)) for part, name_of in templates]
+    also_of = also
 
     def computed(*args: Any, **kwargs: Any) -> list[Part]:
-        parts = _arguments.also(also(*args, **kwargs))
+        parts = _arguments.also(also_of(*args, **kwargs))
         return [replace(part, name=_checked(part.name, (args, kwargs))) for part in parts]
 
     return computed
@@ -118,12 +120,13 @@ def _has_id(text: str, source: object) -> bool:
 
 def _reachable(source: object) -> Iterator[Any]:
     """Yield an object and the data that it refers to, nearest first, without running any code of the program."""
-    found, seen = [source], {id(source)}
+    found: list[Any] = [source]
+    seen = {id(source)}
     for item in found:
         yield item
         if issubclass(type(item), type | ModuleType | FunctionType | FrameType):  # these lead to the whole program
             continue
-        keys = list(dict.keys(item)) if issubclass(type(item), dict) else []  # type: ignore[arg-type]
+        keys: list[object] = list(dict.keys(item)) if issubclass(type(item), dict) else []
         for other in gc.get_referents(item) + keys:  # the garbage collector omits keys that are strings
             if id(other) not in seen and len(found) < MAX_OBJECTS:
                 seen.add(id(other))

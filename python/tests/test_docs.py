@@ -18,6 +18,7 @@ EXPECTED_OUTPUT = {
     "Quick start": "writing under token",
     "Locks": "closing under accounts/7",
     "Lock loss": "importing under token",
+    "Blocking work in a coroutine": "exported 3 pages",
     "Maximum hold time and revocation": "stopped: revoked",
     "Multi-locks": "deploying on runner 0",
     "Servers": "200 {'closed under': ",
