@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any
 
 import semanode
-from semanode import _clock
 from semanode._backend import CALL_TIME, Attempt, Outcome, Request
 from semanode._memory import Memory
 from semanode._model import Hold
@@ -119,26 +118,6 @@ def held_elsewhere(client: semanode.Client, name: str, **options: Any) -> semano
     thread.start()
     thread.join()
     return lock
-
-
-class Pauses:
-    """Measures the longest scheduling pause of this process, which can be long on a busy machine."""
-
-    def __init__(self) -> None:
-        self.longest = 0.0
-        self._task = asyncio.create_task(self._watch())
-
-    async def _watch(self) -> None:
-        before = _clock.now()
-        while True:
-            await asyncio.sleep(0.001)
-            now = _clock.now()
-            self.longest, before = max(self.longest, now - before), now
-
-    def end(self) -> bool:
-        """Report whether a pause was longer than the margin by which a holder is notified early."""
-        self._task.cancel()
-        return self.longest > 0.02
 
 
 @contextmanager

@@ -215,17 +215,16 @@ def test_program_under_a_cli_command_deadlocks(cluster: Nodes, name: str) -> Non
     script = f"""
 import sys
 sys.path.insert(0, {str(Path(__file__).parents[1])!r})
-import semanode
-client, wait = semanode.Client({cluster.endpoints}), 4
-while wait < {PATIENCE}:
-    try:
-        with client.lock({name + "b"!r}, wait=wait):
-            break
-    except semanode.LockHeld as held:
-        if held.deadlock:
-            print("the error has", len(held.deadlock.waiters), "waiters")
-            break
-    wait *= 2
+import time, semanode
+semanode._session.RESPONSE_TIME = semanode._deadlock.CHECK_TIME = {PATIENCE}  # the machine may be busy
+client = semanode.Client({cluster.endpoints})
+while not client.get({name + "a"!r}).result().waiting:
+    time.sleep(0.01)
+try:
+    with client.lock({name + "b"!r}, wait=10):  # the leader needs about two seconds to find the cycle
+        pass
+except semanode.LockHeld as held:
+    print("the error has", len(held.deadlock.waiters), "waiters")
 """
     other = OPPOSITE_ORDERS.format("b", "a")
     with started(other, cluster.endpoints, name), semanode.Client(cluster.endpoints) as client:

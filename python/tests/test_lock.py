@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 from nodes import Nodes
-from support import PATIENCE, Network, Pauses, cut, eventually, held_elsewhere, no_fault, once, started, wait_until
+from support import PATIENCE, Network, cut, eventually, held_elsewhere, no_fault, once, started, wait_until
 
 import semanode
 from semanode import _clock
@@ -32,7 +32,7 @@ async def test_loss_is_reported_before_the_next_grant(network: Network, client: 
         if call == "acquire":
             await asyncio.sleep(0.3)
 
-    network.after, network.before = slow, cut("renew")
+    network.after = slow
     granted: list[float] = []
 
     async def other() -> None:
@@ -40,10 +40,10 @@ async def test_loss_is_reported_before_the_next_grant(network: Network, client: 
         async with client.lock("a"):
             granted.append(_clock.now())
 
-    lost, pauses = 0.0, Pauses()
-    waiting = None
+    waiting, lost = None, 0.0
     with pytest.raises(semanode.LockLost, match="could not be renewed"):
-        async with client.lock("a", timeout=1.5) as lock:
+        async with client.lock("a", timeout=3) as lock:
+            network.before = cut("renew")
             waiting = asyncio.create_task(other())
             try:
                 await asyncio.sleep(PATIENCE)
@@ -53,12 +53,14 @@ async def test_loss_is_reported_before_the_next_grant(network: Network, client: 
                     lock.check()
     assert waiting
     await waiting
-    paused = pauses.end()
-    assert lost < granted[0] or paused
+    assert lost < granted[0]
 
 
 async def test_loss_is_reported_before_real_nodes_grant_again(cluster: Nodes, name: str) -> None:
-    """The holder's only node is paused while another client waits at the other nodes."""
+    """The holder's only node is paused while another client waits at the other nodes.
+
+    A stall cannot reverse the order, because the I/O thread runs the holder's timer before it delivers the grant.
+    """
     cut_off = next(id for id in cluster.addresses if id != cluster.leader())
     client = semanode.Client(cluster.addresses[cut_off])
     other = semanode.Client([address for id, address in cluster.addresses.items() if id != cut_off])
@@ -69,7 +71,7 @@ async def test_loss_is_reported_before_real_nodes_grant_again(cluster: Nodes, na
         async with other.lock(name):
             granted = _clock.now()
 
-    waiting, lost, pauses = None, 0.0, Pauses()
+    waiting, lost = None, 0.0
     with pytest.raises(semanode.LockLost, match=cluster.addresses[cut_off]):
         async with client.lock(name, timeout=2):
             waiting = asyncio.create_task(wait())
@@ -80,8 +82,7 @@ async def test_loss_is_reported_before_real_nodes_grant_again(cluster: Nodes, na
                 lost = _clock.now()
     assert waiting
     await waiting
-    paused = pauses.end()
-    assert lost < granted or paused
+    assert lost < granted
     await asyncio.gather(client.close(), other.close())
 
 

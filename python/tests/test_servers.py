@@ -17,6 +17,8 @@ from servers.harness import HERE, UWSGI, Celery, Config, Gunicorn, Sandbox, Serv
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the harness reads /proc")
 
 ROUNDS = 5
+RENEWED_TTL = 12
+"""The first renewal is due after 4 seconds, and may be almost 8 seconds late."""
 
 CONFIGS = {
     "gunicorn-sync": Config(Gunicorn, ""),
@@ -93,31 +95,21 @@ def test_workers_exclude_each_other(sandbox: Sandbox, config: Config, name: str)
 @every_server
 def test_lock_is_renewed_while_worker_sleeps_or_computes(sandbox: Sandbox, config: Config, name: str) -> None:
     server = start(sandbox, config, workers=2)
-    # An overloaded machine can lose a lock with a short TTL. A client that does not renew loses it with every TTL.
-    for ttl in (2, 8, 32):
-        calls = [
-            server.call("outlast_ttl", worker=worker, name=f"{name}/{work}/{ttl}", ttl=ttl, work=work)
-            for worker, work in enumerate(("sleep", "compute"))
-        ]
-        outcomes = [call.outcome() for call in calls]
-        if not any(outcome.get("error") == "LockLost" for outcome in outcomes):
-            break
-    assert outcomes == [{"value": True}] * 2
+    calls = [
+        server.call("await_renewal", worker=worker, name=f"{name}/{work}", ttl=RENEWED_TTL, work=work)
+        for worker, work in enumerate(("sleep", "compute"))
+    ]
+    assert [call.result() for call in calls] == [True, True]
     stop(server)
 
 
 @every_server
 def test_worker_waits_for_busy_lock(cluster: Nodes, sandbox: Sandbox, config: Config, name: str) -> None:
-    def limited_wait() -> dict[str, Any] | None:
-        outcome = server.call("acquire", name=name, wait=1).outcome()
-        # On a busy machine, the cluster may not respond at all within the second.
-        return None if outcome.get("error") in ("Unavailable", "OutcomeUnknown") else outcome
-
     server = start(sandbox, config, workers=1)
     request = {"name": name, "timeout": "10m", "attempt": sandbox.directory.name}
     token = wait_until("the test holds the lock", lambda: cluster.request("n1", "/v1/acquire", request).get("token"))
 
-    outcome = wait_until("a limited wait ends", limited_wait)
+    outcome = server.call("acquire", name=name, wait=1).outcome()
     assert outcome.get("error") == "LockHeld", outcome
     wait_until("the waiter has left the queue", lambda: get(cluster, name)["waiting"] == 0)
 

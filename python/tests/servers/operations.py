@@ -12,6 +12,9 @@ from pathlib import Path
 from typing import Any
 
 import semanode
+import semanode._session
+
+semanode._session.RESPONSE_TIME = 60  # so that a limited wait ends with the cluster's response on a busy machine too
 
 client = semanode.Client()
 
@@ -59,11 +62,13 @@ def hold(client: semanode.Client, name: str) -> int:
         return lock.token
 
 
-def outlast_ttl(client: semanode.Client, name: str, ttl: float, work: str) -> bool:
-    """Sleep or compute under a lock for longer than its TTL. Return whether the cluster has recorded a renewal."""
+def await_renewal(client: semanode.Client, name: str, ttl: float, work: str) -> bool:
+    """Sleep or compute until a lock is renewed or lost. Return whether the cluster has recorded the renewal."""
     with client.lock(name, timeout=ttl) as lock:
-        {"sleep": time.sleep, "compute": compute_for}[work](1.25 * ttl)
-        lock.check()
+        granted = lock.hold
+        while lock.hold is granted:  # neither this nor check yields to another greenlet
+            {"sleep": time.sleep, "compute": compute_for}[work](0.1)
+            lock.check()
         (holder,) = client.get(name).result().holders
         return holder.token == lock.token and holder.updated_at != holder.created_at
 
@@ -101,4 +106,4 @@ def query_database(client: semanode.Client, name: str) -> list[int]:
     return [under, select(2)]
 
 
-OPERATIONS = {operation.__name__: operation for operation in (acquire, hold, outlast_ttl, contend, query_database)}
+OPERATIONS = {operation.__name__: operation for operation in (acquire, hold, await_renewal, contend, query_database)}
