@@ -11,6 +11,8 @@ export const binary = process.env.SEMANODE || "semanode";
 export const longTTL = 3_600_000;
 /** For locks that must be renewed or must expire during a test. It tolerates a stall of 5 s. */
 export const shortTTL = 9000;
+/** For waits that must run out, and must leave time for a request before that. */
+export const shortWait = 8000;
 /** The time limit of a test. Only a failing test comes close to it. */
 export const timeout = 120_000;
 
@@ -23,17 +25,6 @@ export async function collect(iterator) {
 /** Polls until `condition` is true. */
 export async function eventually(t, condition) {
   while (!(await condition())) await sleep(20, undefined, { signal: t.signal });
-}
-
-/** Runs `scenario` with a wait that doubles until the machine is fast enough for it. The last failure is final. */
-export async function withGrowingWait(scenario) {
-  for (let wait = 1000; ; wait *= 2) {
-    try {
-      return await scenario(wait);
-    } catch (error) {
-      if (wait >= 16_000) throw error;
-    }
-  }
 }
 
 /** Waits until a lock has these numbers of holders and waiters. */

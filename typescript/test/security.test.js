@@ -9,7 +9,7 @@ import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
 import { DeniedError, UnauthenticatedError } from "semanode";
 import { startNode } from "semanode/testing";
-import { binary, eventually, startProgram, timeout, withGrowingWait } from "./fixtures.js";
+import { binary, eventually, shortWait, startProgram, timeout } from "./fixtures.js";
 
 describe("a client of a secured node", { concurrency: true, timeout }, () => {
   const dir = mkdtempSync(join(tmpdir(), "semanode-security-"));
@@ -82,9 +82,10 @@ describe("a client of a secured node", { concurrency: true, timeout }, () => {
   ]) {
     it(`rejects a node certificate ${title}`, async () => {
       const client = node.client({ ...options, tokenFile });
-      await withGrowingWait((wait) =>
-        assert.rejects(client.lock("billing/untrusted", { wait }), { name: "UnavailableError", message }),
-      );
+      await assert.rejects(client.lock("billing/untrusted", { wait: shortWait }), {
+        name: "UnavailableError",
+        message,
+      });
     });
   }
 });

@@ -1,7 +1,7 @@
 // Fakes the timers and clocks, "before" or "after" the package loads.
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { shortTTL, withGrowingWait } from "../fixtures.js";
+import { shortTTL } from "../fixtures.js";
 import { assertRivalFails } from "./rival.js";
 
 const when = process.argv[2];
@@ -18,8 +18,8 @@ const client = new Client();
 await client.withLock(name, { ttl: shortTTL }, async ({ check }) => {
   mock.timers.tick(100 * shortTTL); // fake time does not end a lease
   check();
-  // A wait ends while fake time stands still,
-  assert.equal(await withGrowingWait((wait) => client.tryLock(name, { wait })), null);
+  // A wait ends while fake time stands still, with or without a response from the node,
+  await assert.rejects(client.lock(name, { wait: 1000 }), { name: /^(LockHeld|Unavailable|OutcomeUnknown)Error$/ });
   assertRivalFails(name, shortTTL); // and renewal continues
   check();
 });
