@@ -72,7 +72,7 @@ async def test_loss_is_reported_before_real_nodes_grant_again(cluster: Nodes, na
             granted = _clock.now()
 
     waiting, lost = None, 0.0
-    with pytest.raises(semanode.LockLost, match=cluster.addresses[cut_off]):
+    with pytest.raises(semanode.LockLost, match="could not be renewed"):
         async with client.lock(name, timeout=2):
             waiting = asyncio.create_task(wait())
             cluster.pause(cut_off)
