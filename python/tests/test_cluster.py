@@ -218,7 +218,10 @@ async def test_watch_fails_over_to_another_node(caller: Caller, cluster: Nodes, 
     )
     async with asyncio.timeout(60), aclosing(caller.backend.watch(name)) as changes:
         first = await anext(changes)
-        assert first.restart and first.synced and first.semaphores[0].holders[0].token == hold.token
+        assert first.restart and first.synced
+        while not first.semaphores:  # a follower may not have applied the acquire yet
+            first = await anext(changes)
+        assert first.semaphores[0].holders[0].token == hold.token
         cluster.kill(node)
         again = await anext(changes)
         assert again.restart and again.synced

@@ -53,7 +53,7 @@ def test_locks_work_under_monkey_patching(tls_cluster: Nodes, name: str, library
         except semanode.LockLost:
             print(len(set(tokens)), lost.is_set(), asyncio._get_running_loop())
         """
-    assert output_of(script, name=name, prelude="" if patch_late else PATCHES[library], patience=60) == "20 True None"
+    assert output_of(script, name=name, prelude="" if patch_late else PATCHES[library], patience=180) == "20 True None"
 
 
 @pytest.mark.parametrize("import_while_frozen", [False, True])

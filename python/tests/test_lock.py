@@ -288,17 +288,20 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
     seed = random.randrange(1 << 32)
     rng, inside, mean_latency = random.Random(seed), 0, 0.05
 
-    async def acquire(number: int) -> None:
+    async def acquire(number: int, granted: asyncio.Event) -> None:
         nonlocal inside, mean_latency
         began = time.monotonic()
         # Two thirds of the acquires find their lock free, and the rest have to queue.
         async with client.lock(f"{name}/{number - number % 3 // 2}"):
             inside += 1
+            granted.set()
             mean_latency += (time.monotonic() - began - mean_latency) / 10
             await asyncio.sleep(PATIENCE)
 
     async def cancel(number: int) -> None:
-        task = asyncio.create_task(acquire(number))
+        task = asyncio.create_task(acquire(number, granted := asyncio.Event()))
+        if number % 10 == 0:  # so that the latency is measured, however high it is
+            await eventually(granted.is_set, "the grant")
         await asyncio.sleep(rng.uniform(0, 1.5 * mean_latency))
         task.cancel()
         await asyncio.wait({task})

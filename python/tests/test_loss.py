@@ -54,9 +54,10 @@ async def test_lapsed_lease_raises_unless_the_release_is_confirmed(monkeypatch, 
 
 async def test_loss_names_the_node_that_failed_to_renew() -> None:
     async with ScriptedNode(grant("6s"), error(403, "DENIED")) as node, semanode.Client(node.address) as client:
+        lock = client.lock("a", ttl=6)
+        assert await lock.acquire_async() and await lock.lost.wait_async()
         with pytest.raises(semanode.LockLost, match=f"could not be renewed.*{node.address}"):
-            async with client.lock("a", ttl=6):
-                await asyncio.sleep(PATIENCE)
+            await lock.release_async()
 
 
 async def test_blocked_token_function_does_not_stop_renewal() -> None:
