@@ -62,6 +62,7 @@ func (l *locks) startNest(name, job string, flags []string, levels ...level) *ne
 	n.lockProcess = &lockProcess{p, file}
 	p.waitForStdoutCount("ready\n", stubbornProcesses)
 	all, ctx := pids(p.stdout.String()), l.t.Context()
+	killAfterFailure(l.t, all)
 	for _, name := range n.names {
 		overlap := make(chan error, 1)
 		n.overlaps = append(n.overlaps, overlap)
@@ -94,6 +95,17 @@ func running(pids []int) []int {
 	return slices.DeleteFunc(slices.Clone(pids), func(pid int) bool {
 		state := procStat(pid)[0]
 		return state == "gone" || state == "Z" || state == "X"
+	})
+}
+
+// killAfterFailure kills the processes that a failed test leaves running. They would keep its output pipes open.
+func killAfterFailure(t testing.TB, pids []int) {
+	t.Cleanup(func() {
+		if t.Failed() {
+			for _, pid := range running(pids) {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+			}
+		}
 	})
 }
 
@@ -239,6 +251,7 @@ func TestKilledLockStopsGroupWithoutWatchdog(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, processTree("trap '' TERM HUP"))
 	r.waitForTree()
+	killAfterFailure(t, pids(r.stdout.String()))
 	must(t, syscall.Kill(watchdogOf(t, r.cmd.Process.Pid), syscall.SIGKILL))
 	r.waitForStderr("the watchdog has exited")
 	r.signal(syscall.SIGKILL)
@@ -254,6 +267,7 @@ func TestKilledLockSparesRestOfPipeline(t *testing.T) {
 	s := startSession(t, long, "bash", "-c", `"$RUN" sh -c "$0" | (cat; echo the other end lives); echo so does the script`, job)
 	s.waitForStdoutCount("ready\r\n", stubbornProcesses+1)
 	all := pids(s.stdout.String())
+	killAfterFailure(t, all)
 	must(t, syscall.Kill(parentOf(t, all[0]), syscall.SIGKILL))
 	waitUntilGone(t, all)
 	s.waitForLine("the other end lives")
