@@ -46,7 +46,7 @@ func (g *grant) checkRenewals(f *finding, calls []*Op) {
 				case !precedes(earlier, op):
 				case earlier.Class == CutOff || earlier.Grace == 0:
 					f.add(newViolation(fmt.Sprintf("token %d was renewed after its renewals had ended", g.token), []*Op{g.by, earlier, op}))
-				case reason != sema.Revoked:
+				case reason != sema.Revoked && op.Protocol != OverRedis: // its replies cannot report one
 					f.add(newViolation(fmt.Sprintf("a renewal of token %d did not report its revocation", g.token),
 						[]*Op{g.by, earlier, op}))
 				}

@@ -24,23 +24,29 @@
 //	first come, first served  waiters are served in FIFO order, even if permits are free
 //	linearizable              one order of all calls on a semaphore explains all responses
 //	by the log                no lock, finished or not, lasts too long or expires early; no
-//	                          waiter disappears; no successful release returns "not held"
+//	                          waiter disappears; no successful release returns "not held"; no
+//	                          request is admitted beyond a quota
 //	slots unique              holders have one slot per permit, below their limit, none shared
 //	cutoffs                   renewals end at a revocation or the maximum hold time, and no sooner;
 //	                          the holder is signaled in time
+//	rejected holds nothing    an acquire that returns a definite result without a lock has none
+//	                          then or later, on any protocol
 //
 // A history does not show whether the cluster was available. [Serves] checks that separately, using
-// the health of the nodes. With [Limits.Timing], three more checks apply; see [Timely]:
+// the health of the nodes. With [Limits.Timing], four more checks apply; see [Timely]:
 //
 //	expires in time           a dead holder's lock becomes available within the documented bound
 //	responds in time          a single call completes within the documented time
 //	renewed in time           a client that can reach a working leader keeps its locks
+//	grant delivered           a waiter that can reach a working leader receives its grant in time
 //
 // If the history has HTTP requests, their responses are compared with the journal; see [HTTP]:
 //
-//	rejection is final        an attempt that got 409, or only 503, holds no lock then or later
+//	rejection is final        an attempt that got 409, or only 429, 501 or 503, holds no lock then
+//	                          or later
 //	not blocked by itself     a repeated attempt is never rejected because of its own lock
-//	attempt finished          410 means that the attempt's lock was released or has expired
+//	attempt finished          410 means that the attempt's lock was released, has expired or is past
+//	                          its cutoff
 //	retry renews              the TTL of a text attempt counts from each request that got 200
 //	release is truthful       a release gets 200 only if it released the lock
 //	responds without a leader a wait with an attempt does not hang at a node without a leader

@@ -55,7 +55,7 @@ func (r *Request) String() string {
 
 // noEffect reports whether the response guarantees that this request changed nothing.
 func (r *Request) noEffect() bool {
-	return r.Status == http.StatusServiceUnavailable || r.Status == http.StatusTooManyRequests
+	return r.Status == http.StatusServiceUnavailable || r.Status == http.StatusTooManyRequests || r.Status == http.StatusNotImplemented
 }
 
 func (r *Request) acquires() bool { return r.Kind == Acquire || r.Kind == Wait }
@@ -88,20 +88,13 @@ type httpCall struct {
 
 // httpCalls groups the requests by op.
 func (e *evidence) httpCalls() (calls []*httpCall) {
-	granted := map[requester][]uint64{}
-	for name, tokens := range e.log.tokens {
-		for _, token := range tokens {
-			by := requester{name, e.log.grants[token].owner}
-			granted[by] = append(granted[by], token)
-		}
-	}
 	byOp := map[int]*httpCall{}
 	for i := range e.history.Requests {
 		r := &e.history.Requests[i]
 		c := byOp[r.Op]
 		if c == nil {
 			c = &httpCall{evidence: e, op: e.ops[r.Op]}
-			if c.tokens = granted[requester{c.op.Name, c.op.Owner}]; c.op.Token != 0 {
+			if c.tokens = e.log.grantedTo[requester{c.op.Name, c.op.Owner}]; c.op.Token != 0 {
 				c.tokens = []uint64{c.op.Token}
 			}
 			byOp[r.Op], calls = c, append(calls, c)
@@ -149,14 +142,16 @@ func (l *replayedLog) lostBy(token uint64, at time.Duration) bool {
 
 // grantedDespiteRejection finds an attempt that has a lock at or after a final rejection. A 409 is
 // final for every attempt except a numbered one that waits, which keeps its queue position. A 503
-// describes only its own request, so it is final only if every request of the attempt got one.
+// or 429 describes only its own request, so it is final only if every request of the attempt got one.
+// Even then, a limit must not reject an attempt that has its lock already.
 func grantedDespiteRejection(c *httpCall, r *Request) string {
 	final := r.rejected() && (r.Attempt == TextAttempt || r.Attempt == NumberedAttempt && r.Kind == Acquire)
 	if r.acquires() && r.Attempt != NoAttempt && r.noEffect() {
 		final = !slices.ContainsFunc(c.requests, func(other *Request) bool { return !other.noEffect() })
 	}
 	for _, token := range c.tokens {
-		if final && !c.log.lostBy(token, r.End) {
+		limited := r.acquires() && r.Status == http.StatusTooManyRequests && c.log.grants[token].entry.At < r.Start
+		if (final || limited) && !c.log.lostBy(token, r.End) {
 			return fmt.Sprintf("%s got %d for %q at %s, but held token %d then or later",
 				c.op.Owner, r.Status, c.op.Name, clock(r.End), token)
 		}
@@ -172,7 +167,7 @@ func rejectedByOwnLock(c *httpCall, r *Request) string {
 	return ""
 }
 
-// falselyFinished finds an ATTEMPT_FINISHED for an attempt that never had a lock, still has it, or
+// falselyFinished finds an ATTEMPT_FINISHED for an attempt that never had a lock, can still renew it, or
 // lost it because a node released it while the caller was waiting for it.
 func falselyFinished(c *httpCall, r *Request) string {
 	if r.Status != http.StatusGone || r.Attempt == NumberedAttempt && c.abandonedBy(r.End) {
@@ -182,7 +177,7 @@ func falselyFinished(c *httpCall, r *Request) string {
 		return "" // an earlier request got 429, which is final, unlike a 409 for such a wait
 	}
 	for _, token := range c.tokens {
-		if c.log.lostBy(token, r.End) && !c.log.lost[token].byAttempt {
+		if at, ok := c.log.cutOff[token]; ok && at <= r.End || c.log.lostBy(token, r.End) && !c.log.lost[token].byAttempt {
 			return ""
 		}
 	}
@@ -238,8 +233,16 @@ func stuckWithoutLeader(c *httpCall, r *Request) string {
 	return ""
 }
 
+// levelDelay is how long after storing a higher feature level a leader may still reject its features.
+const levelDelay = time.Minute
+
 // unexpectedStatus finds a status that a valid, authorized request must never get.
 func unexpectedStatus(c *httpCall, r *Request) string {
+	raised := c.log.levelAt[c.op.level()]
+	if r.Status == http.StatusNotFound && r.Code == "NOT_FOUND" && (r.Kind == Revoke || r.Kind == Force) ||
+		r.Status == http.StatusNotImplemented && raised != 0 && r.Start <= raised+levelDelay {
+		return ""
+	}
 	switch r.Status {
 	case 0, http.StatusOK, http.StatusRequestTimeout, http.StatusConflict, http.StatusGone, http.StatusTooManyRequests,
 		http.StatusServiceUnavailable, http.StatusGatewayTimeout:

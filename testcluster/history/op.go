@@ -107,6 +107,7 @@ type Op struct {
 	// Patience is the time until the call's deadline, or zero if unknown. While the cluster is healthy,
 	// a call must not fail sooner.
 	Patience time.Duration
+	Protocol Protocol
 
 	Start, End time.Duration // End is ignored while the op is Pending
 	// StartSeq and EndSeq number the starts and ends of all ops in the order in which they happened,

@@ -3,6 +3,7 @@ package history
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -33,6 +34,9 @@ type replayedLog struct {
 	grants map[uint64]granted  // by token
 	tokens map[string][]uint64 // of the grants, by name
 	ended  map[uint64]ending   // by token
+	// grantedTo has the tokens of each requester, with the first name of a multi-lock.
+	grantedTo map[requester][]uint64
+	cutOff    map[uint64]time.Duration // by token: when the first renewal after its cutoff was stored
 	// lost has the first command, by token, after which the holder could not use the lock. That precedes
 	// its end if the lock was kept for its minimum hold time.
 	lost      map[uint64]ending
@@ -41,8 +45,9 @@ type replayedLog struct {
 	queues    map[requester]*queueHistory
 	requested map[sema.Attempt]requester // Client and Seq only
 	waiting   map[uint64]bool            // the tickets that are still queued at the end
-	// optionsAt is when the first entry was stored that needs the feature level of lock options, or 0.
-	optionsAt time.Duration
+	// levelAt is when each feature level was reached, or 0 if it never was.
+	levelAt [fsm.Level + 1]time.Duration
+	quotas  quotaCheck
 	logCheck
 }
 
@@ -94,6 +99,7 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 	replayed := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
 		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{}, refused: map[requester]time.Duration{},
 		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{},
+		grantedTo: map[requester][]uint64{}, cutOff: map[uint64]time.Duration{}, quotas: newQuotaCheck(),
 		logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine, term, reservations := fsm.New(), uint64(0), 0
 	for _, e := range j {
@@ -114,7 +120,9 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 			replayed.addRequest(e.Batch.Commands[i])
 			replayed.addCommand(e, e.Batch.Commands[i], r)
 			replayed.logCheck.checkCommand(e, e.Batch.Commands[i], r)
+			replayed.quotas.addCommand(e.Batch.Commands[i], r)
 		}
+		replayed.checkQuotas(e, machine)
 		if reservations = replayed.checkState(e, machine); reservations > 0 && e.Loaded {
 			replayed.coverage.Snapshots++
 			if machine, err = restored(machine); err != nil {
@@ -141,11 +149,19 @@ func restored(m *fsm.Machine) (*fsm.Machine, error) {
 
 func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 	attempt := sema.Attempt{Client: c.Attempt.Client, Seq: c.Attempt.Seq}
-	if l.optionsAt == 0 && c.Level() >= fsm.LevelTerms {
-		l.optionsAt = e.At
+	for level := c.Level(); level > fsm.LevelBase && l.levelAt[level] == 0; level-- {
+		l.levelAt[level] = e.At
 	}
 	switch {
+	case errors.As(r.Err, new(*sema.CutoffError)):
+		l.cutOff[c.Token] = cmp.Or(l.cutOff[c.Token], e.At)
 	case r.Err != nil:
+	case c.Kind == fsm.Swap && r.Swap.Applied && !r.Swap.Repeated:
+		for i, step := range c.Swap.Steps {
+			if token := r.Swap.Keys[i].Token; step.Action == fsm.SwapGrant && token != 0 {
+				l.grant(e, sema.Info{Name: step.Name, Owner: step.Owner, Token: token})
+			}
+		}
 	case c.Kind == fsm.Acquire:
 		by := requester{c.Name, c.Owner}
 		l.requested[attempt] = by
@@ -195,6 +211,7 @@ func (l *replayedLog) grant(e Entry, info sema.Info) {
 		parts := l.partsOf(requester{info.Name, info.Owner})
 		by := requester{parts[0].name, info.Owner}
 		l.grants[info.Token] = granted{requester: by, parts: parts, entry: e}
+		l.grantedTo[by] = append(l.grantedTo[by], info.Token)
 		for _, p := range parts {
 			l.tokens[p.name] = append(l.tokens[p.name], info.Token)
 		}

@@ -127,6 +127,7 @@ var verdicts = []verdict{
 	{"enough", enoughCalls}, {"genuine", genuine}, {"tokens rise", tokensRise}, {"exclusion", exclusion}, {"nothing lost", nothingLost},
 	{"told in time", toldInTime}, {"first come, first served", firstComeFirstServed}, {"linearizable", linearizable},
 	{"by the log", byTheLog}, {"slots unique", slotsUnique}, {"cutoffs", cutoffsHold},
+	{"rejected holds nothing", rejectedHoldsNothing},
 }
 
 // Check runs all checks on a history.
@@ -188,6 +189,7 @@ func Linearizable(h History, j Journal, l Limits) Report { return judge(h, j, l,
 //   - queues are in the order of arrival, and their heads wait only for holders and older requests;
 //   - a waiting multi-lock is in one queue, and has reserved the names before it within their limits;
 //   - no waiter disappears from a queue;
+//   - no request is admitted beyond a quota, counting each name of a multi-lock;
 //   - no successful release returns "not held".
 func ByTheLog(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[8]) }
 

@@ -49,7 +49,8 @@ type Reachability struct {
 }
 
 // timingVerdicts are the checks that need Limits.Timing.
-var timingVerdicts = []verdict{{"expires in time", expiresInTime}, {"responds in time", respondsInTime}, {"renewed in time", renewedInTime}}
+var timingVerdicts = []verdict{{"expires in time", expiresInTime}, {"responds in time", respondsInTime},
+	{"renewed in time", renewedInTime}, {"grant delivered", grantDelivered}}
 
 // Timely checks the guarantees that apply while the cluster is healthy, as described by l.Timing:
 //
@@ -57,6 +58,7 @@ var timingVerdicts = []verdict{{"expires in time", expiresInTime}, {"responds in
 //     minimum hold time. This check requires a journal.
 //   - A call that does not wait in a queue completes within the limit, and without an unexpected error.
 //   - A client does not lose a lock because its renewals are late.
+//   - A waiter that was granted a lock is notified within the limit of a call. This check requires a journal.
 func Timely(h History, j Journal, l Limits) Report {
 	if l.Timing == nil {
 		l.Timing = new(Timing)
@@ -185,18 +187,19 @@ func respondsInTime(e *evidence) (f finding) {
 		}
 		for _, p := range reachable.during(op.Client, op.Start, op.End) {
 			limit := p.Limit
-			earlyOptions := e.log != nil && (op.Terms.Pointer() != nil || op.Kind == Revoke) && op.Start < e.log.optionsAt
-			if earlyOptions { // a new cluster rejects lock options until it has raised its feature level
-				p.From = max(p.From, e.log.optionsAt)
+			early := e.log != nil && op.Start < e.log.levelAt[op.level()]
+			if early { // a cluster rejects newer features until it has raised its feature level
+				p.From = max(p.From, e.log.levelAt[op.level()])
 			}
-			if earlyOptions || p.From-op.Start > timing.MaxBackoff {
+			if early || p.From-op.Start > timing.MaxBackoff {
 				limit += timing.MaxBackoff
 			}
 			var text string
 			switch took := min(op.End, p.To) - max(op.Start, p.From); {
 			case took > limit:
 				text = fmt.Sprintf("a call of %s was pending for %v; the limit is %v", op.Client, took, limit)
-			case op.Class == Other && !op.closed() && op.Start > p.From+p.Limit && op.End < p.To && took < op.Patience:
+			case op.Class == Other && !op.closed() && !e.overQuota(op) &&
+				op.Start > p.From+p.Limit && op.End < p.To && took < op.Patience:
 				text = fmt.Sprintf("a call of %s failed before its deadline", op.Client)
 			default:
 				continue
@@ -206,6 +209,11 @@ func respondsInTime(e *evidence) (f finding) {
 		}
 	}
 	return f.summarized()
+}
+
+// overQuota reports whether an acquire was rejected by a quota, in a cluster that has quotas.
+func (e *evidence) overQuota(op *Op) bool {
+	return e.log != nil && e.log.quotas.limited && op.acquires() && strings.Contains(op.Err, "limit reached")
 }
 
 // closed reports whether the call failed because its client, or the node that contained it, was closed.
