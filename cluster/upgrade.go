@@ -76,6 +76,9 @@ func (n *Node) raiseLevel(ctx context.Context, l *leader.Leader) error {
 		if lowest <= l.Level() {
 			return nil
 		}
+		if before := n.cfg.Host.BeforeRaiseLevel; before != nil {
+			before(ctx, l.Level())
+		}
 		wasIgnoring := n.ignoresQuotas(l)
 		if err := l.RaiseLevel(lowest); err != nil {
 			return err

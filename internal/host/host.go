@@ -41,6 +41,9 @@ type Host struct {
 	// Level, if not zero, is the highest feature level that the node supports. Tests use it to simulate
 	// older versions.
 	Level int
+	// BeforeRaiseLevel, if set, is called with the current feature level just before a leader proposes a
+	// higher one. It may block until ctx is done.
+	BeforeRaiseLevel func(ctx context.Context, current int)
 	// OnOpen is called with the state machine before raft runs.
 	OnOpen func(*fsm.Machine)
 }
