@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/bubble"
+	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/lockhistory"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
@@ -51,6 +52,7 @@ type ChaosOptions struct {
 	Artifacts string
 
 	sabotage func(*Cluster) // if set, sabotages the cluster before the run; for this package's tests
+	mix      *mix           // if set, the run combines random features
 }
 
 func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
@@ -66,13 +68,17 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 	if o.Faults == nil {
 		o.Faults = faults()
 	}
-	if o.Schedule == nil && o.Gap > 0 {
+	randomSchedule := o.Schedule == nil && o.Gap > 0
+	if randomSchedule {
 		o.Schedule = DrawSchedule(o.Seed, o.Duration, o.Gap, o.Faults)
 	}
 	o.MinOps = cmp.Or(o.MinOps, max(1, int(o.Duration/opInterval)))
 	err = errors.Join(err, o.Workload.validate(), within("Duration", o.Duration, time.Second, maxDuration),
 		within("Gap", o.Gap, time.Millisecond, maxDuration),
 		within("MinOps", o.MinOps, 0, min(1<<40, math.MaxInt)), within("Ballast", o.Ballast, 0, 1<<20))
+	if o.mix != nil && err == nil {
+		o = o.withMix(randomSchedule)
+	}
 	tune := o.Tune
 	o.Tune = func(cfg *cluster.Config) { // snapshot often, so that restarted nodes need one to catch up
 		cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = 20*time.Second, 200, 100
@@ -104,6 +110,18 @@ type ChaosReport struct {
 	events  []string
 
 	lockHistory lockhistory.Counts
+
+	mix      *mix             // nil unless the run combined random features
+	upgrade  time.Duration    // when the first node was upgraded, or 0
+	features feature.Coverage // zero without a mix
+}
+
+// pairs describes the features of a run with a mix, and the pairs that it did not cover.
+func (r ChaosReport) pairs() string {
+	drawn := feature.Within(r.mix.features)
+	missed := drawn.Without(r.features.Met)
+	return fmt.Sprintf("%v\nnot drawn, and so in no pair: %v\n%d of %d drawn pairs met; not covered: %v",
+		r.mix, cmp.Or((feature.All&^r.mix.features).String(), "none"), drawn.Len()-missed.Len(), drawn.Len(), missed)
 }
 
 // String returns the report as text.
@@ -112,6 +130,9 @@ func (r ChaosReport) String() string {
 	fmt.Fprintf(&b, "seed %d, %v: %s", r.Seed, r.Elapsed.Round(time.Second), r.Report)
 	fmt.Fprintf(&b, "longest time without a grant while a majority was healthy: %v\n", r.Longest.Round(time.Millisecond))
 	fmt.Fprintln(&b, r.lockHistory)
+	if r.mix != nil {
+		fmt.Fprintln(&b, r.pairs())
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		t := r.Faults[name]
 		fmt.Fprintf(&b, "  %-20s injected %d times, %d with an effect\n", name, t.Injected, t.Proven)
@@ -158,6 +179,11 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 	after := report.Violations
 	report.Report = history.Check(report.history, report.log, limits)
 	report.Violations = append(report.Violations, after...)
+	if report.mix = opts.mix; report.mix != nil {
+		if report.features, err = feature.Observe(report.history, report.log, report.upgrade); err != nil {
+			report.violated("nothing lost", err)
+		}
+	}
 	if !report.OK() {
 		r.saveArtifacts(t, limits.Drawings, report)
 	}
@@ -168,6 +194,8 @@ type chaosRun struct {
 	opts ChaosOptions
 	c    *Cluster
 	rec  *history.Recorder
+	// raises is received from while the workers of a run with an upgrade are running.
+	raises chan raise
 
 	mu     sync.Mutex
 	events []string
@@ -181,7 +209,11 @@ func (r *chaosRun) event(text string) {
 
 // run performs the part of a run that takes place in virtual time.
 func (r *chaosRun) run(t *testing.T) ChaosReport {
-	r.c = New(t, r.opts.Options)
+	if r.opts.mix != nil {
+		r.c = r.newMixedCluster(t)
+	} else {
+		r.c = New(t, r.opts.Options)
+	}
 	r.rec = history.NewRecorder()
 	for i, m := range r.c.machines {
 		m.history.enableDamage(r.opts.Seed + uint64(i))
@@ -201,7 +233,7 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	var serving history.Serving
 	var servingErr error
 	health := newHealthMonitor(r.c, nemesis, r.rec)
-	health.trackLeaderless = r.opts.Workload.HTTPWorkers > 0
+	health.trackLeaderless = r.opts.workers().Features.Has(feature.HTTP)
 	if !r.opts.Workload.Idle {
 		health.onReachable = r.probeNode
 		workers.Go(func() { serving, servingErr = monitorServing(work, r.c, nemesis, r.rec.At) })
@@ -224,6 +256,14 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	}
 	report.Longest = serving.Longest()
 	report.Violations = append(report.Violations, history.Serves(serving, ServesWithin(r.opts.ElectionTimeout))...)
+	if r.opts.workers().Features.Has(feature.Upgrade) {
+		if i := slices.IndexFunc(nemesis.injections, func(b *injection) bool { return b.Name == faultUpgrade }); i >= 0 {
+			report.upgrade = r.rec.At(nemesis.injections[i].from)
+		}
+		if err := r.c.finishUpgrade(); err != nil {
+			report.violated("upgrade", err)
+		}
+	}
 	r.checkRecovery(&report)
 	for name, tally := range nemesis.tallies {
 		report.Faults[name] = *tally

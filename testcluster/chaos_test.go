@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/lockhistory"
 )
 
@@ -25,7 +26,7 @@ var (
 	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
 	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
 	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
+	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -36,11 +37,14 @@ type chaosRun struct {
 }
 
 // workloadNames lists the values of the flag -workloads.
-var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http", "multi-lock", "cutoff"}
+var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http", "multi-lock", "cutoff", "mixed"}
 
 // workloads returns the workloads that a run belongs to.
 func (r chaosRun) workloads() (names []string) {
 	w, far := r.opts.Workload, r.opts.MinLatency >= 10*time.Millisecond
+	if r.opts.IsMixed() {
+		return []string{"mixed"}
+	}
 	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0,
 		w.MultiLocks, w.Cutoffs} {
 		if is {
@@ -99,10 +103,22 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		w.MultiLocks, w.Cutoffs, w.Semaphores = true, true, 8
 		return w
 	}
+	mixed := func(name string, length, gap time.Duration, o options, w workload) chaosRun {
+		w.Clients, w.Workers, w.HTTPWorkers, w.Semaphores = 2, 2, 2, 6
+		return chaosRun{name, testcluster.Mixed(chaos{Duration: length, Gap: gap, Options: o, Workload: w, MinOps: max(1, int(length/time.Minute))}, 0)}
+	}
+	mixedFast := mixed("mixed, fast", 5*time.Minute, 10*time.Second, options{}, workload{Think: time.Second})
+	mixedQuick := mixed("quick, mixed", 40*time.Second, 10*time.Second, options{ElectionTimeout: 2 * time.Second}, workload{Think: time.Second})
+	mixedFar := mixed("mixed, far", 10*time.Minute, 20*time.Second,
+		options{Nodes: 5, MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second}, workload{})
+	mixedLong := mixed("mixed, long", time.Hour, time.Minute, options{ElectionTimeout: 20 * time.Second},
+		workload{Think: 20 * time.Second, Timeout: 20 * time.Second})
 	profiles := map[string][]chaosRun{
+		"mixed": slices.Concat([]chaosRun{mixedFast, mixedFar}, slices.Repeat([]chaosRun{mixedLong}, 20)),
 		"normal": { // the short runs come first, so that ten hours cover all workloads
 			{"default", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Think: time.Second, Semaphores: 3}}},
 			{"multi-lock", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: multi(workload{Think: time.Second})}},
+			mixedFast,
 			{"http", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: overHTTP(workload{Think: time.Second})}},
 			{"http, far", chaos{Duration: 10 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
 				Workload: overHTTP(workload{})}},
@@ -116,8 +132,12 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			// A round trip takes the documented maximum, and a tenth of the election timeout.
 			{"very far", chaos{Duration: 30 * time.Minute, Gap: time.Minute, Options: options{MinLatency: 145 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
 				Workload: workload{Think: 10 * time.Second, Timeout: 10 * time.Second, Locks: 1000}}},
+			mixedFar,
+			mixedLong,
 			idle,
 			long,
+			mixedLong,
+			mixedLong,
 			{"five nodes", chaos{Duration: 30 * time.Minute, Gap: 10 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 2 * time.Second}}},
 			idle,
 			{"http, long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second}, Workload: overHTTP(slow)}},
@@ -137,6 +157,7 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 				Workload: workload{Clients: 2, HTTPWorkers: 1, Think: time.Second, Semaphores: 3, Locks: 50}}},
 			{"quick, multi-lock", chaos{Duration: time.Minute, Gap: 10 * time.Second, MinOps: 3,
 				Options: options{ElectionTimeout: 2 * time.Second}, Workload: multi(workload{Clients: 2, Think: time.Second})}},
+			mixedQuick,
 			{"quick, extreme", chaos{Duration: 40 * time.Second, Gap: 15 * time.Second, MinOps: 1, Options: options{ElectionTimeout: 2 * time.Second},
 				Workload: workload{Clients: 2, Extreme: true}, Ballast: 20}},
 		},
@@ -260,6 +281,9 @@ func TestChaos(t *testing.T) {
 				began := time.Now()
 				r := testcluster.Chaos(t, p.opts)
 				total.add(p, r, time.Since(began))
+				if p.opts.IsMixed() && !t.Failed() {
+					t.Log(r.Pairs())
+				}
 				if t.Failed() {
 					t.Logf("to repeat this schedule: go test ./testcluster -run 'TestChaos$' -v -profile %q -duration %v -seed %d -faults %q",
 						p.name, p.opts.Duration, p.opts.Seed, *chaosFaults)
@@ -271,6 +295,10 @@ func TestChaos(t *testing.T) {
 	if c := total.coverage; total.byWorkload["multi-lock"] >= 5*time.Hour && *chaosFaults == "" && *chaosSchedule == "" &&
 		min(c.MultiLocks, c.Revocations, c.RejectedRenewals, c.Failovers, c.Snapshots) == 0 {
 		t.Errorf("inconclusive runs: %v; want at least 1 of each", c)
+	}
+	if f := total.features; total.byWorkload["mixed"] >= 50*time.Hour && *chaosSchedule == "" &&
+		(f.Met != feature.Within(feature.All) || f.GrantsAtRaise == 0) {
+		t.Error("inconclusive runs: want every pair of features to meet, and deferred grants while raising the feature level")
 	}
 	if c := total.lockHistory; c.Recorded == 0 && *chaosFaults+*chaosSchedule+*chaosProfile+*chaosWorkloads == "" {
 		t.Errorf("inconclusive runs: %v; want at least 1 record", c)
@@ -297,6 +325,7 @@ type chaosTotal struct {
 	violations     int
 	coverage       history.Coverage
 	lockHistory    lockhistory.Counts
+	features       feature.Coverage // of the mixed runs
 	faults         map[string]testcluster.Tally
 	injected, done int
 }
@@ -322,6 +351,8 @@ func (c *chaosTotal) add(run chaosRun, r testcluster.ChaosReport, took time.Dura
 	c.holds += r.Holds
 	c.coverage.Add(r.Coverage)
 	c.lockHistory.Add(r.LockHistory())
+	c.features.Met = c.features.Met.Union(r.Features().Met)
+	c.features.GrantsAtRaise += r.Features().GrantsAtRaise
 	c.violations += len(r.Violations)
 	for name, tally := range r.Faults {
 		sum := c.faults[name]
@@ -347,6 +378,10 @@ func (c *chaosTotal) String() string {
 	fmt.Fprintf(&b, "\n%.1f virtual hours, %d calls, %d responses, %d lock handles, %d faults injected, %d with an effect, %d violations (%d CPUs)",
 		lasted.Hours(), c.ops, c.answered, c.holds, c.injected, c.done, c.violations, runtime.GOMAXPROCS(0))
 	fmt.Fprintf(&b, "\n%v\n%v", c.coverage, c.lockHistory)
+	if all := feature.Within(feature.All); c.byWorkload["mixed"] > 0 {
+		fmt.Fprintf(&b, "\n%d of %d pairs of features met; not covered: %v\n%d deferred grants were made while raising the feature level",
+			c.features.Met.Len(), all.Len(), all.Without(c.features.Met), c.features.GrantsAtRaise)
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.faults)) {
 		fmt.Fprintf(&b, "\n  %-20s injected %6d times, %6d with an effect", name, c.faults[name].Injected, c.faults[name].Proven)
 	}

@@ -95,7 +95,7 @@ func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *C
 
 // connect returns a new connection to the cluster from a client's machine.
 func (c *Cluster) connect(cl *Client, endpoints []string) (*client.Client, error) {
-	return client.New(client.Config{
+	cfg := client.Config{
 		Endpoints:  endpoints,
 		LookupHost: func(context.Context, string) ([]string, error) { return nil, errNoDNS },
 		Logger:     simlog.Gated(c.logger.Named(cl.Name), &cl.gate, nil),
@@ -104,7 +104,11 @@ func (c *Cluster) connect(cl *Client, endpoints []string) (*client.Client, error
 			grpc.WithUnaryInterceptor(cl.calls.Unary),
 			grpc.WithStreamInterceptor(cl.calls.Stream),
 		},
-	})
+	}
+	if c.tuneClient != nil {
+		c.tuneClient(cl.Name, &cfg)
+	}
+	return client.New(cfg)
 }
 
 func (c *Cluster) closeClient(cl *Client) {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memdisk"
@@ -39,6 +40,8 @@ type Cluster struct {
 	journal  *journal.Journal
 	machines []*machine // fixed after New
 	closed   atomic.Bool
+	// tuneClient, if set before the first client is created, modifies the configuration of each.
+	tuneClient func(machine string, cfg *client.Config)
 	// transferring is true while the transfer-series fault waits for a leadership transfer.
 	transferring atomic.Bool
 

@@ -1,6 +1,27 @@
 package testcluster
 
-import "github.com/semanode/sema/testcluster/internal/lockhistory"
+import (
+	"github.com/semanode/sema/testcluster/internal/feature"
+	"github.com/semanode/sema/testcluster/internal/lockhistory"
+)
 
 // LockHistory returns how the locks of the run were found in the histories of the nodes.
 func (r ChaosReport) LockHistory() lockhistory.Counts { return r.lockHistory }
+
+// Mixed returns opts for a run that combines random features, including the required ones.
+func Mixed(opts ChaosOptions, required feature.Set) ChaosOptions {
+	opts.mix = &mix{required: required, startGateway: func(c *Cluster, cl *Client) (string, func(), error) {
+		g := &gateway{c: c, machine: cl}
+		return g.addr(), func() { _ = g.stop() }, g.start() // a fault may have reset its connections
+	}}
+	return opts
+}
+
+// IsMixed reports whether o is a result of [Mixed].
+func (o ChaosOptions) IsMixed() bool { return o.mix != nil }
+
+// Features returns what took effect in the run.
+func (r ChaosReport) Features() feature.Coverage { return r.features }
+
+// Pairs describes the features of a mixed run, and the pairs that it did not cover.
+func (r ChaosReport) Pairs() string { return r.pairs() }

@@ -21,7 +21,7 @@ import (
 // of the node. Every access to them passes a gate, which is shut while the machine is paused.
 type machine struct {
 	id   string
-	cfg  cluster.Config
+	cfg  cluster.Config // mu guards Host.Level
 	gate gate.Gate
 	// logReader is shut while the node's log output is blocked.
 	logReader  gate.Gate
@@ -125,6 +125,9 @@ func (m *machine) cause() error {
 func (m *machine) beginStart(o *startup) (cluster.Config, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.lost { // the cluster may have raised its feature level without this node
+		m.cfg.Host.Level = 0
+	}
 	cfg := m.cfg
 	if len(m.joinAddrs) > 0 {
 		cfg.Peers, cfg.Join = nil, m.joinAddrs

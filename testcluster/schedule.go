@@ -77,8 +77,12 @@ func ParseSchedule(text string) (Schedule, error) {
 		}
 		s = append(s, step)
 	}
-	slices.SortStableFunc(s, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
+	s.sort()
 	return s, nil
+}
+
+func (s Schedule) sort() {
+	slices.SortStableFunc(s, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 }
 
 func parseStep(line string) (Step, error) {

@@ -66,7 +66,8 @@ func (a *servingMonitor) probe(work context.Context, prober *Client, name string
 	info, err := prober.Acquire(ctx, name, "prober", sema.MinTimeout)
 	// The leader keeps the last capacity of a member that it cannot reach, even if that member has recovered since.
 	stillFull := errors.Is(err, sema.ErrFull) && a.partitioned(a.c.IDs())
-	if err != nil && !stillFull || info.Status == sema.OwnedBySomeoneElse {
+	overQuota := errors.As(err, new(*sema.LimitError)) // only the log can decide that
+	if err != nil && !stillFull && !overQuota || info.Status == sema.OwnedBySomeoneElse {
 		return
 	}
 	a.mu.Lock()

@@ -11,6 +11,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
 
@@ -71,15 +73,29 @@ func (w Workload) validate() error {
 		conflict = errors.Join(conflict,
 			errors.New("testcluster: Workload.Idle cannot be combined with Workload.HTTPWorkers, because their calls write to the log"))
 	}
-	if (w.MultiLocks || w.Cutoffs) && (w.Idle || w.Extreme || w.HTTPWorkers > 0) {
+	if (w.MultiLocks || w.Cutoffs) && (w.Idle || w.Extreme) {
 		conflict = errors.Join(conflict,
-			errors.New("testcluster: Workload.MultiLocks and Workload.Cutoffs cannot be combined with Idle, Extreme or HTTPWorkers"))
+			errors.New("testcluster: Workload.MultiLocks and Workload.Cutoffs cannot be combined with Idle or Extreme"))
 	}
 	return errors.Join(conflict, within("Workload.HTTPWorkers", w.HTTPWorkers, 0, maxWorkers),
 		within("Workload.Locks", w.Locks, 0, 1<<20), within("Workload.LockTimeout", w.LockTimeout, sema.MinTimeout, sema.MaxTimeout),
 		within("Workload.Clients", w.Clients, 1, maxWorkers), within("Workload.Workers", w.Workers, 1, maxWorkers),
 		within("Workload.Semaphores", w.Semaphores, 1, 1<<20), within("Workload.Think", w.Think, time.Millisecond, maxDuration),
 		within("Workload.Timeout", w.Timeout, sema.MinTimeout, sema.MaxTimeout/4))
+}
+
+// workers returns the configuration of the run's workers.
+func (o ChaosOptions) workers() workload.Config {
+	w := o.Workload
+	cfg := workload.Config{Clients: w.Clients, Workers: w.Workers, HTTPWorkers: w.HTTPWorkers, Semaphores: w.Semaphores,
+		Think: w.Think, Timeout: w.Timeout, Extreme: w.Extreme, Locks: w.Locks, LockTimeout: w.LockTimeout, Idle: w.Idle}
+	cfg.Features = feature.Stream | feature.Wait | feature.Force | feature.HTTP.If(w.HTTPWorkers > 0) |
+		(feature.Permits | feature.Weight | feature.Shared | feature.AtLeast).If(!w.Exclusive) |
+		feature.Also.If(w.MultiLocks) | (feature.AtMost | feature.Revoke).If(w.Cutoffs)
+	if o.mix != nil {
+		cfg.Features = o.mix.features
+	}
+	return cfg
 }
 
 // idleFaults returns the faults that write no commands to the log.
@@ -105,7 +121,7 @@ func (r *chaosRun) preload() error {
 }
 
 func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
-	w := workload.Config(r.opts.Workload)
+	w := r.opts.workers()
 	seed := r.opts.Seed
 	if w.Idle {
 		cl, workers := r.c.Client(), make([]*workload.Worker, w.Semaphores)
@@ -121,17 +137,29 @@ func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 	}
 	for range w.Clients {
 		cl := r.c.Client()
+		protocol, token := history.OverStream, ""
+		if m := r.opts.mix; m != nil {
+			protocol, token = m.grpcProtocol(cl.Name), m.token(cl.Name)
+		}
 		for range w.Workers {
 			seed++
 			worker := workload.NewWorker(w, fmt.Sprintf("%s-w%d", cl.Name, seed-r.opts.Seed), cl.Client, r.rec, seed, work)
-			wg.Go(func() { worker.Run(nil) })
+			if worker.Protocol = protocol; protocol != 0 {
+				wg.Go(func() { worker.Run(nil) })
+			}
 		}
-		if w.HTTPWorkers > 0 {
-			own := seed << 20
-			machine := workload.HTTPMachine{Name: cl.Name, Dial: cl.net.Dial, Faults: cl.calls,
+		own := seed << 20
+		if w.Features.Has(feature.Redis) {
+			wg.Go(func() { r.runGateway(work, w, cl, own-1) })
+		}
+		if w.Features.Has(feature.HTTP) {
+			machine := workload.HTTPMachine{Name: cl.Name, Dial: cl.net.Dial, Faults: cl.calls, Token: token,
 				Nodes: r.c.IDs(), Port: grpcPort, MaxLatency: r.opts.MaxLatency}
 			wg.Go(func() { workload.RunHTTPWorkers(work, w, machine, r.rec, own) })
 		}
+	}
+	if w.Features.Has(feature.Upgrade) {
+		wg.Go(func() { r.runBursts(work) })
 	}
 	for _, m := range r.c.machines {
 		seed++
@@ -156,6 +184,6 @@ func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
 func (r *chaosRun) runUntilExit(node *cluster.Node, id string, work context.Context, seed uint64) {
 	cl := node.Client()
 	defer func() { _ = cl.Close() }() // the node may have stopped
-	w := workload.NewWorker(workload.Config(r.opts.Workload), id, cl, r.rec, seed, work)
+	w := workload.NewWorker(r.opts.workers(), id, cl, r.rec, seed, work)
 	w.Run(node.Done())
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/redis/resp"
+	"github.com/semanode/sema/testcluster/internal/respconn"
 )
 
 // The scripts take a value and a TTL in milliseconds. lockAll and extend change all keys or none.
@@ -29,7 +30,7 @@ type Library struct {
 	worker
 	dial     func(context.Context, string) (net.Conn, error)
 	gateways []string
-	conn     *conn // nil while disconnected
+	conn     *respconn.Conn // nil while disconnected
 }
 
 // NewLibrary returns a client that records its calls in h.
@@ -118,7 +119,7 @@ func (l *Library) send(o *op) {
 		o.reply = replyFailed
 		return
 	}
-	v, err := l.conn.do(o.command())
+	v, err := l.conn.Do(o.command()...)
 	switch {
 	case err != nil:
 		o.reply = replyUnknown
@@ -179,7 +180,7 @@ func (l *Library) connect() error {
 		if err != nil {
 			return err
 		}
-		l.conn = newConn(c)
+		l.conn = respconn.New(c, callTimeout)
 	}
 	return nil
 }

@@ -10,18 +10,22 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// revoke revokes the current holder's lock, as an administrator would. Half of the revocations have a
-// grace period.
+// revoke revokes the current holder's lock, as an administrator would.
 func (w *Worker) revoke(name string) {
 	info, outcome := w.get(name)
 	if outcome != history.OK || info.Token == 0 {
 		return
 	}
-	grace := time.Duration(w.chance.Int64N(2) * w.chance.Int64N(int64(3*w.Timeout)))
+	grace := w.grace()
 	ctx, cancel, call := w.begin(history.Op{Kind: history.Revoke, Name: name, Token: info.Token, Grace: grace})
 	defer cancel()
 	info, err := w.client.Revoke(ctx, name, info.Token, grace)
 	RecordResult(call, info, err)
+}
+
+// grace returns the grace period of a revocation, which is zero for half of them.
+func (w *Worker) grace() time.Duration {
+	return time.Duration(w.chance.Int64N(2) * w.chance.Int64N(int64(3*w.Timeout)))
 }
 
 // recordEnd waits until work is done or the lock is lost, and records the end of the handle. If the lock

@@ -40,6 +40,7 @@ type HTTPMachine struct {
 	Name       string
 	Dial       func(ctx context.Context, addr string) (net.Conn, error)
 	Faults     *callfault.Injector
+	Token      string        // the access token, or empty
 	Nodes      []string      // the nodes' host names
 	Port       string        // the nodes' client port
 	MaxLatency time.Duration // one way, without faults
@@ -85,7 +86,11 @@ func (h *httpCaller) send(ctx context.Context, req httpRequest) httpResponse {
 	if delay, yes := h.machine.Faults.Draw(callfault.Duplicate); yes {
 		h.sendCopy(req, delay)
 	}
-	switch h.intN(20) {
+	choice := h.intN(20)
+	if req.kind == history.Acquire && choice > 15 { // an acquire that does not wait has many outcomes to repeat
+		choice = 2
+	}
+	switch choice {
 	case 0: // a concurrent copy
 		h.sendCopy(req, time.Duration(h.intN(int64(2*h.roundTrip))))
 	case 1: // a late copy
@@ -147,6 +152,9 @@ func (h *httpCaller) roundTripTo(ctx context.Context, node string, req httpReque
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+node+":"+h.machine.Port+path, bytes.NewReader(body))
 	if err != nil {
 		return httpResponse{}, err
+	}
+	if h.machine.Token != "" {
+		r.Header.Set("Authorization", "Bearer "+h.machine.Token)
 	}
 	response, err := h.transport.RoundTrip(r)
 	if err != nil {

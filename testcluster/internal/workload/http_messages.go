@@ -38,21 +38,28 @@ type attemptJSON struct {
 
 type requestJSON struct {
 	attemptJSON
+	partJSON
+	Token   uint64     `json:"token,omitempty,string"`
+	Owner   string     `json:"owner,omitempty"`
+	Timeout string     `json:"timeout,omitempty"`
+	Wait    string     `json:"wait,omitempty"`
+	Retry   bool       `json:"retry,omitempty"`
+	AtLeast string     `json:"atLeast,omitempty"`
+	AtMost  string     `json:"atMost,omitempty"`
+	Also    []partJSON `json:"also,omitempty"`
+	Grace   string     `json:"grace,omitempty"`
+}
+
+type partJSON struct {
 	Name    string `json:"name"`
-	Token   uint64 `json:"token,omitempty,string"`
-	Owner   string `json:"owner,omitempty"`
-	Timeout string `json:"timeout,omitempty"`
-	Wait    string `json:"wait,omitempty"`
-	Retry   bool   `json:"retry,omitempty"`
 	Permits int    `json:"permits,omitempty"`
 	Weight  int    `json:"weight,omitempty"`
 	Shared  bool   `json:"shared,omitempty"`
-	AtLeast string `json:"atLeast,omitempty"`
 }
 
 // encode returns the method, path and body of the request. Equal requests have the same bytes.
 func (r httpRequest) encode() (method, path string, body []byte) {
-	fields := requestJSON{attemptJSON: r.key, Name: r.op.Name, Token: r.op.Token}
+	fields := requestJSON{attemptJSON: r.key, partJSON: partJSON{Name: r.op.Name}, Token: r.op.Token}
 	switch r.kind {
 	case history.Get:
 		return http.MethodGet, "/v1/get?name=" + url.QueryEscape(r.op.Name), nil
@@ -60,11 +67,19 @@ func (r httpRequest) encode() (method, path string, body []byte) {
 		path = "/v1/touch"
 	case history.Release:
 		path = "/v1/release"
+	case history.Force:
+		path = "/v1/force-release"
+	case history.Revoke:
+		path, fields.Grace = "/v1/revoke", r.op.Grace.String()
 	default:
 		path = "/v1/acquire"
 		terms := r.op.Terms
 		fields.Owner, fields.Timeout, fields.Wait, fields.Retry = r.op.Owner, r.op.Timeout.String(), r.wait.String(), r.retry
-		fields.Permits, fields.Weight, fields.Shared, fields.AtLeast = terms.Permits, terms.Weight, terms.Shared, terms.AtLeast.String()
+		fields.Permits, fields.Weight, fields.Shared = terms.Permits, terms.Weight, terms.Shared
+		fields.AtLeast, fields.AtMost = terms.AtLeast.String(), terms.AtMost.String()
+		for p := range terms.Also.All() {
+			fields.Also = append(fields.Also, partJSON(p))
+		}
 	}
 	body, _ = json.Marshal(fields) // cannot fail for this type
 	return http.MethodPost, path, body
@@ -84,8 +99,16 @@ type responseJSON struct {
 		HolderToken uint64 `json:",string"`
 		Finished    bool
 	}
-	Error struct{ Code, Message string }
+	Also []struct {
+		Slots []int
+		Fence string
+	}
+	Cutoff struct{ Reason string }
+	Error  struct{ Code, Message, Reason string }
 }
+
+// cutoffReasons translates the reason of a cutoff.
+var cutoffReasons = map[string]sema.CutoffReason{"maximum": sema.MaxHoldTime, "revoked": sema.Revoked}
 
 // httpResponse is a decoded response. The zero value means that none arrived.
 type httpResponse struct {
@@ -93,7 +116,7 @@ type httpResponse struct {
 	Code   string // the error code or acquire status or, without a response, the transport's error
 	Token  uint64
 	body   responseJSON
-	// canceled is set instead of the other fields if the caller canceled its numbered attempt.
+	// canceled is set if the caller canceled its numbered attempt.
 	canceled bool
 }
 
@@ -110,6 +133,13 @@ func (r httpResponse) definite() bool {
 	return r.Status == http.StatusOK || r.Status == http.StatusConflict || r.Status == http.StatusGone
 }
 
+// outlasting reports whether the request was rejected by a quota or the feature level, which an immediate
+// retry would not overcome.
+func (r httpResponse) outlasting() bool {
+	return r.Status == http.StatusNotImplemented ||
+		r.Status == http.StatusTooManyRequests && strings.Contains(r.body.Error.Message, "limit reached")
+}
+
 // backoff returns how long to wait before a retry.
 func (r httpResponse) backoff() time.Duration {
 	if r.Status == http.StatusServiceUnavailable {
@@ -123,11 +153,18 @@ var errAttemptCanceled = errors.New("the caller canceled the attempt")
 // result translates the response to the result of op in a history.
 func (r httpResponse) result(op history.Op) (history.Outcome, sema.Info, error) {
 	failure := fmt.Errorf("%d %s %s", r.Status, r.Code, r.body.Error.Message)
+	cutoff := &sema.CutoffError{Reason: cutoffReasons[r.body.Error.Reason]}
 	switch {
 	case r.canceled:
-		return history.Failed, sema.Info{}, errAttemptCanceled
+		return history.Failed, sema.Info{}, fmt.Errorf("%w after %w", errAttemptCanceled, failure)
 	case r.Status == http.StatusOK:
 		return r.success(op)
+	case r.Code == "NOT_HELD" && cutoff.Reason != 0:
+		return history.Failed, sema.Info{}, cutoff
+	case r.Status == http.StatusGone && cutoff.Reason != 0: // the lock stays until it expires
+		return history.Unknown, sema.Info{}, cutoff
+	case r.Code == "NOT_FOUND":
+		return history.Failed, sema.Info{}, sema.ErrNotFound
 	case r.Code == "NOT_HELD":
 		return history.Failed, sema.Info{}, sema.ErrNotHeld
 	case r.Status == http.StatusConflict && op.Kind == history.Wait: // the holder may be out of date
@@ -136,7 +173,8 @@ func (r httpResponse) result(op history.Op) (history.Outcome, sema.Info, error) 
 		info := sema.Info{Status: r.body.Status, Name: r.body.Name, Owner: r.body.Holder, Token: r.body.HolderToken}
 		info.SetSharing(sema.Sharing{Finished: true}) // it may be: a rejection does not include that field
 		return history.OK, info, nil
-	case r.Status == http.StatusGone, r.Status == http.StatusServiceUnavailable, r.Status == http.StatusTooManyRequests:
+	case r.Status == http.StatusGone, r.Status == http.StatusServiceUnavailable, r.Status == http.StatusTooManyRequests,
+		r.Status == http.StatusNotImplemented:
 		return history.Failed, sema.Info{}, failure
 	}
 	return history.Unknown, sema.Info{}, failure
@@ -146,7 +184,7 @@ func (r httpResponse) result(op history.Op) (history.Outcome, sema.Info, error) 
 func (r httpResponse) success(op history.Op) (history.Outcome, sema.Info, error) {
 	info := sema.Info{Status: r.body.Status, Name: r.body.Name, Owner: r.body.Owner, Token: r.body.Token}
 	switch {
-	case op.Kind == history.Release:
+	case op.Kind == history.Release, op.Kind == history.Force, op.Kind == history.Revoke:
 		info = sema.Info{}
 	case op.Kind == history.Get && len(r.body.Holders) == 0:
 		return history.Failed, sema.Info{}, sema.ErrNotFound
@@ -154,12 +192,23 @@ func (r httpResponse) success(op history.Op) (history.Outcome, sema.Info, error)
 		first := r.body.Holders[0]
 		info.Owner, info.Token = first.Owner, first.HolderToken
 		info.SetSharing(sema.Sharing{Finished: first.Finished})
-	case op.Kind != history.Touch:
-		slots := make([]string, len(r.body.Slots))
-		for i, slot := range r.body.Slots {
-			slots[i] = strconv.Itoa(slot)
+	case op.Kind == history.Touch:
+		info.SetCutoff(sema.Cutoff{Reason: cutoffReasons[r.body.Cutoff.Reason]})
+	default:
+		var slots, fences []string
+		for _, p := range r.body.Also {
+			slots, fences = append(slots, joinSlots(p.Slots)), append(fences, p.Fence)
 		}
-		info.SetSharing(sema.Sharing{Terms: op.Terms.Canonical(), Slots: strings.Join(slots, ",")}) // a grant does not repeat the options
+		info.SetSharing(sema.Sharing{Terms: op.Terms.Canonical(), // a grant does not repeat the options
+			Slots: joinSlots(r.body.Slots), AlsoSlots: strings.Join(slots, ";"), AlsoFences: strings.Join(fences, ";")})
 	}
 	return history.OK, info, nil
+}
+
+func joinSlots(slots []int) string {
+	texts := make([]string, len(slots))
+	for i, slot := range slots {
+		texts[i] = strconv.Itoa(slot)
+	}
+	return strings.Join(texts, ",")
 }

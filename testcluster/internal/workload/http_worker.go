@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/feature"
 )
 
 // httpWorker uses locks over HTTP, as docs/http.md instructs. It makes one call at a time.
@@ -35,6 +36,10 @@ func (w *httpWorker) run() {
 	for w.pause(w.Think) {
 		name := w.Name(w.chance.IntN(w.Semaphores))
 		switch p := w.chance.IntN(100); {
+		case w.Features.Has(feature.Revoke) && w.chance.IntN(10) == 0:
+			w.takeAway(history.Op{Kind: history.Revoke, Name: name, Grace: w.grace()})
+		case w.Features.Has(feature.Force) && w.chance.IntN(40) == 0:
+			w.takeAway(history.Op{Kind: history.Force, Name: name})
 		case p < 15:
 			w.lock(name, history.NoAttempt)
 		case p < 55:
@@ -46,8 +51,16 @@ func (w *httpWorker) run() {
 		case len(w.recent) > 0: // the lock may have passed to another client long ago
 			old := w.recent[w.chance.IntN(len(w.recent))]
 			kind := []history.Kind{history.Touch, history.Release, history.Release}[w.chance.IntN(3)]
-			w.call(history.Op{Kind: kind, Name: old.Name, Token: old.Token})
+			w.call(history.Op{Kind: kind, Name: w.anyName(old), Token: old.Token})
 		}
+	}
+}
+
+// takeAway revokes or force-releases the current holder's lock, as an administrator would.
+func (w *httpWorker) takeAway(op history.Op) {
+	if holders := w.call(history.Op{Kind: history.Get, Name: op.Name}).body.Holders; len(holders) > 0 {
+		op.Token = holders[0].HolderToken
+		w.call(op)
 	}
 }
 
@@ -59,11 +72,11 @@ func (w *httpWorker) upTo(limit time.Duration) time.Duration {
 func (w *httpWorker) lock(name string, kind history.AttemptKind) {
 	op := w.newAcquire(history.Acquire, name, w.Timeout+w.upTo(3*w.Timeout))
 	var wait time.Duration
-	if w.chance.IntN(5) < 3 {
+	if w.chance.IntN(5) < 3 && w.Features.Has(feature.Wait) {
 		// Short waits often end just as the lock is granted. Long ones outlast the loss of a leader.
 		op.Kind, wait = history.Wait, w.upTo([]time.Duration{w.Timeout / 10, w.Timeout, 5 * w.Timeout}[w.chance.IntN(3)])
 	}
-	op.Client, op.Patience = w.id, wait+w.caller.timeout
+	op.Client, op.Protocol, op.Patience = w.id, history.OverHTTP, wait+w.caller.timeout
 	switch {
 	case w.chance.IntN(10) == 0: // hangs up early
 		op.Patience = w.upTo(wait + 4*w.caller.roundTrip)
@@ -107,13 +120,17 @@ func (w *httpWorker) acquire(op history.Op, kind history.AttemptKind, wait time.
 	return info.Token
 }
 
-// retry sends a request with an attempt until it gets a definite response or ctx is done.
+// retry sends a request with an attempt until it gets a definite response, retries are
+// pointless, or ctx is done.
 func (w *httpWorker) retry(ctx context.Context, req *httpRequest) httpResponse {
 	for {
 		res := w.caller.send(ctx, *req)
 		req.retry = req.attempt == history.NumberedAttempt
 		if res.definite() {
 			return res
+		}
+		if res.outlasting() {
+			return httpResponse{Code: res.Code, body: res.body} // a copy may still be granted
 		}
 		if !sleep(ctx, res.backoff()) {
 			return httpResponse{} // even after a 503, because an earlier request may have taken effect
@@ -129,22 +146,24 @@ func (w *httpWorker) numbered(ctx context.Context, req httpRequest) httpResponse
 		pieces += w.chance.IntN(3)
 		req.wait = max(1, req.wait/time.Duration(pieces))
 	}
+	var res httpResponse
 	for ; pieces > 0; pieces-- {
-		res := w.retry(ctx, &req)
-		if !res.definite() {
+		if res = w.retry(ctx, &req); !res.definite() {
 			break
 		}
 		if req.wait == 0 || res.Status != http.StatusConflict {
 			return res
 		}
+		res = httpResponse{}
 	}
 	if w.chance.IntN(10) == 0 { // the process crashes
-		return httpResponse{}
+		return res
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.caller.timeout)
 	defer cancel()
 	req.kind, req.wait = history.Release, 0
-	return httpResponse{canceled: w.retry(ctx, &req).definite()}
+	res.canceled = w.retry(ctx, &req).definite()
+	return res
 }
 
 // hold works under a lock that was requested at sent, renews it every third of its TTL, and usually
@@ -153,11 +172,16 @@ func (w *httpWorker) hold(op history.Op, sent time.Time) {
 	valid := op.Timeout - sema.DriftMargin(op.Timeout)
 	deadline, renewal := sent.Add(valid), sent.Add(op.Timeout/3)
 	done := time.Now().Add(time.Duration(w.chance.ExpFloat64() * float64(op.Timeout/3)))
+	if op.Terms.AtMost > 0 && w.chance.IntN(2) == 0 { // hangs until a renewal is rejected
+		done = done.Add(op.Terms.AtMost + op.Timeout)
+	}
 	for renewal.Before(done) && sleep(w.stop, time.Until(renewal)) {
 		sent = time.Now()
 		switch res := w.call(history.Op{Kind: history.Touch, Name: op.Name, Token: op.Token}); {
 		case res.Status == http.StatusOK:
 			deadline, renewal = sent.Add(valid), sent.Add(op.Timeout/3)
+		case res.body.Error.Reason != "": // past the cutoff, but still held
+			done = time.Now()
 		case res.definite():
 			return
 		default:
@@ -177,9 +201,9 @@ func (w *httpWorker) hold(op history.Op, sent time.Time) {
 	}
 }
 
-// call makes a touch, a release or a get.
+// call makes any call but an acquire.
 func (w *httpWorker) call(op history.Op) httpResponse {
-	op.Client = w.id
+	op.Client, op.Protocol = w.id, history.OverHTTP
 	timeout := w.caller.timeout
 	if w.chance.IntN(20) == 0 { // hangs up early
 		timeout = w.upTo(4 * w.caller.roundTrip)

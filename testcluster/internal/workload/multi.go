@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"slices"
 	"time"
 
 	"github.com/semanode/sema"
@@ -19,6 +20,14 @@ func (w *Worker) otherParts(first string) sema.Parts {
 		}
 	}
 	return sema.NewParts(parts...)
+}
+
+// anyName returns the name of an acquire or, for a multi-lock, one of its other names.
+func (w *Worker) anyName(op history.Op) string {
+	if also := slices.Collect(op.Terms.Also.All()); len(also) > 0 {
+		return also[w.chance.IntN(len(also))].Name
+	}
+	return op.Name
 }
 
 // extraWait returns how much longer than usual an acquire may wait: up to one TTL for each name of a multi-lock.

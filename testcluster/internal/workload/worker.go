@@ -14,12 +14,16 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/transport"
 )
 
 // Worker uses locks as an application does, one call at a time, and records each call.
 type Worker struct {
 	Config
+	// Protocol is recorded with each call.
+	Protocol history.Protocol
+
 	id     string
 	client *client.Client
 	terms  []sema.Terms                // each acquire draws one
@@ -66,16 +70,16 @@ func (w *Worker) pause(mean time.Duration) bool {
 func (w *Worker) cycle() {
 	name := w.Name(w.chance.IntN(w.Semaphores))
 	timeout := w.Timeout + time.Duration(w.chance.Int64N(int64(3*w.Timeout)))
-	if w.Cutoffs && w.chance.IntN(8) == 0 {
+	if w.Features.Has(feature.Revoke) && w.chance.IntN(8) == 0 {
 		w.revoke(name)
 		return
 	}
-	if w.MultiLocks && w.chance.IntN(10) == 0 {
+	if w.Features.Has(feature.Also|feature.Wait) && w.chance.IntN(10) == 0 {
 		w.nest(timeout)
 		return
 	}
 	switch p := w.chance.IntN(100); {
-	case p < 25:
+	case p < 25, p < 45 && !w.Features.Has(feature.Wait):
 		w.poll(name, timeout)
 	case p < 45:
 		w.wait(name, timeout)
@@ -89,7 +93,7 @@ func (w *Worker) cycle() {
 		w.watch()
 	case p < 88:
 		w.stale(name)
-	case p < 98:
+	case p < 98, !w.Features.Has(feature.Force):
 		w.late()
 	default:
 		w.force(name)
@@ -98,7 +102,8 @@ func (w *Worker) cycle() {
 
 // begin records the start of a call, and returns a context with a random timeout for it.
 func (w *Worker) begin(op history.Op) (context.Context, context.CancelFunc, *history.Call) {
-	op.Client, op.Patience = w.id, 2*time.Second+time.Duration(w.chance.Int64N(int64(10*time.Second)))
+	op.Client, op.Protocol = w.id, w.Protocol
+	op.Patience = 2*time.Second + time.Duration(w.chance.Int64N(int64(10*time.Second)))
 	if op.Kind == history.Wait {
 		op.Patience += w.extraWait(op)
 	}
@@ -121,10 +126,10 @@ func (w *Worker) newAcquire(kind history.Kind, name string, timeout time.Duratio
 		owner = Padded(owner, sema.MaxOwnerBytes)
 	}
 	terms := w.terms[w.chance.IntN(len(w.terms))]
-	if w.MultiLocks && w.chance.IntN(2) == 0 {
+	if w.Features.Has(feature.Also) && w.chance.IntN(2) == 0 {
 		terms.Also = w.otherParts(name)
 	}
-	if w.Cutoffs && w.chance.IntN(4) == 0 {
+	if w.Features.Has(feature.AtMost) && w.chance.IntN(4) == 0 {
 		terms.AtMost = timeout/4 + time.Duration(w.chance.Int64N(int64(2*timeout)))
 	}
 	return history.Op{Kind: kind, Name: name, Owner: owner, Timeout: timeout, Terms: terms}
@@ -210,7 +215,7 @@ func (w *Worker) lock(op history.Op, inner func()) {
 		Wait: 15*time.Second + w.extraWait(op), WindDown: time.Duration(w.chance.IntN(2)) * timeout / 5,
 		Notify: func(p sema.Place) { call.Placed(p.Position) }}
 	acquire := w.client.Lock
-	if w.chance.IntN(4) == 0 {
+	if w.chance.IntN(4) == 0 || !w.Features.Has(feature.Wait) {
 		acquire, opts.Wait, opts.Notify = w.client.TryLock, 0, nil
 	}
 	lock, err := acquire(ctx, name, opts)
@@ -318,9 +323,7 @@ func (w *Worker) late() {
 		return
 	}
 	op := w.recent[w.chance.IntN(len(w.recent))]
-	if also := slices.Collect(op.Terms.Also.All()); len(also) > 0 {
-		op.Name = also[w.chance.IntN(len(also))].Name
-	}
+	op.Name = w.anyName(op)
 	kind := history.Touch
 	if w.chance.IntN(2) == 0 {
 		kind = history.Release

@@ -1,4 +1,5 @@
-package redisload
+// Package respconn is a minimal Redis client for simulated applications.
+package respconn
 
 import (
 	"bufio"
@@ -11,17 +12,19 @@ import (
 	"github.com/semanode/sema/internal/redis/resp"
 )
 
-// conn is a RESP2 connection for commands whose replies are not arrays and contain no line breaks.
-type conn struct {
+// Conn is a RESP2 connection for commands whose replies are not arrays and contain no line breaks.
+type Conn struct {
 	net.Conn
-	r *bufio.Reader
+	r       *bufio.Reader
+	timeout time.Duration
 }
 
-func newConn(c net.Conn) *conn { return &conn{c, bufio.NewReader(c)} }
+// New returns a connection that waits up to timeout for each reply.
+func New(c net.Conn, timeout time.Duration) *Conn { return &Conn{c, bufio.NewReader(c), timeout} }
 
-// do sends a command and returns its reply. A malformed reply is returned as an error reply.
-func (c *conn) do(args []string) (resp.Value, error) {
-	if err := c.SetDeadline(time.Now().Add(callTimeout)); err != nil {
+// Do sends a command and returns its reply. A malformed reply is returned as an error reply.
+func (c *Conn) Do(args ...string) (resp.Value, error) {
+	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
 		return resp.Value{}, err
 	}
 	request := fmt.Appendf(nil, "*%d\r\n", len(args))
@@ -48,7 +51,7 @@ func (c *conn) do(args []string) (resp.Value, error) {
 	return resp.Error(strings.TrimPrefix(line, "-")), nil
 }
 
-func (c *conn) readLine() (string, error) {
+func (c *Conn) readLine() (string, error) {
 	line, err := c.r.ReadString('\n')
 	return strings.TrimSuffix(line, "\r\n"), err
 }
