@@ -24,7 +24,8 @@ type Workload struct {
 	// Workers is the number of workers per client. Each makes one call at a time. The default is 2.
 	Workers int
 	// HTTPWorkers is the number of additional workers per client machine that use the HTTP API, through
-	// a proxy that repeats some of their requests. The default is none.
+	// a proxy that repeats some of their requests. They use the same lock options as the other workers.
+	// The default is none.
 	HTTPWorkers int
 	// Semaphores is the number of semaphores that the workers compete for. The default is 4.
 	Semaphores int

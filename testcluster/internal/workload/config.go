@@ -3,6 +3,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -25,6 +26,8 @@ type Config struct {
 	Locks       int
 	LockTimeout time.Duration
 	Idle        bool
+
+	private string // if set, replaces namePrefix, so that no other worker uses the names
 }
 
 // namePrefix is the prefix of the lock names that workers use.
@@ -32,7 +35,7 @@ const namePrefix = "s"
 
 // Name returns the name of the ith semaphore, counting from 0.
 func (w Config) Name(i int) string {
-	name := fmt.Sprint(namePrefix, i+1)
+	name := fmt.Sprint(cmp.Or(w.private, namePrefix), i+1)
 	if w.Extreme {
 		return Padded(name, sema.MaxNameBytes)
 	}

@@ -40,6 +40,8 @@ func (w *httpWorker) run() {
 			w.takeAway(history.Op{Kind: history.Revoke, Name: name, Grace: w.grace()})
 		case w.Features.Has(feature.Force) && w.chance.IntN(40) == 0:
 			w.takeAway(history.Op{Kind: history.Force, Name: name})
+		case w.chance.IntN(6) == 0:
+			w.crashAndRestart()
 		case p < 15:
 			w.lock(name, history.NoAttempt)
 		case p < 55:
@@ -53,6 +55,19 @@ func (w *httpWorker) run() {
 			kind := []history.Kind{history.Touch, history.Release, history.Release}[w.chance.IntN(3)]
 			w.call(history.Op{Kind: kind, Name: w.anyName(old), Token: old.Token})
 		}
+	}
+}
+
+// crashAndRestart abandons a lock on a name of its own, and requests that name again once the lock has expired.
+// On the contended names, a waiter or another caller usually reclaims an expired lock first.
+func (w *httpWorker) crashAndRestart() {
+	w.private = w.id + "/"
+	defer func() { w.private = "" }()
+	op := w.newAcquire(history.Acquire, w.Name(0), w.Timeout)
+	op.Client, op.Protocol, op.Patience = w.id, history.OverHTTP, w.caller.timeout
+	if w.acquire(op, history.TextAttempt, 0); sleep(w.stop, max(op.Timeout, op.Terms.AtLeast)+w.upTo(w.Timeout)) {
+		kinds := []history.AttemptKind{history.NoAttempt, history.TextAttempt, history.TextAttempt, history.NumberedAttempt}
+		w.lock(op.Name, kinds[w.chance.IntN(len(kinds))])
 	}
 }
 
