@@ -36,7 +36,7 @@ type order struct {
 // monotonic reads a clock that all processes share.
 func monotonic() time.Duration {
 	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every system has this clock
+	_ = unix.ClockGettime(clockMonotonic, &now) // every system has this clock
 	return time.Duration(now.Nano())
 }
 
