@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -106,6 +107,6 @@ func TestBenchReportsUnreleasedLocksAfterClusterFailure(t *testing.T) {
 
 func TestBenchFailsWithoutCluster(t *testing.T) {
 	t.Parallel()
-	dead := freeAddr()
+	dead := loopback.FreeAddr()
 	expectTimeout(t, []string{"bench", "--endpoints", dead}, "no leader found", dead, "nothing is listening at this address")
 }

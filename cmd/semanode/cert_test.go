@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -113,7 +114,7 @@ func TestCertificateMatchesTheAdvertisedAddress(t *testing.T) {
 	expectContains(t, semanode(t, "cert", "show", filepath.Join(dir, "n1.pem")).mustSucceed(t), "node.sema, n1.example.com, n1.example.org, *.example.net, localhost, 10.0.0.1, 2001:db8::1, fe80::1, 127.0.0.1, ::1")
 	semanode(t, "cert", "node", "n1", "--dir", dir, "--host", "a b").mustFail(t, exitUsage)
 
-	addr := freeAddr()
+	addr := loopback.FreeAddr()
 	check := func() string {
 		r := semanode(t, "config", "check", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.2:7362", "--peers", "n1="+addr,
 			"--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem"))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -307,7 +308,7 @@ func testEndpoints(t *testing.T, sh shell) {
 	if got := runInProcess(t, env, "get", "nothing"); got.code != exitBusy {
 		t.Errorf("with the endpoint in the environment: %+v", got)
 	}
-	dead := freeAddr()
+	dead := loopback.FreeAddr()
 	// A flag overrides the environment, and one working node is enough.
 	if got := runInProcess(t, map[string]string{endpointsEnv: dead}, "get", "nothing", "--endpoints", dead+", "+first); got.code != exitBusy {
 		t.Errorf("with one dead and one live endpoint: %+v", got)

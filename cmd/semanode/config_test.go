@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // config check prints the settings that serve would use and has no side effects: it opens no ports and
@@ -70,7 +71,7 @@ func TestConfigCheckAndServeReportSameErrors(t *testing.T) {
 // A config file and one variable for the machine-specific value are enough to start a node.
 func TestServeReadsConfigFile(t *testing.T) {
 	t.Parallel()
-	addr := freeAddr()
+	addr := loopback.FreeAddr()
 	path := configFile(t, "data-dir: "+dataDir(t)+"\nraft-addr: "+addr+"\ngrpc-addr: 127.0.0.1:0\npeers:\n  n1: "+addr+"\n")
 	p := startEnv(t, []string{"SEMANODE_ID=n1", "SEMANODE_CONFIG=" + path, "SEMANODE_ELECTON_TIMEOUT=1s", "SEMANODE_PORT=tcp://10.0.0.1:80"}, "serve")
 	p.waitForStdout("node n1 is ready")

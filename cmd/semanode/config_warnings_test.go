@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -78,7 +79,7 @@ func TestServeWarnsAboutInsecureSettings(t *testing.T) {
 // scripts parse the table.
 func TestStatusWarnsAboutNodeWithoutAccessControl(t *testing.T) {
 	t.Parallel()
-	dir, addrs := dataDir(t), []string{freeAddr(), freeAddr(), freeAddr()}
+	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(accessRules), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
@@ -94,7 +95,7 @@ func TestStatusWarnsAboutNodeWithoutAccessControl(t *testing.T) {
 
 func TestJoinFailsWithoutRequiredAccessFile(t *testing.T) {
 	t.Parallel()
-	dir, addrs := dataDir(t), []string{freeAddr(), freeAddr()}
+	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(accessRules+"required: true\n"), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")

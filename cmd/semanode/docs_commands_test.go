@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -180,7 +181,7 @@ var (
 func (doc *docRunner) localize(text string) string {
 	text = hostPort.ReplaceAllStringFunc(text, func(addr string) string {
 		if doc.addrs[addr] == "" {
-			doc.addrs[addr] = freeAddr()
+			doc.addrs[addr] = loopback.FreeAddr()
 		}
 		return doc.addrs[addr]
 	})

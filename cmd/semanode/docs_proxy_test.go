@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -45,8 +46,8 @@ func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint
 	if block == nil {
 		t.Fatalf("docs/http.md has no configuration for %s", program)
 	}
-	addr, dir := freeAddr(), t.TempDir()
-	config := strings.NewReplacer("10.0.0.1:7362", freeAddr(), "10.0.0.2:7362", node, "10.0.0.3:7362", node, "10.0.0.9:8080", addr).Replace(block[1])
+	addr, dir := loopback.FreeAddr(), t.TempDir()
+	config := strings.NewReplacer("10.0.0.1:7362", loopback.FreeAddr(), "10.0.0.2:7362", node, "10.0.0.3:7362", node, "10.0.0.9:8080", addr).Replace(block[1])
 	for _, match := range regexp.MustCompile(`\S*:\d+`).FindAllString(config, -1) {
 		if !strings.HasPrefix(match, "127.") {
 			t.Fatalf("the configuration has the address %s, which this test does not replace", match)

@@ -5,7 +5,6 @@ import (
 	"net"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,16 +20,6 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
-
-// freeAddr returns an unused address. No process may be forked while [loopback.FreeAddr] probes the port: it would
-// inherit the listener, and keep the port in use until its exec.
-func freeAddr() string {
-	if runtime.GOOS == "linux" { // elsewhere, package net takes this lock itself
-		syscall.ForkLock.RLock()
-		defer syscall.ForkLock.RUnlock()
-	}
-	return loopback.FreeAddr()
-}
 
 // nodes is a cluster in which each node is a process of semanode serve.
 type nodes struct {
@@ -55,8 +44,8 @@ func startNodes(t testing.TB, n int, more ...string) *nodes {
 func newNodes(t testing.TB, n int, more ...string) *nodes {
 	c := &nodes{t: t, dir: dataDir(t), more: more, processes: make([]*process, n)}
 	for range n {
-		c.raft = append(c.raft, freeAddr())
-		c.grpc = append(c.grpc, freeAddr())
+		c.raft = append(c.raft, loopback.FreeAddr())
+		c.grpc = append(c.grpc, loopback.FreeAddr())
 	}
 	return c
 }
@@ -165,7 +154,7 @@ func (c *nodes) killAll() {
 
 // serveArgs returns the command line of a new single-node cluster. Later flags override earlier ones.
 func serveArgs(t testing.TB, flags ...string) []string {
-	addr := freeAddr()
+	addr := loopback.FreeAddr()
 	return slices.Concat([]string{"serve", "--id", "n1", "--data-dir", dataDir(t), "--raft-addr", addr, "--peers", "n1=" + addr,
 		"--grpc-addr", "127.0.0.1:0"}, flags)
 }
@@ -175,8 +164,8 @@ func serveArgs(t testing.TB, flags ...string) []string {
 func startEmbeddedNode(t testing.TB) *cluster.Node {
 	t.Helper()
 	testutil.Slow(t)
-	addr := freeAddr()
-	node, err := cluster.Open(testContext(t), cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: freeAddr(),
+	addr := loopback.FreeAddr()
+	node, err := cluster.Open(testContext(t), cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
 		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10})
 	must(t, err)
 	t.Cleanup(func() { node.Close() })

@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -204,7 +205,7 @@ func TestLockGivesUpAfterWait(t *testing.T) {
 	if n := l.get("taken").Waiting; n != 0 {
 		t.Errorf("%d waiters remain, want 0", n)
 	}
-	l.endpoints = freeAddr()
+	l.endpoints = loopback.FreeAddr()
 	l.lock("taken", []string{"--wait", "300ms"}, "echo no").want(exitNotAcquired, "", "not acquired within 300ms: lock \"taken\": no leader found: ")
 	l.lock("taken", []string{"--wait", "300ms", "-q"}, "echo no").want(exitNotAcquired, "", "no leader found: ") // errors are reported, even with -q
 }

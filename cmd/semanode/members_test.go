@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -17,9 +18,9 @@ func TestMembersJoinAndLeave(t *testing.T) {
 	endpointFlags := []string{"--endpoints", c.endpoints()}
 	join := func(id string) *process {
 		t.Helper()
-		grpc := freeAddr()
-		p := start(t, "serve", "--id", id, "--data-dir", filepath.Join(c.dir, id), "--raft-addr", freeAddr(), "--grpc-addr", grpc,
-			"--join", freeAddr()+","+c.raft[0], "--log-level", "error") // one working node is enough
+		grpc := loopback.FreeAddr()
+		p := start(t, "serve", "--id", id, "--data-dir", filepath.Join(c.dir, id), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", grpc,
+			"--join", loopback.FreeAddr()+","+c.raft[0], "--log-level", "error") // one working node is enough
 		p.waitForStdout("is ready")
 		return p
 	}
@@ -46,7 +47,7 @@ func TestMembersJoinAndLeave(t *testing.T) {
 		t.Errorf("the removed node exited with %d and %q", r.code, r.stderr)
 	}
 	// A removed node that is restarted detects its removal again.
-	again := start(t, "serve", "--id", "n2", "--data-dir", filepath.Join(c.dir, "n2"), "--raft-addr", freeAddr(), "--grpc-addr", freeAddr(), "--log-level", "error")
+	again := start(t, "serve", "--id", "n2", "--data-dir", filepath.Join(c.dir, "n2"), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", loopback.FreeAddr(), "--log-level", "error")
 	if r := again.result(); r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") {
 		t.Errorf("the restarted removed node exited with %d and %q", r.code, r.stderr)
 	}

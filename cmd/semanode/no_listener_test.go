@@ -6,13 +6,14 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // If no endpoint accepts connections, commands explain early how to start a cluster instead of staying
 // silent until --rpc-timeout.
 func TestCommandsReportMissingListener(t *testing.T) {
 	t.Parallel()
-	dead := freeAddr()
+	dead := loopback.FreeAddr()
 	var waiting []*process
 	for _, args := range [][]string{{"get", "a"}, {"touch", "a", "--token", "1"}, {"lock", "a", "--", "true"}} { // with explicit endpoints, these keep trying
 		waiting = append(waiting, start(t, append([]string{args[0], "--endpoints", dead}, args[1:]...)...))

@@ -22,6 +22,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -73,7 +74,7 @@ func TestDashboardAndAlertsOnRealCluster(t *testing.T) {
 	binary := findPrometheusProgram(t, "prometheus")
 	c := newNodes(t, 3)
 	for range c.processes {
-		c.metrics = append(c.metrics, freeAddr())
+		c.metrics = append(c.metrics, loopback.FreeAddr())
 	}
 	c.startAll()
 	p := startPrometheus(t, binary, c.metrics)
@@ -157,7 +158,7 @@ func startPrometheus(t *testing.T, binary string, nodes []string) *prometheusSer
 	dir := t.TempDir()
 	config := filepath.Join(dir, "prometheus.yml")
 	must(t, os.WriteFile(config, fmt.Appendf(nil, scrapeConfig, rules, strings.Join(nodes, ", ")), 0o600))
-	p := &prometheusServer{addr: freeAddr()}
+	p := &prometheusServer{addr: loopback.FreeAddr()}
 	var log testutil.Buffer
 	cmd := exec.Command("sh", "-c", `"$@" & pid=$!; read -r _; kill -9 $pid; wait $pid`, "sh", binary,
 		"--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+p.addr)

@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
@@ -135,7 +136,7 @@ func TestRedisClientAndLockExcludeEachOther(t *testing.T) {
 // The gateway starts and is live without a cluster, and becomes ready when the cluster does.
 func TestRedisGatewayStartsBeforeCluster(t *testing.T) {
 	t.Parallel()
-	notify, metrics, c := filepath.Join(socketDir(t), "notify"), freeAddr(), newNodes(t, 1)
+	notify, metrics, c := filepath.Join(socketDir(t), "notify"), loopback.FreeAddr(), newNodes(t, 1)
 	manager := listenAsManager(t, notify)
 	p, addr := startGateway(t, []string{"NOTIFY_SOCKET=" + notify}, c.endpoints(), "--metrics-addr", metrics, "--log-format", "json")
 	fetch := func(path string) string {
@@ -213,7 +214,7 @@ func TestRedisGatewayWithTLSAndPassword(t *testing.T) {
 
 func TestRedisGatewayAppliesLimits(t *testing.T) {
 	t.Parallel()
-	_, addr := startGateway(t, nil, freeAddr(), "--max-connections", "1", "--rpc-timeout", "50ms")
+	_, addr := startGateway(t, nil, loopback.FreeAddr(), "--max-connections", "1", "--rpc-timeout", "50ms")
 	dialGateway(t, addr).want("-", "SET job me NX PX 60000")
 	second := dialGateway(t, addr)
 	must(t, second.SetDeadline(time.Now().Add(testutil.Timeout)))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/text/secret"
@@ -107,7 +108,7 @@ func TestSecretsInNodeSettingsAreRedacted(t *testing.T) {
 func TestSecretsInArgumentsAreRedacted(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	env := map[string]string{endpointsEnv: freeAddr()}
+	env := map[string]string{endpointsEnv: loopback.FreeAddr()}
 	for what, secret := range sampleSecrets(t) {
 		for _, args := range [][]string{
 			{secret}, {"help", secret}, {"status", secret}, {"--" + secret}, {"get", "x", "--" + secret + "=1"}, {"get", "x", "-Z" + secret},
@@ -138,7 +139,7 @@ func TestMisplacedTokenIsRejected(t *testing.T) {
 		"invalid argument (not shown): the value is an":                         {"token", "new", token},
 		"(not shown): the value is an access token":                             {"cert", "client", token, "--dir", t.TempDir()},
 	} {
-		if got := runInProcess(t, map[string]string{endpointsEnv: freeAddr()}, args...); got.code != exitUsage || !strings.Contains(got.stderr, want) {
+		if got := runInProcess(t, map[string]string{endpointsEnv: loopback.FreeAddr()}, args...); got.code != exitUsage || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: code %d, %s; want %s", args[:len(args)-1], got.code, got.stderr, want)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // fetch sends a GET request and returns the status and the body.
@@ -30,7 +32,7 @@ func fetch(t *testing.T, url string) (code int, body string) {
 // incomplete requests.
 func TestServeDebugPorts(t *testing.T) {
 	t.Parallel()
-	metrics, profiles := freeAddr(), freeAddr()
+	metrics, profiles := loopback.FreeAddr(), loopback.FreeAddr()
 	p := start(t, serveArgs(t, "--metrics-addr", metrics, "--pprof-addr", profiles)...)
 	p.waitForStdout("is ready")
 	endless, err := net.Dial("tcp", metrics)
@@ -77,7 +79,7 @@ func TestServeDebugPorts(t *testing.T) {
 // At the connection limit, the server closes old connections, so a health probe is always served.
 func TestDebugConnsAreBounded(t *testing.T) {
 	t.Parallel()
-	metrics := freeAddr()
+	metrics := loopback.FreeAddr()
 	p := start(t, serveArgs(t, "--metrics-addr", metrics)...)
 	p.waitForStdout("is ready")
 	probe := func() {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -38,7 +39,7 @@ func TestServeRunsWithBlockedOutput(t *testing.T) {
 	for name, read := range map[string]bool{"never": false, "late": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client := freeAddr()
+			client := loopback.FreeAddr()
 			p := prepare(t, nil, nil, serveArgs(t, "--grpc-addr", client)...)
 			r, w := fullPipe(t)
 			p.cmd.Stdout, p.cmd.Stderr = w, w

@@ -12,6 +12,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -26,7 +27,7 @@ func TestServeSendsSpans(t *testing.T) {
 		}
 	}))
 	defer collector.Close()
-	grpcAddr := freeAddr()
+	grpcAddr := loopback.FreeAddr()
 	p := startEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL, "OTEL_BSP_SCHEDULE_DELAY=50"},
 		serveArgs(t, "--grpc-addr", grpcAddr)...)
 	p.waitForStdout("is ready")
@@ -51,7 +52,7 @@ func TestServeLogsTracingFailures(t *testing.T) {
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	defer collector.Close()
-	grpcAddr := freeAddr()
+	grpcAddr := loopback.FreeAddr()
 	p := startEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL, "OTEL_BSP_SCHEDULE_DELAY=20"},
 		serveArgs(t, "--grpc-addr", grpcAddr, "--log-format", "json")...)
 	p.waitForStdout("is ready")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -147,7 +148,7 @@ func TestServeErrorsNameClientVariables(t *testing.T) {
 	for _, args := range []string{"ca", "node n1 --host 127.0.0.1", "client jobs"} {
 		runInProcess(t, nil, append([]string{"cert"}, append(strings.Fields(args), "--dir", dir)...)...).mustSucceed(t)
 	}
-	raft := freeAddr()
+	raft := loopback.FreeAddr()
 	file := configFile(t, "id: n1\ndata-dir: "+path("n1")+"\nraft-addr: "+raft+"\ngrpc-addr: 127.0.0.1:0\npeers: n1="+raft+
 		"\ntls-cert: "+path("n1.pem")+"\ntls-key: "+path("n1-key.pem")+"\ntls-client-ca: "+path("ca.pem")+"\npeer-tls-ca: "+path("ca.pem")+"\n")
 	if r := runInProcess(t, map[string]string{"SEMANODE_TLS_CA": path("ca.pem")}, "config", "check", file); r.code != exitOK { // ignored, as a node has no such setting

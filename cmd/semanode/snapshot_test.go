@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
@@ -64,7 +65,7 @@ func TestSnapshotSaveInspectRestore(t *testing.T) {
 	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds").mustSucceed(t), "NAME", "job", "alice", "1h0m0s", b.FirstToken)
 
 	dir := dataDir(t)
-	part := []string{"snapshot", "restore", file, "--id", "n1", "--peers", "n1=" + freeAddr(), "--drop-prefix", "jo", "--drop-prefix", "x,"}
+	part := []string{"snapshot", "restore", file, "--id", "n1", "--peers", "n1=" + loopback.FreeAddr(), "--drop-prefix", "jo", "--drop-prefix", "x,"}
 	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "text"))...).mustSucceed(t), "1, 1 dropped")
 	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "json"), "-o", "json")...).mustSucceed(t), `"holds":1,"dropped":1,`)
 
@@ -188,7 +189,7 @@ func TestFailedSnapshotSaveLeavesNoFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "sema.backup")
-	expectTimeout(t, []string{"snapshot", "save", file, "--endpoints", freeAddr()}, "no leader found")
+	expectTimeout(t, []string{"snapshot", "save", file, "--endpoints", loopback.FreeAddr()}, "no leader found")
 
 	endpoint := startEmbeddedNode(t).GRPCAddr()
 	cl := newClient(t, endpoint)
@@ -299,7 +300,7 @@ func TestSnapshotSaveIgnoresUnrelatedVariables(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "x")
-	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": freeAddr()}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
+	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": loopback.FreeAddr()}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
 	if text := r.mustFail(t, exitFailed); strings.Contains(text, "--data-dir cannot be combined") {
 		t.Errorf("unexpected output: %s", text)
 	}

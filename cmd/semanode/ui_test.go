@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -93,7 +94,7 @@ func TestUIRequiresSecret(t *testing.T) {
 		t.Errorf("after Ctrl-C: %+v", r)
 	}
 
-	free := freeAddr()
+	free := loopback.FreeAddr()
 	expectContains(t, start(t, "ui", "--no-browser", "--endpoints", free).result().mustFail(t, exitFailed), "no node is listening at "+free)
 }
 

@@ -5,9 +5,11 @@ package loopback
 import (
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 )
 
 // Ports are allocated in blocks. A process reserves a block by listening on its first port until the
@@ -40,8 +42,7 @@ func FreeAddr() string {
 		}
 		addr := at(reserved.next)
 		reserved.next++
-		if lis, err := net.Listen("tcp", addr); err == nil {
-			_ = lis.Close() // it has no connections
+		if isFree(addr) {
 			return addr
 		}
 	}
@@ -71,11 +72,24 @@ var (
 func KeptAddr() string {
 	for {
 		addr := at(lowestKept + (firstKept+int(drawnKept.Add(1)))%keptPorts)
-		if lis, err := net.Listen("tcp", addr); err == nil {
-			_ = lis.Close() // it has no connections
+		if isFree(addr) {
 			return addr
 		}
 	}
+}
+
+// isFree reports whether a listener can be opened on addr.
+func isFree(addr string) bool {
+	// A process that is forked now would inherit the listener, and keep the port in use until its exec.
+	if runtime.GOOS == "linux" { // elsewhere, package net may take this lock itself
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
+	lis, err := net.Listen("tcp", addr)
+	if err == nil {
+		_ = lis.Close() // it has no connections
+	}
+	return err == nil
 }
 
 func at(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
