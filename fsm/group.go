@@ -291,7 +291,7 @@ func (l *load) limit() int64 {
 
 func (l *load) fits(d demand) bool {
 	limit := min(d.limit, l.limit())
-	if failpoint.On(failpoint.ExtraPermit) && limit != noLimit {
+	if failpoint.On(failpoint.ExtraPermit) && limit > 1 && limit != noLimit { // an exclusive lock cannot have a second holder
 		limit++
 	}
 	return l.weight+d.weight <= limit
