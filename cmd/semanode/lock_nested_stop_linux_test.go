@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -173,6 +174,13 @@ func TestNestedJobStopsBeforeNextGrant(t *testing.T) {
 	lock := innerSuspended.innermost()
 	must(t, syscall.Kill(lock, syscall.SIGSTOP))
 
+	// Only the child in another group survives the SIGTERM that the inner command forwards.
+	const yieldingJob = `trap 'exit 0' TERM; for i in 1 2 3; do echo pid $$; echo ready; done
+		timeout 120 sh -c 'trap "" TERM; echo pid $$; echo ready; exec sleep 120' & wait`
+	yielding := l.startNest("job exits", yieldingJob, safeLease, level{[]string{"--ttl", "1h", "--wind-down", "200ms"}, ""})
+	revoke(yielding.names[0])
+
+	yielding.wantNoOverlap(0, 1)
 	outer.wantNoOverlap(0, 1, 2)
 	inner.wantNoOverlap(0, 1)
 	middle.wantNoOverlap(0, 1)
@@ -182,7 +190,7 @@ func TestNestedJobStopsBeforeNextGrant(t *testing.T) {
 	innerSuspended.wantNoOverlap(1)
 	must(t, syscall.Kill(lock, syscall.SIGCONT))
 	innerSuspended.wantNoOverlap(0)
-	for _, n := range []*nest{outer, inner, middle, cut, suspended, innerSuspended} {
+	for _, n := range []*nest{yielding, outer, inner, middle, cut, suspended, innerSuspended} {
 		if got := n.result(); got.code != exitLost {
 			t.Errorf("%s: exit code is %d, want %d", n.names[0], got.code, exitLost)
 		}
@@ -304,4 +312,47 @@ func TestDetachedProcessesOutliveLock(t *testing.T) {
 			must(t, syscall.Kill(daemon[0], syscall.SIGKILL))
 		})
 	}
+}
+
+// A shell that execs the lock command leaves it children that are not part of the job.
+func TestInheritedChildrenOutliveLock(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	for name, tc := range map[string]struct {
+		job  string
+		code int
+	}{
+		"exit":       {"true", exitOK},
+		"revocation": {`"$S" revoke revocation --wait 0 >/dev/null; exec sleep 120`, exitLost},
+	} {
+		// The helper has the variables of another lock, and is in another group than the job.
+		script := `SEMA_HOLDS=other/1/me sleep 120 >/dev/null 2>&1 & echo pid $!; exec "$S" lock "$@"`
+		p := prepare(t, nil, []string{"S=" + os.Args[0], endpointsEnv + "=" + l.endpoints})
+		sh, err := exec.LookPath("sh")
+		must(t, err)
+		p.cmd.Path, p.cmd.Args = sh, slices.Concat([]string{"sh", "-c", script, "sh", name}, shortLease, []string{"--", "sh", "-c", tc.job})
+		p.begin()
+		got := p.result()
+		helper := running(pids(got.stdout))
+		if got.code != tc.code || len(helper) != 1 {
+			t.Errorf("%s: got exit code %d and the running helpers %v, want %d and one: %s", name, got.code, helper, tc.code, got.stderr)
+		}
+		for _, pid := range helper {
+			must(t, syscall.Kill(pid, syscall.SIGKILL))
+		}
+	}
+}
+
+// In a shared group the command is not a group leader, so setsid moves the command itself to a new session.
+func TestCommandInOwnSessionReceivesSignals(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "setsid")
+	s := startSession(t, long, "bash", "-c", `"$RUN" setsid sh -c "$0" | cat; echo script ended`,
+		`trap 'echo terminated; exit' TERM; echo pid $$; echo ready; sleep 120 & wait`)
+	s.waitForStdoutCount("ready\r\n", 1)
+	job := pids(s.stdout.String())
+	killAfterFailure(t, job)
+	must(t, syscall.Kill(parentOf(t, job[0]), syscall.SIGTERM))
+	s.waitForLine("terminated")
+	s.waitForLine("script ended")
 }

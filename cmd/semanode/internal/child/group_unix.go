@@ -32,12 +32,16 @@ type group struct {
 	terminal terminal
 	watchdog watchdog
 	tripwire tripwire
+	// inherited lists the descendants that this process had before the command started. A shell creates them for
+	// "> >(tee log)" and "helper & exec semanode lock". They are not part of the job.
+	inherited []process
 
 	reaped  bool // the command has exited
 	gone    bool // all other processes of the group have exited too
 	outcome Outcome
 
 	gotInterrupt     bool      // this process received SIGINT and forwarded it
+	gotTerminate     bool      // likewise for SIGTERM
 	stopBegan        time.Time // when the group was sent SIGTERM, or zero
 	cutOff           bool      // the stop began with a revocation or the maximum hold time
 	leftoversUntil   time.Time // end of the grace period for processes that outlive the command
@@ -53,7 +57,7 @@ type group struct {
 // that the command leaves behind in its group, because they must not work once another client holds the
 // lock. A [watchdog] kills the command if this process is killed or suspended.
 //
-// The process must have no other children, because Run reaps every child that exits.
+// The caller must not wait for other children, because Run reaps every child that exits.
 func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
 	// The kernel ties dieWithParent to the thread that started the command, not to the process.
 	runtime.LockOSThread()
@@ -127,6 +131,7 @@ func (c *Command) start(lease Lease) (*group, error) {
 
 // exec starts the watchdog and then the command.
 func (g *group) exec(attr *syscall.SysProcAttr) (err error) {
+	g.inherited = g.descendants(readProcessTable(0))
 	g.tripwire = newTripwire()
 	// If this process dies, the kernel kills a group that the command has to itself. In a shared group, the command
 	// must live until the watchdog has found its children, so the watchdog keeps the tripwire open.
@@ -273,6 +278,7 @@ func (g *group) done() bool {
 // forward sends a signal to the whole group.
 func (g *group) forward(sig os.Signal) {
 	g.gotInterrupt = g.gotInterrupt || sig == syscall.SIGINT
+	g.gotTerminate = g.gotTerminate || sig == syscall.SIGTERM
 	if sig != syscall.SIGPIPE { // concerns this process's stderr, not the command
 		g.signal(sig.(syscall.Signal))
 	}

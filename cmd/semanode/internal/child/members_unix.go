@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -14,7 +15,9 @@ import (
 // descendant.
 func (g *group) descendants(t processTable) []process {
 	self := os.Getpid()
-	all := t.families(func(p process) bool { return p.parent == self && p.pid != g.watchdog.pid })
+	all := t.families(func(p process) bool {
+		return p.parent == self && p.pid != g.watchdog.pid && !slices.ContainsFunc(g.inherited, p.same)
+	})
 	return slices.DeleteFunc(all, func(p process) bool { return p.ended && p.parent != self })
 }
 
@@ -26,16 +29,16 @@ func (g *group) contains(p process) bool {
 
 // members returns the processes of a command that shares its group.
 func (g *group) members() []process {
-	return slices.DeleteFunc(g.descendants(readProcessTable()), func(p process) bool { return !g.contains(p) })
+	return slices.DeleteFunc(g.descendants(readProcessTable(g.pid)), func(p process) bool { return !g.contains(p) })
 }
 
-// outsiders returns the descendants outside the command's group that must exit before the lock is released. If the lock
-// is lost, those are all of them. Otherwise the command may leave processes behind in other groups, but not the command
-// or the watchdog of a nested lock.
+// outsiders returns the descendants outside the command's group that must exit before the lock is released. If this lock
+// or an enclosing one may be lost, those are all of them. Otherwise the command may leave processes behind in other
+// groups, but not the command or the watchdog of a nested lock.
 func (g *group) outsiders() []process {
-	t := readProcessTable()
+	t := readProcessTable(g.pid)
 	all := slices.DeleteFunc(g.descendants(t), g.contains)
-	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil {
+	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil || g.mayBeStoppedByOuterLock() {
 		return all
 	}
 	ours := lookupEnv(g.Env, HoldsEnv)
@@ -44,9 +47,15 @@ func (g *group) outsiders() []process {
 			return false
 		}
 		holds := p.getenv(HoldsEnv)
-		return holds != "" && holds != ours || p.exiting // the environment of an exiting process is gone
+		return !strings.HasPrefix(ours, holds) || p.exiting // the environment of an exiting process is gone
 	})
 	return slices.DeleteFunc(nested, func(p process) bool { return !slices.Contains(all, p) })
+}
+
+// mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. That
+// command sends SIGTERM to this process or, in a shared group, directly to the command.
+func (g *group) mayBeStoppedByOuterLock() bool {
+	return os.Getenv(HoldsEnv) != "" && (g.gotTerminate || g.outcome.Code != 0)
 }
 
 // empty reports whether every process of the group has exited. The command itself must have been reaped.

@@ -43,7 +43,7 @@ func leaveGroup() (release func(), err error) { return nil, errors.ErrUnsupporte
 // listsProcesses reports whether [readProcessTable] is implemented.
 const listsProcesses = false
 
-func readProcessTable() processTable { return processTable{} }
+func readProcessTable(int) processTable { return processTable{} }
 
 func (process) getenv(string) string { return "" }
 

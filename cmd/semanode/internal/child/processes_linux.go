@@ -16,7 +16,8 @@ const listsProcesses = true
 // executable returns a path of this program that stays valid if an upgrade replaces the file.
 func executable() (string, error) { return "/proc/self/exe", nil }
 
-func readProcessTable() processTable {
+// readProcessTable reads /proc. command is the pid of the command, or 0.
+func readProcessTable(command int) processTable {
 	t := processTable{byPID: map[int]process{}}
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return t // /proc is missing, or belongs to another PID namespace
@@ -28,16 +29,17 @@ func readProcessTable() processTable {
 	defer proc.Close()
 	names, _ := proc.Readdirnames(-1)
 	session, _ := unix.Getsid(0) // cannot fail for the caller
+	listed := func(other int) bool { return other == session || command != 0 && other == command }
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
 			continue
 		}
-		if other, err := unix.Getsid(pid); err != nil || other != session { // much cheaper than reading /proc
+		if other, err := unix.Getsid(pid); err != nil || !listed(other) { // much cheaper than reading /proc
 			continue
 		}
 		t.addWithAncestors(pid)
-		if p, ok := t.byPID[pid]; ok && p.session == session {
+		if p, ok := t.byPID[pid]; ok && listed(p.session) {
 			t.inSession = append(t.inSession, p)
 		}
 	}
@@ -95,7 +97,7 @@ func (p process) send(sig syscall.Signal) {
 		defer unix.Close(fd)
 	}
 	switch now, ok := readProcess(p.pid); {
-	case !ok || now.began != p.began:
+	case !ok || !p.same(now):
 	case err != nil || unix.PidfdSendSignal(fd, sig, nil, 0) != nil: // a kernel before 5.3, or a seccomp filter
 		_ = unix.Kill(p.pid, sig)
 	}

@@ -13,8 +13,11 @@ type process struct {
 	began          uint64 // start time; together with pid it identifies a process even if the pid is reused
 }
 
-// A processTable lists the processes of this process's session, and their ancestors. It is empty on systems
-// without /proc.
+// same reports whether both values describe one process.
+func (p process) same(other process) bool { return p.pid == other.pid && p.began == other.began }
+
+// A processTable lists the processes of this process's session, and their ancestors. If the command itself has started a
+// session, it lists that one too. It is empty on systems without /proc.
 type processTable struct {
 	inSession []process
 	byPID     map[int]process

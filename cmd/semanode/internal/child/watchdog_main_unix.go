@@ -72,13 +72,14 @@ func killJob(lock, pid int, job string) {
 	seen := map[int]uint64{} // start times by pid; a killed process loses its parent and its environment
 	self := os.Getpid()
 	search := func() []process {
-		suspended := os.Getppid() == lock
-		found := readProcessTable().families(func(p process) bool {
+		t, suspended := readProcessTable(pid), os.Getppid() == lock
+		found := t.families(func(p process) bool {
 			if p.pid == self {
 				return false
 			}
 			began, ok := seen[p.pid]
-			return ok && began == p.began || pid != 0 && (p.pid == pid || p.group == pid) || suspended && p.parent == lock ||
+			adopted := suspended && p.parent == lock && p.began >= t.byPID[self].began // older children are inherited
+			return ok && began == p.began || pid != 0 && (p.pid == pid || p.group == pid) || adopted ||
 				slices.Contains(strings.Fields(p.getenv(jobsEnv)), job)
 		})
 		for _, p := range found {
