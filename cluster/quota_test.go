@@ -110,6 +110,11 @@ func TestNameQuotaCountsWaitingMultiLocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantRejected("under the second leader")
+		busy, err := h.leader().Backend().Acquire(ctx, transport.AcquireRequest{Name: "gate", Owner: "me", Timeout: time.Hour, Retry: true,
+			Terms: also("e").Pointer(), Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &transport.Account{Identity: "ci", AllNames: 5}})
+		if err != nil || busy.Status != sema.OwnedBySomeoneElse {
+			t.Errorf("retried try of a busy multi-lock: got %v, %v, want OwnedBySomeoneElse", busy.Status, err)
+		}
 		mustHold(t, c, "c", time.Hour) // it is counted already
 
 		leaving.cancel()

@@ -50,7 +50,10 @@ func (l *Leader) applyNameQuota(p *proposal) {
 			pending.counts[name]++
 		}
 		p.hasPendingNames = true
-	case !l.env.Machine.KnowsAttempt(c.Name, c.Attempt): // a duplicate gets its recorded outcome, and locks nothing
+	case l.env.Machine.KnowsAttempt(c.Name, c.Attempt): // a duplicate gets its recorded outcome, and locks nothing
+	case c.Kind == fsm.Acquire && !c.Wait && l.env.Machine.LookAsNow(c.Name, c.Terms, l.clock.now).Held:
+		c.Token = fsm.NoHold // the caller learns that the lock is busy, and is not granted it if that has changed
+	default:
 		p.rejection = c.Account.NamesError()
 		*c = fsm.Command{Kind: fsm.Query}
 	}
