@@ -58,7 +58,8 @@ class Work(Generic[T]):
 
     async def run(self) -> T:
         """Run the function in the loop's default executor. A cancellation is raised only after it has returned."""
-        asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, self._run_in_thread)
+        job = asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, self._run_in_thread)
+        job.add_done_callback(self._reject_if_dropped)
         cancellation: asyncio.CancelledError | None = None
         while not self._result.done:
             try:
@@ -74,6 +75,11 @@ class Work(Generic[T]):
         result = self._result.result()
         self.check()  # the function may have returned early because of a loss
         return result
+
+    def _reject_if_dropped(self, job: asyncio.Future[None]) -> None:
+        """End the wait if the executor was shut down, or broke, before it ran the function."""
+        if error := asyncio.CancelledError() if job.cancelled() else job.exception():
+            self._result.reject(error)
 
     def _log_error(self) -> None:
         """Log an error that the cancellation replaces. A task that caught the error instead would continue."""

@@ -195,6 +195,19 @@ async def test_queued_function_does_not_run_after_its_block(fake: FakeCluster, e
     assert await busy and not calls and not await lock.locked_async()
 
 
+async def test_call_ends_if_the_executor_drops_it(fake: FakeCluster) -> None:
+    loop, unblock, executor = asyncio.get_running_loop(), threading.Event(), ThreadPoolExecutor(1)
+    loop.set_default_executor(executor)
+    busy = loop.run_in_executor(None, unblock.wait, PATIENCE)
+    async with fake.client().lock("a") as lock:
+        task = asyncio.create_task(lock.to_thread(int))
+        await asyncio.sleep(0)
+        executor.shutdown(wait=False, cancel_futures=True)
+        unblock.set()
+        await asyncio.wait({task}, timeout=PATIENCE)
+        assert await busy and task.cancelled()
+
+
 async def test_cancellation_takes_precedence_over_an_error(fake: FakeCluster, step: Step, caplog) -> None:
     def fail() -> None:
         with suppress(asyncio.CancelledError):
