@@ -76,7 +76,7 @@ class Work(Generic[T]):
         self.check()  # the function may have returned early because of a loss
         return result
 
-    def _reject_if_dropped(self, job: asyncio.Future[None]) -> None:
+    def _reject_if_dropped(self, job: asyncio.Future[Any]) -> None:
         """End the wait if the executor was shut down, or broke, before it ran the function."""
         if error := asyncio.CancelledError() if job.cancelled() else job.exception():
             self._result.reject(error)
