@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/semanode/sema/conformance/internal/poll"
 	"github.com/semanode/sema/conformance/internal/proc"
@@ -61,7 +60,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 func (c *Cluster) start(ctx context.Context, cfg Config) error {
 	var peers []string
 	for i := range cfg.Size {
-		n := &Node{ID: fmt.Sprint("n", i+1), clientAddr: freeAddr(), raftAddr: freeAddr()}
+		n := &Node{ID: fmt.Sprint("n", i+1), clientAddr: loopback.FreeAddr(), raftAddr: loopback.FreeAddr()}
 		c.nodes = append(c.nodes, n)
 		if err := n.listen(); err != nil {
 			return err
@@ -83,19 +82,11 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// freeAddr reserves an address. It excludes forks meanwhile, because a child would inherit the socket that probes the
-// port and keep the port busy until its exec.
-func freeAddr() string {
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	return loopback.FreeAddr()
-}
-
 func (n *Node) listen() (err error) {
-	if n.Proxy, err = proxy.Listen(freeAddr(), n.clientAddr); err != nil {
+	if n.Proxy, err = proxy.Listen(loopback.FreeAddr(), n.clientAddr); err != nil {
 		return err
 	}
-	n.raftProxy, err = proxy.Listen(freeAddr(), n.raftAddr)
+	n.raftProxy, err = proxy.Listen(loopback.FreeAddr(), n.raftAddr)
 	return err
 }
 
