@@ -117,7 +117,7 @@ type Feature string
 
 // The features.
 const (
-	FeatureInProcess Feature = "in-process" // the block runs in the client's process and can check the lock
+	FeatureInProcess Feature = "in-process" // the block can check the lock, or is stopped in time even if the client is paused
 	FeatureCancel    Feature = "cancel"     // a pending acquire can be interrupted
 	FeatureSlew      Feature = "slew"       // the driver can slew the clock that the client reads
 	FeatureCopy      Feature = "copy"       // a client can be copied

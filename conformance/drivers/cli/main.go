@@ -32,7 +32,7 @@ func main() {
 		log.Fatal(err)
 	}
 	server := protocol.Server{
-		Features: []protocol.Feature{protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti},
+		Features: []protocol.Feature{protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, endpoints: endpoints}, nil
 		},
