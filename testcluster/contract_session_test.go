@@ -74,10 +74,13 @@ func (l flawedSession) AcquireWait(ctx context.Context, name, owner string, time
 	case "new waiter evicts the previous one":
 		place, lose := context.WithCancel(ctx)
 		defer lose()
+		// In virtual time, the sleeps order the steps: the previous waiter leaves, this one joins, and that one rejoins.
 		l.queue.evictPrevious(lose)
+		time.Sleep(time.Millisecond)
 		if info, err := wait(place); err == nil || ctx.Err() != nil {
 			return info, err
 		}
+		time.Sleep(2 * time.Millisecond)
 	}
 	return wait(ctx)
 }
