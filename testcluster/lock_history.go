@@ -21,6 +21,7 @@ import (
 type historyFaults struct {
 	mu        sync.Mutex
 	snapshots []lockhistory.Snapshot
+	applied   uint64 // the highest index that an earlier process on this disk has applied
 	damagedAt uint64
 	chance    *rand.Rand // nil if power cuts leave the history files intact
 	manifest  []byte     // as it was when the node started
@@ -41,7 +42,7 @@ func (h *historyFaults) snapshotLoaded(index uint64) {
 func (h *historyFaults) diskLost() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.snapshots, h.damagedAt, h.manifest = nil, 0, nil
+	h.snapshots, h.applied, h.damagedAt, h.manifest = nil, 0, 0, nil
 }
 
 // enableDamage makes some power cuts lose unsynced writes to the history files.
@@ -63,6 +64,14 @@ func (h *historyFaults) nodeStarted(dir files.FS) {
 	}
 }
 
+// nodeEnded records the last index that a process has applied. The files have its records, although the next process
+// starts from an older snapshot.
+func (h *historyFaults) nodeEnded(applied uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.applied = max(h.applied, applied)
+}
+
 // powerCut may revert the manifest or truncate a file. applied is the node's last applied index.
 func (h *historyFaults) powerCut(dir files.FS, applied uint64) {
 	h.mu.Lock()
@@ -80,7 +89,7 @@ func (h *historyFaults) powerCut(dir files.FS, applied uint64) {
 	for _, s := range h.snapshots {
 		applied = max(applied, s.Index)
 	}
-	h.damagedAt = max(h.damagedAt, applied, 1)
+	h.damagedAt = max(h.damagedAt, h.applied, applied, 1)
 }
 
 // readHistory returns the whole lock history of a machine's node. applied is an index that the node has applied.

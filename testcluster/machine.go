@@ -172,6 +172,7 @@ func (m *machine) stop() error {
 	if node == nil {
 		return nil
 	}
+	defer func() { m.history.nodeEnded(m.replica().Progress().Index) }()
 	m.gate.Open()
 	return node.Close()
 }
@@ -194,6 +195,7 @@ func (m *machine) end(powerCut bool) (lostEntries int) {
 	m.gate.Open()      // lets its goroutines exit; the network and disk are already cut off
 	m.logReader.Open() // the next process starts with unblocked output
 	node.Kill()
+	m.history.nodeEnded(m.replica().Progress().Index)
 	if powerCut {
 		m.history.powerCut(m.disk.Files(), m.replica().Progress().Index)
 	} else {

@@ -97,6 +97,17 @@ func (l leaderTime) between(from, to time.Duration) (sum time.Duration) {
 	return sum
 }
 
+// mayFollowPause reports whether a call overlaps an interruption within one term, or the slack after it. The leader may
+// have been paused, and then expires nothing for a while, not even locks whose TTL had passed before.
+func (t *Timing) mayFollowPause(op *Op) bool {
+	for i := 1; i < len(t.Leaders); i++ {
+		if before, p := t.Leaders[i-1], t.Leaders[i]; before.Term == p.Term && op.End >= before.To && op.Start <= p.From+t.Slack {
+			return true
+		}
+	}
+	return false
+}
+
 // expiresInTime reports each lock that blocked an acquire after it had to be available.
 func expiresInTime(e *evidence) (f finding) {
 	if e.log == nil {
@@ -120,6 +131,9 @@ func expiresInTime(e *evidence) (f finding) {
 		case op.multi(): // another of its names may have blocked it
 			continue
 		case op.Kind == Acquire && op.Outcome == OK && op.Info.Status == sema.OwnedBySomeoneElse:
+			if timing.mayFollowPause(op) {
+				continue
+			}
 		case op.Kind == Wait && op.acquired() != 0 && len(op.Places) > 0 && e.stayed(op):
 			entry := e.log.grants[token].entry
 			token, at = expired[nameAt{op.Name, entry.Index}], entry.At

@@ -54,6 +54,7 @@ func TestExpiresInTime(t *testing.T) {
 		{"orderly transfer", abandoned, changed(true, 2), 15 * s},
 		{"interruption within a term", abandoned, changed(false, 1), 15 * s},
 		{"crash soon after an interruption", abandoned, []history.Leadership{{To: 4 * s, Term: 1}, {From: 6 * s, To: 6 * s, Term: 1}, {From: 7 * s, To: 100 * s, Term: 2}}, 16 * s},
+		{"pause after the expiry", abandoned, []history.Leadership{{To: 19 * s, Term: 1}, {From: 20 * s, To: 100 * s, Term: 1}}, 22 * s},
 		{"no leader", abandoned, nil, 0},
 		{"shared lock", history.Journal{entry(1, 0, 0, shared)}, stable, 0},
 	} {
