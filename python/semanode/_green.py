@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import socket
+import sys
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -64,7 +65,7 @@ class Relay:
         self._writer.close()
 
     def post(self, function: Callable[[], object]) -> None:
-        """Schedule a function that does not block. Any thread may call this."""
+        """Schedule a function that does not block and may run twice. Any thread may call this."""
         self._inbox.append(function)
         self.wake()
 
@@ -76,8 +77,7 @@ class Relay:
     def running(self) -> Iterator[None]:
         self._users += 1
         if not self._running:
-            self._running = True
-            self._library.spawn(self._run)
+            self._start()
         try:
             yield
         finally:
@@ -85,21 +85,32 @@ class Relay:
             if not self._users:
                 self.wake()
 
+    def _start(self) -> None:
+        self._library.spawn(self._run)
+        self._running = True
+
     def _run(self) -> None:
         try:
             while self._users and self.process == _process.current():
                 self._library.wait_read(self._reader.fileno())
                 if self.process != _process.current():  # greenlets survive a fork, and the data is for the parent
-                    return
+                    break
                 with suppress(BlockingIOError):
                     self._reader.recv(4096)
                 while self._inbox:
-                    self._inbox.popleft()()
+                    self._inbox[0]()
+                    self._inbox.popleft()
                 with suppress(IndexError):
                     while True:
                         self._library.spawn(_deferred.popleft())
-        finally:
             self._running = False
+        except BaseException as error:
+            self._running = False
+            # A signal handler raises in whichever greenlet is running. The waiting greenlets still need a relay.
+            if not isinstance(error, (OSError, sys.modules["greenlet"].GreenletExit)):
+                self.wake()
+                self._start()
+            raise
 
 
 def relay(library: Library) -> Relay:

@@ -56,6 +56,31 @@ def test_locks_work_under_monkey_patching(tls_cluster: Nodes, name: str, library
     assert output_of(script, name=name, prelude="" if patch_late else PATCHES[library], patience=180) == "20 True None"
 
 
+@pytest.mark.parametrize("library", PATCHES)
+def test_waiting_greenlet_survives_a_signal_handler_that_raises_in_the_relay(library: str) -> None:
+    require(library)
+    script = """
+        import threading
+        from semanode import _green
+        from semanode._promise import Promise
+        def shut_down(*_):  # as Celery does
+            signal.signal(signal.SIGTERM, signal.SIG_IGN)
+            raise SystemExit
+        signal.signal(signal.SIGTERM, shut_down)
+        promise, relay = Promise(), _green.relay(_green.library())
+        waiter = threading.Thread(target=lambda: print(promise.wait()))
+        waiter.start()
+        try:
+            relay.post(lambda: signal.raise_signal(signal.SIGTERM))
+            while True:
+                time.sleep(0.01)
+        except SystemExit:
+            promise.resolve(None)
+            waiter.join()
+        """
+    assert output_of(script, prelude=PATCHES[library]) == "True"
+
+
 @pytest.mark.parametrize("import_while_frozen", [False, True])
 def test_fake_cluster_under_frozen_time(import_while_frozen: bool) -> None:
     require("freezegun")
