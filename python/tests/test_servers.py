@@ -121,13 +121,13 @@ def test_worker_waits_for_busy_lock(cluster: Nodes, sandbox: Sandbox, config: Co
     assert waiter.result() > int(token)
 
     # A graceful shutdown releases the lock, whether the block finishes or is interrupted.
-    holder = server.call("hold", name=name)
-    wait_until("the worker holds the lock", lambda: get(cluster, name)["holders"])
+    holder = server.call("hold", name=name, interrupt=not config.drains)
+    wait_until("the worker holds the lock", lambda: sandbox.read("holding"))
+    assert get(cluster, name)["holders"]
     server.begin_shutdown()
     if config.drains:
         sandbox.create("finish")
-        if config is not CONFIGS["celery-gevent"]:  # Celery raises its shutdown in whichever greenlet is running.
-            assert holder.result()
+        assert holder.result()
     server.expect_clean_exit()
     assert get(cluster, name)["holders"] == []
 

@@ -104,11 +104,6 @@ class Sandbox:
     def expect_clean_exit(self, *processes: subprocess.Popen[bytes]) -> None:
         assert [process.wait(PATIENCE) for process in processes] == [0] * len(processes)
         log = self.read("log")
-        if "celery.exceptions.WorkerShutdown" in log:
-            # Celery raises this from its signal handler. If that interrupts its own bookkeeping, for example while it
-            # reads a result, it logs tracebacks. Only those that pass through the client count.
-            log, _, shutdown = log.partition("Warm shutdown")
-            assert "/semanode/" not in shutdown
         assert [line for line in log.splitlines() if any(s in line for s in SIGNS_OF_TROUBLE)] == []
 
     def close(self) -> None:
@@ -190,6 +185,11 @@ class Server:
 
 
 class WSGIServer(Server):
+    def begin_shutdown(self) -> None:
+        # A worker that is still starting would miss the only signal that it gets, or be interrupted in an import.
+        wait_until("all workers are ready", lambda: len(list(self.sandbox.directory.glob("*.ready"))) >= self.workers)
+        super().begin_shutdown()
+
     def saturate(self, operation: str, **arguments: object) -> list[Call]:
         # Any worker may accept a connection, so pause one of the two to direct requests to the other.
         assert self.workers == 2
@@ -220,11 +220,6 @@ class Gunicorn(WSGIServer):
         options = f"--bind unix:http.sock --workers {self.workers} --timeout {NEVER} --graceful-timeout {NEVER}"
         options += f" --config python:gunicorn_hooks {self.config.options} wsgi_app"
         return [self.sandbox.start(sys.executable, "-m", "gunicorn", *options.split())]
-
-    def _request_shutdown(self) -> None:
-        # A worker that has not installed its signal handlers yet would miss the only SIGTERM that it gets.
-        wait_until("all workers are ready", lambda: len(list(self.sandbox.directory.glob("*.ready"))) >= self.workers)
-        super()._request_shutdown()
 
 
 class UWSGI(WSGIServer):

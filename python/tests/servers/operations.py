@@ -18,6 +18,9 @@ semanode._session.RESPONSE_TIME = 60  # so that a limited wait ends with the clu
 
 client = semanode.Client()
 
+interruptible = False
+"""The server's signal handler may raise an exception in the running operation."""
+
 if name := os.environ.get("LOCK_AT_IMPORT"):
     with client.lock(name):  # as an application does to run its migrations
         pass
@@ -55,9 +58,12 @@ def acquire(client: semanode.Client, name: str, wait: float | None = None) -> in
         return lock.token
 
 
-def hold(client: semanode.Client, name: str) -> int:
-    """Hold a lock until the file "finish" exists."""
+def hold(client: semanode.Client, name: str, interrupt: bool) -> int:
+    """Take a lock, create the file "holding", and hold the lock until the file "finish" exists."""
+    global interruptible
     with client.lock(name, timeout=600) as lock:
+        interruptible = interrupt
+        publish("holding", name)
         sleep_until("finish")
         return lock.token
 
