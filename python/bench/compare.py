@@ -38,11 +38,12 @@ class Workload:
     workers: int
 
 
-WORKLOADS = (
-    Workload("1 thread", "threads", 1),
-    Workload("64 threads", "threads", 64),
-    Workload("1,000 asyncio tasks", "tasks", 1000),
-)
+def workloads(threads: int, tasks: int) -> list[Workload]:
+    return [
+        Workload("1 thread", "threads", 1),
+        Workload(f"{threads:,} threads", "threads", threads),
+        Workload(f"{tasks:,} asyncio tasks", "tasks", tasks),
+    ]
 
 
 @dataclass(frozen=True)
@@ -141,12 +142,12 @@ def measure(contender: Contender, workload: Workload, seconds: float) -> Sample:
     return Sample(**json.loads(done.stdout))
 
 
-def run_rounds(contenders: list[Contender], rounds: int, seconds: float) -> Results:
-    results: Results = {workload: {contender: [] for contender in contenders} for workload in WORKLOADS}
+def run_rounds(contenders: list[Contender], loads: list[Workload], rounds: int, seconds: float) -> Results:
+    results: Results = {workload: {contender: [] for contender in contenders} for workload in loads}
     for number in range(rounds):
         print(f"round {number + 1} of {rounds}", file=sys.stderr)
         first = number % len(contenders)
-        for workload in WORKLOADS:
+        for workload in loads:
             for contender in contenders[first:] + contenders[:first]:
                 results[workload][contender].append(measure(contender, workload, seconds))
     return results
@@ -188,9 +189,11 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--data-dir", type=Path, help="directory on the disk to use (default: the temporary directory)")
     parser.add_argument("--rounds", type=int, default=6, help="number of rounds (default: %(default)s)")
     parser.add_argument("--seconds", type=float, default=2, help="length of a measurement (default: %(default)s)")
+    parser.add_argument("--threads", type=int, default=64, help="number of threads (default: %(default)s)")
+    parser.add_argument("--tasks", type=int, default=1000, help="number of asyncio tasks (default: %(default)s)")
     arguments = parser.parse_args()
-    if arguments.rounds < 1:
-        parser.error("--rounds must be at least 1")
+    if min(arguments.rounds, arguments.threads, arguments.tasks) < 1:
+        parser.error("--rounds, --threads and --tasks must be at least 1")
     if not shutil.which("redis-server"):
         parser.error("redis-server is not installed")
     return arguments
@@ -213,7 +216,8 @@ def main() -> None:
             contenders = [current, Contender("redis-py", "redis", redis_port)]
             if baseline:
                 contenders.insert(1, Contender("baseline", "sema", sema_port, baseline))
-            results = run_rounds(contenders, arguments.rounds, arguments.seconds)
+            loads = workloads(arguments.threads, arguments.tasks)
+            results = run_rounds(contenders, loads, arguments.rounds, arguments.seconds)
     print(setup, *table(results, current), sep="\n")
 
 

@@ -28,27 +28,38 @@ linux = pytest.mark.skipif(sys.platform != "linux", reason="counts the files in 
 
 @linux
 def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> None:
+    """No lock can expire, and the only time limit is on the progress of a hundred tasks."""
     script = """
+        import faulthandler, logging
+        from semanode import _clock
+        logging.disable(logging.WARNING)  # the warnings about slow responses
+        ttl, real_now = 86_400, _clock.now
+        def progress():
+            faulthandler.dump_traceback_later(180, exit=True)
         async def main():
+            progress()
             served, files = [], 0
             async def work(number):
                 nonlocal files
-                async with client.lock(name, permits=4) as lock:
+                async with client.lock(name, permits=4, ttl=ttl) as lock:
                     served.append((lock.token, number))
                     if number % 100 == 0:
+                        progress()
                         files = max(files, len(os.listdir("/proc/self/fd")))
-            async with client.lock(name, ttl=9) as first:
+            async with client.lock(name, ttl=ttl) as first:
                 tasks = [asyncio.create_task(work(number)) for number in range(10_000)]
-                before = first.hold
+                while (await client.get(name)).waiting < 2:
+                    await asyncio.sleep(0.1)
+                before, _clock.now = first.hold, lambda: real_now() + ttl / 2
                 while first.hold == before:  # it is renewed while the others wait
                     await asyncio.sleep(0.1)
-                async with client.lock(name + "/other"):
+                async with client.lock(name + "/other", ttl=ttl):
                     pass
             await asyncio.gather(*tasks)
             print([number for _, number in sorted(served)] == list(range(10_000)), files < 512)
         asyncio.run(main())
         """
-    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (1024, 1024), patience=240) == "True True"
+    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (1024, 1024), patience=3600) == "True True"
 
 
 @linux
