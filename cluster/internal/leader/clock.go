@@ -51,6 +51,19 @@ func (c *clock) elapsed() time.Duration { return c.raw() - c.start }
 // now returns cluster time.
 func (c *clock) now() fsm.Time { return c.base.Add(c.elapsed()) }
 
+// nowAndWall returns cluster time and the wall-clock time of the same moment. If the thread stalls between the two
+// readings, it repeats them, because the state machine would take the difference for a step of the wall clock.
+func (c *clock) nowAndWall() (now fsm.Time, wall time.Time) {
+	const maxGap, maxReadings = 10 * time.Millisecond, 3
+	for range maxReadings {
+		now, wall = c.now(), c.machine.Wall()
+		if c.now() <= now.Add(maxGap) {
+			break
+		}
+	}
+	return now, wall
+}
+
 // mayExpire reports whether expired locks may be reclaimed now. It returns false for pauseGrace after a
 // pause, which it can detect because watchDeadlines calls it every ClockTick.
 func (c *clock) mayExpire() bool {

@@ -42,7 +42,8 @@ func (l *Leader) requestClockEntry() time.Duration {
 
 // stamp returns the timestamp for an entry that is proposed now.
 func (l *Leader) stamp() fsm.Stamp {
-	s := fsm.Stamp{Term: l.term, Clock: l.clock.now(), Wall: l.env.Clock.Wall().UnixNano()}
+	now, wall := l.clock.nowAndWall()
+	s := fsm.Stamp{Term: l.term, Clock: now, Wall: wall.UnixNano()}
 	l.lastStamp.Store(int64(s.Clock))
 	return s
 }

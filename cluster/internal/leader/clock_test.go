@@ -19,6 +19,29 @@ func TestClockAdvancesFromBase(t *testing.T) {
 	})
 }
 
+// stallingClock stalls before the first reading of the wall clock.
+type stallingClock struct {
+	host.Clock
+	stall time.Duration
+}
+
+func (c *stallingClock) Wall() time.Time {
+	time.Sleep(c.stall)
+	c.stall = 0
+	return c.Clock.Wall()
+}
+
+func TestStampHasOneMomentDespiteAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, began := testLeader(1), time.Now()
+		l.clock = newClock(0, &stallingClock{host.System().Clock, 200 * time.Millisecond})
+		s := l.stamp()
+		if cluster, wall := time.Duration(s.Clock), time.Unix(0, s.Wall).Sub(began); cluster != wall {
+			t.Errorf("cluster time advanced by %v, and the wall clock by %v", cluster, wall)
+		}
+	})
+}
+
 func TestSwapQueuedBeforeAPauseReclaimsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := testLeader(1)
