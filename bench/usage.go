@@ -5,10 +5,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"math"
-	"net/http"
 	"os"
 	"runtime/pprof"
 	"slices"
@@ -94,27 +91,9 @@ func writeProfiles(ctx context.Context, d time.Duration, prefix string, nodes []
 		return sleep(ctx, d)
 	})
 	for i, role := range []string{"leader", "follower"}[:min(2, len(nodes))] {
-		profile(role, func(w io.Writer) error { return fetchProfile(ctx, d, nodes[i], w) })
+		profile(role, func(w io.Writer) error { return proc.FetchProfile(ctx, d, nodes[i], w) })
 	}
 	return group.Wait()
-}
-
-func fetchProfile(ctx context.Context, d time.Duration, addr string, w io.Writer) error {
-	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", addr, math.Ceil(d.Seconds()))
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("get %s: %s", url, resp.Status)
-	}
-	_, err = io.Copy(w, resp.Body)
-	return err
 }
 
 // pinLeader gives the leader, the first of the servers, half of the CPUs for itself. The followers and

@@ -67,9 +67,12 @@ type Node struct {
 	*proc.Process
 }
 
-// Start starts or restarts the node.
-func (n *Node) Start() (err error) {
-	n.Process, err = proc.Start(n.spec)
+// Start starts or restarts the node. If that fails, the node keeps its previous process, so Kill still works.
+func (n *Node) Start() error {
+	p, err := proc.Start(n.spec)
+	if err == nil {
+		n.Process = p
+	}
 	return err
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
 )
@@ -100,6 +101,13 @@ type Indexer interface {
 type Profiler interface {
 	// ProfileAddrs returns the addresses that serve /debug/pprof/, the leader's first.
 	ProfileAddrs(ctx context.Context) ([]string, error)
+}
+
+// GatewayStarter is a peer that has a Redis gateway.
+type GatewayStarter interface {
+	// StartGateway starts a gateway with additional flags, and returns its address once it accepts
+	// connections. The caller must kill the process.
+	StartGateway(ctx context.Context, flags ...string) (gateway *proc.Process, addr string, err error)
 }
 
 // Config configures the peers.

@@ -16,29 +16,36 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// openGateway starts a Redis gateway for the cluster, and connects redsync to it.
-func (r *semaRunning) openGateway(ctx context.Context, workers int) (*Access, error) {
+// StartGateway implements [GatewayStarter].
+func (r *semaRunning) StartGateway(ctx context.Context, flags ...string) (*proc.Process, string, error) {
 	addr := loopback.FreeAddr()
-	gateway, err := proc.Start(proc.Spec{
-		Path: r.binary, Args: []string{"redis-gateway", "--listen", addr, "--endpoints", strings.Join(r.endpoints, ",")},
-	})
+	args := []string{"redis-gateway", "--listen", addr, "--endpoints", strings.Join(r.endpoints, ",")}
+	gateway, err := proc.Start(proc.Spec{Path: r.binary, Args: append(args, flags...)})
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	stop := func() error { return errors.Join(r.crashed(), gateway.Err(), gateway.Kill()) }
-	ready, cancel := context.WithTimeout(ctx, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	err = until(ready, "wait for the gateway", func() error {
-		conn, err := new(net.Dialer).DialContext(ready, "tcp", addr)
+	err = until(ctx, "wait for the gateway", func() error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return err
 		}
 		return conn.Close()
 	})
 	if err != nil {
-		return nil, errors.Join(err, stop())
+		return nil, "", errors.Join(err, gateway.Err(), gateway.Kill())
 	}
-	return openRedsync(ctx, addr, workers, stop)
+	return gateway, addr, nil
+}
+
+// openGateway starts a Redis gateway for the cluster, and connects redsync to it.
+func (r *semaRunning) openGateway(ctx context.Context, workers int) (*Access, error) {
+	gateway, addr, err := r.StartGateway(ctx)
+	if err != nil {
+		return nil, errors.Join(err, r.crashed())
+	}
+	return openRedsync(ctx, addr, workers, func() error { return errors.Join(r.crashed(), gateway.Err(), gateway.Kill()) })
 }
 
 // openRedsync opens a connection to addr for each worker. It calls done if it fails, or else when the Access is closed.

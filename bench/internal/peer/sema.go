@@ -145,9 +145,10 @@ type semaRunning struct {
 }
 
 var (
-	_ Cluster  = (*semaRunning)(nil)
-	_ Indexer  = (*semaRunning)(nil)
-	_ Profiler = (*semaRunning)(nil)
+	_ Cluster        = (*semaRunning)(nil)
+	_ Indexer        = (*semaRunning)(nil)
+	_ Profiler       = (*semaRunning)(nil)
+	_ GatewayStarter = (*semaRunning)(nil)
 )
 
 func (r *semaRunning) client() (*client.Client, error) {

@@ -121,6 +121,9 @@ func (p *Process) Err() error {
 	}
 }
 
+// Output returns the last lines that the process has printed.
+func (p *Process) Output() string { return p.out.tail() }
+
 // Signal sends a signal to the process, but not to its group. It returns nil if the process has already
 // exited.
 func (p *Process) Signal(sig syscall.Signal) error {

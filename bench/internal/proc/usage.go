@@ -32,18 +32,24 @@ func CPUTime(pid int) (time.Duration, error) {
 }
 
 // Resident returns the resident memory of a process in bytes. It requires Linux.
-func Resident(pid int) (int64, error) {
+func Resident(pid int) (int64, error) { return memory(pid, "VmRSS") }
+
+// PeakResident returns the highest value that [Resident] has had since the process started.
+func PeakResident(pid int) (int64, error) { return memory(pid, "VmHWM") }
+
+// memory returns a field of /proc/PID/status in bytes.
+func memory(pid int, field string) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, "VmRSS:"); ok {
+		if rest, ok := strings.CutPrefix(line, field+":"); ok {
 			kb, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
 			return kb << 10, err
 		}
 	}
-	return 0, fmt.Errorf("/proc/%d/status has no VmRSS", pid)
+	return 0, fmt.Errorf("/proc/%d/status has no %s", pid, field)
 }
 
 // Sockets returns the number of sockets that a process has open. It requires Linux.
