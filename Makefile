@@ -2,7 +2,7 @@
 tool = go tool -modfile=tools/go.mod
 
 .PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python typescript test ci
-.PHONY: conformance bench size race chaos verdicts disk vulncheck generate fuzz
+.PHONY: conformance bench size overload race chaos verdicts disk vulncheck generate fuzz
 
 # Builds a static, reproducible binary. If the sources have no Git history, set the version
 # yourself: VERSION=v1.2.3 COMMIT=… DATE=….
@@ -84,6 +84,11 @@ bench:
 # SIZE='-only latency,touch -out ""'; -help lists them.
 size:
 	cd bench && go run ./size $(SIZE)
+
+# Measures up to 9,000 busy clients and the recovery from faults, and updates docs/overload.md. OVERLOAD
+# passes flags, such as OVERLOAD='-cases sweep -systems grpc -clients 6400'; -help lists them.
+overload:
+	cd bench && go run ./overload $(OVERLOAD)
 
 # Injects faults for DURATION of virtual time, replays earlier failures and prints a summary.
 # DURATION=10h takes about two minutes on two cores.

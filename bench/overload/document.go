@@ -1,0 +1,103 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"text/template"
+
+	"github.com/semanode/sema/bench/internal/page"
+	"github.com/semanode/sema/bench/internal/plot"
+)
+
+//go:embed overload.md.tmpl
+var pageTemplate string
+
+// chartFloor replaces lower values in charts, so that a rate of 0 stays visible on a logarithmic axis.
+const chartFloor = 0.1
+
+// withSuffix returns the page's path with its extension replaced by suffix.
+func withSuffix(out, suffix string) string {
+	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
+}
+
+// readResults reads the JSON that belongs to a page.
+func readResults(out string) (results, error) {
+	path := withSuffix(out, ".json")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return results{}, err
+	}
+	var r results
+	if err := json.Unmarshal(text, &r); err != nil {
+		return results{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	return r, nil
+}
+
+// write writes the JSON, the charts and the page.
+func (r results) write(out string) error {
+	raw, err := json.MarshalIndent(r, "", "\t")
+	if err != nil {
+		return err
+	}
+	files := map[string][]byte{".json": append(raw, '\n')}
+	if len(r.Sweeps) > 0 {
+		files["-cycles.svg"] = r.chart("Completed cycles", "cycles per second", func(p point) float64 { return p.Rate })
+		files["-p99.svg"] = r.chart("p99 latency of a cycle", "milliseconds", func(p point) float64 { return p.P99 })
+	}
+	for suffix, content := range files {
+		if err := os.WriteFile(withSuffix(out, suffix), content, 0o644); err != nil {
+			return err
+		}
+	}
+	text, err := r.markdown(withSuffix(filepath.Base(out), ""))
+	if err != nil {
+		return err
+	}
+	return page.Write(out, text)
+}
+
+func (r results) chart(title, unit string, value func(point) float64) []byte {
+	c := plot.Chart{Title: title, X: "busy clients", Y: unit}
+	for _, s := range r.Sweeps {
+		series := plot.Series{Name: systemTitles[s.System]}
+		for _, p := range s.Points {
+			series.Points = append(series.Points, plot.Point{X: float64(p.Clients), Y: max(value(p), chartFloor)})
+		}
+		c.Series = append(c.Series, series)
+	}
+	return c.SVG()
+}
+
+// markdown returns the page. The names of its JSON and charts begin with base.
+func (r results) markdown(base string) ([]byte, error) {
+	t, err := template.New("overload").Funcs(template.FuncMap{"count": count}).Option("missingkey=error").Parse(pageTemplate)
+	if err != nil {
+		return nil, err
+	}
+	var b bytes.Buffer
+	err = t.Execute(&b, map[string]any{
+		"Base": base, "Settings": r.Settings, "Results": r,
+		"Goals": r.goalTable().markdown(), "Sweep": r.sweepTable().markdown(), "Holders": r.holderTable().markdown(),
+		"Recovery": r.recoveryTable().markdown(), "Machine": r.machineTable().markdown(),
+		"Window": recoveryWindow, "Hold": recoveryHold, "Step": recoveryStep,
+	})
+	return b.Bytes(), err
+}
+
+// summary returns the tables for a terminal.
+func (r results) summary() (text string) {
+	for _, t := range []table{r.sweepTable(), r.holderTable(), r.recoveryTable(), r.goalTable()} {
+		if len(t) > 1 {
+			text += "\n" + t.aligned()
+		}
+	}
+	return text
+}

@@ -1,0 +1,93 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/bench/internal/stat"
+	"github.com/semanode/sema/bench/overload/internal/busy"
+)
+
+// Sema's goals under overload.
+const (
+	rateShare     = 0.6              // of the best rate, with the most clients
+	recoveryShare = 0.8              // of the rate before a fault
+	recoveryLimit = 10 * time.Second // from the first new grant
+)
+
+// goal is the evaluation of one goal.
+type goal struct {
+	text, measured string
+	met            bool
+}
+
+// unfinished is the goal of a measurement that failed or was interrupted.
+func unfinished(title string) goal { return goal{title, "the measurement did not finish", false} }
+
+// goals evaluates the goals for which the run has measurements. etcd has none.
+func (r results) goals() (all []goal) {
+	var best float64 // of the gRPC sweep
+	for _, s := range r.Sweeps {
+		if s.System == busy.GRPC {
+			best = s.bestRate()
+		}
+		if s.System != busy.Etcd {
+			all = append(all, s.goals(r.Settings)...)
+		}
+	}
+	for _, rec := range r.Recoveries {
+		all = append(all, rec.goal(r.Settings, best))
+	}
+	return all
+}
+
+func (s sweep) bestRate() (best float64) {
+	for _, p := range s.Points {
+		best = max(best, p.Rate)
+	}
+	return best
+}
+
+func (s sweep) goals(set settings) (all []goal) {
+	title := systemTitles[s.System]
+	if s.Losses == nil {
+		return []goal{unfinished(title)}
+	}
+	last, best := s.Points[len(s.Points)-1], s.bestRate()
+	if len(s.Points) > 1 {
+		all = append(all, goal{
+			fmt.Sprintf("%s: at least %.0f%% of the best rate with %s clients", title, 100*rateShare, count(last.Clients)),
+			fmt.Sprintf("%s: %s of %s cycles/s", percent(last.Rate, best), stat.Figure(last.Rate), stat.Figure(best)),
+			best > 0 && last.Rate >= rateShare*best,
+		})
+	}
+	if set.Holders > 0 {
+		all = append(all, goal{
+			fmt.Sprintf("%s: %d holders lose no lock", title, set.Holders), lossesText(s.Losses),
+			s.Losses.Reported+s.Losses.Gone+s.Losses.Unchecked == 0,
+		})
+	}
+	peak := slices.Max(last.PeakRSS[:3]) // without the gateway
+	return append(all, goal{fmt.Sprintf("%s: each node stays within %d GiB", title, maxMemoryGiB), mebibytes(peak) + " MiB",
+		peak <= maxMemoryGiB<<30})
+}
+
+// goal evaluates a recovery. A cluster that had collapsed before the fault fails, because its rate would be trivial to
+// regain. best is the best rate of the sweep, or 0 if it is unknown.
+func (r recovery) goal(set settings, best float64) goal {
+	g := goal{text: fmt.Sprintf("%s: %.0f%% of the rate within %v of the first new grant", set.faultTitle(r.Fault), 100*recoveryShare, recoveryLimit)}
+	switch {
+	case !r.Finished:
+		return unfinished(set.faultTitle(r.Fault))
+	case r.Before.Stalled > r.Before.Clients/10 || r.Before.Rate < rateShare/2*best:
+		g.measured = fmt.Sprintf("collapsed before the fault: %s cycles/s, %s clients stalled", stat.Figure(r.Before.Rate), count(r.Before.Stalled))
+	case r.Recovered == nil:
+		g.measured = fmt.Sprintf("no recovery within %v", set.Observe)
+	default:
+		g.measured, g.met = seconds(r.Recovered), *r.Recovered <= recoveryLimit
+	}
+	return g
+}

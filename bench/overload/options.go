@@ -1,0 +1,128 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema/bench/overload/internal/busy"
+)
+
+// settings holds the flags that determine what is measured. They are stored with the results.
+type settings struct {
+	Cases           []string      `json:"cases"`
+	Systems         []string      `json:"systems"`
+	Clients         []int         `json:"clients"`
+	RecoveryClients int           `json:"recoveryClients"`
+	Holders         int           `json:"holders"`
+	TTL             time.Duration `json:"ttl"`
+	Processes       int           `json:"processes"`
+	Warmup          time.Duration `json:"warmup"`
+	Duration        time.Duration `json:"duration"`
+	Outage          time.Duration `json:"outage"`
+	Observe         time.Duration `json:"observe"`
+	SemaFlags       string        `json:"semaFlags"`
+}
+
+// options holds all command-line flags.
+type options struct {
+	settings
+	out, dir, semanode, profile string
+	render, logs                bool
+}
+
+// The names for -cases.
+const (
+	sweepCase    = "sweep"
+	killCase     = "kill"
+	majorityCase = "majority"
+	freezeCase   = "freeze"
+)
+
+var (
+	allCases   = []string{sweepCase, killCase, majorityCase, freezeCase}
+	allSystems = []string{busy.GRPC, busy.HTTP, busy.Gateway, busy.Etcd}
+)
+
+func parse(args []string, usage io.Writer) (options, error) {
+	var o options
+	flags := flag.NewFlagSet("overload", flag.ContinueOnError)
+	flags.SetOutput(usage)
+	cases := flags.String("cases", strings.Join(allCases, ","), "cases to measure: the sweep, and faults with gRPC clients")
+	systems := flags.String("systems", strings.Join(allSystems, ","), "systems in the sweep")
+	clients := flags.String("clients", "64,256,1024,3200,6400,9000", "numbers of busy clients in the sweep, ascending")
+	flags.IntVar(&o.RecoveryClients, "recovery-clients", 6400, "number of busy clients during a fault")
+	flags.IntVar(&o.Holders, "holders", 100, "number of clients that hold and renew a lock")
+	flags.DurationVar(&o.TTL, "ttl", 10*time.Second, "TTL of the holders' locks")
+	flags.IntVar(&o.Processes, "processes", 4, "number of processes for the busy clients")
+	flags.DurationVar(&o.Warmup, "warmup", 5*time.Second, "time from a burst of new clients to the measurement")
+	flags.DurationVar(&o.Duration, "duration", 10*time.Second, "duration of each point, and of the measurement before a fault")
+	flags.DurationVar(&o.Outage, "outage", 20*time.Second, "time without a majority")
+	flags.DurationVar(&o.Observe, "observe", 30*time.Second, "longest wait for the rate to recover")
+	flags.StringVar(&o.SemaFlags, "sema-flags", "", "additional flags for semanode serve")
+	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
+	flags.StringVar(&o.profile, "profile", "", "directory for CPU profiles of each point: leader, follower, gateway and one load process")
+	flags.BoolVar(&o.logs, "logs", false, "print the last log lines of each server before stopping it")
+	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
+	flags.StringVar(&o.out, "out", "../docs/overload.md", "page to write, with its JSON and charts; by default none if other flags change the measurement")
+	flags.BoolVar(&o.render, "render", false, "regenerate the page from its JSON instead of measuring")
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
+	var outSet, changed bool
+	flags.Visit(func(f *flag.Flag) {
+		outSet = outSet || f.Name == "out"
+		changed = changed || !slices.Contains([]string{"out", "dir", "render", "logs"}, f.Name)
+	})
+	if changed && !outSet {
+		o.out = ""
+	}
+	o.Cases, o.Systems = strings.Split(*cases, ","), strings.Split(*systems, ",")
+	for text := range strings.SplitSeq(*clients, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			return o, fmt.Errorf("-clients: %q is not a number", text)
+		}
+		o.Clients = append(o.Clients, n)
+	}
+	return o, o.validate(flags.Args())
+}
+
+// validate reports all errors at once.
+func (o options) validate(rest []string) error {
+	var errs []error
+	check := func(ok bool, format string, args ...any) {
+		if !ok {
+			errs = append(errs, fmt.Errorf(format, args...))
+		}
+	}
+	check(len(rest) == 0, "unexpected arguments %q", rest)
+	for _, name := range o.Cases {
+		check(slices.Contains(allCases, name), "-cases: no case %q; want one of %v", name, allCases)
+	}
+	for _, name := range o.Systems {
+		check(slices.Contains(allSystems, name), "-systems: no system %q; want one of %v", name, allSystems)
+	}
+	check(o.Clients[0] >= 1 && slices.IsSorted(o.Clients), "-clients %v: want positive numbers in ascending order", o.Clients)
+	check(o.RecoveryClients >= 1, "-recovery-clients %d: want 1 or more", o.RecoveryClients)
+	check(o.Holders >= 0, "-holders %d: want 0 or more", o.Holders)
+	check(o.TTL >= time.Second, "-ttl %v: want 1s or more", o.TTL)
+	check(o.Processes >= 1, "-processes %d: want 1 or more", o.Processes)
+	check(o.Warmup >= 0 && o.Outage >= 0, "-warmup and -outage must not be negative")
+	check(o.Duration > 0 && o.Observe > 0, "-duration and -observe must be positive")
+	check(!o.render || o.out != "", "-render needs a page: set -out, or remove the other flags")
+	if o.out != "" { // fail now instead of after the measurements
+		_, err := os.Stat(filepath.Dir(o.out))
+		check(err == nil, "-out: %w", err)
+	}
+	return errors.Join(errs...)
+}

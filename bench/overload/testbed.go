@@ -1,0 +1,223 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/semanode/sema/bench/internal/peer"
+	"github.com/semanode/sema/bench/internal/proc"
+	"github.com/semanode/sema/bench/overload/internal/busy"
+	"github.com/semanode/sema/internal/network/loopback"
+)
+
+// leaderTimeout limits the request for the leader of an idle cluster, or before a fault.
+const leaderTimeout = 30 * time.Second
+
+// testbed is a new cluster of three nodes and the processes that load it.
+type testbed struct {
+	*bench
+	system  string
+	data    string // directory of the nodes
+	cluster peer.Cluster
+	leader  int               // index of the last known leader
+	killed  []int             // indexes of the nodes that a fault has killed
+	gateway *proc.Process     // nil unless the system is the gateway
+	pprof   map[string]string // addresses for profiles, by server name; empty without -profile
+	holders *busy.Process     // a separate process, so that renewals do not queue behind the busy clients' goroutines
+	load    []*busy.Process
+	clients int // number of busy clients
+}
+
+// start starts a testbed with holders and without busy clients. The caller must call stop.
+func (b *bench) start(ctx context.Context, system string, holders int) (_ *testbed, err error) {
+	t := &testbed{bench: b, system: system, pprof: make(map[string]string)}
+	if t.data, err = os.MkdirTemp(b.scratch, system); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, t.stop())
+		}
+	}()
+	endpoints, err := t.startServers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if t.holders, err = busy.Start(ctx, busy.Config{Protocol: system, Endpoints: endpoints, Holders: holders, TTL: b.TTL}); err != nil {
+		return nil, err
+	}
+	for range b.Processes {
+		p, err := busy.Start(ctx, busy.Config{Protocol: system, Endpoints: endpoints})
+		if err != nil {
+			return nil, err
+		}
+		t.load = append(t.load, p)
+	}
+	return t, nil
+}
+
+// startServers returns the endpoints for clients.
+func (t *testbed) startServers(ctx context.Context) (endpoints []string, err error) {
+	p := t.sema
+	if t.system == busy.Etcd {
+		p = t.etcd
+	}
+	running, err := p.Start(ctx, t.data, peer.Options{Profile: t.profile != ""})
+	if err != nil {
+		return nil, err
+	}
+	t.cluster = running.(peer.Cluster)
+	if err := t.findLeader(ctx, leaderTimeout); err != nil {
+		return nil, err
+	}
+	if profiler, ok := running.(peer.Profiler); ok && t.profile != "" {
+		addrs, err := profiler.ProfileAddrs(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for i, node := range t.nodes() {
+			t.pprof[nodeName(node)] = addrs[i]
+		}
+	}
+	switch t.system {
+	case busy.Etcd: // etcd's client would connect to every endpoint
+		return []string{t.cluster.Endpoints()[t.leader]}, nil
+	case busy.Gateway:
+		var flags []string
+		if t.profile != "" {
+			t.pprof[busy.Gateway] = loopback.FreeAddr()
+			flags = []string{"--pprof-addr", t.pprof[busy.Gateway]}
+		}
+		var addr string
+		t.gateway, addr, err = running.(peer.GatewayStarter).StartGateway(ctx, flags...)
+		return []string{addr}, err
+	}
+	return t.cluster.Endpoints(), nil
+}
+
+// findLeader updates t.leader. It leaves it unchanged if no node reports a leader in time.
+func (t *testbed) findLeader(ctx context.Context, within time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for {
+		leader, err := t.cluster.Leader(ctx)
+		if err == nil {
+			t.leader = leader
+			return nil
+		}
+		if busy.Sleep(ctx, 100*time.Millisecond) != nil {
+			return fmt.Errorf("find the leader: %w", err)
+		}
+	}
+}
+
+// nodes returns the indexes of the nodes, the leader's first.
+func (t *testbed) nodes() []int { return []int{t.leader, (t.leader + 1) % 3, (t.leader + 2) % 3} }
+
+func nodeName(index int) string { return fmt.Sprint("n", index+1) }
+
+// server is a node or the gateway.
+type server struct {
+	name string
+	*proc.Process
+}
+
+// servers returns the leader, the followers and any gateway, without the nodes that a fault has killed.
+func (t *testbed) servers() (all []server) {
+	for _, i := range t.nodes() {
+		if !slices.Contains(t.killed, i) {
+			all = append(all, server{nodeName(i), t.cluster.Node(i).Process})
+		}
+	}
+	if t.gateway != nil {
+		all = append(all, server{busy.Gateway, t.gateway})
+	}
+	return all
+}
+
+// crashed returns an error if a server has exited unexpectedly.
+func (t *testbed) crashed() error {
+	for _, s := range t.servers() {
+		if err := s.Err(); err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
+	}
+	return nil
+}
+
+// growTo starts busy clients, all at once, until there are n.
+func (t *testbed) growTo(ctx context.Context, n int) error {
+	ids := make([][]int, len(t.load))
+	for ; t.clients < n; t.clients++ {
+		ids[t.clients%len(ids)] = append(ids[t.clients%len(ids)], t.clients)
+	}
+	var group errgroup.Group
+	for i, p := range t.load {
+		group.Go(func() error { return p.Add(ctx, ids[i]) })
+	}
+	return group.Wait()
+}
+
+// collect adds what the busy clients have done since the previous call to tl.
+func (t *testbed) collect(ctx context.Context, tl *timeline) error {
+	now, records := busy.Now(), make([]busy.Record, len(t.load))
+	var group errgroup.Group
+	for i, p := range t.load {
+		group.Go(func() (err error) {
+			records[i], err = p.Take(ctx)
+			return err
+		})
+	}
+	if err := errors.Join(group.Wait(), t.crashed()); err != nil {
+		return err
+	}
+	tl.add(now, records...)
+	return nil
+}
+
+// checkHolders stops the busy clients, so that even a collapsed cluster can respond, and then counts the lost locks.
+func (t *testbed) checkHolders(ctx context.Context) (*busy.Losses, error) {
+	if err := t.stopLoad(); err != nil {
+		return nil, err
+	}
+	losses, err := t.holders.CheckHolders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &losses, nil
+}
+
+func (t *testbed) stopLoad() (err error) {
+	for _, p := range t.load {
+		err = errors.Join(err, p.Kill())
+	}
+	return err
+}
+
+// stop kills all processes and removes their data.
+func (t *testbed) stop() error {
+	if t.logs && t.cluster != nil {
+		for _, s := range t.servers() {
+			t.logf("log of %s:\n%s", s.name, s.Output())
+		}
+	}
+	errs := []error{t.stopLoad()}
+	if t.holders != nil {
+		errs = append(errs, t.holders.Kill())
+	}
+	if t.gateway != nil {
+		errs = append(errs, t.gateway.Kill())
+	}
+	if t.cluster != nil {
+		errs = append(errs, t.cluster.Stop())
+	}
+	return errors.Join(append(errs, os.RemoveAll(t.data))...)
+}
