@@ -26,6 +26,7 @@ type settings struct {
 	Holders         int           `json:"holders"`
 	TTL             time.Duration `json:"ttl"`
 	Processes       int           `json:"processes"`
+	Settle          time.Duration `json:"settle"`
 	Warmup          time.Duration `json:"warmup"`
 	Duration        time.Duration `json:"duration"`
 	Outage          time.Duration `json:"outage"`
@@ -64,7 +65,8 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.Holders, "holders", 100, "number of clients that hold and renew a lock")
 	flags.DurationVar(&o.TTL, "ttl", 10*time.Second, "TTL of the holders' locks")
 	flags.IntVar(&o.Processes, "processes", 4, "number of processes for the busy clients")
-	flags.DurationVar(&o.Warmup, "warmup", 5*time.Second, "time from a burst of new clients to the measurement")
+	flags.DurationVar(&o.Settle, "settle", 15*time.Second, "longest wait after a burst for every client to complete a cycle")
+	flags.DurationVar(&o.Warmup, "warmup", 2*time.Second, "time from the end of that wait to the measurement")
 	flags.DurationVar(&o.Duration, "duration", 10*time.Second, "duration of each point, and of the measurement before a fault")
 	flags.DurationVar(&o.Outage, "outage", 20*time.Second, "time without a majority")
 	flags.DurationVar(&o.Observe, "observe", 30*time.Second, "longest wait for the rate to recover")
@@ -117,7 +119,7 @@ func (o options) validate(rest []string) error {
 	check(o.Holders >= 0, "-holders %d: want 0 or more", o.Holders)
 	check(o.TTL >= time.Second, "-ttl %v: want 1s or more", o.TTL)
 	check(o.Processes >= 1, "-processes %d: want 1 or more", o.Processes)
-	check(o.Warmup >= 0 && o.Outage >= 0, "-warmup and -outage must not be negative")
+	check(o.Settle >= 0 && o.Warmup >= 0 && o.Outage >= 0, "-settle, -warmup and -outage must not be negative")
 	check(o.Duration > 0 && o.Observe > 0, "-duration and -observe must be positive")
 	check(!o.render || o.out != "", "-render needs a page: set -out, or remove the other flags")
 	if o.out != "" { // fail now instead of after the measurements

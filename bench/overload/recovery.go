@@ -55,7 +55,7 @@ func (b *bench) recovery(ctx context.Context, fault string) (r recovery, err err
 		if err := busy.Sleep(ctx, min(time.Second, b.Observe)); err != nil {
 			return r, err
 		}
-		if err := t.collect(ctx, &tl); err != nil {
+		if err := t.collect(&tl); err != nil {
 			return r, err
 		}
 		if first, ok := tl.firstGrant(injected); ok {

@@ -6,8 +6,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/bench/overload/internal/busy"
@@ -23,7 +25,8 @@ type sweep struct {
 // point is the result for one number of busy clients.
 type point struct {
 	Clients   int            `json:"clients"`
-	Rate      float64        `json:"rate"` // completed cycles per second
+	Settled   *time.Duration `json:"settled"` // from the burst until every client had completed a cycle; nil if some never did
+	Rate      float64        `json:"rate"`    // completed cycles per second
 	P50       float64        `json:"p50ms"`
 	P99       float64        `json:"p99ms"`
 	Stalled   int            `json:"stalled"`          // clients that completed no cycle
@@ -56,20 +59,23 @@ func (b *bench) sweep(ctx context.Context, system string) (s sweep, err error) {
 	return s, err
 }
 
-// measurePoint raises the number of busy clients in one burst, waits for the warm-up, and measures. The name appears
-// in the log and in the names of profiles.
+// measurePoint raises the number of busy clients in one burst, waits for them and for the warm-up, and measures. The
+// name appears in the log and in the names of profiles.
 func (t *testbed) measurePoint(ctx context.Context, name string, clients int) (point, error) {
 	burst := busy.Now()
-	if err := t.growTo(ctx, clients); err != nil {
+	t.load.GrowTo(clients)
+	var tl timeline
+	if err := t.settle(ctx, &tl, burst); err != nil {
 		return point{}, err
 	}
+	warm := time.Now().Add(t.Warmup)
 	// The leader only labels the figures. If the cluster is too busy to report it, the last known one is used.
-	_ = t.findLeader(ctx, burst+t.Warmup-busy.Now())
-	if err := busy.Sleep(ctx, burst+t.Warmup-busy.Now()); err != nil {
+	_ = t.findLeader(ctx, t.Warmup)
+	if err := busy.Sleep(ctx, time.Until(warm)); err != nil {
 		return point{}, err
 	}
 
-	defer t.startProfiles(ctx, name)()
+	defer t.startProfiles(ctx, fmt.Sprint(name, "-", clients))()
 	from := busy.Now()
 	before, errBefore := t.cpuTimes()
 	if err := busy.Sleep(ctx, t.Duration); err != nil {
@@ -77,25 +83,39 @@ func (t *testbed) measurePoint(ctx context.Context, name string, clients int) (p
 	}
 	after, errAfter := t.cpuTimes()
 	to := busy.Now()
-	var tl timeline
-	errCollect := t.collect(ctx, &tl)
+	errCollect := t.collect(&tl)
 	peaks, errPeaks := t.peakRSS()
-	losses, errLosses := t.holders.ReportedLosses(ctx)
+	losses, errLosses := t.holders.Reported(ctx)
 	if err := cmp.Or(errCollect, errLosses, errBefore, errAfter, errPeaks); err != nil { // the first two report crashes
 		return point{}, err
 	}
 
 	latencies := tl.latencies(from, to)
-	p := point{Clients: clients, Rate: tl.rate(from, to), P50: stat.Percentile(latencies, 50), P99: stat.Percentile(latencies, 99),
+	p := point{Clients: clients, Settled: tl.allServed(burst), Rate: tl.rate(from, to),
+		P50: stat.Percentile(latencies, 50), P99: stat.Percentile(latencies, 99),
 		Stalled: tl.stalled(from, to), Errors: tl.errors, Lost: losses.Reported, Leader: nodeName(t.leader), PeakRSS: peaks,
 		PerSecond: tl.perSecond(burst)}
 	for i := range after {
 		p.Cores = append(p.Cores, float64(after[i]-before[i])/float64(to-from))
 	}
-	t.logf("%s, %s clients: %s cycles/s, p99 %s ms, %d stalled, %d locks lost; leader %s, cores %.2f", name, count(clients),
-		stat.Figure(p.Rate), stat.Figure(p.P99), p.Stalled, p.Lost, p.Leader, p.Cores)
+	t.logf("%s, %s clients: all served: %s; %s cycles/s, p99 %s ms, %d stalled, %d locks lost; leader %s, cores %.2f", name, count(clients),
+		seconds(p.Settled), stat.Figure(p.Rate), stat.Figure(p.P99), p.Stalled, p.Lost, p.Leader, p.Cores)
 	t.logDetails(p.PerSecond, p.Errors)
 	return p, nil
+}
+
+// settle waits until every client has completed a cycle since the burst, but no longer than -settle. A fixed warm-up
+// would let the cost of connecting lower the rate before a fault, and so make the recovery look faster.
+func (t *testbed) settle(ctx context.Context, tl *timeline, burst busy.Time) error {
+	for busy.Now() < burst+t.Settle {
+		if err := busy.Sleep(ctx, min(500*time.Millisecond, t.Duration)); err != nil {
+			return err
+		}
+		if err := t.collect(tl); err != nil || tl.allServed(burst) != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // logDetails logs the cycles in each second and the most frequent errors.

@@ -60,11 +60,11 @@ func (r results) goalTable() table {
 }
 
 func (r results) sweepTable() table {
-	t := table{{"system", "clients", "cycles/s", "of best", "p50, ms", "p99, ms", "stalled", "errors", "peak RSS, MiB"}}
+	t := table{{"system", "clients", "all served", "cycles/s", "of best", "p50, ms", "p99, ms", "stalled", "errors", "peak RSS, MiB"}}
 	for _, s := range r.Sweeps {
 		for _, p := range s.Points {
-			t = append(t, []string{systemTitles[s.System], count(p.Clients), stat.Figure(p.Rate), percent(p.Rate, s.bestRate()),
-				stat.Figure(p.P50), stat.Figure(p.P99), count(p.Stalled), total(p.Errors), mebibytes(p.PeakRSS...)})
+			t = append(t, []string{systemTitles[s.System], count(p.Clients), seconds(p.Settled), stat.Figure(p.Rate),
+				percent(p.Rate, s.bestRate()), stat.Figure(p.P50), stat.Figure(p.P99), count(p.Stalled), total(p.Errors), mebibytes(p.PeakRSS...)})
 		}
 	}
 	return t
@@ -144,7 +144,7 @@ func mebibytes(sizes ...int64) string {
 
 func seconds(d *time.Duration) string {
 	if d == nil {
-		return "none"
+		return "not reached"
 	}
 	return fmt.Sprintf("%.1f s", d.Seconds())
 }

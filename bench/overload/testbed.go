@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/overload/internal/busy"
@@ -31,9 +29,8 @@ type testbed struct {
 	killed  []int             // indexes of the nodes that a fault has killed
 	gateway *proc.Process     // nil unless the system is the gateway
 	pprof   map[string]string // addresses for profiles, by server name; empty without -profile
-	holders *busy.Process     // a separate process, so that renewals do not queue behind the busy clients' goroutines
-	load    []*busy.Process
-	clients int // number of busy clients
+	holders *busy.Holders
+	load    *busy.Load
 }
 
 // start starts a testbed with holders and without busy clients. The caller must call stop.
@@ -51,15 +48,12 @@ func (b *bench) start(ctx context.Context, system string, holders int) (_ *testb
 	if err != nil {
 		return nil, err
 	}
-	if t.holders, err = busy.Start(ctx, busy.Config{Protocol: system, Endpoints: endpoints, Holders: holders, TTL: b.TTL}); err != nil {
+	target := busy.Target{Protocol: system, Endpoints: endpoints}
+	if t.load, err = busy.StartLoad(ctx, target, b.Processes); err != nil {
 		return nil, err
 	}
-	for range b.Processes {
-		p, err := busy.Start(ctx, busy.Config{Protocol: system, Endpoints: endpoints})
-		if err != nil {
-			return nil, err
-		}
-		t.load = append(t.load, p)
+	if t.holders, err = busy.StartHolders(ctx, target, holders, b.TTL); err != nil {
+		return nil, err
 	}
 	return t, nil
 }
@@ -153,53 +147,26 @@ func (t *testbed) crashed() error {
 	return nil
 }
 
-// growTo starts busy clients, all at once, until there are n.
-func (t *testbed) growTo(ctx context.Context, n int) error {
-	ids := make([][]int, len(t.load))
-	for ; t.clients < n; t.clients++ {
-		ids[t.clients%len(ids)] = append(ids[t.clients%len(ids)], t.clients)
-	}
-	var group errgroup.Group
-	for i, p := range t.load {
-		group.Go(func() error { return p.Add(ctx, ids[i]) })
-	}
-	return group.Wait()
-}
-
 // collect adds what the busy clients have done since the previous call to tl.
-func (t *testbed) collect(ctx context.Context, tl *timeline) error {
-	now, records := busy.Now(), make([]busy.Record, len(t.load))
-	var group errgroup.Group
-	for i, p := range t.load {
-		group.Go(func() (err error) {
-			records[i], err = p.Take(ctx)
-			return err
-		})
-	}
-	if err := errors.Join(group.Wait(), t.crashed()); err != nil {
+func (t *testbed) collect(tl *timeline) error {
+	record, err := t.load.Take()
+	if err := errors.Join(err, t.crashed()); err != nil {
 		return err
 	}
-	tl.add(now, records...)
+	tl.add(record)
 	return nil
 }
 
 // checkHolders stops the busy clients, so that even a collapsed cluster can respond, and then counts the lost locks.
 func (t *testbed) checkHolders(ctx context.Context) (*busy.Losses, error) {
-	if err := t.stopLoad(); err != nil {
+	if err := t.load.Stop(); err != nil {
 		return nil, err
 	}
-	losses, err := t.holders.CheckHolders(ctx)
+	losses, err := t.holders.Check(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return &losses, nil
-}
-
-func (t *testbed) stopLoad() (err error) {
-	for _, p := range t.load {
-		err = errors.Join(err, p.Kill())
-	}
-	return err
 }
 
 // stop kills all processes and removes their data.
@@ -209,7 +176,10 @@ func (t *testbed) stop() error {
 			t.logf("log of %s:\n%s", s.name, s.Output())
 		}
 	}
-	errs := []error{t.stopLoad()}
+	var errs []error
+	if t.load != nil {
+		errs = append(errs, t.load.Stop())
+	}
 	if t.holders != nil {
 		errs = append(errs, t.holders.Kill())
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/bench/overload/internal/busy"
 )
 
-// timeline combines the records of all load processes. Its intervals include their start and exclude their end.
+// timeline combines successive records of the busy clients. Its intervals include their start and exclude their end.
 type timeline struct {
 	until      busy.Time    // the timeline is complete up to this time
 	completed  []busy.Cycle // sorted by their end
@@ -19,19 +19,16 @@ type timeline struct {
 	errors     map[string]int
 }
 
-// add adds one record of each process. All were taken after the given time.
-func (tl *timeline) add(until busy.Time, records ...busy.Record) {
-	tl.until, tl.unfinished = until, nil
+// add appends the next record.
+func (tl *timeline) add(r busy.Record) {
+	tl.until, tl.unfinished = r.Until, r.Unfinished
+	tl.completed = append(tl.completed, r.Completed...)
+	tl.grants = append(tl.grants, r.Grants...)
 	if tl.errors == nil {
 		tl.errors = make(map[string]int)
 	}
-	for _, r := range records {
-		tl.completed = append(tl.completed, r.Completed...)
-		tl.unfinished = append(tl.unfinished, r.Unfinished...)
-		tl.grants = append(tl.grants, r.Grants...)
-		for message, n := range r.Errors {
-			tl.errors[message] += n
-		}
+	for message, n := range r.Errors {
+		tl.errors[message] += n
 	}
 	slices.SortFunc(tl.completed, func(a, b busy.Cycle) int { return cmp.Compare(a.Ended, b.Ended) })
 }
@@ -73,6 +70,17 @@ func (tl *timeline) stalled(from, to busy.Time) int {
 		served[c.Client] = true
 	}
 	return len(tl.unfinished) - len(served)
+}
+
+// allServed returns how long after from every client had completed a cycle, or nil if some have not.
+func (tl *timeline) allServed(from busy.Time) *time.Duration {
+	served := make(map[int]bool)
+	for _, c := range tl.completed[tl.index(from):] {
+		if served[c.Client] = true; len(served) == len(tl.unfinished) {
+			return new(c.Ended - from)
+		}
+	}
+	return nil
 }
 
 // firstGrant returns when a client first received a lock that was granted after the given time. It ignores older

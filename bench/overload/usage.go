@@ -29,7 +29,7 @@ func (t *testbed) cpuTimes() ([]time.Duration, error) {
 		times = append(times, used)
 	}
 	var clients time.Duration
-	for _, p := range append([]*busy.Process{t.holders}, t.load...) {
+	for _, p := range append([]*busy.Process{t.holders.Process}, t.load.Processes...) {
 		used, err := proc.CPUTime(p.Pid())
 		if err != nil {
 			return nil, err
@@ -61,12 +61,12 @@ func (t *testbed) startProfiles(ctx context.Context, name string) (wait func()) 
 	var wg sync.WaitGroup
 	failures := make(chan error, 4)
 	for role, addr := range map[string]string{
-		"leader": t.pprof[servers[0].name], "follower": t.pprof[servers[1].name], "gateway": t.pprof[busy.Gateway], "load": t.load[0].Addr,
+		"leader": t.pprof[servers[0].name], "follower": t.pprof[servers[1].name], "gateway": t.pprof[busy.Gateway], "load": t.load.Processes[0].Addr,
 	} {
 		if addr == "" {
 			continue
 		}
-		path := filepath.Join(t.profile, fmt.Sprintf("%s-%d-%s.pprof", name, t.clients, role))
+		path := filepath.Join(t.profile, name+"-"+role+".pprof")
 		wg.Go(func() {
 			if err := writeProfile(ctx, t.Duration, addr, path); err != nil {
 				failures <- fmt.Errorf("no profile of the %s: %w", role, err)

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package busy generates the load of the overload benchmark. A [Process] is a child process that runs busy
-// clients, which acquire and release locks in a closed loop, or holders, which keep one lock each.
+// Package busy generates the load of the overload benchmark. [Load] runs busy clients, which acquire and release locks
+// in a closed loop, and [Holders] runs clients that keep one lock each. Both use child processes.
 //
 // Unlike those of package peer, these clients connect while the cluster is under load, and they continue after
 // errors.
@@ -23,6 +23,12 @@ const (
 	Gateway = "gateway" // redsync through Sema's Redis gateway
 	Etcd    = "etcd"    // etcd's Go client
 )
+
+// Target is the system that clients connect to.
+type Target struct {
+	Protocol  string
+	Endpoints []string
+}
 
 // cycleTTL is the TTL of the locks of busy clients. It is Sema's default.
 const cycleTTL = 30 * time.Second
@@ -50,10 +56,10 @@ type locker interface {
 
 // newLocker returns client number id, without waiting for a connection. Successive clients start at successive
 // endpoints.
-func newLocker(protocol string, endpoints []string, id int, name string) (locker, error) {
-	first := id % len(endpoints)
-	endpoints = slices.Concat(endpoints[first:], endpoints[:first])
-	switch protocol {
+func newLocker(target Target, id int, name string) (locker, error) {
+	first := id % len(target.Endpoints)
+	endpoints := slices.Concat(target.Endpoints[first:], target.Endpoints[:first])
+	switch target.Protocol {
 	case GRPC:
 		return newGRPCLocker(endpoints, name)
 	case HTTP:
@@ -63,7 +69,7 @@ func newLocker(protocol string, endpoints []string, id int, name string) (locker
 	case Etcd:
 		return newEtcdLocker(endpoints, name)
 	}
-	return nil, fmt.Errorf("unknown protocol %q", protocol)
+	return nil, fmt.Errorf("unknown protocol %q", target.Protocol)
 }
 
 // backOff waits after the given number of consecutive failures, of which err is the last. The delay is random, up

@@ -4,7 +4,10 @@ package busy
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 )
@@ -17,6 +20,44 @@ type Losses struct {
 	Cause     string `json:"cause,omitempty"` // of one reported loss
 }
 
+// checkTimeout limits how long [Holders.Check] waits for the cluster.
+const checkTimeout = 20 * time.Second
+
+// Holders is a process whose clients each hold and renew one lock. They have their own process so that renewals do
+// not queue behind the goroutines of busy clients.
+type Holders struct{ *Process }
+
+// StartHolders returns once n holders have their locks. The caller must call Kill.
+func StartHolders(ctx context.Context, target Target, n int, ttl time.Duration) (*Holders, error) {
+	p, err := start(ctx, childConfig{Target: target, Holders: n, TTL: ttl})
+	if err != nil {
+		return nil, fmt.Errorf("start the holders: %w", err)
+	}
+	return &Holders{p}, nil
+}
+
+// Reported returns the losses that the holders have reported so far.
+func (h *Holders) Reported(ctx context.Context) (Losses, error) { return h.get(ctx, "/reported") }
+
+// Check is like Reported, but also checks that the cluster still has each holder's grant.
+func (h *Holders) Check(ctx context.Context) (Losses, error) { return h.get(ctx, "/check") }
+
+func (h *Holders) get(ctx context.Context, path string) (l Losses, err error) {
+	ctx, cancel := context.WithTimeout(ctx, processTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addr+path, nil)
+	if err != nil {
+		return l, err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return l, errors.Join(fmt.Errorf("query the holders: %w", err), h.Err())
+	}
+	defer resp.Body.Close()
+	err = json.NewDecoder(resp.Body).Decode(&l)
+	return l, err
+}
+
 // holder is a client that holds one lock. It does not acquire it again after a loss.
 type holder struct {
 	locker
@@ -25,21 +66,28 @@ type holder struct {
 
 type holders []holder
 
-// startHolders returns n holders, which renew their locks until ctx ends.
-func startHolders(ctx context.Context, protocol string, endpoints []string, n int, ttl time.Duration) (all holders, err error) {
-	for id := range n {
-		l, err := newLocker(protocol, endpoints, id, fmt.Sprint("holder/", id))
-		if err != nil {
-			return nil, err
+// serveHolders starts the holders, which renew their locks until ctx ends, and adds the requests of [Holders] to mux. It
+// leaves the clients open, because the process then exits.
+func serveHolders(ctx context.Context, cfg childConfig, mux *http.ServeMux) (err error) {
+	all := make(holders, cfg.Holders)
+	for id := range all {
+		h := &all[id]
+		if h.locker, err = newLocker(cfg.Target, id, fmt.Sprint("holder/", id)); err != nil {
+			return err
 		}
-		context.AfterFunc(ctx, func() { _ = l.Close() }) // the process is exiting
-		h := holder{locker: l}
-		if err := retry(ctx, func() (err error) { h.held, err = l.hold(ctx, ttl); return err }); err != nil {
-			return nil, err
+		if err := retry(ctx, func() (err error) { h.held, err = h.hold(ctx, cfg.TTL); return err }); err != nil {
+			return err
 		}
-		all = append(all, h)
 	}
-	return all, nil
+	mux.HandleFunc("GET /reported", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(all.reported()) // the parent reports an incomplete response
+	})
+	mux.HandleFunc("GET /check", func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), checkTimeout)
+		defer cancel()
+		_ = json.NewEncoder(w).Encode(all.check(ctx))
+	})
+	return nil
 }
 
 // reported counts the losses that the clients have reported.
