@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -82,6 +84,11 @@ func TestCommands(t *testing.T) {
 			PEXPIRE k 1 soon => -ERR Unsupported option soon
 			EXPIRE k 2592000 => :1
 			TTL k => :2592000
+			PERSIST k => :1
+			PERSIST k => :0
+			PERSIST none => :0
+			TTL k => :-1
+			EXPIRE k 1 => :1
 			PEXPIRE k 900719925474099 => :1
 			PTTL k => :-1
 			PEXPIREAT k -9223372036854775808 => :1
@@ -94,6 +101,41 @@ func TestCommands(t *testing.T) {
 			SEMA.TOKEN k a => :1
 			SET k b XX => +OK
 			SEMA.TOKEN k b => :2`,
+		"transaction": `
+			MULTI => +OK
+			SETNX k a => +QUEUED
+			EXPIRE k 10 => +QUEUED
+			PING => +QUEUED
+			EXEC => *3 :1 :1 +PONG
+			MULTI => +OK
+			DEL k => +QUEUED
+			DISCARD => +OK
+			EXEC => -ERR EXEC without MULTI
+			TTL k => :10`,
+		"failed transaction": `
+			SETNX k a => :1
+			MULTI => +OK
+			DEL k => +QUEUED
+			INCR n => -ERR unknown command...
+			DEL k => +QUEUED
+			EXEC => -EXECABORT...
+			MULTI => +OK
+			SELECT 1 => -ERR Command not allowed inside a transaction
+			DEL k => +QUEUED
+			EXEC => -EXECABORT...
+			MULTI => +OK
+			DEL k => +QUEUED
+			SET cache v => +QUEUED
+			EXEC => -EXECABORT Transaction discarded because of: ERR this is a gateway...
+			WATCH 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 => +OK
+			WATCH 16 => +OK
+			WATCH 17 => -ERR too many keys...
+			MULTI => +OK
+			EXEC => -EXECABORT...
+			MULTI => +OK
+			` + strings.Repeat("DEL k => +QUEUED\n", maxMultiCommands) + `DEL k => -ERR transaction is too long...
+			EXEC => -EXECABORT...
+			GET k => $a`,
 		"not a cache": `
 			SET k a => -ERR this is a gateway to Sema for lock libraries, not a cache...
 			SET k a EX 10 GET => -ERR this is a gateway...
@@ -101,7 +143,6 @@ func TestCommands(t *testing.T) {
 			MSET a 2 k 3 => -ERR this is a gateway...
 			FLUSHDB => -ERR unknown command 'FLUSHDB': this is a gateway to Sema for lock libraries, and it supports only DEL, ...
 			KEYS * => -ERR unknown command...
-			MULTI => -ERR unknown command...
 			MGET a k => *2 $1 nil`,
 		"databases": `
 			SETNX k 0 => :1
@@ -203,6 +244,29 @@ func TestStaleGuessesDoNotAffectReplies(t *testing.T) {
 	})
 }
 
+func TestWatchDetectsChangesThroughAnotherGateway(t *testing.T) {
+	for change, want := range map[string]string{
+		"GET k => $a": "*1 :1", "SET k b => +OK": "*-1", "EXPIRE k 5 => :1": "*-1", "DEL k => :1\nSETNX k a => :1": "*-1",
+	} {
+		run(t, Config{}, func(t *testing.T, g *gateway) {
+			c, other := g.dial(), start(t, Config{}, g.cluster).dial()
+			c.play("SETNX k a => :1\nWATCH k => +OK\nMULTI => +OK\nDEL k => +QUEUED")
+			other.play(change)
+			c.play("EXEC => " + want)
+		})
+	}
+}
+
+func TestExecFailsAfterFailedWatch(t *testing.T) {
+	run(t, Config{}, func(t *testing.T, g *gateway) {
+		c := g.dial()
+		g.cluster.setHook(func(context.Context) error { return sema.ErrNoLeader })
+		c.play("WATCH k => -TRYAGAIN...")
+		g.cluster.setHook(nil)
+		c.play("MULTI => +OK\nSETNX k a => +QUEUED\nEXEC => -EXECABORT...\nEXISTS k => :0")
+	})
+}
+
 func TestTTLComesFromTheCluster(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
 		c, other := g.dial(), start(t, Config{}, g.cluster).dial()
@@ -253,21 +317,57 @@ func TestNativeLocksCannotBeChangedOrMatched(t *testing.T) {
 	}
 }
 
-func TestRepetitionIsBounded(t *testing.T) {
-	run(t, Config{}, func(t *testing.T, g *gateway) {
-		token := uint64(0)
-		g.cluster.setHook(func(context.Context) error {
-			token++
-			g.cluster.put("k", wire.KeyState{Token: token, Owner: "a", Deadline: 1, Left: wire.NoTTL})
-			return nil
-		})
-		g.dial().play("DEL k => -TRYAGAIN nothing was changed: other clients changed the keys 32 times...")
+// contend changes the holder of a key before each swap.
+func (m *memory) contend(name string) {
+	token := uint64(1000)
+	m.setHook(func(context.Context) error {
+		token++
+		m.put(name, wire.KeyState{Token: token, Owner: "a", Deadline: 1, Left: wire.NoTTL})
+		return nil
 	})
+}
+
+func TestRepetitionIsBoundedAndBacksOff(t *testing.T) {
+	run(t, Config{}, func(t *testing.T, g *gateway) {
+		g.cluster.contend("k")
+		var took [2]time.Duration
+		for i := range took {
+			began := time.Now()
+			g.dial().play("DEL k => -TRYAGAIN nothing was changed: other clients changed the keys 32 times...")
+			took[i] = time.Since(began)
+		}
+		if g.cluster.swaps != 64 || took[0] == took[1] || max(took[0], took[1]) < 100*time.Millisecond {
+			t.Errorf("two commands took %d swaps and %v", g.cluster.swaps, took)
+		}
+	})
+}
+
+func TestWarningsAreRateLimited(t *testing.T) {
+	var log testutil.Buffer
+	run(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, g *gateway) {
+		g.cluster.put("k", wire.KeyState{Token: 7, Owner: "private", Deadline: 1, Left: wire.NoTTL, Native: true})
+		c := g.dial()
+		c.play("SET k other NX => nil\nDELIFEQ k other => :0")
+		if log.String() != "" {
+			t.Errorf("ordinary contention was logged: %s", log.String())
+		}
+		for range 2 {
+			for range 3 {
+				c.eval(releaseScript, ":0", "k", "private")
+				c.eval(`for i = 1, 17 do redis.pcall("get", i) end return 0`, ":0", "k")
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+	for text, want := range map[string]int{"same identity": 2, "too many keys": 2, "limit=16": 2, "suppressed=2": 2, "private": 0} {
+		if got := strings.Count(log.String(), text); got != want {
+			t.Errorf("%q occurs %d times, want %d:\n%s", text, got, want, log.String())
+		}
+	}
 }
 
 func TestFailuresDoNotLookLikeRefusals(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c := g.dial()
 		for _, test := range []struct {
 			err         error
 			write, read string
@@ -281,11 +381,11 @@ func TestFailuresDoNotLookLikeRefusals(t *testing.T) {
 			{&sema.CutoffError{Reason: sema.Revoked}, "ERR nothing", "ERR nothing"},
 		} {
 			g.cluster.setHook(func(context.Context) error { return test.err })
-			c.play(fmt.Sprintf("SET k a NX => -%s...\nGET k => -%s...", test.write, test.read))
+			g.dial().play(fmt.Sprintf("SET k a NX => -%s...\nGET k => -%s...", test.write, test.read))
 		}
 		g.cluster.block()
 		began := time.Now()
-		c.play("SET k a NX => -UNKNOWN...")
+		g.dial().play("SET k a NX => -UNKNOWN...")
 		if waited := time.Since(began); waited != DefaultCommandTimeout {
 			t.Errorf("the command waited for %v", waited)
 		}

@@ -4,12 +4,12 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
 	"time"
 
+	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/redis/resp"
 )
 
@@ -17,7 +17,7 @@ const (
 	// authTimeout and maxAuthCommands limit a connection until it authenticates.
 	authTimeout     = 30 * time.Second
 	maxAuthCommands = 32
-	// writeTimeout limits the wait for a client that does not read. A connection buffers only one reply.
+	// writeTimeout limits the wait for a client that does not read. A connection buffers the replies of only one batch.
 	writeTimeout = 10 * time.Second
 	// lingerTimeout limits the wait for a client to read the last reply and close.
 	lingerTimeout = time.Second
@@ -28,30 +28,39 @@ const (
 var authLimits = resp.Limits{MaxArgs: 10, MaxBytes: 4 << 10}
 
 // conn is a client's connection. One goroutine, the executor, runs its commands in order. After authentication
-// another one reads ahead, so that it notices at once when the client closes the connection. Commands that have
-// not been sent to the cluster are then dropped, because a late DEL would release the next holder's lock.
+// another one reads ahead, so that it notices at once when the client closes the connection. Of the commands that have
+// not been sent to the cluster, only releases that compare the owner then run, because a late DEL would release the
+// next holder's lock.
 type conn struct {
 	net.Conn
-	server  *Server
-	id      int64
-	ctx     context.Context // canceled when the connection closes
-	cancel  context.CancelFunc
-	queue   queue
-	pending *list.Element // in server.unauthenticated
+	server    *Server
+	id        int64
+	ctx       context.Context // canceled to stop all work and close the socket
+	cancel    context.CancelFunc
+	connected context.Context // also canceled when the client is gone
+	hangUp    context.CancelFunc
+	queue     queue
+	pending   *list.Element // in server.unauthenticated
 
 	// Only the executor uses these fields.
 	authenticated bool
 	protocol      resp.Protocol
 	db            int
 	name          string
-	closing       bool // the next reply is the last
-	buffer        []byte
+	tx            transaction
+	session       *keyspace.Session
+	jobs          []*job // for the first commands of the queue
+	stalled       int    // number of commands in the queue that have waited for a whole timeout
+	closing       bool   // the next reply is the last
+	output        []byte // replies that have not been written
 }
 
 func newConn(s *Server, socket net.Conn, id int64) *conn {
-	c := &conn{Conn: socket, server: s, id: id, authenticated: s.config.Password == "", protocol: resp.RESP2}
+	c := &conn{Conn: socket, server: s, id: id, authenticated: s.config.Password == "", protocol: resp.RESP2,
+		session: s.keyspace.NewSession()}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
-	c.queue.total, c.queue.signal = &s.queuedBytes, make(chan struct{}, 1)
+	c.connected, c.hangUp = context.WithCancel(c.ctx)
+	c.queue.total, c.queue.changed, c.queue.space = &s.queuedBytes, make(signal, 1), make(signal, 1)
 	return c
 }
 
@@ -60,7 +69,6 @@ func (c *conn) serve() {
 	closed := make(chan struct{})
 	context.AfterFunc(c.ctx, func() {
 		abort(c.Conn)
-		c.queue.wake()
 		close(closed)
 	})
 	defer func() {
@@ -75,15 +83,19 @@ func (c *conn) serve() {
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
-		defer c.cancel()
 		c.readCommands(reader)
+		c.hangUp()
+		c.queue.end("")
+		abort(c.Conn)
 	}()
 	c.runCommands()
-	if !c.linger() {
+	c.queue.drop()
+	if c.linger() {
+		defer time.AfterFunc(lingerTimeout, c.cancel).Stop() // a pause of the reader clears the deadline
+	} else {
 		c.cancel()
 	}
 	<-read
-	c.queue.drop()
 }
 
 // authenticate runs commands, within small limits, until one authenticates the client. It reports whether to
@@ -103,7 +115,7 @@ func (c *conn) authenticate(reader *resp.Reader) bool {
 		} else {
 			return false
 		}
-		if !c.send(reply) {
+		if c.reply(reply); !c.flush() {
 			return false
 		}
 	}
@@ -136,49 +148,60 @@ func (c *conn) readCommands(reader *resp.Reader) {
 			if failure == "" {
 				return
 			}
-			c.queue.fail(failure)
-			break
+			c.queue.end(failure)
+			discard(c.Conn)
+			return
 		}
-		if !c.queue.push(args) {
-			c.server.metrics.limited("pipeline")
-			c.queue.drop()
-			c.queue.fail(fmt.Sprintf("ERR pipeline is too long, and its remaining commands did not run: "+
-				"send at most %d commands or %d bytes before reading the replies", maxPipeline, maxPipelineBytes))
-			break
-		}
-	}
-	discard(c.Conn)
-}
-
-// runCommands runs the queued commands until the connection or the server closes.
-func (c *conn) runCommands() {
-	for !c.closing && c.ctx.Err() == nil && !c.server.isDraining() {
-		var reply resp.Value
-		switch args, failure := c.queue.pop(); {
-		case args != nil:
-			reply = c.execute(args)
-		case failure != "":
-			reply, c.closing = resp.Error(failure), true
-		default:
-			<-c.queue.signal
-			continue
-		}
-		if !c.send(reply) {
-			c.cancel()
+		if !c.queue.push(args) && !c.pause(args) {
+			return
 		}
 	}
 }
 
-// send writes a reply and reports whether that succeeded.
-func (c *conn) send(reply resp.Value) bool {
-	out := resp.Append(c.buffer[:0], reply, c.protocol)
-	if cap(out) <= maxIdleBuffer {
-		c.buffer = out
+// pause waits until the queue accepts a command, and reports whether it has. It reads nothing meanwhile, so that
+// the client's writes block, but it still detects the client's close.
+func (c *conn) pause(args [][]byte) bool {
+	c.server.metrics.limited("pipeline")
+	socket, watched := withoutTLS(c.Conn), make(chan struct{})
+	go func() {
+		defer close(watched)
+		if awaitHangup(socket) {
+			c.hangUp()
+		}
+	}()
+	defer func() { // a deadline can only fail if the socket is closed, which also ends awaitHangup
+		_ = socket.SetReadDeadline(time.Unix(1, 0))
+		<-watched
+		_ = socket.SetReadDeadline(time.Time{})
+	}()
+	for !c.queue.push(args) {
+		select {
+		case <-c.queue.space:
+		case <-c.ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+func (c *conn) reply(reply resp.Value) { c.output = resp.Append(c.output, reply, c.protocol) }
+
+// flush writes the replies and reports whether that succeeded. Otherwise the client counts as gone.
+func (c *conn) flush() bool {
+	if len(c.output) == 0 {
+		return true
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout)) // fails only if the connection is closed, as the write then does
-	_, err := c.Write(out)
+	_, err := c.Write(c.output)
+	if c.output = c.output[:0]; cap(c.output) > maxIdleBuffer {
+		c.output = nil
+	}
+	if err != nil {
+		c.hangUp() // the socket stays open, because it may hold releases that have not been read
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.server.metrics.limited("unread_replies")
+		abort(c.Conn)
 	}
 	return err == nil
 }
@@ -186,7 +209,7 @@ func (c *conn) send(reply resp.Value) bool {
 // linger ends the output after a final reply, and reports whether the caller should read until the input ends.
 // Closing a socket with unread input resets the connection, which can destroy that reply.
 func (c *conn) linger() bool {
-	return c.closing && c.ctx.Err() == nil && c.SetDeadline(time.Now().Add(lingerTimeout)) == nil && closeWrite(c.Conn)
+	return c.closing && c.connected.Err() == nil && c.SetDeadline(time.Now().Add(lingerTimeout)) == nil && closeWrite(c.Conn)
 }
 
 func closeWrite(socket net.Conn) bool {

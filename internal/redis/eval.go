@@ -49,31 +49,31 @@ func (c *conn) load(source []byte) (loaded *script.Script, reply resp.Value) {
 	return loaded, reply
 }
 
-func (c *conn) eval(args [][]byte) resp.Value {
-	return c.runScript(args, func() (*script.Script, resp.Value) { return c.load(args[1]) })
+func (c *conn) eval(args [][]byte) *job {
+	return c.scriptJob(args, func() (*script.Script, resp.Value) { return c.load(args[1]) })
 }
 
-func (c *conn) evalSHA(args [][]byte) resp.Value {
-	return c.runScript(args, func() (*script.Script, resp.Value) { return c.server.scripts.Lookup(args[1]), script.NoScript() })
+func (c *conn) evalSHA(args [][]byte) *job {
+	return c.scriptJob(args, func() (*script.Script, resp.Value) { return c.server.scripts.Lookup(args[1]), script.NoScript() })
 }
 
-// runScript runs the script that find returns. If that is nil, it returns find's reply.
-func (c *conn) runScript(args [][]byte, find func() (*script.Script, resp.Value)) resp.Value {
+// scriptJob returns a job for the script that find returns. If that is nil, the job returns find's reply.
+func (c *conn) scriptJob(args [][]byte, find func() (*script.Script, resp.Value)) *job {
 	count, ok := keyspace.ParseInt(args[2])
 	rest := args[3:]
 	switch {
 	case !ok:
-		return errNotInteger
+		return replyWith(errNotInteger)
 	case count > int64(len(rest)):
-		return resp.Error("ERR Number of keys can't be greater than number of args")
+		return replyWith(resp.Error("ERR Number of keys can't be greater than number of args"))
 	case count < 0:
-		return resp.Error("ERR Number of keys can't be negative")
+		return replyWith(resp.Error("ERR Number of keys can't be negative"))
 	}
 	found, failure := find()
 	if found == nil {
-		return failure
+		return replyWith(failure)
 	}
-	return c.transact(func(tx *keyspace.Tx) resp.Value {
+	return newJob(rest, func(tx *keyspace.Tx) resp.Value {
 		return c.withScriptSlot(func() resp.Value {
 			reply, err := found.Run(rest[:count], rest[count:], tx.Call)
 			if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // redisVersion is the version that the gateway reports. Libraries select commands by it: from 8.4, some use
-// SET IFEQ and DELEX instead of WATCH and MULTI, which the gateway lacks.
+// SET IFEQ and DELEX instead of WATCH and MULTI, which take more round trips.
 const redisVersion = "8.4.0"
 
 const maxClientNameBytes = 1024

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/redis/resp"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -25,22 +26,42 @@ type memory struct {
 	swaps  int
 	paused time.Duration                   // by which its clock is behind
 	hook   func(ctx context.Context) error // runs before each swap
+	// intercept, if not nil, runs after hook, and its error is the result of the swap.
+	intercept func(req wire.SwapRequest) error
+	decided   map[sema.Attempt]bool // the outcomes of attempts, without LowestOpen
+	written   []string              // the names of all applied writes, in order
 }
 
 func (m *memory) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
 	m.mu.Lock()
-	hook := m.hook
+	hook, intercept := m.hook, m.intercept
 	m.mu.Unlock()
 	if hook != nil {
 		if err := hook(ctx); err != nil {
 			return wire.SwapResult{}, err
 		}
 	}
+	if err := req.Validate(); err != nil {
+		return wire.SwapResult{}, err
+	}
+	if intercept != nil {
+		if err := intercept(req); err != nil {
+			return wire.SwapResult{}, err
+		}
+	}
+	return m.apply(req), nil
+}
+
+func newMemory() *memory {
+	return &memory{locks: map[string]wire.KeyState{}, decided: map[sema.Attempt]bool{}}
+}
+
+func (m *memory) apply(req wire.SwapRequest) (result wire.SwapResult) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.swaps++
 	now := time.Now().Add(-m.paused).UnixNano()
-	result := wire.SwapResult{Applied: true}
+	result.Applied = true
 	for _, step := range req.Steps {
 		if lock := m.locks[step.Name]; lock.Left > 0 && lock.Deadline <= now {
 			delete(m.locks, step.Name)
@@ -51,9 +72,17 @@ func (m *memory) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 			result.Applied = false
 		}
 	}
+	req.Attempt.LowestOpen = 0
+	if outcome, ok := m.decided[req.Attempt]; ok {
+		defer func() { result.Applied = outcome }()
+		result.Applied = false
+	} else if !req.Attempt.Client.IsZero() {
+		m.decided[req.Attempt] = result.Applied
+	}
 	for _, step := range req.Steps {
 		lock := m.locks[step.Name]
-		if result.Applied {
+		if result.Applied && step.Action != wire.SwapCheck {
+			m.written = append(m.written, step.Name)
 			switch step.Action {
 			case wire.SwapGrant:
 				m.token++
@@ -71,7 +100,7 @@ func (m *memory) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 		}
 		result.Keys = append(result.Keys, lock)
 	}
-	return result, nil
+	return result
 }
 
 func (m *memory) edit(fn func()) {
@@ -81,6 +110,8 @@ func (m *memory) edit(fn func()) {
 }
 
 func (m *memory) setHook(hook func(context.Context) error) { m.edit(func() { m.hook = hook }) }
+
+func (m *memory) setIntercept(fn func(wire.SwapRequest) error) { m.edit(func() { m.intercept = fn }) }
 
 func (m *memory) put(name string, lock wire.KeyState) { m.edit(func() { m.locks[name] = lock }) }
 
@@ -129,7 +160,7 @@ func (l pipeListener) Close() error {
 
 // run runs a test in virtual time.
 func run(t *testing.T, config Config, test func(t *testing.T, g *gateway)) {
-	synctest.Test(t, func(t *testing.T) { test(t, start(t, config, &memory{locks: map[string]wire.KeyState{}})) })
+	synctest.Test(t, func(t *testing.T) { test(t, start(t, config, newMemory())) })
 }
 
 func start(t *testing.T, config Config, cluster *memory) *gateway {
@@ -217,7 +248,7 @@ func (c *client) check(what, want string) {
 	c.t.Helper()
 	got := c.receive()
 	if prefix, open := strings.CutSuffix(want, "..."); got != want && (!open || !strings.HasPrefix(got, prefix)) {
-		c.t.Errorf("%s: got %q, want %q", what, got, want)
+		c.t.Errorf("%s: got %.200q, want %.200q", what, got, want)
 	}
 }
 

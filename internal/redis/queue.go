@@ -1,11 +1,12 @@
 package redis
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 )
 
-// Limits on the commands that a client has sent and that have not started.
+// Limits on the unfinished commands of a connection. At a limit, the gateway stops reading from the connection.
 const (
 	maxPipeline      = 1024
 	maxPipelineBytes = 1 << 20
@@ -14,16 +15,27 @@ const (
 	smallPipelineBytes = 16 << 10
 )
 
-// queue passes commands from a connection's reader to its executor.
+// queue passes commands from a connection's reader to its executor. A command stays in it until it has finished.
 type queue struct {
-	total  *atomic.Int64 // bytes in all queues
-	signal chan struct{}
+	total   *atomic.Int64 // bytes in all queues
+	changed signal        // wakes the executor
+	space   signal        // wakes the reader
 
 	mu       sync.Mutex
 	commands [][][]byte
-	next     int // index of the first command that has not started
 	bytes    int
+	ended    bool   // no further command is added
 	failure  string // the error reply that follows the commands and ends the connection
+}
+
+// signal wakes one goroutine, now or when it next waits. Its capacity is 1.
+type signal chan struct{}
+
+func (s signal) notify() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
 }
 
 // sizeOf estimates the memory of a command.
@@ -35,62 +47,60 @@ func sizeOf(args [][]byte) int {
 	return size
 }
 
-// push adds a command, unless that exceeds a limit.
+// push adds a command, or discards it if the queue has ended. It returns false if the queue is full.
 func (q *queue) push(args [][]byte) bool {
 	size := sizeOf(args)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	waiting, bytes := len(q.commands)-q.next, q.bytes+size
-	if waiting >= maxPipeline || bytes > maxPipelineBytes ||
-		waiting > 0 && bytes > smallPipelineBytes && q.total.Load() > maxQueuedBytes {
-		return false
+	if q.ended {
+		return true
 	}
-	if q.next > 0 && q.next >= waiting { // reuse the space of the started commands
-		copy(q.commands, q.commands[q.next:])
-		clear(q.commands[waiting:])
-		q.commands, q.next = q.commands[:waiting], 0
+	bytes := q.bytes + size
+	if len(q.commands) >= maxPipeline || bytes > maxPipelineBytes ||
+		len(q.commands) > 0 && bytes > smallPipelineBytes && q.total.Load() > maxQueuedBytes {
+		return false
 	}
 	q.commands, q.bytes = append(q.commands, args), bytes
 	q.total.Add(int64(size))
-	q.wake()
+	q.changed.notify()
 	return true
 }
 
-// pop removes the first command. If there is none, it returns the failure, if any.
-func (q *queue) pop() (args [][]byte, failure string) {
+// peek returns the commands, which are valid until the next remove. If ended is true, no others follow.
+func (q *queue) peek() (commands [][][]byte, ended bool, failure string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next == len(q.commands) {
-		return nil, q.failure
+	return q.commands, q.ended, q.failure
+}
+
+// remove removes the first n commands. Only the executor may call it.
+func (q *queue) remove(n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	size := 0
+	for _, args := range q.commands[:n] {
+		size += sizeOf(args)
 	}
-	args, q.commands[q.next] = q.commands[q.next], nil
-	q.next++
-	size := sizeOf(args)
-	q.bytes -= size
+	q.commands, q.bytes = slices.Delete(q.commands, 0, n), q.bytes-size
 	q.total.Add(-int64(size))
-	return args, ""
-}
-
-// fail ends the queue with an error reply.
-func (q *queue) fail(reply string) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.failure = reply
-	q.wake()
-}
-
-// drop removes all commands.
-func (q *queue) drop() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.total.Add(-int64(q.bytes))
-	q.commands, q.next, q.bytes = nil, 0, 0
-}
-
-// wake unblocks the executor.
-func (q *queue) wake() {
-	select {
-	case q.signal <- struct{}{}:
-	default:
+	if len(q.commands) <= maxPipeline/2 { // so that the reader does not pause again after each command
+		q.space.notify()
 	}
+}
+
+// end stops the queue from growing. If failure is not empty, it is the last reply.
+func (q *queue) end(failure string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.ended {
+		q.ended, q.failure = true, failure
+	}
+	q.changed.notify()
+}
+
+// drop ends the queue and removes all commands. Only the executor may call it.
+func (q *queue) drop() {
+	q.end("")
+	commands, _, _ := q.peek()
+	q.remove(len(commands))
 }

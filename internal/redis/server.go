@@ -66,7 +66,7 @@ func Open(config Config) (*Server, error) {
 		unauthenticated: connlimit.NewFIFO(connlimit.MaxPending),
 	}
 	s.metrics = newMetrics(s)
-	s.keyspace = keyspace.New(measuredSwapper{config.Swapper, s.metrics}, config.AllowPlainSet)
+	s.keyspace = keyspace.New(measuredSwapper{config.Swapper, s.metrics}, config.AllowPlainSet, s.config.Logger)
 	if config.Metrics != nil {
 		if err := config.Metrics.Register(s.metrics); err != nil {
 			return nil, fmt.Errorf("register the gateway's metrics: %w", err)
@@ -180,11 +180,13 @@ func (s *Server) rejectLocked(socket net.Conn) {
 }
 
 // abort closes a connection without blocking, which closing a TLS connection could.
-func abort(socket net.Conn) {
+func abort(socket net.Conn) { _ = withoutTLS(socket).Close() }
+
+func withoutTLS(socket net.Conn) net.Conn {
 	if secure, ok := socket.(*tls.Conn); ok {
-		socket = secure.NetConn()
+		return secure.NetConn()
 	}
-	_ = socket.Close()
+	return socket
 }
 
 func (s *Server) isDraining() bool {
@@ -211,7 +213,7 @@ func (s *Server) drain() {
 		s.evictLocked(c.(*conn))
 	}
 	for c := range s.conns {
-		c.queue.wake()
+		c.queue.changed.notify()
 	}
 }
 

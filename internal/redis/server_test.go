@@ -91,51 +91,6 @@ func TestProtocolErrorsEndTheConnection(t *testing.T) {
 	})
 }
 
-func TestPipelineLimits(t *testing.T) {
-	for _, test := range []struct {
-		name         string
-		count, size  int
-		others, fits bool
-	}{
-		{name: "longest", count: maxPipeline, size: 1, fits: true},
-		{name: "too long", count: maxPipeline + 1, size: 1},
-		{name: "too large", count: 11, size: maxPipelineBytes / 10},
-		{name: "small in a full server", count: 10, size: 1, others: true, fits: true},
-		{name: "large in a full server", count: 2, size: smallPipelineBytes, others: true},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			run(t, Config{}, func(t *testing.T, g *gateway) {
-				if test.others {
-					g.queuedBytes.Add(maxQueuedBytes)
-					defer g.queuedBytes.Add(-maxQueuedBytes)
-				}
-				release, c := g.cluster.block(), g.dial()
-				c.send("GET", "k")
-				synctest.Wait()
-				text := func(i int) string { return strings.Repeat(string(rune('a'+i%26)), test.size) }
-				for i := range test.count {
-					c.send("ECHO", text(i))
-				}
-				g.dial().play("PING => +PONG")
-				release()
-				c.expect("nil")
-				if !test.fits {
-					c.expect("-ERR pipeline is too long...")
-					c.expect("closed")
-					return
-				}
-				for i := range test.count {
-					c.expect("$" + text(i))
-					c.send("PING")
-				}
-				for range test.count {
-					c.expect("+PONG")
-				}
-			})
-		})
-	}
-}
-
 func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
 		c := g.dial()
@@ -159,22 +114,6 @@ func TestConcurrentScriptsAreLimited(t *testing.T) {
 	})
 }
 
-func TestCommandsOfAClosedConnectionAreDropped(t *testing.T) {
-	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, late := g.dial(), g.dial()
-		c.play("MSETNX a 1 b 2 => :1")
-		release := g.cluster.block()
-		late.send("DEL", "a")
-		late.send("DEL", "b")
-		synctest.Wait()
-		late.Close()
-		synctest.Wait()
-		release()
-		synctest.Wait()
-		c.play("EXISTS a b => :2")
-	})
-}
-
 func TestShutdownFinishesCommandsInProgress(t *testing.T) {
 	run(t, Config{Password: "secret"}, func(t *testing.T, g *gateway) {
 		busy, idle, unauthenticated := g.dial(), g.dial(), g.dial()
@@ -182,6 +121,7 @@ func TestShutdownFinishesCommandsInProgress(t *testing.T) {
 		idle.play("AUTH secret => +OK")
 		release := g.cluster.block()
 		busy.send("SETNX", "a", "1")
+		synctest.Wait()
 		busy.send("SETNX", "b", "1")
 		synctest.Wait()
 		began, done := time.Now(), make(chan error)

@@ -42,6 +42,7 @@ var Commands = map[string]Command{
 	"expire":     {-3, expire("expire", expiry{unit: 1000})},
 	"pexpire":    {-3, expire("pexpire", expiry{unit: 1})},
 	"pexpireat":  {-3, expire("pexpireat", expiry{unit: 1, absolute: true})},
+	"persist":    {2, persist},
 	"ttl":        {2, timeToLive(1000)},
 	"pttl":       {2, timeToLive(1)},
 }

@@ -4,98 +4,57 @@
 // "free". One [wire.Swapper.Swap] then checks every key that the run used and commits its net effect. If the
 // check fails, the response holds the true state and the run is repeated. A reply is therefore always
 // computed from a state that the cluster confirmed during the call.
+//
+// The commands of a connection take effect in order. Consecutive ones share a swap, which is atomic, and a
+// [Session] sends a swap only when all of its earlier ones have been applied or no longer can be.
 package keyspace
 
 import (
-	"context"
-	"errors"
-	"fmt"
+	"log/slog"
+	"slices"
 	"time"
 
-	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/redis/resp"
+	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
 	"github.com/semanode/sema/internal/wire"
 )
 
-// maxSwaps bounds the repetitions of a transaction whose keys keep changing.
-const maxSwaps = 32
+// warningInterval is the minimum time between two warnings of one kind.
+const warningInterval = time.Minute
 
-// ErrContended means that other clients changed a transaction's keys before each of its tries. Nothing was changed.
-var ErrContended = fmt.Errorf("other clients changed the keys %d times during the command", maxSwaps)
-
-// Keyspace runs transactions on a cluster. It is safe for concurrent use.
+// Keyspace holds what the sessions of a gateway share. It is safe for concurrent use.
 type Keyspace struct {
 	swapper       wire.Swapper
+	attempts      session.Numberer
 	allowPlainSet bool
 	guesses       guesses
+
+	log                           *slog.Logger
+	keyWarnings, identityWarnings *ratelimit.Limiter
 }
 
 // New returns a Keyspace. Unless allowPlainSet is true, it rejects a SET or MSET that creates a key without a
 // condition or an earlier read, which is how a cache would be used.
-func New(swapper wire.Swapper, allowPlainSet bool) *Keyspace {
-	return &Keyspace{swapper: swapper, allowPlainSet: allowPlainSet}
+func New(swapper wire.Swapper, allowPlainSet bool, log *slog.Logger) *Keyspace {
+	return &Keyspace{swapper: swapper, attempts: session.NewNumberer(), allowPlainSet: allowPlainSet, log: log,
+		keyWarnings: ratelimit.New(warningInterval, 1), identityWarnings: ratelimit.New(warningInterval, 1)}
 }
 
-// Do runs fn as one atomic transaction on database db and returns its reply. It may call fn several times, so
-// fn must have no effect outside tx. If the reply is an error reply, the writes are discarded.
-//
-// An error that matches [sema.ErrOutcomeUnknown] means that the transaction may take effect. Any other error
-// means that nothing was changed.
-func (k *Keyspace) Do(ctx context.Context, db int, fn func(tx *Tx) resp.Value) (resp.Value, error) {
-	tx := &Tx{space: k, db: db}
-	for swaps := 0; ; swaps++ {
-		tx.keys, tx.now = tx.keys[:0], time.Now()
-		reply := fn(tx)
-		// A guess has no reliable TTL: cluster time stands still without a leader, and the gateway's clock may
-		// stop too. A run that used such a TTL only serves to find the keys to fetch.
-		guessedTTL := tx.usedGuessedTTL()
-		steps, writes := tx.steps(!reply.IsError() && !guessedTTL)
-		if !writes && tx.confirmed() {
-			return reply, nil
-		}
-		if swaps == maxSwaps {
-			return resp.Value{}, ErrContended
-		}
-		result, err := k.swap(ctx, steps, writes)
-		if err != nil {
-			return resp.Value{}, err
-		}
-		k.guesses.update(steps, result.Keys, tx.now)
-		if result.Applied && !guessedTTL {
-			return reply, nil
-		}
-		tx.fetched, tx.states = steps, result.Keys
-	}
-}
-
-// swap sends the steps, unless ctx is done. Its errors are as for Do.
-func (k *Keyspace) swap(ctx context.Context, steps []wire.SwapStep, writes bool) (wire.SwapResult, error) {
-	if err := ctx.Err(); err != nil {
-		return wire.SwapResult{}, err
-	}
-	result, err := k.swapper.Swap(ctx, wire.SwapRequest{Steps: steps})
-	if err == nil && len(result.Keys) != len(steps) {
-		err = fmt.Errorf("invalid response from the cluster: %d states for %d keys", len(result.Keys), len(steps))
-	}
-	switch {
-	case err == nil:
-	case errors.Is(err, sema.ErrOutcomeUnknown):
-		if !writes {
-			err = fmt.Errorf("%w: the response to a read was lost", sema.ErrNoLeader)
-		}
-	case writes && !rejected(err):
-		err = &sema.OutcomeUnknownError{Cause: err}
-	}
-	return result, err
-}
-
-// rejected reports whether err guarantees that a request had no effect.
-func rejected(err error) bool {
-	for _, known := range []error{sema.ErrInvalid, sema.ErrNotLeader, sema.ErrNoLeader, sema.ErrOverloaded, sema.ErrClosed,
-		sema.ErrUpgrading, sema.ErrMembership, sema.ErrDenied, sema.ErrUnauthenticated, sema.ErrLimit, sema.ErrFull, sema.ErrNotHeld} {
-		if errors.Is(err, known) {
-			return true
+// warn logs the mistakes of a finished job that its library is likely to hide.
+func (k *Keyspace) warn(job *Job) {
+	if job.tx.tooManyKeys {
+		if suppressed, ok := k.keyWarnings.Allow(); ok {
+			k.log.Warn("rejected a Redis command with too many keys: lock fewer names at once",
+				"limit", wire.MaxSwapSteps, "first_key", job.tx.keys[0].name, "suppressed", suppressed)
 		}
 	}
-	return false
+	// The cluster does not distinguish another gateway's lock from a native one, but a client is unlikely to
+	// send the owner of a native lock.
+	i := slices.IndexFunc(job.tx.keys, func(key *key) bool { return key.before.Native && job.names(key.before.Owner) })
+	if i >= 0 {
+		if suppressed, ok := k.identityWarnings.Allow(); ok {
+			k.log.Warn("a Redis client cannot release or extend its lock, because another identity acquired it: "+
+				"give all gateways the same identity", "key", job.tx.keys[i].name, "suppressed", suppressed)
+		}
+	}
 }

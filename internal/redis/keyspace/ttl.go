@@ -97,6 +97,18 @@ func expire(command string, e expiry) func(*Tx, [][]byte) (resp.Value, error) {
 	}
 }
 
+func persist(tx *Tx, args [][]byte) (resp.Value, error) {
+	k, err := tx.key(args[0], false)
+	if err != nil || !k.exists || k.left() == wire.NoTTL {
+		return resp.Int(0), err
+	}
+	if err := k.writable(); err != nil {
+		return resp.Value{}, err
+	}
+	k.ttl, k.newTTL = wire.NoTTL, true
+	return resp.Int(1), nil
+}
+
 // timeToLive returns TTL or PTTL. Like Redis, TTL rounds to the nearest second.
 func timeToLive(unit int64) func(*Tx, [][]byte) (resp.Value, error) {
 	return func(tx *Tx, args [][]byte) (resp.Value, error) {

@@ -16,19 +16,31 @@ type Tx struct {
 	db    int
 	now   time.Time
 	keys  []*key
+	known view
 
-	// states holds the state of each name in fetched, as the transaction's latest swap returned it.
-	fetched []wire.SwapStep
-	states  []wire.KeyState
+	tooManyKeys bool // a command failed with errTooManyKeys
+}
+
+// view holds the state of the names of a swap, as its response returned them.
+type view struct {
+	steps     []wire.SwapStep
+	states    []wire.KeyState
+	confirmed bool // a reply may rely on the states; otherwise they are guesses
+}
+
+// reset prepares tx for a new run.
+func (tx *Tx) reset(space *Keyspace, db int, known view) {
+	*tx = Tx{space: space, db: db, now: time.Now(), keys: tx.keys[:0], known: known}
 }
 
 // key is a name that a run has used.
 type key struct {
 	name    string
 	before  wire.KeyState
-	guessed bool // before does not come from the latest swap
+	guessed bool // before does not come from a confirmed view
 	read    bool // an earlier command of the run used the key
 	readTTL bool // the run depends on before.Left
+	watched bool // the run depends on before.Deadline
 
 	// The state after the run's commands so far.
 	exists bool
@@ -52,12 +64,18 @@ func (tx *Tx) key(redisKey []byte, optimistic bool) (*key, error) {
 		}
 	}
 	if len(tx.keys) == wire.MaxSwapSteps {
+		tx.tooManyKeys = true
 		return nil, errTooManyKeys
 	}
-	k := &key{name: name}
-	if i := slices.IndexFunc(tx.fetched, func(s wire.SwapStep) bool { return s.Name == name }); i >= 0 {
-		k.before = tx.states[i]
-	} else if k.guessed = true; !optimistic || tx.fetched != nil {
+	return tx.add(name, optimistic), nil
+}
+
+// add is like key for a name that the run has not used yet.
+func (tx *Tx) add(name string, optimistic bool) *key {
+	k := &key{name: name, guessed: true}
+	if i := indexOf(tx.known.steps, name); i >= 0 {
+		k.before, k.guessed = tx.known.states[i], !tx.known.confirmed
+	} else if !optimistic || tx.known.confirmed {
 		k.before = tx.space.guesses.get(name, tx.now)
 	}
 	if k.before.Token != 0 {
@@ -67,7 +85,7 @@ func (tx *Tx) key(redisKey []byte, optimistic bool) (*key, error) {
 		}
 	}
 	tx.keys = append(tx.keys, k)
-	return k, nil
+	return k
 }
 
 // left returns the remaining TTL of an existing key, or NoTTL.
@@ -96,7 +114,7 @@ func (k *key) expireIn(ms int64) {
 func (k *key) step(write bool) wire.SwapStep {
 	step := wire.SwapStep{Name: k.name, Token: k.before.Token}
 	// A guess may date from before the cluster was recreated, when its token meant another lock.
-	if k.readTTL || k.guessed {
+	if k.readTTL || k.watched || k.guessed {
 		step.Deadline = k.before.Deadline
 	}
 	existed := k.before.Token != 0

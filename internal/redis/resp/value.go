@@ -9,19 +9,20 @@ import (
 // Kind is the type of a reply.
 type Kind uint8
 
-// The kinds of reply. RESP2 lacks those after KindArray, so [Append] substitutes the same types as Redis does.
+// The kinds of reply. RESP2 lacks those from KindMap to KindVerbatim, so [Append] substitutes the same types as Redis does.
 const (
-	KindNull     Kind = iota
-	KindSimple        // Str
-	KindError         // Str, which starts with a code such as ERR
-	KindInt           // Int
-	KindBulk          // Str
-	KindArray         // Elems
-	KindMap           // Elems, alternating keys and values
-	KindSet           // Elems
-	KindBool          // Int, 0 or 1
-	KindDouble        // Float()
-	KindVerbatim      // Str, as plain text
+	KindNull      Kind = iota
+	KindSimple         // Str
+	KindError          // Str, which starts with a code such as ERR
+	KindInt            // Int
+	KindBulk           // Str
+	KindArray          // Elems
+	KindMap            // Elems, alternating keys and values
+	KindSet            // Elems
+	KindBool           // Int, 0 or 1
+	KindDouble         // Float()
+	KindVerbatim       // Str, as plain text
+	KindNullArray      // the null of RESP2 where an array is expected
 )
 
 // Value is a reply. The zero Value is the null reply.
@@ -34,6 +35,9 @@ type Value struct {
 
 // Null returns the null reply.
 func Null() Value { return Value{} }
+
+// NullArray returns the reply to a transaction whose watched keys have changed.
+func NullArray() Value { return Value{Kind: KindNullArray} }
 
 // OK returns the simple string OK.
 func OK() Value { return Simple("OK") }
@@ -81,6 +85,15 @@ func (v Value) Float() float64 { return math.Float64frombits(uint64(v.Int)) }
 
 // IsError reports whether v is an error reply.
 func (v Value) IsError() bool { return v.Kind == KindError }
+
+// Size estimates the memory of v.
+func (v Value) Size() int {
+	size := 64 + len(v.Str)
+	for _, elem := range v.Elems {
+		size += elem.Size()
+	}
+	return size
+}
 
 // String returns the RESP3 encoding of v.
 func (v Value) String() string { return string(Append(nil, v, RESP3)) }

@@ -46,6 +46,10 @@ func Append(dst []byte, v Value, p Protocol) []byte {
 			return appendBulk(dst, '$', "", v.Str)
 		}
 		return appendBulk(dst, '=', "txt:", v.Str)
+	case KindNullArray:
+		if p != RESP3 {
+			return append(dst, "*-1\r\n"...)
+		}
 	}
 	if p != RESP3 {
 		return append(dst, "$-1\r\n"...)

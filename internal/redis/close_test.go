@@ -1,0 +1,91 @@
+package redis
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+)
+
+func TestOnlyOwnerReleasesRunAfterClose(t *testing.T) {
+	eval := func(source string, args ...string) string {
+		return encode(append([]string{"EVAL", source, "2", "k", "j"}, args...)...)
+	}
+	for _, test := range []struct{ name, commands, writes string }{
+		{"script", eval(releaseScript, "a"), "k"},
+		{"script of two keys", eval(`for _, k in ipairs(KEYS) do redis.call("delifeq", k, ARGV[1]) end`, "a"), "k j"},
+		{"DELIFEQ", encode("DELIFEQ", "j", "a") + encode("DELEX", "k", "IFEQ", "a"), "j k"},
+		{"transaction", encode("MULTI") + encode("DELIFEQ", "k", "a") + encode("EXEC"), "k"},
+		{"behind other commands", encode("DEL", "j") + encode("SETNX", "new", "a") + encode("PING") + encode("DELIFEQ", "k", "a"), "k"},
+
+		{"other owner", eval(releaseScript, "b"), ""},
+		{"other database", encode("SELECT", "1") + encode("DELIFEQ", "k", "a"), ""},
+		{"after QUIT", encode("QUIT") + encode("DELIFEQ", "k", "a"), ""},
+		{"DEL", encode("DEL", "k") + encode("DEL", "k", "a"), ""},
+		{"IFNE", encode("DELEX", "k", "IFNE", "b"), ""},
+		{"extension", encode("SET", "k", "a", "IFEQ", "a", "PX", "1") + encode("PEXPIRE", "k", "0"), ""},
+		{"replacement", encode("SET", "k", "b", "IFEQ", "a"), ""},
+		{"script without comparison", eval(`redis.call("get", KEYS[1]) redis.call("del", KEYS[1])`, "a"), ""},
+		{"script that compares another key", eval(`if redis.call("get", KEYS[1]) == ARGV[1] then redis.call("del", unpack(KEYS)) end`, "a"), ""},
+		{"script that compares the length", eval(`if #redis.call("get", KEYS[1]) == 1 then redis.call("del", KEYS[1]) end`, "b"), ""},
+		{"transaction with DEL", encode("WATCH", "k") + encode("MULTI") + encode("DELIFEQ", "j", "a") + encode("DEL", "k") + encode("EXEC"), ""},
+		{"transaction without EXEC", encode("MULTI") + encode("DELIFEQ", "k", "a"), ""},
+	} {
+		for _, guessed := range []bool{false, true} {
+			t.Run(test.name, func(t *testing.T) {
+				run(t, Config{}, func(t *testing.T, g *gateway) {
+					holder := g
+					if !guessed {
+						holder = start(t, Config{}, g.cluster)
+					}
+					holder.dial().play("MSETNX k a j a => :1")
+					release, c := g.cluster.block(), g.dial()
+					c.write(encode("GET", "k") + test.commands)
+					synctest.Wait()
+					c.Close()
+					synctest.Wait()
+					release()
+					synctest.Wait()
+					g.expectWrites(strings.TrimSpace("k j " + test.writes))
+				})
+			})
+		}
+	}
+}
+
+func TestInterruptedReleaseDoesNotRunTwice(t *testing.T) {
+	run(t, Config{}, func(t *testing.T, g *gateway) {
+		c, other := g.dial(), g.dial()
+		c.play("SETNX k a => :1")
+		lost := make(chan struct{})
+		g.cluster.setIntercept(func(req wire.SwapRequest) error {
+			g.cluster.setIntercept(nil)
+			g.cluster.apply(req)
+			<-lost
+			return sema.ErrOutcomeUnknown
+		})
+		c.send("DELIFEQ", "k", "a")
+		synctest.Wait()
+		c.Close()
+		synctest.Wait()
+		other.play("SETNX k a => :1")
+		close(lost)
+		synctest.Wait()
+		other.play("GET k => $a")
+	})
+}
+
+func TestReleasesAfterCloseHaveOneTimeout(t *testing.T) {
+	run(t, Config{MaxConnections: 1}, func(t *testing.T, g *gateway) {
+		g.cluster.block()
+		c := g.dial()
+		c.write(strings.Repeat(encode("DELIFEQ", "k", "a")+encode("PING"), 10))
+		c.Close()
+		time.Sleep(DefaultCommandTimeout)
+		synctest.Wait()
+		g.dial().play("PING => +PONG")
+	})
+}

@@ -1,0 +1,219 @@
+package keyspace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+)
+
+const (
+	// maxSwaps bounds the repetitions of a job whose keys keep changing.
+	maxSwaps = 32
+	// The limit of the random pause between those repetitions doubles from minPause to maxPause.
+	minPause = time.Millisecond
+	maxPause = 250 * time.Millisecond
+)
+
+var (
+	// ErrContended means that other clients changed a job's keys before each of its tries. Nothing was changed.
+	ErrContended = fmt.Errorf("other clients changed the keys %d times during the command", maxSwaps)
+	// ErrDropped is the error of a job that did not run because of [Session.ReleasesOnly].
+	ErrDropped = errors.New("the connection is closed")
+
+	errLostRead = fmt.Errorf("%w: the response to a read was lost", sema.ErrNoLeader)
+)
+
+// Session runs the jobs of one connection in order. It is not safe for concurrent use.
+type Session struct {
+	// ReleasesOnly drops every job except releases that compare the owner. However late such a release is, it
+	// cannot affect another holder.
+	ReleasesOnly bool
+
+	space     *Keyspace
+	latest    view         // the response to the latest swap, while there are jobs that waited for it
+	alone     int          // number of following jobs that must not share a swap
+	undecided sema.Attempt // of a write with an unknown outcome, which the cluster may still apply
+}
+
+// NewSession returns a session for one connection.
+func (k *Keyspace) NewSession() *Session { return &Session{space: k} }
+
+// Do finishes the first n jobs, at least one, and sets their results. The others have had no effect, and the next call
+// must begin with them.
+func (s *Session) Do(ctx context.Context, jobs []*Job) (n int) {
+	n = s.finishSome(ctx, jobs)
+	for _, job := range jobs[:n] {
+		if job.Err == nil {
+			s.space.warn(job)
+		}
+	}
+	if s.alone = max(0, s.alone-n); n == len(jobs) {
+		s.latest = view{}
+	}
+	return n
+}
+
+func (s *Session) finishSome(ctx context.Context, jobs []*Job) int {
+	var sent batch // the previous one
+	for swaps := 0; ; swaps++ {
+		if s.alone > 0 {
+			jobs = jobs[:1]
+		} else if swaps > 1 { // so that contention for a later job's key cannot starve the first job
+			jobs = jobs[:(sent.jobs+1)/2]
+		}
+		finished, b := s.plan(jobs, sent)
+		if finished > 0 {
+			return finished
+		}
+		if swaps == maxSwaps {
+			jobs[0].Err = ErrContended
+			return 1
+		}
+		// A pause makes the known state stale, so only every other try has one, and serves to refresh it.
+		if swaps > 2 && swaps%2 == 1 {
+			pause(ctx, min(minPause<<(swaps/2-1), maxPause))
+		}
+		applied, err := s.commit(ctx, b)
+		switch {
+		case err == nil && applied && !jobs[0].tx.usedGuessedTTL():
+			return b.jobs
+		case err == nil:
+			sent = b
+		case b.jobs > 1 && causedByOneStep(err):
+			s.alone, sent = b.jobs, batch{}
+		default:
+			for _, job := range jobs[:b.jobs] {
+				job.fail(err)
+			}
+			return b.jobs
+		}
+	}
+}
+
+// plan evaluates jobs. It returns either the number of leading jobs that need no further swap, or the next batch.
+// sent is the batch to which s.latest is the response, if it began with the same job.
+func (s *Session) plan(jobs []*Job, sent batch) (finished int, b batch) {
+	onlyAcquires := sent.onlyAcquires()
+	for i, job := range jobs {
+		// A job that arrived after the swap was sent cannot rely on its response. Nor can one that may be checking
+		// that it still holds a lock, unless the response came through the log.
+		known := s.latest
+		known.confirmed = i < sent.jobs && (job.writes || !onlyAcquires)
+		s.evaluate(job, known)
+		switch {
+		case b.jobs == 0 && !job.writes && job.tx.confirmed():
+			finished++
+			if b.replyBytes += job.Reply.Size(); b.full() {
+				return finished, b
+			}
+		case finished > 0:
+			return finished, b
+		case job.tx.usedGuessedTTL(): // it will run again, so no later job may share its swap
+			if b.jobs == 0 {
+				b.add(job)
+			}
+			return 0, b
+		case !b.add(job) || b.full():
+			return 0, b
+		}
+	}
+	return finished, b
+}
+
+// evaluate runs a job, and drops it if s.ReleasesOnly requires that. A run without writes is not dropped yet,
+// because it may be a release whose guess was wrong.
+func (s *Session) evaluate(job *Job, known view) {
+	if !s.ReleasesOnly || len(job.Values) > 0 {
+		job.evaluate(s.space, known)
+	}
+	if s.ReleasesOnly && (len(job.Values) == 0 || !job.onlyReleasesOwnLocks()) {
+		job.tx, job.steps, job.writes, job.Err = Tx{}, nil, false, ErrDropped
+	}
+}
+
+// fail sets the result of a job whose swap failed.
+func (j *Job) fail(err error) {
+	switch unknown := errors.Is(err, sema.ErrOutcomeUnknown); {
+	case len(j.steps) == 0: // its result does not depend on the cluster
+	case unknown && j.writes:
+		j.Err, j.inDoubt = err, j.steps
+	case unknown:
+		j.Err = errLostRead
+	default:
+		j.Err = err
+	}
+}
+
+// commit sends a batch, unless ctx is done, and stores the response in s.latest. Its errors are as for [Job].Err.
+func (s *Session) commit(ctx context.Context, b batch) (applied bool, err error) {
+	s.latest = view{}
+	if err := s.fence(ctx, b.steps[0].Name); err != nil {
+		return false, err
+	}
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	attempt, now := s.space.attempts.Begin(), time.Now()
+	defer attempt.End()
+	result, err := s.space.swapper.Swap(ctx, wire.SwapRequest{Steps: b.steps, Attempt: attempt.Attempt})
+	if err == nil && len(result.Keys) != len(b.steps) {
+		err = fmt.Errorf("invalid response from the cluster: %d states for %d keys", len(result.Keys), len(b.steps))
+	}
+	switch unknown := errors.Is(err, sema.ErrOutcomeUnknown); {
+	case err == nil:
+		s.latest = view{steps: b.steps, states: result.Keys}
+		s.space.guesses.update(b.steps, result.Keys, now)
+	case b.writes && unknown:
+		s.undecided = attempt.Attempt
+	case b.writes && !rejected(err):
+		s.undecided, err = attempt.Attempt, &sema.OutcomeUnknownError{Cause: err}
+	}
+	return result.Applied, err
+}
+
+// fence ensures that a write with an unknown outcome cannot take effect after later ones. The cluster decides each
+// attempt only once, so fence reuses the write's attempt for a read of name. If it fails, nothing was changed.
+func (s *Session) fence(ctx context.Context, name string) error {
+	if s.undecided.Client.IsZero() {
+		return nil
+	}
+	_, err := s.space.swapper.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: name}}, Attempt: s.undecided, Retry: true})
+	switch {
+	case err == nil, errors.Is(err, sema.ErrAttemptFinished):
+		s.undecided = sema.Attempt{}
+		return nil
+	case errors.Is(err, sema.ErrOutcomeUnknown):
+		return errLostRead
+	}
+	return err
+}
+
+// pause sleeps for a random time up to limit, or until ctx is done.
+func pause(ctx context.Context, limit time.Duration) {
+	select {
+	case <-time.After(rand.N(limit)):
+	case <-ctx.Done():
+	}
+}
+
+// causedByOneStep reports whether err is a rejection that the other jobs of a batch might not get by themselves.
+func causedByOneStep(err error) bool {
+	return !errors.Is(err, sema.ErrOutcomeUnknown) &&
+		isAny(err, sema.ErrInvalid, sema.ErrDenied, sema.ErrLimit, sema.ErrFull, sema.ErrNotHeld)
+}
+
+// rejected reports whether err guarantees that a request had no effect.
+func rejected(err error) bool {
+	return causedByOneStep(err) || isAny(err, sema.ErrNotLeader, sema.ErrNoLeader, sema.ErrOverloaded, sema.ErrClosed,
+		sema.ErrUpgrading, sema.ErrMembership, sema.ErrUnauthenticated)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
