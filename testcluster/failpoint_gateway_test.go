@@ -3,11 +3,14 @@
 package testcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/testcluster/internal/redisload"
 )
 
@@ -22,7 +25,7 @@ func TestFailpointsOfSwap(t *testing.T) {
 			failpoint.Set(what)
 			defer failpoint.Set(failpoint.Nothing)
 			for run := range 10 {
-				violations := runGateways(t, 0, 0).violations
+				violations := runGateways(t, 0, 0, nil).violations
 				t.Logf("run %d: %.300s", run+1, fmt.Sprint(violations))
 				if errors.Is(violations, redisload.ErrNotLinearizable) {
 					return
@@ -31,4 +34,22 @@ func TestFailpointsOfSwap(t *testing.T) {
 			t.Fatal("the history was linearizable in 10 runs")
 		})
 	}
+}
+
+// TestFailpointOfCommandOrder reverses each batch, which keeps the history linearizable.
+func TestFailpointOfCommandOrder(t *testing.T) {
+	violations := runGateways(t, 0, 0, func(s wire.Swapper) wire.Swapper { return reversingSwapper{s} }).violations
+	if !errors.Is(violations, redisload.ErrOutOfOrder) || errors.Is(violations, redisload.ErrNotLinearizable) {
+		t.Errorf("got %v, want only a wrong order", violations)
+	}
+}
+
+type reversingSwapper struct{ wire.Swapper }
+
+func (s reversingSwapper) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
+	req.Steps = slices.Clone(req.Steps)
+	slices.Reverse(req.Steps)
+	result, err := s.Swapper.Swap(ctx, req)
+	slices.Reverse(result.Keys)
+	return result, err
 }

@@ -36,7 +36,7 @@ func TestGatewayChaos(t *testing.T) {
 	if duration == 0 && testutil.LongEnabled() {
 		duration = 10 * time.Minute
 	}
-	run := runGateways(t, *gatewaySeed, duration)
+	run := runGateways(t, *gatewaySeed, duration, nil)
 	t.Log(run)
 	if err := errors.Join(run.violations, run.checkConclusive()); err != nil {
 		t.Errorf("seed %d: %v\nfaults:\n%s", run.opts.Seed, err, strings.Join(run.events, "\n"))
@@ -65,6 +65,7 @@ const gatewayScheduleLength = 90 * time.Second
 // gatewayRun is a chaos run with gateways.
 type gatewayRun struct {
 	chaosRun
+	wrap       swapperWrapper
 	gateways   map[string]*gateway // by machine
 	history    *redisload.History
 	report     ChaosReport
@@ -73,10 +74,13 @@ type gatewayRun struct {
 	violations error
 }
 
+// swapperWrapper, if not nil, changes how a gateway's swaps reach the cluster.
+type swapperWrapper func(wire.Swapper) wire.Swapper
+
 // runGateways runs gatewaySchedule, and then random faults for the given time.
-func runGateways(t *testing.T, seed uint64, random time.Duration) *gatewayRun {
+func runGateways(t *testing.T, seed uint64, random time.Duration, wrap swapperWrapper) *gatewayRun {
 	t.Helper()
-	r := &gatewayRun{gateways: map[string]*gateway{}}
+	r := &gatewayRun{wrap: wrap, gateways: map[string]*gateway{}}
 	var err error
 	r.opts, err = ChaosOptions{Options: Options{Seed: seed, ElectionTimeout: time.Second}, Duration: gatewayScheduleLength + random,
 		Faults: append(Faults(), r.killFault())}.withDefaults()
@@ -121,7 +125,7 @@ func (r *gatewayRun) run(t *testing.T) {
 	r.c.Leader()
 	var addrs []string
 	for range 2 {
-		g := &gateway{c: r.c, machine: r.c.Client()}
+		g := &gateway{c: r.c, machine: r.c.Client(), wrap: r.wrap}
 		if err := g.start(); err != nil {
 			t.Fatal(err)
 		}
@@ -136,6 +140,9 @@ func (r *gatewayRun) run(t *testing.T) {
 	apps := r.c.net.Host("apps", new(gate.Gate))
 	for i := range uint64(5) {
 		tasks = append(tasks, redisload.NewLibrary(r.history, fmt.Sprint("library", i), r.opts.Seed+10+i, apps.Dial, addrs).Run)
+	}
+	for i := range uint64(2) {
+		tasks = append(tasks, redisload.NewLibrary(r.history, fmt.Sprint("pipeliner", i), r.opts.Seed+20+i, apps.Dial, addrs).RunPipelines)
 	}
 	nemesis := newNemesis(r.c, r.opts.Faults, r.opts.Seed, r.event)
 	stop := background(append(tasks, func(ctx context.Context) { nemesis.run(r.opts.Schedule, ctx.Done()) })...)
@@ -158,7 +165,8 @@ func (r *gatewayRun) checkConclusive() (err error) {
 	}
 	counts := r.history.Counts()
 	for _, want := range []string{"SET NX: OK", "SET NX: nil", "GET: value", "GET: nil", "GET: failed", "SEMA.TOKEN: OK",
-		"lock script: nil", "extend script: OK", "unlock script: 1", "native acquire: OK", "swap on a native lock: native"} {
+		"lock script: nil", "extend script: OK", "unlock script: 1", "native acquire: OK", "swap on a native lock: native",
+		"pipelined SET NX: OK", "pipelined SET NX: nil", "pipelined SET NX: unknown", "pipelined unlock script: 1"} {
 		if counts[want] < int(r.opts.Duration/time.Minute) {
 			err = errors.Join(err, fmt.Errorf("inconclusive run: %q occurred %d times, want once per minute", want, counts[want]))
 		}
@@ -207,6 +215,7 @@ func (r *gatewayRun) killFault() Fault {
 type gateway struct {
 	c       *Cluster
 	machine *Client
+	wrap    swapperWrapper
 	writing chan struct{} // receives a value, if a receiver is waiting, shortly after a write was sent
 	stop    func() error  // nil if the process is not running
 }
@@ -219,8 +228,11 @@ func (g *gateway) start() error {
 		return err
 	}
 	g.writing = make(chan struct{})
-	server, err := redis.Open(redis.Config{Swapper: notifyingSwapper{cl.Backend().(wire.Swapper), g.writing},
-		CommandTimeout: 6 * time.Second})
+	swapper := cl.Backend().(wire.Swapper)
+	if g.wrap != nil {
+		swapper = g.wrap(swapper)
+	}
+	server, err := redis.Open(redis.Config{Swapper: notifyingSwapper{swapper, g.writing}, CommandTimeout: 6 * time.Second})
 	if err != nil {
 		return errors.Join(err, cl.Close())
 	}

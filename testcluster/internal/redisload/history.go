@@ -1,5 +1,5 @@
 // Package redisload runs clients of the Redis gateway next to native lockers on the same names, and checks that their
-// history is linearizable.
+// history is linearizable and that the commands of each connection took effect in order.
 package redisload
 
 import (
@@ -53,11 +53,14 @@ func keyName(group, key int) string { return fmt.Sprintf("g%d/%d", group, key) }
 // op is an operation and its reply.
 type op struct {
 	client string
-	kind   kind
-	group  int
-	keys   []int
-	value  string        // or the owner; unique for each acquire
-	ttl    time.Duration // 0 for none
+	// connection is set for the operations of pipelines, which are recorded in the order sent.
+	connection string
+
+	kind  kind
+	group int
+	keys  []int
+	value string        // or the owner; unique for each acquire
+	ttl   time.Duration // 0 for none
 
 	start, end time.Duration
 	reply      string
@@ -79,6 +82,7 @@ type History struct {
 	mu         sync.Mutex
 	ops        []op
 	unexpected []error
+	private    int // number of private groups
 }
 
 // NewHistory returns an empty history. now must use the time base of the journal that is passed to [History.Check].
@@ -115,6 +119,9 @@ func (h *History) Counts() map[string]int {
 		if o.kind == setNX && o.ttl == 0 {
 			what += " without a TTL"
 		}
+		if o.connection != "" {
+			what = "pipelined " + what
+		}
 		counts[what+": "+reply]++
 	}
 	return counts
@@ -125,6 +132,13 @@ func (h *History) Counts() map[string]int {
 const generation = 30 * time.Second
 
 const groupsPerGeneration = 2
+
+func (h *History) newPrivateGroup() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.private++
+	return privateGroup + h.private
+}
 
 // groups returns the number of groups so far. The last groupsPerGeneration are in use.
 func (h *History) groups() int { return (int(h.now()/generation) + 1) * groupsPerGeneration }

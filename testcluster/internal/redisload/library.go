@@ -31,6 +31,8 @@ type Library struct {
 	dial     func(context.Context, string) (net.Conn, error)
 	gateways []string
 	conn     *respconn.Conn // nil while disconnected
+
+	connections int // that RunPipelines has opened
 }
 
 // NewLibrary returns a client that records its calls in h.
@@ -119,7 +121,16 @@ func (l *Library) send(o *op) {
 		o.reply = replyFailed
 		return
 	}
-	v, err := l.conn.Do(o.command()...)
+	if l.conn.Send(o.command()...) != nil {
+		o.reply = replyUnknown
+		l.disconnect()
+		return
+	}
+	l.receive(o)
+}
+
+func (l *Library) receive(o *op) {
+	v, err := l.conn.Receive()
 	switch {
 	case err != nil:
 		o.reply = replyUnknown

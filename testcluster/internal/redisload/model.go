@@ -153,17 +153,18 @@ func (s state) step(o op) (next []any) {
 // checkTimeout limits the check of one group, in real time.
 const checkTimeout = 30 * time.Second
 
-// Check returns an error if a reply was unexpected or the history is not linearizable. The clients must have stopped.
+// Check returns an error if a reply was unexpected, the history is not linearizable, or a connection's commands took
+// effect out of order. The clients must have stopped.
 func (h *History) Check(log history.Journal) error {
 	groups := map[int][]op{}
-	ops, err := resolve(h.ops, log)
+	changes, err := changesOf(log)
 	if err != nil {
 		return err
 	}
-	for _, o := range ops {
+	for _, o := range resolve(h.ops, changes) {
 		groups[o.group] = append(groups[o.group], o)
 	}
-	errs := slices.Clone(h.unexpected[:min(len(h.unexpected), 5)])
+	errs := append(slices.Clone(h.unexpected[:min(len(h.unexpected), 5)]), checkOrder(h.ops, changes))
 	for _, g := range slices.Sorted(maps.Keys(groups)) {
 		if err := checkGroup(groups[g]); err != nil {
 			errs = append(errs, fmt.Errorf("group %d: %w", g, err))

@@ -14,11 +14,12 @@ import (
 
 // change is the effect of a log entry on a lock.
 type change struct {
-	action fsm.SwapAction // also for native commands
-	name   string
-	owner  string
-	token  uint64
-	at     time.Duration // when the entry was stored
+	action   fsm.SwapAction // also for native commands
+	name     string
+	owner    string
+	token    uint64
+	at       time.Duration // when the entry was stored
+	position int           // among all changes, from 1
 }
 
 // actions has the change that each kind of write makes.
@@ -30,12 +31,11 @@ var actions = map[kind]fsm.SwapAction{
 // resolve returns the operations to check. The search is exponential in the number of lost replies, so resolve omits
 // those operations for which the log has no matching change. That can only make the check stricter. It also adds the
 // native grants that no acquire returned.
-func resolve(all []op, log history.Journal) (ops []op, err error) {
-	changes, err := changesOf(log)
-	if err != nil {
-		return nil, err
-	}
+func resolve(all []op, changes map[string][]change) (ops []op) {
 	for _, o := range all {
+		if o.group >= privateGroup {
+			continue
+		}
 		if o.answered() {
 			ops = append(ops, o)
 		}
@@ -58,13 +58,13 @@ func resolve(all []op, log history.Journal) (ops []op, err error) {
 			}
 		}
 	}
-	return ops, nil
+	return ops
 }
 
 // changesOf replays a log, and returns its changes both by name and by owner. It omits expiries.
 func changesOf(log history.Journal) (map[string][]change, error) {
 	changes, locks := map[string][]change{}, map[uint64]change{}
-	machine := fsm.New()
+	machine, position := fsm.New(), 0
 	for _, e := range log {
 		data, err := fsm.AppendBatch(nil, e.Batch)
 		if err != nil {
@@ -76,7 +76,8 @@ func changesOf(log history.Journal) (map[string][]change, error) {
 		}
 		add := func(action fsm.SwapAction, token uint64) {
 			if c, ok := locks[token]; ok {
-				c.action, c.at = action, e.At
+				position++
+				c.action, c.at, c.position = action, e.At, position
 				changes[c.name], changes[c.owner] = append(changes[c.name], c), append(changes[c.owner], c)
 			}
 		}

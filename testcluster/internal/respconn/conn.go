@@ -19,21 +19,32 @@ type Conn struct {
 	timeout time.Duration
 }
 
-// New returns a connection that waits up to timeout for each reply.
+// New returns a connection that waits up to timeout, from the latest command, for replies.
 func New(c net.Conn, timeout time.Duration) *Conn { return &Conn{c, bufio.NewReader(c), timeout} }
 
-// Do sends a command and returns its reply. A malformed reply is returned as an error reply.
+// Do sends a command and returns its reply.
 func (c *Conn) Do(args ...string) (resp.Value, error) {
-	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
+	if err := c.Send(args...); err != nil {
 		return resp.Value{}, err
+	}
+	return c.Receive()
+}
+
+// Send sends a command without waiting for its reply.
+func (c *Conn) Send(args ...string) error {
+	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
+		return err
 	}
 	request := fmt.Appendf(nil, "*%d\r\n", len(args))
 	for _, arg := range args {
 		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
 	}
-	if _, err := c.Write(request); err != nil {
-		return resp.Value{}, err
-	}
+	_, err := c.Write(request)
+	return err
+}
+
+// Receive returns the next reply. A malformed reply is returned as an error reply.
+func (c *Conn) Receive() (resp.Value, error) {
 	line, err := c.readLine()
 	switch {
 	case err != nil, line == "$-1":
