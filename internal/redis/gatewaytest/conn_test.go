@@ -73,17 +73,26 @@ func (c *conn) must(t *testing.T, args ...string) reply {
 }
 
 func (c *conn) do(args ...string) (reply, error) {
-	request := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, arg := range args {
-		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
-	}
-	if err := c.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
-		return reply{}, err
-	}
-	if _, err := c.Write(request); err != nil {
+	if err := c.send(args); err != nil {
 		return reply{}, err
 	}
 	return c.read()
+}
+
+// send writes commands without waiting for their replies.
+func (c *conn) send(commands ...[]string) error {
+	var request []byte
+	for _, args := range commands {
+		request = fmt.Appendf(request, "*%d\r\n", len(args))
+		for _, arg := range args {
+			request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
+		}
+	}
+	if err := c.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
+		return err
+	}
+	_, err := c.Write(request)
+	return err
 }
 
 func (c *conn) read() (reply, error) {

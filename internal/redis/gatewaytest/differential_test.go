@@ -20,7 +20,8 @@ var (
 const stepsPerSeed = 250
 
 // TestDifferential sends the same random commands to the gateway and to Redis, and compares the replies. It alternates
-// between two gateways at random, so that each often starts from an outdated view of a key.
+// between two gateways at random, so that each often starts from an outdated view of a key. It then repeats the
+// commands as one pipeline in another database, where batching must not change any reply.
 func TestDifferential(t *testing.T) {
 	t.Parallel()
 	redis, c := startRedis(t), startCluster(t, 1)
@@ -32,12 +33,15 @@ func TestDifferential(t *testing.T) {
 			for _, name := range []string{"a", "b:{c}", "d/é f"} {
 				g.keys = append(g.keys, fmt.Sprint(seed, name))
 			}
-			open := func(addr string) *conn {
+			open := func(addr string, db uint64) *conn {
 				c := connect(t, addr, 2+int(seed%2))
-				expect(t, c, []exchange{{[]string{"SELECT", fmt.Sprint(seed / 2 % 2)}, "+OK"}})
+				expect(t, c, []exchange{{[]string{"SELECT", fmt.Sprint(db)}, "+OK"}})
 				return c
 			}
-			reference, conns := open(redis), []*conn{open(gateways[0]), open(gateways[1])}
+			db := seed / 2 % 2
+			reference, conns := open(redis, db), []*conn{open(gateways[0], db), open(gateways[1], db)}
+			var sent [][]string
+			var replies []reply
 			for range stepsPerSeed {
 				gateway := conns[g.IntN(len(conns))]
 				commands := g.step()
@@ -45,10 +49,65 @@ func TestDifferential(t *testing.T) {
 					commands = append(commands, append([]string{"EVAL", dumpScript}, g.scriptArgs()...))
 				}
 				for _, args := range commands {
-					compare(t, gateway, reference, g.keys, args)
+					sent, replies = append(sent, args), append(replies, compare(t, gateway, reference, g.keys, args))
 				}
 			}
+			comparePipelined(t, open(gateways[0], 2), sent, replies)
 		})
+	}
+}
+
+func comparePipelined(t *testing.T, gateway *conn, commands [][]string, replies []reply) {
+	sent := make(chan error, 1)
+	go func() { sent <- gateway.send(commands...) }()
+	for i, want := range replies {
+		if got, err := gateway.read(); err != nil || normalize(got).String() != normalize(want).String() {
+			t.Fatalf("%q\nin a pipeline: %v, %v\nby itself:     %v", commands[i], got, err, want)
+		}
+	}
+	if err := <-sent; err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestTransactions compares the replies to transactions. A command that starts with "other" uses a second connection.
+func TestTransactions(t *testing.T) {
+	t.Parallel()
+	servers := []string{startCluster(t, 1).startGateway(t), startRedis(t)}
+	for i, dialog := range []string{
+		"MULTI; SETNX k a; EXPIRE k 86400; PING; UNWATCH; TTL k; EXEC; MULTI; DEL k; DISCARD; GET k; MULTI; EXEC",
+		"EXEC; DISCARD; MULTI; MULTI; SETNX k a; EXEC; GET k",
+		"MULTI; WATCH k; SETNX k a; EXEC; GET k",
+		"MULTI; SETNX k a; GET; EXEC; GET k",
+		"WATCH k; GET k; MULTI; SET k a; EXEC; WATCH k j; GET k; MULTI; DEL k; EXEC; GET k",
+		"WATCH k; other SETNX k b; MULTI; SETNX j a; EXEC; GET j; MULTI; SETNX j a; EXEC",
+		"SETNX k a; WATCH k; other EXPIRE k 86400; WATCH k; MULTI; DEL k; EXEC; GET k",
+		"SETNX k a; WATCH k; other DEL k; other SETNX k a; MULTI; DEL k; EXEC; GET k",
+		"SETNX k a; WATCH k; other SET k b; UNWATCH; MULTI; GET k; EXEC",
+		"SETNX k a; WATCH k; MULTI; DISCARD; other SET k b; MULTI; GET k; EXEC",
+		"SETNX k a; WATCH k; SELECT 1; other SET k b; MULTI; GET k; EXEC",
+	} {
+		for _, protocol := range []int{2, 3} {
+			var transcripts [2]string
+			for s, addr := range servers {
+				main, other := connect(t, addr, protocol), connect(t, addr, protocol)
+				for line := range strings.SplitSeq(dialog, "; ") {
+					c, args := main, strings.Fields(line)
+					if args[0] == "other" {
+						c, args = other, args[1:]
+					}
+					for j, arg := range args {
+						if arg == "k" || arg == "j" {
+							args[j] = fmt.Sprint(protocol, arg, i)
+						}
+					}
+					transcripts[s] += fmt.Sprintf("%s => %v\n", line, normalize(c.must(t, args...)))
+				}
+			}
+			if transcripts[0] != transcripts[1] {
+				t.Errorf("gateway:\n%s\nRedis:\n%s", transcripts[0], transcripts[1])
+			}
+		}
 	}
 }
 
@@ -63,12 +122,13 @@ const copyScript = `for _, key in ipairs(KEYS) do
 end
 return "copied"`
 
-// compare sends a command to both servers. It allows for the intended differences that docs/redis.md lists.
-func compare(t *testing.T, gateway, redis *conn, keys, args []string) {
+// compare sends a command to both servers. It allows for the intended differences that docs/redis.md lists,
+// and returns the gateway's reply.
+func compare(t *testing.T, gateway, redis *conn, keys, args []string) reply {
 	t.Helper()
 	got := gateway.must(t, args...)
 	if got.kind == '-' && strings.Contains(got.text, "cache") && createsBlindly(t, redis, args) {
-		return // Redis must not run it either
+		return got // Redis must not run it either
 	}
 	if got.kind == '-' && strings.HasPrefix(args[0], "EVAL") { // only the gateway discards the writes of a failed script
 		copyKeys := func(from, to string) {
@@ -82,6 +142,7 @@ func compare(t *testing.T, gateway, redis *conn, keys, args []string) {
 	if normalize(got).String() != normalize(want).String() {
 		t.Fatalf("%q\ngateway: %v\nRedis:   %v", args, got, want)
 	}
+	return got
 }
 
 // createsBlindly reports whether args is a SET or MSET that would create a key without a condition.

@@ -82,7 +82,7 @@ func (g generator) set() []string {
 // keyCommand returns a command that scripts can also call. Some have wrong arguments.
 func (g generator) keyCommand() []string {
 	name := g.pick("SET", "SET", "SET", "SET", "SET", "SETNX", "GET", "MGET", "GETRANGE", "EXISTS", "DEL", "UNLINK", "DELEX",
-		"EXPIRE", "PEXPIRE", "PEXPIREAT", "TTL", "PTTL", "MSETNX", "MSET")
+		"EXPIRE", "PEXPIRE", "PEXPIREAT", "PERSIST", "TTL", "PTTL", "MSETNX", "MSET")
 	args := []string{name, g.key()}
 	switch name {
 	case "SET":

@@ -4,8 +4,6 @@ package gatewaytest
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -39,14 +37,7 @@ func TestLibraries(t *testing.T) {
 		})
 	}
 	t.Run("redlock", func(t *testing.T) {
-		dir := t.TempDir() // Node.js looks for packages next to the program
-		if err := os.CopyFS(dir, os.DirFS("programs")); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Symlink(setting(t, "SEMA_REDIS_NODE_MODULES"), filepath.Join(dir, "node_modules")); err != nil {
-			t.Fatal(err)
-		}
-		program(t, "node", filepath.Join(dir, "redlock.mjs"), "redis://"+addr)
+		program(t, "node", nodeProgram(t, "redlock.mjs"), "redis://"+addr)
 	})
 	t.Run("native locks", func(t *testing.T) { testNativeLocks(t, c, connect(t, addr, 2)) })
 	for name, exchanges := range sequences {
@@ -141,12 +132,18 @@ func expect(t *testing.T, c *conn, exchanges []exchange) {
 
 const releaseScript = `if redis.call("get", KEYS[1]) ~= ARGV[1] then return 0 end return redis.call("del", KEYS[1])`
 
+const refreshScript = `if redis.call("get", KEYS[1]) ~= ARGV[1] then return 0 end
+if ARGV[2] == "0" then return redis.call("persist", KEYS[1]) end
+return redis.call("expire", KEYS[1], ARGV[2])`
+
 // sequences imitates libraries whose languages these tests do not install.
 var sequences = map[string][]exchange{
 	"like Laravel": {
 		{[]string{"SELECT", "1"}, "+OK"},
 		{[]string{"SETNX", "laravel:job", "a"}, ":1"},
 		{[]string{"SETNX", "laravel:job", "b"}, ":0"},
+		{[]string{"EVAL", refreshScript, "1", "laravel:job", "a", "3600"}, ":1"},
+		{[]string{"EVAL", refreshScript, "1", "laravel:job", "a", "0"}, ":1"},
 		{[]string{"TTL", "laravel:job"}, ":-1"},
 		{[]string{"EVAL", releaseScript, "1", "laravel:job", "b"}, ":0"},
 		{[]string{"EVAL", releaseScript, "1", "laravel:job", "a"}, ":1"},

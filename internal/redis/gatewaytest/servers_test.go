@@ -111,15 +111,15 @@ func (c *cluster) startGateway(t *testing.T) string {
 	return addr
 }
 
-// startRedis starts a Redis server that stores nothing on disk, and returns its address.
-func startRedis(t *testing.T) string {
+// startRedis starts a Redis server that by default stores nothing on disk, and returns its address.
+func startRedis(t *testing.T, flags ...string) string {
 	t.Helper()
 	addr := loopback.FreeAddr()
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	start(t, setting(t, "SEMA_REDIS_SERVER"), "--bind", host, "--port", port, "--dir", t.TempDir(), "--save", "")
+	start(t, setting(t, "SEMA_REDIS_SERVER"), append(flags, "--bind", host, "--port", port, "--dir", t.TempDir(), "--save", "")...)
 	awaitWritable(t, addr)
 	return addr
 }
