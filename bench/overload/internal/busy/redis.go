@@ -29,6 +29,7 @@ type redisLocker struct {
 
 func newRedisLocker(addr, name string) *redisLocker {
 	c := redis.NewClient(&redis.Options{Addr: addr,
+		PoolSize:                 1,                                                                  // otherwise each try that times out while connecting opens another connection
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}}) // the gateway does not support them
 	return &redisLocker{Client: c, locks: redsync.New(goredis.NewPool(c)), name: name}
 }
