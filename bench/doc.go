@@ -18,6 +18,8 @@
 // into this binary and runs in child processes. Bench skips a system that is not installed, and
 // notes that in the document. On Debian, run: apt-get install redis-server postgresql.
 //
+// The commands in size and overload measure a million locks and thousands of busy clients.
+//
 // # Method
 //
 // A measurement covers one system, case and round. It starts the system with empty directories,

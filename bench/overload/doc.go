@@ -3,12 +3,12 @@
 // Overload measures Sema and etcd with thousands of busy clients, and Sema's recovery from faults under that load.
 // It writes docs/overload.md, which describes the method. Run it in the bench directory:
 //
-//	go run ./overload          # everything, about 9 minutes
+//	go run ./overload          # everything, about 10 minutes
 //	go run ./overload -render  # regenerate the page from overload.json
 //
 // A run with flags that change the measurement only prints its results, unless -out is set:
 //
-//	go run ./overload -cases sweep -systems grpc -clients 6400 -profile profiles  # one point, 20 s
+//	go run ./overload -cases sweep -systems grpc -clients 6400 -profile profiles  # one point, 10 to 25 s
 //	go run ./overload -cases kill,majority -semanode BINARY -logs
 //
 // A missed goal is a result, and the exit code is still 0. It is 1 if a measurement could not be taken. After an

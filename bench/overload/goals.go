@@ -75,6 +75,9 @@ func (s sweep) goals(set settings) (all []goal) {
 		peak <= maxMemoryGiB<<30})
 }
 
+// collapsed reports whether more than a tenth of the clients were stalled.
+func (p point) collapsed() bool { return p.Stalled > p.Clients/10 }
+
 // goal evaluates a recovery. A cluster that had collapsed before the fault fails, because its rate would be trivial to
 // regain. best is the best rate of the sweep, or 0 if it is unknown.
 func (r recovery) goal(set settings, best float64) goal {
@@ -82,7 +85,7 @@ func (r recovery) goal(set settings, best float64) goal {
 	switch {
 	case !r.Finished:
 		return unfinished(set.faultTitle(r.Fault))
-	case r.Before.Stalled > r.Before.Clients/10 || r.Before.Rate < rateShare/2*best:
+	case r.Before.collapsed() || r.Before.Rate < rateShare/2*best:
 		g.measured = fmt.Sprintf("collapsed before the fault: %s cycles/s, %s clients stalled", stat.Figure(r.Before.Rate), count(r.Before.Stalled))
 	case r.Recovered == nil:
 		g.measured = fmt.Sprintf("no recovery within %v", set.Observe)

@@ -67,7 +67,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.Processes, "processes", 4, "number of processes for the busy clients")
 	flags.DurationVar(&o.Settle, "settle", 15*time.Second, "longest wait after a burst for every client to complete a cycle")
 	flags.DurationVar(&o.Warmup, "warmup", 2*time.Second, "time from the end of that wait to the measurement")
-	flags.DurationVar(&o.Duration, "duration", 10*time.Second, "duration of each point, and of the measurement before a fault")
+	flags.DurationVar(&o.Duration, "duration", 8*time.Second, "duration of each point, and of the measurement before a fault")
 	flags.DurationVar(&o.Outage, "outage", 20*time.Second, "time without a majority")
 	flags.DurationVar(&o.Observe, "observe", 30*time.Second, "longest wait for the rate to recover")
 	flags.StringVar(&o.SemaFlags, "sema-flags", "", "additional flags for semanode serve")

@@ -43,7 +43,12 @@ func (b *bench) recovery(ctx context.Context, fault string) (r recovery, err err
 		return r, err
 	}
 	if err := t.findLeader(ctx, leaderTimeout); err != nil {
-		return r, err
+		if ctx.Err() != nil || !r.Before.collapsed() {
+			return r, err
+		}
+		b.logf("%s: skipped, because the cluster has collapsed and reports no leader", fault)
+		r.Finished = true
+		return r, nil
 	}
 	b.logf("%s: %s", fault, b.faultTitle(fault))
 	injected, restored, err := t.inject(ctx, fault)

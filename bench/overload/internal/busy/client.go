@@ -33,6 +33,10 @@ type Target struct {
 // cycleTTL is the TTL of the locks of busy clients. It is Sema's default.
 const cycleTTL = 30 * time.Second
 
+// tryTimeout limits each HTTP request and each acquire of redsync. The default of redsync, 5% of the TTL, can pass while
+// a request still waits for the CPU in its own load process.
+const tryTimeout = 10 * time.Second
+
 var (
 	errHeld    = errors.New("the lock is already held")
 	errNotHeld = errors.New("the lock is no longer held")

@@ -17,9 +17,6 @@ import (
 	"time"
 )
 
-// httpTimeout limits each HTTP request.
-const httpTimeout = 10 * time.Second
-
 // httpLocker follows "Writing a safe client" in docs/http.md. It sends a random idempotency key with each acquire,
 // and moves to the next node after a network error, a timeout or a 5xx status.
 type httpLocker struct {
@@ -32,7 +29,7 @@ type httpLocker struct {
 }
 
 func newHTTPLocker(endpoints []string, name string) *httpLocker {
-	return &httpLocker{client: &http.Client{Transport: new(http.Transport), Timeout: httpTimeout}, endpoints: endpoints, name: name}
+	return &httpLocker{client: &http.Client{Transport: new(http.Transport), Timeout: tryTimeout}, endpoints: endpoints, name: name}
 }
 
 // statusError is a response with a status other than 200.

@@ -42,7 +42,8 @@ func (l *redisLocker) acquireFor(ctx context.Context, ttl time.Duration) error {
 	if l.value == "" {
 		l.value = rand.Text()
 	}
-	l.mutex = l.locks.NewMutex(l.name, redsync.WithExpiry(ttl), redsync.WithGenValueFunc(func() (string, error) { return l.value, nil }))
+	l.mutex = l.locks.NewMutex(l.name, redsync.WithExpiry(ttl), redsync.WithTimeoutFactor(float64(tryTimeout)/float64(ttl)),
+		redsync.WithGenValueFunc(func() (string, error) { return l.value, nil }))
 	if err := l.mutex.TryLockContext(ctx); err != nil {
 		return err
 	}
