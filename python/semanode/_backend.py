@@ -57,6 +57,8 @@ class Attempt:
     lowest_open: int
     retry: bool = False
     """An earlier call with this key may have taken effect."""
+    queued: bool = False
+    """The attempt may have a queue position."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -53,6 +53,8 @@ class Call(Generic[T]):
     wait: float = 0.0
     urgent: bool = False
     """The request keeps or ends a lock, so it must not wait for the program's token function."""
+    exempt: bool = False
+    """The request keeps a lock or a queue position, so its retries do not wait for the retry budget."""
     headers: Mapping[str, str] | None = None
 
     maybe_applied: bool = False

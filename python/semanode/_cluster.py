@@ -43,7 +43,7 @@ class Cluster:
         fields.update(owner=request.owner, timeout=_wire.duration(request.ttl))
         slots = None if wait > SHORT_WAIT else self.limits.calls  # a longer wait has reserved its connection
         call = Call("POST", "/v1/acquire", fields, _wire.to_outcome, name, slots, within, wait)
-        call.maybe_applied = attempt.retry
+        call.maybe_applied, call.exempt = attempt.retry, attempt.queued
         if wait and request.under:
             call.headers = {"Sema-Under": _wire.from_under(request.under)}
         outcome = await self._send(call)
@@ -58,7 +58,8 @@ class Cluster:
 
     async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
         fields, slots, within = _hold(name, token), self.limits.renewals, min(within, CALL_TIME)
-        return await self._send(Call("POST", "/v1/touch", fields, _wire.to_own_hold, name, slots, within, urgent=True))
+        call = Call("POST", "/v1/touch", fields, _wire.to_own_hold, name, slots, within, urgent=True, exempt=True)
+        return await self._send(call)
 
     async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
         call = Call("POST", "/v1/release", _hold(name, token), len, name, self.limits.releases, within, urgent=True)

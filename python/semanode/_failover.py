@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import random
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing, asynccontextmanager, nullcontext
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, TypeVar
 
 from semanode import _clock, _credentials, _limits, _log
@@ -18,20 +17,17 @@ from semanode._call import Call, Failed, read_events, read_response
 from semanode._errors import Denied, InvalidRequest, LimitReached, NotHeld, OutcomeUnknown, SemaError, Unauthenticated
 from semanode._model import Change
 from semanode._nodes import Node, Nodes
-from semanode._response import HTTPError
+from semanode._response import HTTPError, Response
+from semanode._retry import MAX_PAUSE, Backoff, Budget, jitter
 from semanode._settings import Settings
 
 T = TypeVar("T")
 
 TRY_TIME, MIN_TRY_TIME = 2.0, 0.1
-"""The time limit for one node. A try gets at most half of the remaining time, which leaves time for another node."""
-FIRST_PAUSE, MAX_PAUSE = 0.025, 1.0
-"""The pause after a failure is random, up to a limit that doubles each time."""
+"""The time limit for a node that is not busy. A try gets at most half of the remaining time, so another can follow."""
 MAX_RETRY_AFTER = 5.0
 FIRST_PROBE_AFTER, FIRST_PROBE_TIME, PROBE_INTERVAL = 0.5, 1.0, 1.0
 """A waiter must leave a failed node before the cluster drops its queue position, which takes 5 seconds."""
-
-_random = random.SystemRandom()  # the program may have seeded the global generator, and a fork would copy another
 
 
 @dataclass(slots=True)
@@ -39,7 +35,7 @@ class _Round:
     """The nodes that have failed since the last time that all of them had."""
 
     failed: set[Node] = field(default_factory=set)
-    pause: float = FIRST_PAUSE
+    backoff: Backoff = field(default_factory=Backoff)
 
 
 class Failover:
@@ -50,6 +46,7 @@ class Failover:
         self._nodes = Nodes(settings)
         self._token = _credentials.token_source(settings.token, settings.token_file)
         self._may_read = True
+        self._budget = Budget()
 
     @cached_property
     def limits(self) -> _limits.Limits:
@@ -60,56 +57,80 @@ class Failover:
         await asyncio.sleep(0)  # the loop closes the sockets in its next iteration
 
     async def send(self, call: Call[T]) -> T:
-        """Send a call until it has a response or its time is up."""
+        """Send a call until it has a response or its time is up. A late success of an earlier try also counts."""
         wait_until = _clock.monotonic() + call.wait
         deadline, is_retry, tries = wait_until + call.within, call.maybe_applied, _Round()
-        limit, node = asyncio.timeout_at(deadline), None
+        limit, node, retrying, finished = asyncio.timeout_at(deadline), None, False, False
+        late: list[tuple[Node, T]] = []
+
+        def on_late(sender: Node, response: Response) -> None:
+            if response.status == 200 and not finished and not limit.expired():
+                with suppress(Failed):
+                    late.append((sender, read_response(response, response.body, call)))
+                    limit.reschedule(0)
+
         try:
             async with limit:
                 while True:
                     headers = await self._headers(call.urgent)
                     headers.update(call.headers or ())
                     async with call.slots or nullcontext():
-                        node = await self._pick(call, tries)
+                        node, began = await self._pick(call, tries), _clock.monotonic()
                         try:
-                            result = await self._try(node, call, headers, wait_until, deadline)
+                            result = await self._try(node, call, headers, wait_until, deadline, on_late)
+                            break
                         except Failed as err:
-                            pause = self._note_failure(node, err, call, tries)
-                        else:
-                            assert node
-                            self._nodes.prefer(node)
-                            return result
-                    await asyncio.sleep(pause)
+                            if min(_clock.monotonic(), wait_until) - began > MAX_PAUSE:  # the wait has lasted a while
+                                tries.backoff = Backoff()
+                            pause, retrying = self._note_failure(node, err, call, tries), True
+                    if call.exempt or call.wait and call.maybe_applied:
+                        await asyncio.sleep(pause)
+                    else:
+                        await self._budget.sleep(pause, deadline, urgent=call.urgent)
         except TimeoutError:
             if not limit.expired():  # raised by the program's token function
                 raise
-            if node and call.node:
-                self._nodes.avoid(node)
-            raise call.no_response() from None
+            if not late:
+                if node and call.node:
+                    self._nodes.avoid(node)
+                raise call.no_response() from None
+            node, result = late[0]
         except UnicodeEncodeError:
             raise InvalidRequest("a string cannot be encoded as UTF-8", name=call.name) from None
         except SemaError as err:
+            if retrying:
+                self._budget.earn()
             err.nodes = err.nodes or tuple(call.nodes())
             if isinstance(err, NotHeld) or is_retry or not call.maybe_applied:
                 raise
             text = f"an earlier try may have taken effect, and the retry failed: {err.args[0]}"
             raise OutcomeUnknown(text, name=call.name, nodes=err.nodes) from err
+        finally:
+            finished = True
+        assert node
+        self._nodes.prefer(node)
+        if retrying:
+            self._budget.earn()
+        return result
 
     async def watch(self, call: Call[Change]) -> AsyncGenerator[Change, None]:
         """Yield the events of a watch. Once it has delivered the whole state, it fails over without a time limit."""
         tries, deadline = _Round(), _clock.monotonic() + CALL_TIME
         while True:
             headers = await self._headers(urgent=False)
-            node, began = await self._pick(call, tries), _clock.monotonic()
+            node, accepted = await self._pick(call, tries), math.inf
             try:
                 async with aclosing(self._watch(node, call, headers)) as changes:
                     async for change in changes:
+                        if accepted == math.inf and call.failures:
+                            self._budget.earn()
+                        accepted = min(accepted, _clock.monotonic())
                         if change.synced:
                             deadline = math.inf
                         yield change
                 raise Failed("the node ended the watch", maybe_applied=False)
             except Failed as err:
-                if _clock.monotonic() - began > MAX_PAUSE:  # otherwise back off: each connection resends the state
+                if _clock.monotonic() - accepted > MAX_PAUSE:  # otherwise back off: each connection resends the state
                     tries = _Round()
                 pause = self._note_failure(node, err, call, tries)
                 if _clock.monotonic() + pause >= deadline:
@@ -121,8 +142,8 @@ class Failover:
                 if not isinstance(err, LimitReached) or not err.retry_after or deadline < math.inf:
                     raise
                 # All watchers of a failed node arrive at the others at the same time.
-                pause = min(err.retry_after.total_seconds(), MAX_RETRY_AFTER) + _random.random()
-            await asyncio.sleep(pause)
+                pause = min(err.retry_after.total_seconds(), MAX_RETRY_AFTER) + jitter(MAX_PAUSE)
+            await self._budget.sleep(pause, deadline)
 
     async def _headers(self, urgent: bool) -> dict[str, str]:
         headers = {"User-Agent": "semanode-python"}
@@ -150,23 +171,29 @@ class Failover:
             tries.failed.add(node)
             if err.avoid:
                 self._nodes.avoid(node)
-        pause, tries.pause = _random.uniform(0, tries.pause), min(2 * tries.pause, MAX_PAUSE)
+        pause = tries.backoff.next()
         if err.everywhere or self._nodes.all_in(tries.failed):
             tries.failed.clear()
             pause += min(err.retry_after, MAX_PAUSE if call.wait else MAX_RETRY_AFTER)
         return pause
 
     async def _try(
-        self, node: Node | None, call: Call[T], headers: dict[str, str], wait_until: float, deadline: float
+        self,
+        node: Node | None,
+        call: Call[T],
+        headers: dict[str, str],
+        wait_until: float,
+        deadline: float,
+        on_late: Callable[[Node, Response], None] = lambda *_: None,
     ) -> T:
         if node is None:
             raise Failed("no address", maybe_applied=False)
-        now = _clock.monotonic()
-        limit = min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now) / 2))
+        now, extend = _clock.monotonic(), node.origin.latency.extend
+        limit = extend(min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now) / 2)))
         wait = max(0.0, wait_until - now)
-        respond = wait + TRY_TIME
+        respond = TRY_TIME
         if len(self._nodes) > 1 or not call.wait:
-            respond = wait + min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now - wait) / 2))
+            respond = min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now - wait) / 2))
 
         def body() -> bytes:
             return call.body(wait_until - _clock.monotonic())
@@ -174,7 +201,16 @@ class Failover:
         try:
             async with (
                 self._probed(node, call) if call.wait > FIRST_PROBE_AFTER else nullcontext(),
-                node.origin.request(call.method, call.target(), headers, body, connect=limit, respond=respond) as reply,
+                node.origin.request(
+                    call.method,
+                    call.target(),
+                    headers,
+                    body,
+                    connect=limit,
+                    respond=extend(respond),
+                    wait=wait,
+                    on_late=partial(on_late, node),
+                ) as reply,
             ):
                 text = await reply.read(limit if call.writes else CALL_TIME)  # a list may be long
         except HTTPError as err:
@@ -186,10 +222,11 @@ class Failover:
     ) -> AsyncGenerator[Change, None]:
         if node is None:
             raise Failed("no address", maybe_applied=False)
+        limit = node.origin.latency.extend(TRY_TIME)
         try:
-            async with node.origin.request("GET", call.target(), headers, connect=TRY_TIME, respond=TRY_TIME) as reply:
+            async with node.origin.request("GET", call.target(), headers, connect=limit, respond=limit) as reply:
                 if reply.status != 200:
-                    read_response(reply, await reply.read(TRY_TIME), call)
+                    read_response(reply, await reply.read(limit), call)
                 async with aclosing(read_events(reply)) as events:
                     async for kind, data in events:
                         if kind == "error":

@@ -6,16 +6,21 @@ import asyncio
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
 from semanode import _native, _process
 from semanode._endpoint import Endpoint
 from semanode._limits import Limits
 from semanode._response import MAX_HEAD, HTTPError, Response, Silence, as_http_error, buffered, describe
+from semanode._retry import Latency
 
 MAX_IDLE_TIME = 60.0
 """An idle connection is closed after this many seconds. Nodes and most proxies keep it longer."""
+LATE_TIME = 10.0
+"""How long the connection of a request that has timed out stays open for a late response."""
+LONG_WAIT = 0.5
+"""The response time of a request that may wait for longer is no measure of the node's latency."""
 
 
 @dataclass(eq=False, slots=True)
@@ -67,6 +72,8 @@ class Origin:
         """The most recently used connection is last."""
         self._in_use: set[_Connection] = set()
         self._sweep: asyncio.TimerHandle | None = None
+        self._late_readers: set[asyncio.Task[None]] = set()
+        self.latency = Latency()
 
     @asynccontextmanager
     async def request(
@@ -78,11 +85,14 @@ class Origin:
         *,
         connect: float,
         respond: float,
+        wait: float = 0,
+        on_late: Callable[[Response], None] | None = None,
     ) -> AsyncIterator[Response]:
         """Send a request, and yield the response as soon as its head has arrived. Every failure is an HTTPError.
 
-        A new connection may take `connect` seconds, and the head `respond` seconds. `body` is called once there is a
-        connection, so that it can account for that time.
+        A new connection may take `connect` seconds, and the head `respond` seconds after the `wait` that the request
+        asks for. `body` is called once there is a connection, so that it can account for that time. If the head is
+        late, `on_late` may still get the complete response.
         """
         lines = [f"{method} {self._path}{target} HTTP/1.1", f"Host: {self._host}"]
         lines += (f"{name}: {value}" for name, value in headers.items())
@@ -91,17 +101,19 @@ class Origin:
             raise ValueError("a header has more than one line")
         connection = self._take() or await self._connect(connect)
         self._in_use.add(connection)
-        response = None
+        response, overdue, due = None, False, asyncio.get_running_loop().time() + wait
         try:
             content = body()
             length = b"\r\nContent-Length: %d" % len(content) if method == "POST" else b""
             with as_http_error(stale=connection.used > 0):
                 connection.writer.write(b"".join((head, length, b"\r\n\r\n", content)))
-                response = await _read_head(connection, method, respond)
+                response = await _read_head(connection, method, wait + respond)
+            if wait <= LONG_WAIT:
+                self._record_latency(response, due)
             yield response
             connection.reject_duplicate(content, response)
-        except HTTPError:
-            response = None
+        except HTTPError as err:
+            overdue, response = isinstance(err, Silence) and not response and wait <= LONG_WAIT, None
             self._close_idle()  # they are as old, and go to the same address
             raise
         finally:
@@ -110,6 +122,11 @@ class Origin:
             keep = response and response.ended and response.keep_alive and not _process.is_uwsgi_master()
             if keep:
                 self._keep(connection)
+            elif overdue and not _process.is_uwsgi_master():
+                self._in_use.add(connection)
+                reader = asyncio.create_task(self._read_late(connection, method, content, due, on_late))
+                self._late_readers.add(reader)
+                reader.add_done_callback(self._late_readers.discard)
             else:
                 connection.close()
         if not keep:
@@ -120,6 +137,33 @@ class Origin:
         self._close_idle()
         for connection in self._in_use:
             connection.close()
+
+    def _record_latency(self, response: Response, due: float) -> None:
+        if response.status < 500:  # a node without a leader is slow too, but waiting for it does not help
+            self.latency.record(asyncio.get_running_loop().time() - due)
+
+    async def _read_late(
+        self, connection: _Connection, method: str, sent: bytes, due: float, on_late: Callable[[Response], None] | None
+    ) -> None:
+        """Wait for the response to a request that has timed out. If it arrives, the node is busy and not frozen."""
+        self._limits.add_idle(connection.close)
+        keep = False
+        try:
+            with suppress(HTTPError), as_http_error():
+                response = await _read_head(connection, method, LATE_TIME)
+                self._record_latency(response, due)
+                if on_late:
+                    await response.read(LATE_TIME)
+                    connection.reject_duplicate(sent, response)
+                    keep = response.keep_alive
+                    on_late(response)
+        finally:
+            self._in_use.discard(connection)
+            self._limits.remove_idle(connection.close)
+            if keep:
+                self._keep(connection)
+            else:
+                connection.close()
 
     async def _connect(self, within: float) -> _Connection:
         try:

@@ -14,6 +14,7 @@ from semanode._backend import Request
 from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
 from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
 from semanode._promise import DONE, Promise
+from semanode._retry import jitter
 from semanode._session import UNDO_PATIENCE, Grant, Session
 
 RELEASE_PATIENCE = 5.0
@@ -199,7 +200,7 @@ class Lease:
                 return
             except Exception as error:
                 self._cause = error
-                await asyncio.sleep(min(self._ttl / 20, 5))
+                await asyncio.sleep(jitter(min(self._ttl / 20, 5)))
         if not self.lapsed:  # a late response does not revive the lease
             self.grant, self._cause = Grant(replace(hold, terms=grant.hold.terms), since, grant.attempt), None
             self.note_cutoff(hold.cutoff)

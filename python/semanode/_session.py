@@ -26,6 +26,7 @@ from semanode._errors import (
 from semanode._model import Hold, Status, describe_blocker
 from semanode._nesting import NestedWait, Nesting
 from semanode._promise import Promise
+from semanode._retry import jitter
 
 MAX_WAIT_PER_REQUEST = 20.0
 """A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue."""
@@ -268,7 +269,7 @@ class Session:
                 if not acquire.needs_undo or attempt.retry and deadline.passed():
                     raise
                 if attempt.retry:
-                    await asyncio.sleep(min(POLL_INTERVAL, deadline.left()))
+                    await asyncio.sleep(min(jitter(POLL_INTERVAL), deadline.left()))
                 attempt = replace(attempt, retry=True)
             else:
                 if outcome and outcome.status is not Status.OWNED_BY_SOMEONE_ELSE:
@@ -287,7 +288,8 @@ class Session:
         deadline, short = acquire.deadline, self.backend.short_wait
 
         def send(wait: float) -> Awaitable[Outcome]:
-            return self.backend.acquire(acquire.request, attempt, wait, deadline.within(wait))
+            repeated = replace(attempt, queued=True) if acquire.needs_undo else attempt
+            return self.backend.acquire(acquire.request, repeated, wait, deadline.within(wait))
 
         left = deadline.left()
         if left <= short or ticket.connect() and ticket.hurried:
