@@ -14,6 +14,7 @@ import type { Deadlock } from "../types.js";
 import { CALL_TIME, type Call, SHORT_WAIT } from "./cluster.js";
 import type { Ticket } from "./queue.js";
 import { warn } from "./report.js";
+import { jitter } from "./retry.js";
 import { type Hold, isHold, type Session, UNDO_PATIENCE } from "./session.js";
 import { type Lane, pause, type Scope, sleep } from "./sync.js";
 
@@ -207,7 +208,7 @@ export class Acquire {
         if (error instanceof LimitReachedError && attempt.needsUndo && (!attempt.retry || this.#left > 0)) {
           // A full node rejects new waiters and keeps spare memory for retries. The flag is not set on every request,
           // because then a caller without the permission to read would not learn that the lock is held.
-          if (attempt.retry) await sleep(Math.min(POLL_INTERVAL, this.#left), this.#scope);
+          if (attempt.retry) await sleep(Math.min(jitter(POLL_INTERVAL), this.#left), this.#scope);
         } else if (isTransient(error) && this.#left > 0) {
           warn("acquire", `still trying to acquire ${JSON.stringify(this.#name)}: ${error.message}`);
         } else if (isTransient(error) && recentRefusal) {
@@ -231,6 +232,7 @@ export class Acquire {
       waitUntil: monotonic() + wait,
       under: wait > 0 ? this.#request.under : "",
       maybeApplied: attempt.retry,
+      exempt: attempt.needsUndo,
       accept: (body, status) => isHold(body, status, this.#name) || (status === 409 && REFUSALS.includes(body.status)),
     };
     try {

@@ -14,17 +14,16 @@ import type { Settings } from "../settings.js";
 import { Failure, REFUSED, TIMED_OUT, Transport } from "./http.js";
 import { type Node, Nodes } from "./nodes.js";
 import { type Expectation, interpret } from "./response.js";
+import { Backoff, Budget, MAX_PAUSE } from "./retry.js";
 import { Lane, Scope, sleep } from "./sync.js";
 
 /** The time limit of a call, apart from its wait. */
 export const CALL_TIME = 10_000;
-/** The time limit for one node. A try gets at most half of the remaining time, which leaves time for another node. */
+/** The time limit for a node that is not busy. A try gets at most half of the remaining time, so another can follow. */
 export const TRY_TIME = 2000;
 const MIN_TRY_TIME = 100;
 /** The shortest wait that is sent. Without any wait, a refusal would end the attempt and its queue position. */
 export const SHORT_WAIT = 50;
-const FIRST_PAUSE = 25;
-export const MAX_PAUSE = 1000;
 export const MAX_RETRY_AFTER = 5000;
 // A waiter must leave a failed node before the cluster drops its queue position, which takes 5 s.
 const FIRST_PROBE_AFTER = 500;
@@ -41,8 +40,17 @@ export interface Call extends Expectation {
   /** The end of the wait, if `waits` is set. */
   waitUntil?: number;
   under?: string;
+  /** The call keeps a lock or a queue position, so its retries do not wait for the retry budget. */
+  exempt?: boolean;
+  /** The call ends a lock, so its retries go before those of other calls. */
+  urgent?: boolean;
   /** Whether a try may have taken effect. `send` updates it. */
   maybeApplied?: boolean;
+}
+
+interface Success {
+  node: Node | undefined;
+  body: Fields;
 }
 
 /** The failed tries of one call. */
@@ -51,7 +59,7 @@ export class Tries {
   readonly failed = new Set<Node>();
   readonly #reasons = new Map<string, string>();
   readonly #nodes: Nodes;
-  #backoff = FIRST_PAUSE;
+  backoff = new Backoff();
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
@@ -71,8 +79,7 @@ export class Tries {
       if (failure.fault === "node") this.#nodes.avoid(node);
       this.failed.add(node);
     }
-    const pause = Math.random() * this.#backoff;
-    this.#backoff = Math.min(2 * this.#backoff, MAX_PAUSE);
+    const pause = this.backoff.next();
     if (failure.fault !== "cluster" && !this.#nodes.all().every((other) => this.failed.has(other))) return pause;
     this.failed.clear();
     return pause + Math.min(failure.retryAfter, maxRetryAfter);
@@ -105,6 +112,7 @@ export class Cluster {
     polls: new Lane(32),
     calls: new Lane(64),
   };
+  readonly budget = new Budget();
   #mayRead = true;
 
   constructor(settings: Settings) {
@@ -112,34 +120,58 @@ export class Cluster {
     this.transport = new Transport(settings);
   }
 
-  /** Sends a call until it has a response, its time is up or it is canceled. */
+  /** Sends a call until it has a response, its time is up or it is canceled. A late success also counts. */
   async send(call: Call): Promise<Fields> {
     const { lane, scope, deadline, maybeApplied: isRetry } = call;
     const tries = new Tries(this.nodes);
-    while (monotonic() < deadline && (!lane || (await lane.enter(deadline, scope)))) {
-      let node: Node | undefined;
-      let pause: number;
-      try {
-        await this.transport.credentials.refresh(deadline);
-        node = await this.nodes.pick(tries.failed);
-        const body = await this.#try(node, call, tries.any);
-        this.nodes.preferred = node;
-        return body;
-      } catch (error) {
-        if (!(error instanceof Failure)) throw isRetry ? error : afterRetry(error, call);
-        call.maybeApplied ||= error.maybeApplied && call.method === "POST";
-        scope.check();
-        pause = tries.note(node, error, call.waits ? MAX_PAUSE : MAX_RETRY_AFTER);
-      } finally {
-        lane?.leave();
+    let result: Success | undefined;
+    let finished = false;
+    const onLate = (late: Success) => {
+      if (finished) return;
+      result ??= late;
+      scope.interrupt?.();
+    };
+    try {
+      while (!result && monotonic() < deadline && (!lane || (await lane.enter(deadline, scope)))) {
+        const began = monotonic();
+        let node: Node | undefined;
+        let pause: number;
+        try {
+          await this.transport.credentials.refresh(deadline);
+          node = await this.nodes.pick(tries.failed);
+          result ??= { node, body: await this.#try(node, call, tries.any, onLate) };
+          break;
+        } catch (error) {
+          if (!(error instanceof Failure)) {
+            if (tries.any) this.budget.earn();
+            throw isRetry ? error : afterRetry(error, call);
+          }
+          call.maybeApplied ||= error.maybeApplied && call.method === "POST";
+          scope.check();
+          if (result) break;
+          const waited = Math.min(monotonic(), call.waitUntil ?? 0) - began;
+          if (waited > MAX_PAUSE) tries.backoff = new Backoff();
+          pause = tries.note(node, error, call.waits ? MAX_PAUSE : MAX_RETRY_AFTER);
+        } finally {
+          lane?.leave();
+        }
+        pause = Math.min(pause, deadline - monotonic());
+        if (call.exempt || (call.waits && call.maybeApplied)) await sleep(pause, scope);
+        else await this.budget.sleep(pause, deadline, scope, call.urgent);
       }
-      await sleep(Math.min(pause, deadline - monotonic()), scope);
+    } finally {
+      finished = true;
     }
-    scope.check();
-    throw tries.error(call);
+    if (!result) {
+      scope.check();
+      throw tries.error(call);
+    }
+    this.nodes.preferred = result.node;
+    if (tries.any) this.budget.earn();
+    return result.body;
   }
 
-  async #try(node: Node | undefined, call: Call, repeated: boolean): Promise<Fields> {
+  async #try(node: Node | undefined, call: Call, repeated: boolean, onLate?: (late: Success) => void): Promise<Fields> {
     const { method, path, scope, under } = call;
     if (!node || scope.canceled) throw new Failure("no address", { maybeApplied: false });
     const left = call.deadline - monotonic();
@@ -152,14 +184,22 @@ export class Cluster {
     }
     if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
     const share = this.nodes.all().length > 1 || !call.waits ? 2 : 1;
-    const limit = (time: number) => Math.min(TRY_TIME, Math.max(MIN_TRY_TIME, time / share));
+    const limit = (time: number) => node.latency.extend(Math.min(TRY_TIME, Math.max(MIN_TRY_TIME, time / share)));
     const exchange = this.transport.open(node, {
       method,
       target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
       body: method === "POST" ? JSON.stringify(fields) : undefined,
       under,
       connectWithin: limit(left),
-      respondWithin: wait + limit(left - wait),
+      wait,
+      respondWithin: limit(left - wait),
+      onLate: (status, text) => {
+        try {
+          if (status === 200) onLate?.({ node, body: interpret(status, undefined, text, call) });
+        } catch {
+          exchange.discard();
+        }
+      },
     });
     scope.interrupt = () => exchange.abort("canceled");
     if (wait > FIRST_PROBE_AFTER) {

@@ -1,14 +1,21 @@
 import http from "node:http";
 import https from "node:https";
 import { isIP, type Socket } from "node:net";
+import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import type { Settings } from "../settings.js";
 import { Credentials } from "./credentials.js";
 import type { Node } from "./nodes.js";
+import type { Latency } from "./retry.js";
 
 export const MAX_BODY = 64 << 20;
 export const REFUSED = "connection refused";
 export const TIMED_OUT = "no response in time";
+/** How long the connection of a request that has timed out stays open for a late response, and how many may. */
+const LATE_TIME = 10_000;
+const MAX_OVERDUE = 128;
+/** The response time of a request that may wait for longer is no measure of the node's latency. */
+const LONG_WAIT = 500;
 
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: 50_000 };
@@ -42,7 +49,11 @@ export interface HttpRequest {
   body?: string | undefined;
   under?: string | undefined;
   connectWithin: number;
+  /** How long the node may hold the request back. `respondWithin` begins after that. */
+  wait?: number;
   respondWithin: number;
+  /** Receives a response that arrives after the request has timed out. */
+  onLate?: ((status: number, text: string) => void) | undefined;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -52,6 +63,7 @@ export class Transport {
   readonly #plain = new http.Agent(AGENT_OPTIONS);
   // A resumed TLS session would keep the identity of a certificate that has been replaced.
   readonly #secure = new https.Agent({ ...AGENT_OPTIONS, maxCachedSessions: 0 });
+  readonly #overdue = new Set<Exchange>();
 
   constructor(settings: Settings) {
     this.credentials = new Credentials(settings);
@@ -66,13 +78,15 @@ export class Transport {
     if (request.under) headers["sema-under"] = request.under;
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
-    if (!tls) return new Exchange(http.request({ ...options, agent: this.#plain }), request);
+    if (!tls)
+      return new Exchange(http.request({ ...options, agent: this.#plain }), request, node.latency, this.#overdue);
     const servername = this.#serverName ?? (isIP(host) ? "" : host);
     const secure = { ...options, agent: this.#secure, servername, secureContext: context, rejectUnauthorized: true };
-    return new Exchange(https.request(secure), request);
+    return new Exchange(https.request(secure), request, node.latency, this.#overdue);
   }
 
   closeIdle(): void {
+    for (const exchange of this.#overdue) exchange.abort("canceled");
     for (const { freeSockets } of [this.#plain, this.#secure]) {
       for (const socket of Object.values(freeSockets).flat()) socket?.destroy();
     }
@@ -87,33 +101,68 @@ export class Exchange {
   readonly response: Promise<http.IncomingMessage>;
   readonly #request: http.ClientRequest;
   #timer: NodeJS.Timeout | undefined;
+  readonly #overdue: Set<Exchange>;
   #sent = false;
   #aborted: Failure | undefined;
 
-  constructor(request: http.ClientRequest, { body, connectWithin, respondWithin }: HttpRequest) {
+  constructor(request: http.ClientRequest, options: HttpRequest, latency: Latency, overdue: Set<Exchange>) {
+    const { body, connectWithin, wait = 0, respondWithin, onLate } = options;
     this.#request = request;
+    this.#overdue = overdue;
     this.response = new Promise((resolve, reject) => {
-      request.on("response", resolve).on("error", (error) => reject(this.failure(error)));
+      let due = 0;
+      let responded = false;
+      request.on("error", (error) => reject(this.failure(error)));
+      request.on("response", (response) => {
+        responded = true;
+        // A node without a leader is slow too, but waiting for it does not help.
+        if (wait <= LONG_WAIT && (response.statusCode ?? 0) < 500) latency.record(monotonic() - due);
+        resolve(response);
+      });
+      const connected = () => {
+        this.#sent = true;
+        due = monotonic() + wait;
+        this.limit(wait + respondWithin, () => {
+          if (responded || wait > LONG_WAIT) return this.abort(TIMED_OUT);
+          this.#awaitLate(onLate);
+          reject(new Failure(TIMED_OUT));
+        });
+      };
+      if (request.reusedSocket) connected();
+      else {
+        this.limit(connectWithin);
+        request.on("socket", (socket) => socket.once("encrypted" in socket ? "secureConnect" : "connect", connected));
+      }
     });
-    const connected = () => {
-      this.#sent = true;
-      this.limit(respondWithin);
-    };
-    if (request.reusedSocket) connected();
-    else {
-      this.limit(connectWithin);
-      request.on("socket", (socket) => socket.once("encrypted" in socket ? "secureConnect" : "connect", connected));
-    }
     request.end(body);
   }
 
+  /** Keeps a request open after its timeout. If its response arrives, the node is busy and not frozen. */
+  #awaitLate(onLate: HttpRequest["onLate"]): void {
+    const [oldest] = this.#overdue.add(this);
+    if (this.#overdue.size > MAX_OVERDUE) oldest?.abort(TIMED_OUT);
+    this.limit(LATE_TIME);
+    this.#request.on("close", () => {
+      this.#overdue.delete(this);
+      this.limit();
+    });
+    this.#request.on("response", (response) => {
+      if (!onLate) return this.abort(TIMED_OUT);
+      this.read(response).then(
+        (text) => onLate(response.statusCode ?? 0, text),
+        () => {}, // the try has already been reported as failed
+      );
+    });
+  }
+
   /** Replaces the time limit. Without an argument, it removes the limit. */
-  limit(time?: number): void {
+  limit(time?: number, expire = () => this.abort(TIMED_OUT)): void {
     clearTimeout(this.#timer);
-    if (time !== undefined) this.#timer = setTimeout(() => this.abort(TIMED_OUT), time);
+    if (time !== undefined) this.#timer = setTimeout(expire, time);
   }
 
   abort(why: string): void {
+    this.#overdue.delete(this);
     this.#aborted ??= new Failure(why, { maybeApplied: this.#sent });
     this.#request.destroy(this.#aborted);
   }
@@ -148,13 +197,14 @@ export class Exchange {
     return new Failure(hint ?? message.trim(), { maybeApplied: this.#sent && !hint, fault });
   }
 
-  /** Closes the connection, so that no later request uses it. */
+  /** Closes the connection, so that no later request uses it, unless it awaits a late response. */
   discard(): void {
-    this.#request.socket?.destroy();
+    if (!this.#overdue.has(this)) this.#request.socket?.destroy();
   }
 
   /** Ends the exchange. After a complete response, its connection stays open for the next request. */
   close(): void {
+    if (this.#overdue.has(this)) return;
     this.limit();
     this.#request.destroy();
   }

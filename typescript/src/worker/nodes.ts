@@ -3,6 +3,7 @@ import { isIP } from "node:net";
 import { monotonic } from "../clock.js";
 import type { Endpoint } from "../settings.js";
 import type { Exchange } from "./http.js";
+import { Latency } from "./retry.js";
 import { awaitAtMost } from "./sync.js";
 
 const LOOKUP_PATIENCE = 1000;
@@ -18,6 +19,7 @@ export class Node {
   readonly name: string;
   /** The requests that wait at this node, each with the name of its lock. */
   readonly waits = new Map<Exchange, string>();
+  readonly latency = new Latency();
   probing = false;
 
   constructor(endpoint: Endpoint, address: string) {

@@ -3,6 +3,7 @@ import { LockRevokedError, messageOf, NotHeldError } from "../errors.js";
 import { Lease, leaseDuration } from "../lease.js";
 import type { Acquired } from "./acquire.js";
 import { CALL_TIME } from "./cluster.js";
+import { jitter } from "./retry.js";
 import type { Hold, Session } from "./session.js";
 import { pause, Scope } from "./sync.js";
 
@@ -71,7 +72,7 @@ export class Renewal {
         this.#rejected = true;
       }
       this.failure = messageOf(error);
-      this.#due = leaseTime() + Math.min(this.#ttl / 20, MAX_RETRY_PAUSE);
+      this.#due = leaseTime() + jitter(Math.min(this.#ttl / 20, MAX_RETRY_PAUSE));
     }
     this.#wake?.();
   }

@@ -1,11 +1,12 @@
 import { monotonic } from "../clock.js";
 import { LimitReachedError, SemaError } from "../errors.js";
 import type { Change } from "../types.js";
-import { CALL_TIME, type Cluster, MAX_PAUSE, MAX_RETRY_AFTER, TRY_TIME, Tries } from "./cluster.js";
+import { CALL_TIME, type Cluster, MAX_RETRY_AFTER, TRY_TIME, Tries } from "./cluster.js";
 import { Failure, MAX_BODY } from "./http.js";
 import type { Node } from "./nodes.js";
 import { interpret } from "./response.js";
-import { type Scope, sleep } from "./sync.js";
+import { jitter, MAX_PAUSE } from "./retry.js";
+import type { Scope } from "./sync.js";
 
 /** A watch has failed if it is silent for this long. Nodes send a comment every 15 s. */
 const MAX_SILENCE = 20_000;
@@ -22,6 +23,7 @@ export async function* watch(cluster: Cluster, prefix: string, scope: Scope): As
       scope.check();
       if (!node) throw new Failure("no address");
       for await (const change of events(cluster, node, prefix, scope)) {
+        if (delivered === Number.POSITIVE_INFINITY && tries.any) cluster.budget.earn();
         delivered = Math.min(delivered, monotonic());
         if (change.synced) deadline = Number.POSITIVE_INFINITY;
         yield change;
@@ -34,10 +36,10 @@ export async function* watch(cluster: Cluster, prefix: string, scope: Scope): As
         if (monotonic() - delivered > MAX_PAUSE) tries = new Tries(cluster.nodes);
         const pause = tries.note(node, error, MAX_RETRY_AFTER);
         if (monotonic() + pause >= deadline) throw tries.error({});
-        await sleep(pause, scope);
+        await cluster.budget.sleep(pause, deadline, scope);
       } else if (error instanceof LimitReachedError && error.retryAfter && deadline === Number.POSITIVE_INFINITY) {
         // All watchers of a failed node arrive at the others at the same time.
-        await sleep(Math.min(error.retryAfter, MAX_RETRY_AFTER) + Math.random() * MAX_PAUSE, scope);
+        await cluster.budget.sleep(Math.min(error.retryAfter, MAX_RETRY_AFTER) + jitter(MAX_PAUSE), deadline, scope);
       } else throw error;
     }
   }
@@ -46,12 +48,8 @@ export async function* watch(cluster: Cluster, prefix: string, scope: Scope): As
 /** Yields the server-sent events of one connection. It reads only as fast as the consumer. */
 async function* events(cluster: Cluster, node: Node, prefix: string, scope: Scope): AsyncGenerator<Change, void> {
   const target = `/v1/watch?${new URLSearchParams({ prefix })}`;
-  const exchange = cluster.transport.open(node, {
-    method: "GET",
-    target,
-    connectWithin: TRY_TIME,
-    respondWithin: TRY_TIME,
-  });
+  const limit = node.latency.extend(TRY_TIME);
+  const exchange = cluster.transport.open(node, { method: "GET", target, connectWithin: limit, respondWithin: limit });
   scope.interrupt = () => exchange.abort("canceled");
   try {
     const response = await exchange.response;

@@ -1,0 +1,187 @@
+// Tests backoff, the retry budget and busy nodes in virtual time.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { delay, fakeNode, inVirtualTime, NEVER, now } from "./virtual.js";
+
+// These modules must load after the clock has been replaced.
+const { Acquire } = await import("../dist/esm/worker/acquire.js");
+const { Budget } = await import("../dist/esm/worker/retry.js");
+const { Session } = await import("../dist/esm/worker/session.js");
+const { Scope } = await import("../dist/esm/worker/sync.js");
+const { watch } = await import("../dist/esm/worker/watch.js");
+
+const TTL = 3_600_000;
+let serial = 0;
+
+const success = (after, { name = "a" } = {}) => [
+  after,
+  200,
+  { status: "ACQUIRED", name, token: "1", released: true, serial: ++serial },
+];
+const noLeader = (after = 0) => [after, 503, { error: { code: "NOT_LEADER", message: "no leader" } }];
+const busy = (after) => [after, 409, { status: "OWNED_BY_SOMEONE_ELSE" }];
+const isLong = ({ wait }) => Number.parseInt(wait ?? "0", 10) > 500;
+
+const times = (count, make) => Array.from({ length: count }, make);
+const sum = (nodes, count) => nodes.reduce((total, node) => total + count(node), 0);
+const sessionOf = (...nodes) => new Session({ endpoints: nodes.map(({ endpoint }) => endpoint) });
+
+function acquire(session, wait = 0, scope = new Scope()) {
+  return new Acquire(session, { fields: { name: `lock ${++serial}` }, wait, ttl: TTL, lifetime: TTL }, scope).run();
+}
+const renew = (session, within = 10_000) => session.renew("a", 1n, now() + within, new Scope());
+const release = (session) => session.release("a", 1n, TTL);
+const inBackground = (calls) => void Promise.allSettled(calls);
+
+function assertBetween(value, min, max) {
+  assert.ok(min <= value && value <= max, `${value} is not between ${min} and ${max}`);
+}
+
+function virtual(name, body) {
+  test(name, inVirtualTime(body));
+}
+
+virtual("the budget allows a burst, then a rate, and delays no retry beyond a second", async () => {
+  const budget = new Budget();
+  times(100, () => budget.earn()); // unused credit is capped
+  const ends = await Promise.all(times(200, () => budget.sleep(0, NEVER, new Scope()).then(now)));
+  assert.equal(ends.filter((at) => at === 0).length, 20);
+  assert.equal(ends.filter((at) => at > 0 && at < 490).length, 9);
+  assertBetween(Math.max(...ends), 950, 1001);
+  assert.ok(new Set(ends).size > 100);
+});
+
+virtual("the budget keeps a longer pause, and leaves time before the deadline", async () => {
+  const budget = new Budget();
+  await Promise.all(times(100, () => budget.sleep(0, 400, new Scope())));
+  assertBetween(now(), 200, 201);
+  const ends = await Promise.all(times(100, () => budget.sleep(3000, NEVER, new Scope()).then(now)));
+  for (const at of ends) assertBetween(at, 3200, 3202);
+});
+
+virtual("successful retries double the next round", async () => {
+  const [failing, healthy] = [await fakeNode(() => noLeader()), await fakeNode((_, body) => success(100, body))];
+  const session = sessionOf(failing, healthy);
+  await Promise.all(times(64, () => acquire(session)));
+  const arrivals = healthy.times("acquire");
+  assertBetween(arrivals.filter((at) => at < 100).length, 20, 22);
+  assert.equal(arrivals.length, 64);
+  assertBetween(Math.max(...arrivals), 100, 250);
+});
+
+for (const [name, call, exempt] of [
+  ["an acquire", (session) => acquire(session), false],
+  ["a release", release, false],
+  ["a watch", (session) => watch(session, "", new Scope()).next(), false],
+  ["a renewal", (session) => renew(session), true],
+  ["a wait", (session) => acquire(session, 20_000), true],
+]) {
+  virtual(`the retries of ${name} ${exempt ? "are exempt from" : "wait for"} the budget`, async () => {
+    const node = await fakeNode(() => noLeader());
+    const session = sessionOf(node);
+    inBackground(times(30, () => call(session)));
+    await delay(450);
+    assertBetween(node.requests.length - 30, ...(exempt ? [4 * 30, 8 * 30] : [20, 29]));
+  });
+}
+
+virtual("a renewal and a release do not wait for the connections of acquires", async () => {
+  const session = sessionOf(await fakeNode((op) => success(op === "acquire" ? NEVER : 0)));
+  inBackground(times(500, () => acquire(session)));
+  await delay(1000);
+  await renew(session);
+  await release(session);
+  assert.equal(now(), 1000);
+});
+
+virtual("the retry of a release goes before those of acquires", async () => {
+  const node = await fakeNode(() => noLeader());
+  const session = sessionOf(node);
+  inBackground(times(200, () => acquire(session)));
+  await delay(100);
+  inBackground([release(session)]);
+  await delay(100);
+  assert.ok(node.times("release").length >= 2);
+});
+
+virtual("a wait that lasted resets its backoff", async () => {
+  const replies = [busy(0), ...times(10, () => noLeader()), noLeader(3000)];
+  const node = await fakeNode((op, body) => (op === "acquire" && replies.shift()) || success(0, body));
+  await acquire(sessionOf(node), 60_000);
+  const [lasting, last] = node.times("acquire").slice(-2);
+  assert.ok(lasting > 1000);
+  assertBetween(last - lasting, 3000, 3026);
+});
+
+for (const fastest of [1000, 3000]) {
+  for (const size of [1, 3]) {
+    for (const queues of [false, true]) {
+      const subject = `${size} nodes that take ${fastest} to 3000 ms${queues ? " for waiters" : ""}`;
+      virtual(`${subject} get few extra requests and connections`, async () => {
+        const [workers, cycles] = [30, 5];
+        const reply = (op, body) => {
+          const after = fastest + Math.random() * (3000 - fastest);
+          return queues && op === "acquire" && !isLong(body) ? busy(after) : success(after, body);
+        };
+        const nodes = await Promise.all(times(size, () => fakeNode(reply)));
+        const session = sessionOf(...nodes);
+        const work = async () => {
+          for (let cycle = 0; cycle < cycles; cycle++) {
+            await acquire(session, queues ? 60_000 : 0);
+            await release(session);
+          }
+        };
+        await Promise.all(times(workers, work));
+        const [perCycle, repeats] = queues ? [3, 3] : [2, 1];
+        const requests = sum(nodes, (node) => node.times("acquire").length + node.times("release").length);
+        const connections = sum(nodes, (node) => node.connections);
+        assertBetween(requests, workers * cycles * perCycle, workers * (cycles * perCycle + repeats));
+        assertBetween(connections, workers, workers * (1 + repeats) + 2 * size);
+      });
+    }
+  }
+}
+
+virtual("a late response completes a renewal", async () => {
+  await renew(sessionOf(...(await Promise.all(times(3, () => fakeNode(() => success(3000)))))), 4000);
+  assert.equal(now(), 3000);
+});
+
+virtual("a watch starts at a busy node", async () => {
+  const node = await fakeNode(() => [3000, 200, 'data: {"synced":true}\n\n']);
+  assert.ok((await watch(sessionOf(node), "", new Scope()).next()).value.synced);
+});
+
+for (const past of ["fast", "busy, then fast", "busy, then idle", "without a leader"]) {
+  for (const [wait, failover] of [
+    [0, 2000],
+    [20_000, 1500],
+  ]) {
+    virtual(`a call with a wait of ${wait} ms soon leaves a frozen node that was ${past}`, async () => {
+      const replies = past === "without a leader" ? [noLeader(1900)] : [];
+      const first = await fakeNode(() => replies.shift() ?? success(past.startsWith("busy") ? 3000 : 0));
+      const second = await fakeNode(() => noLeader());
+      const session = sessionOf(first, second);
+      await renew(session);
+      first.reply = () => success(100);
+      if (past === "busy, then fast") for (let i = 0; i < 60; i++) await renew(session);
+      if (past === "busy, then idle") await delay(31_000);
+      first.reply = (op, body) => (wait > 0 && op === "acquire" && !isLong(body) ? busy(0) : success(NEVER));
+      second.reply = (_, body) => success(0, body);
+      const frozen = now();
+      await acquire(session, wait);
+      assertBetween(now() - frozen, failover, failover + 28);
+    });
+  }
+}
+
+virtual("the connections to a frozen node are bounded and closed", async () => {
+  const node = await fakeNode(() => success(NEVER));
+  const session = sessionOf(node);
+  const call = { method: "GET", path: "/v1/get", fields: {}, lane: session.lanes.calls, deadline: 10_000 };
+  inBackground(times(200, () => session.send({ ...call, scope: new Scope() })));
+  await delay(9000);
+  assertBetween(node.open, 64, 64 + 128);
+  await delay(12_000);
+  assert.equal(node.open, 0);
+});
