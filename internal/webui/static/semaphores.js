@@ -118,6 +118,7 @@ export class Semaphores {
     for (let pause = 250; ; pause = Math.min(2 * pause, longestPause)) {
       this.#stream = new AbortController();
       const { signal } = this.#stream;
+      const began = performance.now();
       let full = false;
       try {
         full = await takeStream(() => this.#readChanges(signal));
@@ -128,8 +129,8 @@ export class Semaphores {
         pause = 125;
         continue;
       }
-      if (this.followed) {
-        pause = 250;
+      if (this.followed && performance.now() - began > 1000) {
+        pause = 250; // a shorter watch counts toward the backoff, because each one resends the whole state
       }
       this.#stream.abort();
       this.followed = false;
@@ -140,7 +141,7 @@ export class Semaphores {
       this.#changed();
       await new Promise((resolve) => {
         this.#wake = () => resolve(undefined);
-        setTimeout(resolve, full ? 60_000 : pause);
+        setTimeout(resolve, full ? 60_000 : pause * (1 - Math.random() / 2));
       });
     }
   }
