@@ -73,6 +73,7 @@ class Origin:
         self._in_use: set[_Connection] = set()
         self._sweep: asyncio.TimerHandle | None = None
         self._late_readers: set[asyncio.Task[None]] = set()
+        self._handshake: asyncio.Task[None] | None = None
         self.latency = Latency()
 
     @asynccontextmanager
@@ -99,7 +100,12 @@ class Origin:
         head = "\r\n".join(lines).encode("latin-1")
         if head.count(b"\n") != len(lines) - 1:
             raise ValueError("a header has more than one line")
-        connection = self._take() or await self._connect(connect)
+        try:
+            connection = self._take() or await self._connect(connect)
+        except Silence:
+            if (not self._handshake or self._handshake.done()) and not _process.is_uwsgi_master():
+                self._handshake = asyncio.create_task(self._measure_handshake())
+            raise
         self._in_use.add(connection)
         response, overdue, due = None, False, asyncio.get_running_loop().time() + wait
         try:
@@ -137,6 +143,16 @@ class Origin:
         self._close_idle()
         for connection in self._in_use:
             connection.close()
+        if self._handshake:
+            self._handshake.cancel()
+
+    async def _measure_handshake(self) -> None:
+        """Connect once with a long time limit, because a busy node may need seconds for a TLS handshake."""
+        loop = asyncio.get_running_loop()
+        began = loop.time()
+        with suppress(HTTPError):
+            (await self._connect(LATE_TIME)).close()
+            self.latency.record(loop.time() - began)
 
     def _record_latency(self, response: Response, due: float) -> None:
         if response.status < 500:  # a node without a leader is slow too, but waiting for it does not help

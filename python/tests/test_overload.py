@@ -21,6 +21,7 @@ import semanode
 from semanode import _failover, _http, _limits, _retry, _settings
 from semanode._backend import Attempt, Outcome, Request
 from semanode._cluster import Cluster
+from semanode._response import Silence
 from semanode._retry import Budget
 
 NEVER = 2.0 * MAX_TIME
@@ -43,8 +44,12 @@ def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[
 
 @asynccontextmanager
 async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
-    async def connect(origin: _http.Origin, _: float) -> _http._Connection:
-        return _http._Connection(*await nodes[origin._port - 1].connect())
+    async def connect(origin: _http.Origin, within: float) -> _http._Connection:
+        node = nodes[origin._port - 1]
+        await asyncio.sleep(min(within, node.handshake))
+        if within < node.handshake:
+            raise Silence("connection timed out", sent=False)
+        return _http._Connection(*await node.connect())
 
     backend = Cluster(_settings.read([f"127.0.0.1:{port + 1}" for port in range(len(nodes))]))
     with patch.object(_http.Origin, "_connect", connect):
@@ -206,6 +211,14 @@ async def test_late_response_completes_a_renewal() -> None:
     async with connected(*(FakeNode(lambda *_: success(3)) for _ in range(3))) as backend:
         await backend.renew("a", 1, 4)
         assert now() == pytest.approx(3)
+
+
+@in_virtual_time
+async def test_slow_handshake_raises_the_time_limit_for_connecting() -> None:
+    node = FakeNode(lambda *_: success(0), handshake=3)
+    async with connected(node) as backend:
+        await asyncio.gather(*(acquire(backend) for _ in range(10)))
+    assert len(node.connections) <= 10 + 2  # one measurement at a time
 
 
 @in_virtual_time

@@ -45,6 +45,8 @@ def now() -> float:
 class FakeNode:
     reply: Callable[[str, dict[str, Any]], Reply]
     """Gets the operation, such as "acquire", and the fields of each request."""
+    handshake: float = 0
+    """The time that a new connection takes."""
     requests: list[tuple[float, str]] = field(default_factory=list)
     """The time and operation of each request."""
     connections: list[asyncio.Task[None]] = field(default_factory=list)

@@ -147,6 +147,14 @@ virtual("a late response completes a renewal", async () => {
   assert.equal(now(), 3000);
 });
 
+virtual("a slow handshake raises the time limit for connecting, and sends no late request", async () => {
+  const node = await fakeNode((_, body) => success(0, body));
+  node.handshake = 3000;
+  const session = sessionOf(node);
+  await Promise.all(times(10, () => acquire(session)));
+  assert.equal(node.requests.length, 10);
+});
+
 virtual("a watch starts at a busy node", async () => {
   const node = await fakeNode(() => [3000, 200, 'data: {"synced":true}\n\n']);
   assert.ok((await watch(sessionOf(node), "", new Scope()).next()).value.synced);

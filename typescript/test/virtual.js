@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
-import { connect } from "node:net";
+import { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
@@ -15,7 +15,7 @@ const QUIET_TURNS = 10;
 let time = 0;
 let events = 0;
 const timers = new Set();
-const sockets = [];
+const nodes = [];
 const closers = [];
 
 process.uptime = () => time / 1000;
@@ -25,7 +25,13 @@ globalThis.setTimeout = (run, duration) => {
   timers.add(timer);
   return timer;
 };
-http.Agent.prototype.createConnection = ({ port }) => connect(sockets[port - 1]).on("close", () => events++);
+http.Agent.prototype.createConnection = ({ port }) => {
+  const { path, handshake } = nodes[port - 1];
+  const socket = new Socket().on("close", () => events++);
+  if (handshake === 0) return socket.connect(path);
+  setTimeout(() => socket.destroyed || socket.connect(path), handshake);
+  return socket;
+};
 
 export const now = () => time;
 export const delay = (duration) => new Promise((resolve) => setTimeout(resolve, duration));
@@ -75,16 +81,19 @@ async function advanceUntil(done) {
 /** Starts a node. `reply` gets the operation and the fields of each request, and returns [delay, status, body]. */
 export async function fakeNode(reply) {
   const directory = mkdtempSync(join(tmpdir(), "sema-"));
-  const port = sockets.push(join(directory, "node"));
   const requests = [];
   const node = {
     reply,
     requests,
-    endpoint: { host: "127.0.0.1", port, tls: false, path: "" },
+    path: join(directory, "node"),
+    /** The time that a new connection takes. */
+    handshake: 0,
+    endpoint: { host: "127.0.0.1", port: nodes.length + 1, tls: false, path: "" },
     connections: 0,
     open: 0,
     times: (operation) => requests.filter(({ op }) => op === operation).map(({ at }) => at),
   };
+  nodes.push(node);
   const server = http.createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, async (request, response) => {
     const text = Buffer.concat(await request.toArray().catch(() => [])).toString();
     const op = request.url.split("?")[0].slice("/v1/".length);
@@ -103,6 +112,6 @@ export async function fakeNode(reply) {
     server.close().closeAllConnections();
     rmSync(directory, { recursive: true, force: true });
   });
-  await once(server.listen({ path: sockets[port - 1], backlog: 2048 }), "listening");
+  await once(server.listen({ path: node.path, backlog: 2048 }), "listening");
   return node;
 }

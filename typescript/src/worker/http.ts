@@ -110,7 +110,7 @@ export class Exchange {
     this.#request = request;
     this.#overdue = overdue;
     this.response = new Promise((resolve, reject) => {
-      let due = 0;
+      let due = monotonic();
       let responded = false;
       request.on("error", (error) => reject(this.failure(error)));
       request.on("response", (response) => {
@@ -119,22 +119,26 @@ export class Exchange {
         if (wait <= LONG_WAIT && (response.statusCode ?? 0) < 500) latency.record(monotonic() - due);
         resolve(response);
       });
+      const timeOut = () => {
+        this.#awaitLate(onLate);
+        reject(new Failure(TIMED_OUT, { maybeApplied: this.#sent }));
+      };
       const connected = () => {
+        if (overdue.has(this)) {
+          latency.record(monotonic() - due); // a busy node may need seconds for a TLS handshake
+          return this.abort(TIMED_OUT);
+        }
         this.#sent = true;
+        request.end(body);
         due = monotonic() + wait;
-        this.limit(wait + respondWithin, () => {
-          if (responded || wait > LONG_WAIT) return this.abort(TIMED_OUT);
-          this.#awaitLate(onLate);
-          reject(new Failure(TIMED_OUT));
-        });
+        this.limit(wait + respondWithin, () => (responded || wait > LONG_WAIT ? this.abort(TIMED_OUT) : timeOut()));
       };
       if (request.reusedSocket) connected();
       else {
-        this.limit(connectWithin);
+        this.limit(connectWithin, timeOut);
         request.on("socket", (socket) => socket.once("encrypted" in socket ? "secureConnect" : "connect", connected));
       }
     });
-    request.end(body);
   }
 
   /** Keeps a request open after its timeout. If its response arrives, the node is busy and not frozen. */
