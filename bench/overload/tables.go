@@ -87,9 +87,13 @@ func (r results) holderTable() table {
 func (r results) recoveryTable() table {
 	t := table{{"fault", "cycles/s before", "first new grant", "recovery", "errors", "locks lost", "peak RSS, MiB"}}
 	for _, rec := range r.Recoveries {
+		recovered := seconds(rec.Recovered)
+		if rec.Before.collapsed() {
+			recovered = "collapsed before the fault"
+		}
 		if rec.Finished {
 			t = append(t, []string{r.Settings.faultTitle(rec.Fault), stat.Figure(rec.Before.Rate), seconds(rec.FirstGrant),
-				seconds(rec.Recovered), total(rec.Errors), lossesText(rec.Losses), mebibytes(rec.PeakRSS...)})
+				recovered, total(rec.Errors), lossesText(rec.Losses), mebibytes(rec.PeakRSS...)})
 		}
 	}
 	return t
