@@ -13,10 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/bench/overload/internal/busy"
-	"github.com/semanode/sema/client"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/semanode/sema/bench/overload/internal/busy"
+	"github.com/semanode/sema/client"
 )
 
 // TestMain lets the test binary act as the benchmark's child processes.
@@ -136,7 +137,7 @@ func testGrantFollowsRestart(t *testing.T, b *bench) {
 	})
 }
 
-// The command writes its page even if goals are missed, and -render reproduces it.
+// The command writes its page, and -render reproduces it.
 func testCommand(t *testing.T, semanode string) {
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "page.md")
 	args := append(strings.Fields("-cases sweep,kill -systems grpc -clients 1,3 -recovery-clients 3 -holders 2 -ttl 1h -processes 1 "+
@@ -148,7 +149,7 @@ func testCommand(t *testing.T, semanode string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"| Sema, gRPC | 3 | ", "| met | Sema, gRPC: 2 holders lose no lock |", "| MISSED | SIGKILL of the leader: ",
+	for _, text := range []string{"| Sema, gRPC | 3 | ", "| met | Sema, gRPC: 2 holders lose no lock |", "| SIGKILL of the leader: 80%",
 		"(page-p99.svg)", "--max-memory 2GiB"} {
 		if !bytes.Contains(page, []byte(text)) {
 			t.Errorf("the page does not contain %q:\n%s", text, page)

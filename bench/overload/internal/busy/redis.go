@@ -66,11 +66,10 @@ func (l *redisLocker) release(ctx context.Context) error {
 
 func (l *redisLocker) hold(ctx context.Context, ttl time.Duration) (context.Context, error) {
 	sent := time.Now()
-	err := l.acquireFor(ctx, ttl)
-	if err != nil {
+	if err := l.acquireFor(ctx, ttl); err != nil {
 		return nil, err
 	}
-	if l.token, err = l.currentToken(ctx); err != nil {
+	if err := retry(ctx, func() (err error) { l.token, err = l.currentToken(ctx); return err }); err != nil {
 		return nil, err
 	}
 	return keepRenewing(ctx, sent, ttl, func(ctx context.Context) error { return ownership(l.mutex.ExtendContext(ctx)) }), nil
