@@ -49,6 +49,7 @@ type conn struct {
 	name          string
 	tx            transaction
 	session       *keyspace.Session
+	admission     admission
 	jobs          []*job // for the first commands of the queue
 	stalled       int    // number of commands in the queue that have waited for a whole timeout
 	closing       bool   // the next reply is the last

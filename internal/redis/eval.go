@@ -1,45 +1,17 @@
 package redis
 
 import (
-	"time"
-
 	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/redis/resp"
 	"github.com/semanode/sema/internal/redis/script"
 )
 
-const (
-	// maxScripts limits the scripts that are compiled or run at once, and with that their total memory.
-	// A script does not count while its transaction waits for the cluster.
-	maxScripts = 16
-	// scriptWait limits the wait for other scripts.
-	scriptWait = 2 * time.Second
-)
-
-// withScriptSlot calls fn once fewer than the maximum number of scripts are running.
-func (c *conn) withScriptSlot(fn func() resp.Value) resp.Value {
-	slots := c.server.scriptSlots
-	select {
-	case slots <- struct{}{}:
-	default:
-		timeout := time.NewTimer(scriptWait)
-		defer timeout.Stop()
-		select {
-		case slots <- struct{}{}:
-		case <-c.ctx.Done():
-			return resp.Error("ERR nothing was changed: the connection is closed")
-		case <-timeout.C:
-			c.server.metrics.limited("concurrent_scripts")
-			return resp.Error("TRYAGAIN nothing was changed: the gateway is running too many scripts")
-		}
-	}
-	defer func() { <-slots }()
-	return fn()
-}
-
 // load compiles a script. The reply is its SHA-1, or an error.
 func (c *conn) load(source []byte) (loaded *script.Script, reply resp.Value) {
-	reply = c.withScriptSlot(func() resp.Value {
+	if loaded = c.server.scripts.Find(source); loaded != nil {
+		return loaded, resp.Bulk(loaded.SHA())
+	}
+	reply = c.withScriptSlot(nil, func() resp.Value {
 		var err error
 		if loaded, err = c.server.scripts.Load(source); err != nil {
 			return resp.Error(err.Error())
@@ -74,7 +46,8 @@ func (c *conn) scriptJob(args [][]byte, find func() (*script.Script, resp.Value)
 		return replyWith(failure)
 	}
 	return newJob(rest, func(tx *keyspace.Tx) resp.Value {
-		return c.withScriptSlot(func() resp.Value {
+		holder := func() bool { return tx.LikelyHolds(rest[:count], rest[count:]) }
+		return c.withScriptSlot(holder, func() resp.Value {
 			reply, err := found.Run(rest[:count], rest[count:], tx.Call)
 			if err != nil {
 				c.server.metrics.limited("script")

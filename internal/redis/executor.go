@@ -60,6 +60,7 @@ func (c *conn) step(ctx context.Context) bool {
 	case c.closing:
 		return false
 	case len(waiting) > 0:
+		c.admission = admission{}
 		if c.prepareJobs(waiting); len(c.jobs) > 0 {
 			c.runJobs(ctx, len(waiting))
 		} else {

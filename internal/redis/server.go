@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,8 +31,8 @@ type Server struct {
 	passwordHash [sha256.Size]byte
 	keyspace     *keyspace.Keyspace
 	scripts      *script.Cache
-	scriptSlots  chan struct{} // one element for each script that is being compiled or run
-	queuedBytes  atomic.Int64  // of the commands that wait in all connections
+	scriptSlots  scriptSlots
+	queuedBytes  atomic.Int64 // of the commands that wait in all connections
 	readiness    readiness
 	metrics      *metrics
 
@@ -59,7 +58,7 @@ func Open(config Config) (*Server, error) {
 		config:          config.withDefaults(),
 		passwordHash:    sha256.Sum256([]byte(config.Password)),
 		scripts:         script.NewCache(),
-		scriptSlots:     make(chan struct{}, min(2*runtime.GOMAXPROCS(0), maxScripts)),
+		scriptSlots:     newScriptSlots(),
 		readiness:       readiness{turn: make(chan struct{}, 1)},
 		draining:        make(chan struct{}),
 		conns:           make(map[*conn]struct{}),

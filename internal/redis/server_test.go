@@ -101,16 +101,36 @@ func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	})
 }
 
+func TestOnlyHoldersBypassWaitingScripts(t *testing.T) {
+	run(t, Config{}, func(t *testing.T, g *gateway) {
+		c, began := g.dial(), time.Now()
+		c.eval("return 1", ":1", "k")
+		c.eval(releaseScript, ":0", "k", "a")
+		for range cap(g.scriptSlots.admitted) {
+			g.scriptSlots.admitted <- struct{}{}
+		}
+		c.pipeline(strings.Repeat("EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0 => -TRYAGAIN...\n", 3) + "SETNX k a => :1")
+		if waited := time.Since(began); waited != DefaultCommandTimeout/2 {
+			t.Errorf("a batch waited for %v", waited)
+		}
+		c.eval(releaseScript, "-TRYAGAIN...", "k", "b")
+		c.eval(releaseScript, ":1", "k", "a")
+		<-g.scriptSlots.admitted
+		c.eval("return 1", ":1", "k")
+	})
+}
+
 func TestConcurrentScriptsAreLimited(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c := g.dial()
-		c.eval("return 1", ":1", "k")
-		for range cap(g.scriptSlots) {
-			g.scriptSlots <- struct{}{}
+		for range cap(g.scriptSlots.running) {
+			g.scriptSlots.running <- struct{}{}
 		}
-		c.play("EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0 => -TRYAGAIN...\nSETNX k a => :1")
-		<-g.scriptSlots
-		c.eval("return 1", ":1", "k")
+		c, other := g.dial(), g.dial()
+		c.send("EVAL", `return redis.call("setnx", "k", "a")`, "0")
+		synctest.Wait()
+		other.play("EXISTS k => :0")
+		<-g.scriptSlots.running
+		c.expect(":1")
 	})
 }
 

@@ -39,9 +39,9 @@ func (j *Job) evaluate(space *Keyspace, known view) {
 	j.steps, j.writes = j.tx.steps(!j.Reply.IsError() && !j.tx.usedGuessedTTL())
 }
 
-// names reports whether one of the job's values is stored as the given owner.
-func (j *Job) names(owner string) bool {
-	return slices.ContainsFunc(j.Values, func(value []byte) bool {
+// containsOwner reports whether one of the values is stored as the given owner.
+func containsOwner(values [][]byte, owner string) bool {
+	return slices.ContainsFunc(values, func(value []byte) bool {
 		stored, err := ownerOf(value)
 		return err == nil && stored == owner
 	})
@@ -62,7 +62,7 @@ func (j *Job) onlyReleasesOwnLocks() bool {
 		later := j.inDoubt != nil && !slices.ContainsFunc(j.inDoubt, func(sent wire.SwapStep) bool {
 			return sent.Name == step.Name && sent.Token == step.Token
 		})
-		if step.Action != wire.SwapEnd || later || !j.names(states[i].Owner) {
+		if step.Action != wire.SwapEnd || later || !containsOwner(j.Values, states[i].Owner) {
 			return false
 		}
 		changed := slices.Clone(states)

@@ -50,7 +50,7 @@ func (k *Keyspace) warn(job *Job) {
 	}
 	// The cluster does not distinguish another gateway's lock from a native one, but a client is unlikely to
 	// send the owner of a native lock.
-	i := slices.IndexFunc(job.tx.keys, func(key *key) bool { return key.before.Native && job.names(key.before.Owner) })
+	i := slices.IndexFunc(job.tx.keys, func(key *key) bool { return key.before.Native && containsOwner(job.Values, key.before.Owner) })
 	if i >= 0 {
 		if suppressed, ok := k.identityWarnings.Allow(); ok {
 			k.log.Warn("a Redis client cannot release or extend its lock, because another identity acquired it: "+

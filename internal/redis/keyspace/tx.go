@@ -88,6 +88,19 @@ func (tx *Tx) add(name string, optimistic bool) *key {
 	return k
 }
 
+// LikelyHolds reports whether the first key was last seen with one of the values. The transaction does not depend on it.
+func (tx *Tx) LikelyHolds(redisKeys, values [][]byte) bool {
+	if len(redisKeys) == 0 {
+		return false
+	}
+	name, err := lockName(tx.db, redisKeys[0])
+	if err != nil {
+		return false
+	}
+	state := tx.space.guesses.get(name, tx.now)
+	return state.Token != 0 && containsOwner(values, state.Owner)
+}
+
 // left returns the remaining TTL of an existing key, or NoTTL.
 func (k *key) left() time.Duration {
 	k.readTTL = k.readTTL || !k.newTTL

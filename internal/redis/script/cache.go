@@ -46,6 +46,9 @@ func (c *Cache) Load(source []byte) (*Script, error) {
 	return s, nil
 }
 
+// Find returns the stored script with the given source, or nil.
+func (c *Cache) Find(source []byte) *Script { return c.get(digestOf(source)) }
+
 // Lookup returns the script with the given hexadecimal SHA-1, in either case, or nil (reply with [NoScript]).
 func (c *Cache) Lookup(sha []byte) *Script {
 	var d digest
