@@ -17,8 +17,6 @@ from servers.harness import HERE, UWSGI, Celery, Config, Gunicorn, Sandbox, Serv
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the harness reads /proc")
 
 ROUNDS = 5
-RENEWED_TTL = 12
-"""The first renewal is due after 4 seconds, and may be almost 8 seconds late."""
 
 CONFIGS = {
     "gunicorn-sync": Config(Gunicorn, ""),
@@ -96,7 +94,7 @@ def test_workers_exclude_each_other(sandbox: Sandbox, config: Config, name: str)
 def test_lock_is_renewed_while_worker_sleeps_or_computes(sandbox: Sandbox, config: Config, name: str) -> None:
     server = start(sandbox, config, workers=2)
     calls = [
-        server.call("await_renewal", worker=worker, name=f"{name}/{work}", ttl=RENEWED_TTL, work=work)
+        server.call("await_renewal", worker=worker, name=f"{name}/{work}", work=work)
         for worker, work in enumerate(("sleep", "compute"))
     ]
     assert [call.result() for call in calls] == [True, True]

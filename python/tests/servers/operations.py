@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import semanode
+import semanode._clock
 import semanode._session
 
 semanode._session.RESPONSE_TIME = 60  # so that a limited wait ends with the cluster's response on a busy machine too
@@ -53,6 +54,12 @@ def compute_for(seconds: float) -> None:
         pass
 
 
+def advance_clock(seconds: float) -> None:
+    """Make the leases of this process older. The client's next timer notices that within a second."""
+    now = semanode._clock.now
+    semanode._clock.now = lambda: now() + seconds
+
+
 def acquire(client: semanode.Client, name: str, wait: float | None = None) -> int:
     with client.lock(name, wait=wait) as lock:
         return lock.token
@@ -68,10 +75,12 @@ def hold(client: semanode.Client, name: str, interrupt: bool) -> int:
         return lock.token
 
 
-def await_renewal(client: semanode.Client, name: str, ttl: float, work: str) -> bool:
+def await_renewal(client: semanode.Client, name: str, work: str) -> bool:
     """Sleep or compute until a lock is renewed or lost. Return whether the cluster has recorded the renewal."""
+    ttl = 3600  # so that a slow machine cannot lose the lock
     with client.lock(name, timeout=ttl) as lock:
         granted = lock.hold
+        advance_clock(ttl / 3)  # a worker runs at most two of these operations
         while lock.hold is granted:  # neither this nor check yields to another greenlet
             {"sleep": time.sleep, "compute": compute_for}[work](0.1)
             lock.check()
