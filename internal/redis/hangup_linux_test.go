@@ -2,12 +2,14 @@ package redis
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,25 +57,32 @@ func TestCloseIsDetectedWhileReadingIsPaused(t *testing.T) {
 				})
 			}
 			const count = maxPipeline + 200
-			fill := func(command, last string) (release func()) {
-				release = g.cluster.block()
+			fill := func(command, last string) {
 				c.write(strings.Repeat(command, count) + last)
 				await("the queue is full", func() bool {
 					waiting, _, _ := served.queue.peek()
 					return len(waiting) == maxPipeline
 				})
-				return release
 			}
 
-			fill(encode("GET", "k"), "")() // a pause leaves the connection usable
-			for range count {
+			release := g.cluster.block()
+			fill(encode("GET", "k"), "")
+			release()
+			for range count { // a pause leaves the connection usable
 				c.expect("$a")
 			}
 
-			release := fill(encode("DEL", "j", "a"), encode("DELIFEQ", "k", "a"))
+			var blocked atomic.Bool
+			g.cluster.setHook(func(ctx context.Context) error { // only the close ends the first swap
+				if blocked.Swap(true) {
+					return nil
+				}
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			fill(encode("DEL", "j", "a"), encode("DELIFEQ", "k", "a"))
+			await("the first DEL is sent", blocked.Load)
 			near.Close()
-			await("the close is detected", func() bool { return served.connected.Err() != nil })
-			release()
 			await("the connection has ended", func() bool { return served.ctx.Err() != nil })
 			g.expectWrites("k j k")
 		})
