@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ func TestOnlyOwnerReleasesRunAfterClose(t *testing.T) {
 	for _, test := range []struct{ name, commands, writes string }{
 		{"script", eval(releaseScript, "a"), "k"},
 		{"script of two keys", eval(`for _, k in ipairs(KEYS) do redis.call("delifeq", k, ARGV[1]) end`, "a"), "k j"},
+		{"script that reads the TTL", eval(`if redis.call("pttl", KEYS[1]) < 0 then redis.call("delifeq", KEYS[1], ARGV[1]) end`, "a"), "k"},
 		{"DELIFEQ", encode("DELIFEQ", "j", "a") + encode("DELEX", "k", "IFEQ", "a"), "j k"},
 		{"transaction", encode("MULTI") + encode("DELIFEQ", "k", "a") + encode("EXEC"), "k"},
 		{"behind other commands", encode("DEL", "j") + encode("SETNX", "new", "a") + encode("PING") + encode("DELIFEQ", "k", "a"), "k"},
@@ -34,12 +36,12 @@ func TestOnlyOwnerReleasesRunAfterClose(t *testing.T) {
 		{"transaction with DEL", encode("WATCH", "k") + encode("MULTI") + encode("DELIFEQ", "j", "a") + encode("DEL", "k") + encode("EXEC"), ""},
 		{"transaction without EXEC", encode("MULTI") + encode("DELIFEQ", "k", "a"), ""},
 	} {
-		for _, guessed := range []bool{false, true} {
+		for _, seen := range []bool{false, true} { // whether the gateway has seen the locks before the close
 			t.Run(test.name, func(t *testing.T) {
 				run(t, Config{}, func(t *testing.T, g *gateway) {
-					holder := g
-					if !guessed {
-						holder = start(t, Config{}, g.cluster)
+					holder, writes := g, test.writes
+					if !seen {
+						holder, writes = start(t, Config{}, g.cluster), ""
 					}
 					holder.dial().play("MSETNX k a j a => :1")
 					release, c := g.cluster.block(), g.dial()
@@ -49,11 +51,59 @@ func TestOnlyOwnerReleasesRunAfterClose(t *testing.T) {
 					synctest.Wait()
 					release()
 					synctest.Wait()
-					g.expectWrites(strings.TrimSpace("k j " + test.writes))
+					g.expectWrites(strings.TrimSpace("k j " + writes))
 				})
 			})
 		}
 	}
+}
+
+// After a timeout, redsync sends a release, closes that connection if the release times out too, and then tries to
+// acquire with the same value. Other libraries count it as an acquire if they can extend a key that has their value.
+func TestReleaseAfterCloseSparesLaterAcquire(t *testing.T) {
+	for name, test := range map[string]struct{ before, after string }{
+		"first grant":  {"GET k => nil", "SETNX k a => :1"},
+		"second grant": {"SETNX k a => :1", "DEL k => :1\nSETNX k a => :1"},
+		"extension":    {"SETNX k a => :1", "SET k a IFEQ a EX 60 => +OK"},
+	} {
+		for _, sameGateway := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/same gateway=", sameGateway), func(t *testing.T) {
+				run(t, Config{}, func(t *testing.T, g *gateway) {
+					c, next := g.dial(), g.dial()
+					if !sameGateway {
+						next = start(t, Config{}, g.cluster).dial()
+					}
+					c.play(test.before)
+					release := g.cluster.block()
+					c.write(encode("GET", "j") + encode("PING") + encode("DELIFEQ", "k", "a"))
+					synctest.Wait()
+					c.Close()
+					synctest.Wait()
+					g.cluster.setHook(nil)
+					next.play(test.after)
+					release()
+					synctest.Wait()
+					next.play("GET k => $a")
+				})
+			})
+		}
+	}
+}
+
+func TestReleaseAfterCloseIsNotAffectedByPolling(t *testing.T) {
+	run(t, Config{}, func(t *testing.T, g *gateway) {
+		c, other := g.dial(), g.dial()
+		c.play("MSETNX j a k a => :1")
+		release := g.cluster.block()
+		c.write(encode("DELIFEQ", "j", "a") + encode("PING") + encode("DELIFEQ", "k", "a"))
+		c.Close()
+		synctest.Wait()
+		g.cluster.setHook(nil)
+		other.play("SETNX k b => :0")
+		release()
+		synctest.Wait()
+		other.play("EXISTS j k => :0")
+	})
 }
 
 func TestInterruptedReleaseDoesNotRunTwice(t *testing.T) {
@@ -69,9 +119,9 @@ func TestInterruptedReleaseDoesNotRunTwice(t *testing.T) {
 		})
 		c.send("DELIFEQ", "k", "a")
 		synctest.Wait()
+		other.play("SETNX k a => :1")
 		c.Close()
 		synctest.Wait()
-		other.play("SETNX k a => :1")
 		close(lost)
 		synctest.Wait()
 		other.play("GET k => $a")
@@ -80,8 +130,9 @@ func TestInterruptedReleaseDoesNotRunTwice(t *testing.T) {
 
 func TestReleasesAfterCloseHaveOneTimeout(t *testing.T) {
 	run(t, Config{MaxConnections: 1}, func(t *testing.T, g *gateway) {
-		g.cluster.block()
 		c := g.dial()
+		c.play("SETNX k a => :1")
+		g.cluster.block()
 		c.write(strings.Repeat(encode("DELIFEQ", "k", "a")+encode("PING"), 10))
 		c.Close()
 		time.Sleep(DefaultCommandTimeout)

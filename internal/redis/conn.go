@@ -38,7 +38,7 @@ type conn struct {
 	ctx       context.Context // canceled to stop all work and close the socket
 	cancel    context.CancelFunc
 	connected context.Context // also canceled when the client is gone
-	hangUp    context.CancelFunc
+	hangUp    func()          // cancels connected
 	queue     queue
 	pending   *list.Element // in server.unauthenticated
 
@@ -60,7 +60,11 @@ func newConn(s *Server, socket net.Conn, id int64) *conn {
 	c := &conn{Conn: socket, server: s, id: id, authenticated: s.config.Password == "", protocol: resp.RESP2,
 		session: s.keyspace.NewSession()}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
-	c.connected, c.hangUp = context.WithCancel(c.ctx)
+	connected, disconnect := context.WithCancel(c.ctx)
+	c.connected, c.hangUp = connected, func() {
+		c.session.MarkClosed()
+		disconnect()
+	}
 	c.queue.total, c.queue.changed, c.queue.space = &s.queuedBytes, make(signal, 1), make(signal, 1)
 	return c
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/semanode/sema"
@@ -31,10 +32,11 @@ var (
 
 // Session runs the jobs of one connection in order. It is not safe for concurrent use.
 type Session struct {
-	// ReleasesOnly drops every job except releases that compare the owner. However late such a release is, it
-	// cannot affect another holder.
+	// ReleasesOnly drops every job except releases that compare the owner, of locks that have not changed since
+	// before [Session.MarkClosed]. However late such a release is, it cannot affect a later acquire.
 	ReleasesOnly bool
 
+	closedAt  atomic.Uint64 // number of the first update of the guesses after the connection closed, or 0
 	space     *Keyspace
 	latest    view         // the response to the latest swap, while there are jobs that waited for it
 	alone     int          // number of following jobs that must not share a swap
@@ -43,6 +45,10 @@ type Session struct {
 
 // NewSession returns a session for one connection.
 func (k *Keyspace) NewSession() *Session { return &Session{space: k} }
+
+// MarkClosed records that the client has closed the connection. Only the first call has an effect. Unlike the other
+// methods, it may be called from any goroutine.
+func (s *Session) MarkClosed() { s.closedAt.CompareAndSwap(0, s.space.guesses.updates.Load()+1) }
 
 // Do finishes the first n jobs, at least one, and sets their results. The others have had no effect, and the next call
 // must begin with them.
@@ -126,15 +132,34 @@ func (s *Session) plan(jobs []*Job, sent batch) (finished int, b batch) {
 	return finished, b
 }
 
-// evaluate runs a job, and drops it if s.ReleasesOnly requires that. A run without writes is not dropped yet,
-// because it may be a release whose guess was wrong.
+// evaluate runs a job, and drops it if s.ReleasesOnly requires that.
 func (s *Session) evaluate(job *Job, known view) {
 	if !s.ReleasesOnly || len(job.Values) > 0 {
 		job.evaluate(s.space, known)
 	}
-	if s.ReleasesOnly && (len(job.Values) == 0 || !job.onlyReleasesOwnLocks()) {
+	if !s.ReleasesOnly {
+		return
+	}
+	if len(job.Values) == 0 || !s.mayRunAfterClose(job) {
 		job.tx, job.steps, job.writes, job.Err = Tx{}, nil, false, ErrDropped
 	}
+	for i := range job.steps { // the cluster must reject the release if the lock is extended in the meantime
+		job.steps[i].Deadline = job.tx.keys[i].before.Deadline
+	}
+}
+
+// mayRunAfterClose reports whether an evaluated job may be sent although its connection is closed. Comparing the owner
+// is not enough, because a client that has given up on a release may acquire with the same value on another connection.
+func (s *Session) mayRunAfterClose(job *Job) bool {
+	if !job.writes {
+		return job.tx.usedGuessedTTL() // it may be a release, which is known once its keys are fetched
+	}
+	for i, step := range job.steps {
+		if step.Action != wire.SwapCheck && !s.space.guesses.seenBefore(step.Name, job.tx.keys[i].before, s.closedAt.Load()) {
+			return false
+		}
+	}
+	return job.onlyReleasesOwnLocks()
 }
 
 // fail sets the result of a job whose swap failed.
