@@ -62,4 +62,6 @@ const (
 	ReclaimForgotten           // a repeated multi-lock does not report that its first copy reclaimed an expired lock
 	LevelDropsGrants           // the leader discards the results of the entry that raises the feature level
 	NamesUncounted             // the quota on names ignores those that waiting multi-locks have not reached yet
+	OneLane                    // renewals and releases queue behind acquires
+	ProbeLoop                  // a client closes the connection to a node that is slow to respond to a probe, and reconnects
 )

@@ -39,20 +39,19 @@ func (w *batchWait) expect(n int, took time.Duration) {
 	w.want, w.until = min(n*batchShare/100, maxEntryCommands), time.Now().Add(min(took, maxBatchWait))
 }
 
-// awaitBatch performs the wait that expect scheduled. taken is the number of commands that the proposer
-// has already removed from the queue.
-func (l *Leader) awaitBatch(w *batchWait, taken int) {
-	want := int64(w.want - taken)
+// awaitBatch performs the wait that expect scheduled.
+func (l *Leader) awaitBatch(w *batchWait) {
+	want := int64(w.want)
 	w.want = 0
 	left := time.Until(w.until)
-	if want <= 0 || left <= 0 {
+	if want <= 1 || left <= 0 {
 		return
 	}
 	l.wakeProposerAt.Store(want)
 	defer l.wakeProposerAt.Store(neverWake)
 	timeout := time.NewTimer(left)
 	defer timeout.Stop()
-	for l.queued.Load() < want {
+	for l.queue.len() < want {
 		select {
 		case <-l.queueFilled: // possibly a stale signal from an earlier wait, so the loop checks again
 		case <-timeout.C:
@@ -67,4 +66,4 @@ func (l *Leader) awaitBatch(w *batchWait, taken int) {
 }
 
 // neverWake exceeds the queue's capacity, so enqueue never signals the proposer.
-const neverWake = 2 * MaxQueued
+const neverWake = 4 * MaxQueued

@@ -12,12 +12,12 @@ import (
 // after every entry again.
 func TestBatchWaitBacksOffAfterTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &Leader{queue: make(chan *proposal, 100), queueFilled: make(chan struct{}, 1), ctx: context.Background()}
+		l := &Leader{queue: newQueue(100), queueFilled: make(chan struct{}, 1), ctx: context.Background()}
 		l.wakeProposerAt.Store(neverWake)
 		var r batchWait
 		waits := func() time.Duration {
 			r.expect(20, 5*time.Millisecond)
-			return took(func() { l.awaitBatch(&r, 1) })
+			return took(func() { l.awaitBatch(&r) })
 		}
 		var waited []int // the entries after which the proposer waited
 		for i := range 40 {
@@ -35,18 +35,18 @@ func TestBatchWaitBacksOffAfterTimeouts(t *testing.T) {
 		r.skipNext = 0
 		l.queueFilled <- struct{}{} // left over from an earlier wait
 		time.AfterFunc(2*time.Millisecond, func() {
-			l.queued.Store(14) // 15 of 20, including the one already taken
+			l.queue.normal.commands.Store(15) // of 20
 			l.queueFilled <- struct{}{}
 		})
 		if d := waits(); d != 2*time.Millisecond || r.penalty != 0 {
 			t.Errorf("callers returned: waited %v, penalty %d", d, r.penalty)
 		}
-		l.queued.Store(0)
+		l.queue.normal.commands.Store(0)
 		r.expect(1000, time.Hour)
-		if d := took(func() { l.awaitBatch(&r, 1) }); d != maxBatchWait {
+		if d := took(func() { l.awaitBatch(&r) }); d != maxBatchWait {
 			t.Errorf("after an entry that took an hour: waited %v", d)
 		}
-		if d := took(func() { l.awaitBatch(&r, 1) }); d != 0 {
+		if d := took(func() { l.awaitBatch(&r) }); d != 0 {
 			t.Errorf("no callers expected: waited %v", d)
 		}
 	})

@@ -48,7 +48,10 @@ func TestSwapQueuedBeforeAPauseReclaimsNothing(t *testing.T) {
 		l.clock = newClock(0, host.System().Clock)
 		for _, pause := range []time.Duration{0, 5 * time.Second} {
 			args := new(fsm.SwapArgs)
-			e, _ := l.nextEntry(newProposal(fsm.Command{Kind: fsm.Swap, Swap: args}))
+			if err := l.push(newProposal(fsm.Command{Kind: fsm.Swap, Swap: args})); err != nil {
+				t.Fatal(err)
+			}
+			e := l.nextEntry()
 			time.Sleep(pause)
 			if l.allowReclaims(e); args.Reclaim != (pause == 0) {
 				t.Errorf("after a pause of %v: Reclaim is %v", pause, args.Reclaim)

@@ -7,7 +7,7 @@
 //
 //  1. [Leader.Start] or [Leader.Call] receives the call (request.go).
 //  2. admit responds from memory, or returns a command (admission.go).
-//  3. enqueue queues the command. The proposer adds it to an entry and submits that to Raft (proposer.go).
+//  3. enqueue queues the command (queue.go). The proposer adds it to an entry and submits that to Raft (proposer.go).
 //  4. Once the entry is committed, Raft calls [Env.Apply], and completeEntry distributes the results (proposer.go).
 //  5. request.complete responds to the caller (request.go).
 //

@@ -49,7 +49,7 @@ func (l *Leader) watchDeadlines() {
 		wait := ClockTick
 		if l.clock.mayExpire() && !failpoint.On(failpoint.NoExpiry) {
 			l.expireDue(l.contendedDeadlines, 0, func(d fsm.Deadline) bool { return d.Waiting && !d.Beside })
-			if l.queued.Load() < maxSweepBacklog {
+			if l.queue.longestLane() < maxSweepBacklog {
 				l.expireDue(l.finalDeadlines, 0, isFinal)
 			}
 			l.evictBlockers()

@@ -9,7 +9,7 @@ import (
 
 // Gauges is a leader's current state, for metrics.
 type Gauges struct {
-	Queued      int64 // commands in the proposal queue
+	Queued      int64 // commands in the longer lane of the proposal queue
 	Expired     int64 // expired locks that are not reclaimed yet; -1 until they are first counted
 	Deadlocks   int   // suspected deadlocks
 	ClusterTime fsm.Time
@@ -22,7 +22,7 @@ type Gauges struct {
 // Gauges returns the leader's current state in O(1).
 func (l *Leader) Gauges() Gauges {
 	return Gauges{
-		Queued:      l.queued.Load(),
+		Queued:      l.queue.longestLane(),
 		Expired:     l.expired.Load(),
 		Deadlocks:   len(l.deadlocks.load()),
 		ClusterTime: l.clock.now(),

@@ -31,9 +31,8 @@ type Leader struct {
 	lastStamp     atomic.Int64  // cluster time of the last proposed entry
 	clockEntryDue chan struct{} // signals that the proposer should write a clock entry
 
-	queue           chan *proposal
+	queue           *queue
 	bulk            bulkQueue
-	queued          atomic.Int64    // commands in queue
 	wakeProposerAt  atomic.Int64    // the queue length at which enqueue signals queueFilled; see awaitBatch
 	queueFilled     chan struct{}   // signals that the queue has reached wakeProposerAt
 	pendingBytes    atomic.Int64    // the expected growth of the state from queued and in-flight commands
@@ -93,7 +92,7 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 					Silence: r.Silence, ElectionTimeout: env.ElectionTimeout, Tracer: env.Tracer,
 				}),
 				expiredScan:   expiredScan{running: make(chan struct{}, 1)},
-				queue:         make(chan *proposal, MaxQueued),
+				queue:         newQueue(MaxQueued),
 				bulk:          bulkQueue{next: make(chan *proposal)},
 				queueFilled:   make(chan struct{}, 1),
 				clockEntryDue: make(chan struct{}, 1),

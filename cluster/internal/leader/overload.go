@@ -18,14 +18,14 @@ type overload struct {
 // overloadEndsAfter is the time without rejections after which an overload is over.
 const overloadEndsAfter = 10 * time.Second
 
-// countOverload counts n commands that were rejected because the queue is full.
+// countOverload counts n commands that were rejected because the queue is full or too slow.
 func (l *Leader) countOverload(n int64) {
 	over := &l.env.overload
 	l.env.Stats.Overloaded.Add(uint64(n))
 	over.rejected.Add(uint64(n))
 	over.last.Store(time.Now().UnixNano())
 	if over.active.CompareAndSwap(false, true) {
-		l.env.Log.Warn("overloaded: rejecting commands until the proposal queue drains", "queue", cap(l.queue))
+		l.env.Log.Warn("overloaded: rejecting commands until the proposal queue drains", "queue", l.queue.limit)
 	}
 }
 

@@ -18,7 +18,10 @@ type proposal struct {
 	extraNames int
 	// hasPendingNames and rejection are set by [Leader.applyNameQuota].
 	hasPendingNames bool
-	rejection       error // if not nil, it replaces the result of the last command
+	rejection       error     // if not nil, it replaces the result of the last command
+	priority        bool      // see [Leader.hasPriority]
+	next            *proposal // in the same lane of the queue
+	rejectAt        time.Time // see [proposal.limitQueueTime]; usually zero
 	// claimed is set by the proposer when it adds the proposal to an entry, or by the caller when it gives up.
 	// Whichever sets it first wins.
 	claimed atomic.Bool
@@ -61,6 +64,15 @@ func (p *proposal) isLate(now time.Time) bool {
 	}
 	deadline := p.request.call.Deadline
 	return !deadline.IsZero() && !now.Before(deadline)
+}
+
+// limitQueueTime makes the proposer reject a request that has spent half of its time in a backlog. Otherwise a long
+// queue would commit every request just after its caller has timed out, and callers could not distinguish a busy leader
+// from one that hangs. Waits, renewals and releases are never rejected for their age.
+func (p *proposal) limitQueueTime() {
+	if r := p.request; r != nil && r.wait == nil && !p.priority && !r.call.Deadline.IsZero() {
+		p.rejectAt = r.call.Deadline.Add(-time.Until(r.call.Deadline) / 2)
+	}
 }
 
 // claim reserves the proposal for an entry. It returns false if the caller has given up.

@@ -16,13 +16,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-const (
-	// MaxQueued is the capacity of the proposal queue, in commands. Further commands get
-	// sema.ErrOverloaded.
-	MaxQueued = 64 * fsm.MaxCommands
-	// enqueueTimeout is how long Raft may take to accept an entry.
-	enqueueTimeout = 5 * time.Second
-)
+// enqueueTimeout is how long Raft may take to accept an entry.
+const enqueueTimeout = 5 * time.Second
 
 const (
 	// An entry is proposed without waiting for earlier ones if fewer than maxEntriesInFlight are
@@ -45,17 +40,19 @@ func (l *Leader) enqueue(p *proposal) error {
 
 // push is enqueue without the check of the feature level.
 func (l *Leader) push(p *proposal) error {
-	n := int64(len(p.commands))
-	queued := l.queued.Add(n)
-	if queued > int64(cap(l.queue)) {
-		l.queued.Add(-n)
-		l.countOverload(n)
+	p.priority = l.hasPriority(p.last())
+	ahead, ok := l.queue.reserve(p)
+	if !ok {
+		l.countOverload(int64(len(p.commands)))
 		return sema.ErrOverloaded
+	}
+	if ahead >= maxEntryCommands {
+		p.limitQueueTime()
 	}
 	l.applyNameQuota(p)
 	l.countPending(p, +1)
-	l.queue <- p // cannot block, because queued is within the capacity
-	if queued >= l.wakeProposerAt.Load() {
+	l.queue.add(p)
+	if l.queue.len() >= l.wakeProposerAt.Load() {
 		signal(l.queueFilled)
 	}
 	select {
@@ -102,13 +99,9 @@ func (l *Leader) propose() {
 	<-finished
 	close(l.ended)
 	l.waiters.EndAll(l.env.NotLeader())
-	for { // enqueue rejects any later proposal, because l.ended is closed
-		select {
-		case p := <-l.queue:
-			p.reject(l.env.NotLeader())
-		default:
-			return
-		}
+	// enqueue rejects any later proposal, because l.ended is closed.
+	for p := l.queue.take(maxEntryCommands); p != nil; p = l.queue.take(maxEntryCommands) {
+		p.reject(l.env.NotLeader())
 	}
 }
 
@@ -156,41 +149,39 @@ func (f *inFlight) done(done completedEntry, waiting int) {
 
 // proposeEntries proposes entries until the term ends.
 func (l *Leader) proposeEntries(f *inFlight) {
-	var next *proposal // the proposal that did not fit into the last entry
 	for {
-		if next == nil {
-			select {
-			case <-l.ctx.Done():
-				return
-			case done := <-f.completed:
-				f.done(done, 0)
-				continue
-			case p := <-l.nextBulk(f):
-				l.proposeBulk(f, p)
-				continue
-			case <-l.clockEntryDue:
-				l.proposeClockEntry(f)
-				continue
-			case next = <-l.queue:
-			}
+		select {
+		case <-l.ctx.Done():
+			return
+		case done := <-f.completed:
+			f.done(done, int(l.queue.len()))
+			continue
+		case p := <-l.nextBulk(f):
+			l.proposeBulk(f, p)
+			continue
+		case <-l.clockEntryDue:
+			l.proposeClockEntry(f)
+			continue
+		case <-l.queue.ready:
+		}
+		if l.queue.len() == 0 { // the last entry took the proposals that sent the signal
+			continue
 		}
 		for f.isFull() {
 			select {
 			case done := <-f.completed:
-				f.done(done, len(next.commands)+int(l.queued.Load()))
+				f.done(done, int(l.queue.len()))
 			case p := <-l.nextBulk(f):
 				l.proposeBulk(f, p)
 			}
 		}
-		l.awaitBatch(&f.batching, len(next.commands))
+		l.awaitBatch(&f.batching)
 		runtime.Gosched() // let callers that are about to enqueue a command join this entry
 		l.raft.AwaitTransfer(l.ctx)
 		if l.ctx.Err() != nil {
-			next.reject(l.env.NotLeader())
 			return
 		}
-		var e *entry
-		if e, next = l.nextEntry(next); len(e.batch) > 0 {
+		if e := l.nextEntry(); len(e.batch) > 0 {
 			f.add(l.proposeEntry(e))
 		}
 	}
@@ -205,40 +196,29 @@ func (l *Leader) proposeClockEntry(f *inFlight) {
 	}
 }
 
-// nextEntry builds an entry from first and the queued proposals. These are concurrent, so any order is valid. Commands
-// that may reclaim an expired lock go last, so that a renewal in the same entry saves the lock. left is the first proposal
-// that did not fit.
-func (l *Leader) nextEntry(first *proposal) (e *entry, left *proposal) {
-	e = newEntry()
-	now := time.Now()
-	size := 0
-	for p := first; p != nil; {
-		if size += p.weight(); size > maxEntryCommands {
-			left = p
-			break
-		}
-		l.queued.Add(-int64(len(p.commands)))
+// nextEntry builds an entry from the queued proposals. Commands that may reclaim an expired lock go last, so that a
+// renewal in the same entry saves the lock.
+func (l *Leader) nextEntry() *entry {
+	e, now, space := newEntry(), time.Now(), maxEntryCommands
+	for p := l.queue.take(space); p != nil; p = l.queue.take(space) {
 		switch {
 		case !p.claim(): // the caller gave up
-			size -= p.weight()
 			l.countPending(p, -1)
 		case p.isLate(now): // the caller's deadline has passed
-			size -= p.weight()
 			l.countPending(p, -1)
 			p.resolve(nil, context.DeadlineExceeded)
+		case !p.rejectAt.IsZero() && now.After(p.rejectAt):
+			l.countPending(p, -1)
+			l.countOverload(int64(len(p.commands)))
+			p.resolve(nil, sema.ErrOverloaded)
 		case reclaimsExpired(p.last()):
-			e.expiries = append(e.expiries, p)
+			e.expiries, space = append(e.expiries, p), space-p.weight()
 		default:
-			e.batch = append(e.batch, p)
-		}
-		select {
-		case p = <-l.queue:
-		default:
-			p = nil
+			e.batch, space = append(e.batch, p), space-p.weight()
 		}
 	}
 	e.batch = append(e.batch, e.expiries...)
-	return e, left
+	return e
 }
 
 func reclaimsExpired(c *fsm.Command) bool {

@@ -3,7 +3,6 @@ package leader
 import (
 	"context"
 	"errors"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ import (
 // testLeader returns a leader without a proposer. The test takes proposals out of the queue itself.
 func testLeader(queue int) *Leader {
 	env := NewEnv(Config{Machine: fsm.New(), Log: hclog.NewNullLogger(), Stats: new(Stats)})
-	return &Leader{env: env, queue: make(chan *proposal, queue), ended: make(chan struct{})}
+	return &Leader{env: env, queue: newQueue(int64(queue)), ended: make(chan struct{})}
 }
 
 func TestFullQueueIsOverloaded(t *testing.T) {
@@ -38,14 +37,12 @@ func TestCancelWhileQueuedFailsDefinitely(t *testing.T) {
 		_, err := l.Submit(ctx, fsm.Command{})
 		result <- err
 	}()
-	for len(l.queue) == 0 {
-		runtime.Gosched()
-	}
+	<-l.queue.ready
 	cancel()
 	if err := <-result; !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
 		t.Fatalf("canceled while queued: got %v, want a definite cancellation", err)
 	}
-	if e, _ := l.nextEntry(<-l.queue); len(e.batch) != 0 {
+	if e := l.nextEntry(); len(e.batch) != 0 {
 		t.Fatal("a command was proposed after its caller was told that it had failed")
 	}
 }
@@ -58,7 +55,8 @@ func TestCancelAfterBatchingHasUnknownOutcome(t *testing.T) {
 		_, err := l.Submit(ctx, fsm.Command{})
 		result <- err
 	}()
-	if e, _ := l.nextEntry(<-l.queue); len(e.batch) != 1 {
+	<-l.queue.ready
+	if e := l.nextEntry(); len(e.batch) != 1 {
 		t.Fatal("the command was not added to the entry")
 	}
 	cancel()
@@ -74,7 +72,7 @@ func TestExpiriesGoLast(t *testing.T) {
 		{Kind: fsm.Acquire, Name: "b", Token: 7}, // reclaims an expired lock
 		{Kind: fsm.Touch, Name: "a"},
 		{Kind: fsm.Acquire, Name: "c"},
-		{Kind: fsm.Release, Name: "b"},
+		{Kind: fsm.Release, Name: "b", Token: 7},
 	}
 	for _, c := range kinds {
 		if err := l.enqueue(newProposal(c)); err != nil {
@@ -82,11 +80,11 @@ func TestExpiriesGoLast(t *testing.T) {
 		}
 	}
 	var order string
-	e, _ := l.nextEntry(<-l.queue)
+	e := l.nextEntry()
 	for _, p := range e.batch {
 		order += string('0'+byte(p.commands[0].Kind)) + p.commands[0].Name + " "
 	}
-	if want := "2a 1c 3b 4a 1b "; order != want {
+	if want := "2a 3b 1c 4a 1b "; order != want {
 		t.Fatalf("order %q, want %q", order, want)
 	}
 }
@@ -109,7 +107,7 @@ func TestSwapsFillEntriesByName(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	e, _ := l.nextEntry(<-l.queue)
+	e := l.nextEntry()
 	for _, p := range e.batch {
 		e.commands = append(e.commands, p.commands...)
 	}
@@ -128,8 +126,8 @@ func TestBatchesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if e, left := l.nextEntry(<-l.queue); len(e.batch) != maxEntryCommands || left == nil {
-		t.Fatalf("%d commands in a batch, %v left", len(e.batch), left)
+	if e := l.nextEntry(); len(e.batch) != maxEntryCommands || l.queue.len() != maxEntryCommands {
+		t.Fatalf("%d commands in a batch, %d left", len(e.batch), l.queue.len())
 	}
 }
 
@@ -138,7 +136,7 @@ func TestBatchesAreBounded(t *testing.T) {
 func TestProposalCountsEachCommand(t *testing.T) {
 	together := make([]fsm.Command, MaxProposalCommands)
 	for i := range together {
-		together[i] = fsm.Command{Kind: fsm.Touch, Name: "a"}
+		together[i] = fsm.Command{Kind: fsm.ForceRelease, Name: "a"}
 	}
 	l := testLeader(8*MaxProposalCommands + 1)
 	if err := l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})); err != nil {
@@ -153,9 +151,7 @@ func TestProposalCountsEachCommand(t *testing.T) {
 		t.Fatalf("enqueue beyond the capacity: got %v, want ErrOverloaded", err)
 	}
 	var sizes []int
-	for next := <-l.queue; next != nil; {
-		var e *entry
-		e, next = l.nextEntry(next)
+	for e := l.nextEntry(); len(e.batch) > 0; e = l.nextEntry() {
 		size := 0
 		for _, p := range e.batch {
 			size += len(p.commands)
@@ -165,7 +161,7 @@ func TestProposalCountsEachCommand(t *testing.T) {
 	if want := []int{1 + MaxProposalCommands, maxEntryCommands, maxEntryCommands, maxEntryCommands, MaxProposalCommands}; !slices.Equal(sizes, want) {
 		t.Fatalf("batches of %v commands, want %v", sizes, want)
 	}
-	if n := l.queued.Load(); n != 0 {
+	if n := l.queue.len(); n != 0 {
 		t.Fatalf("%d commands counted in an empty queue", n)
 	}
 }

@@ -63,6 +63,7 @@ func (l *Leader) Call(ctx context.Context, call *transport.Call) (info sema.Info
 		c = &blockingCall{done: make(chan struct{}, 1)}
 	}
 	c.Call, c.By = *call, c
+	c.Deadline, _ = ctx.Deadline()
 	var a admission
 	if l.prepare(ctx, &c.Started, &a) {
 		c.request.init(l, &c.Started, &a)

@@ -76,8 +76,8 @@ var (
 	descDeadlocks    = describe("deadlocks", "Suspected deadlocks between requests that wait while holding other locks.")
 	descExpired      = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
 		"or less often if counting would take more than 1% of the time.")
-	descQueue      = describe("queue_commands", "Commands in the proposal queue.")
-	descQueueMax   = describe("queue_limit_commands", "Capacity of the proposal queue. Further commands are rejected.")
+	descQueue      = describe("queue_commands", "Commands in the longer lane of the proposal queue.")
+	descQueueMax   = describe("queue_limit_commands", "Capacity of each lane of the proposal queue. Further commands are rejected.")
 	descStateBytes = describe("state_bytes", "Memory used by the replicated state: locks, queues and client records.")
 	descStateLimit = describe("state_limit_bytes", "This node's memory limit for the replicated state. "+
 		"The smallest limit of all nodes applies to the cluster. Absent if there is no limit.")
