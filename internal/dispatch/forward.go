@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -56,8 +57,9 @@ func (r *request) route(ctx context.Context, execute func(context.Context, node)
 	deadline := time.Now().Add(rpcclient.MaxLeaderWait(ctx))
 	leader, known := notLeader.Leader, notLeader.Leader.RaftAddr != ""
 	if !known {
-		leader, known = d.nextLeader(ctx, deadline, sema.Leader{}, false)
+		leader, known = d.nextLeader(ctx, deadline, sema.Leader{}, nil)
 	}
+	backoff := retry.Backoff{Base: minResendDelay, Max: maxResendDelay}
 	for known {
 		unsent := false
 		switch {
@@ -71,7 +73,11 @@ func (r *request) route(ctx context.Context, execute func(context.Context, node)
 		if notLeader, again = isNotLeader(err); !again {
 			return err
 		}
-		leader, known = d.nextLeader(ctx, deadline, leader, unsent)
+		var resend *retry.Backoff
+		if unsent {
+			resend = &backoff
+		}
+		leader, known = d.nextLeader(ctx, deadline, leader, resend)
 	}
 	return notLeader
 }
@@ -88,35 +94,35 @@ func isNotLeader(err error) (*sema.NotLeaderError, bool) {
 	return notLeader, ok
 }
 
-// nextLeader waits until the deadline for a leader other than failed. If the request was not sent
-// to failed, it also returns failed once the connection to it has recovered.
-func (d *Dispatcher) nextLeader(ctx context.Context, deadline time.Time, failed sema.Leader, unsent bool) (leader sema.Leader, known bool) {
+// nextLeader waits until the deadline for a leader other than failed. If resend is not nil, the request
+// was not sent to failed. It then also returns failed after a backoff, once the connection to it has recovered.
+func (d *Dispatcher) nextLeader(ctx context.Context, deadline time.Time, failed sema.Leader, resend *retry.Backoff) (leader sema.Leader, known bool) {
 	if d.cfg.Leaders == nil {
 		return sema.Leader{}, false
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	defer context.AfterFunc(d.stopping, cancel)()
-	if unsent && !failpoint.On(failpoint.KeepBackoff) {
-		return d.awaitLeaderOrReconnect(ctx, failed)
+	if resend != nil && !failpoint.On(failpoint.KeepBackoff) {
+		return d.awaitLeaderOrReconnect(ctx, failed, resend.Next())
 	}
 	leader, err := d.cfg.Leaders.AwaitLeader(ctx, failed)
 	return leader, err == nil
 }
 
-// resendDelay is the minimum time before an unsent request is forwarded to the same leader again. It
+// minResendDelay and maxResendDelay bound the backoff before an unsent request is forwarded to the same leader again. It
 // prevents a busy loop if sending fails although the connection is ready.
-const resendDelay = 10 * time.Millisecond
+const minResendDelay, maxResendDelay = 20 * time.Millisecond, 250 * time.Millisecond
 
-// awaitLeaderOrReconnect returns the next leader, or the unreachable one if this node connects to it
-// first. It returns false if ctx is done before either happens.
-func (d *Dispatcher) awaitLeaderOrReconnect(ctx context.Context, unreachable sema.Leader) (leader sema.Leader, known bool) {
+// awaitLeaderOrReconnect returns the next leader, or the unreachable one if the delay passes and this node connects to
+// it first. It returns false if ctx is done before either happens.
+func (d *Dispatcher) awaitLeaderOrReconnect(ctx context.Context, unreachable sema.Leader, delay time.Duration) (leader sema.Leader, known bool) {
 	waiting, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var connected bool
 	wg.Go(func() {
 		select {
-		case <-time.After(resendDelay):
+		case <-time.After(delay):
 			if connected = rpcclient.AwaitReady(waiting, d.cfg.Peers, unreachable.RaftAddr); connected {
 				cancel()
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/transport"
 )
 
@@ -49,11 +50,12 @@ func New(cfg Config) http.Handler {
 	if cfg.Stopping == nil {
 		cfg.Stopping = context.Background()
 	}
-	a := &api{Config: cfg}
+	a := &api{Config: cfg, budget: retry.NewBudget()}
 	return newGuard(cfg.Names, cfg.Logger, a.serve)
 }
 
 type api struct {
 	Config
 	numberers numberersByIdentity
+	budget    *retry.Budget
 }

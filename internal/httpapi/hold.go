@@ -44,6 +44,7 @@ func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {
 		return response{}, err
 	}
 	op := a.newOperation(a.Backend(r))
+	op.budget = nil
 	info, err := invoke(r.Context(), &op, op.backend.Touch, transport.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
 	return response{status: http.StatusOK, body: heldToJSON(info)}, op.result(err)
 }

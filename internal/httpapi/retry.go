@@ -3,11 +3,11 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/transport"
 )
 
@@ -31,6 +31,7 @@ var errWaitOver = errors.New("the wait is over")
 type operation struct {
 	backend  Backend
 	stopping context.Context
+	budget   *retry.Budget // of all requests to this node; nil for a renewal, which is exempt
 
 	// submitted is true if a try may have taken effect that the response does not report.
 	submitted bool
@@ -42,7 +43,7 @@ type operation struct {
 }
 
 func (a *api) newOperation(backend Backend) operation {
-	return operation{backend: backend, stopping: a.Stopping}
+	return operation{backend: backend, stopping: a.Stopping, budget: a.budget}
 }
 
 // result returns the error to report for a write that ended with err.
@@ -100,26 +101,36 @@ func (op *operation) tryLimit() time.Duration {
 }
 
 // retry calls try until it succeeds or fails permanently. It also gives up when ctx is done, when the node stops, and
-// after lastTry unless that is zero.
+// after lastTry. That is zero for a wait.
 func (op *operation) retry(ctx context.Context, lastTry time.Time, try func() error) error {
-	for limit := minPause; ; limit = min(2*limit, maxPause) {
+	backoff := retry.Backoff{Base: minPause, Max: maxPause}
+	for retried := false; ; retried = true {
+		began, budget := time.Now(), op.budget
 		err := try()
 		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, sema.ErrOutcomeUnknown) || !apierror.Documented(err):
-			err = op.noResponse(err)
+		case err != nil && (errors.Is(err, sema.ErrOutcomeUnknown) || !apierror.Documented(err)):
+			if err = op.noResponse(err); lastTry.IsZero() {
+				backoff.Waited(time.Since(began))
+			}
 		case !transient(err):
+			if retried && budget != nil {
+				budget.Succeeded()
+			}
 			return err
 		case leaderless(err) && !op.leaderSeen.IsZero() && time.Since(op.leaderSeen) >= leaderlessTime:
 			return err
 		}
-		pause := rand.N(limit)
+		longest := maxPause
 		if left := leaderlessTime - time.Since(op.leaderSeen); !op.leaderSeen.IsZero() && left > 0 {
-			pause = min(pause, left)
+			longest = min(longest, left)
 		}
-		expired := !lastTry.IsZero() && time.Until(lastTry) < pause
-		if expired || !op.sleep(ctx, pause) {
+		pause := min(backoff.Next(), longest)
+		if !lastTry.IsZero() {
+			longest = min(longest, time.Until(lastTry))
+		} else if op.submitted { // a delay could cost the queue position
+			budget = nil
+		}
+		if pause > longest || !op.sleep(ctx, budget, pause, longest) {
 			if op.stopping.Err() != nil {
 				return sema.ErrClosed
 			}
@@ -141,13 +152,9 @@ func (op *operation) noResponse(err error) error {
 	return apierror.WithKind(sema.ErrNoLeader, errors.New("no response from the leader: "+err.Error()))
 }
 
-// sleep returns false as soon as ctx is done or the node stops.
-func (op *operation) sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	case <-op.stopping.Done():
-	}
+// sleep is [retry.Budget.Sleep]. It returns false as soon as ctx is done or the node stops.
+func (op *operation) sleep(ctx context.Context, budget *retry.Budget, pause, longest time.Duration) bool {
+	budget.Sleep(ctx, op.stopping.Done(), pause, longest)
 	return ctx.Err() == nil && op.stopping.Err() == nil
 }
 
@@ -193,6 +200,7 @@ func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, unt
 // [sema.ErrAttemptFinished]. If the lock is past its cutoff, it returns a [grantCutOffError].
 func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
 	op.submitted = true // if the renewal fails, the lock is still held
+	op.budget = nil
 	info, err := invoke(ctx, op, op.backend.Touch, transport.TouchRequest{Name: grant.Name, Token: grant.Token})
 	if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
 		err = grantCutOffError{cutoff.Reason}

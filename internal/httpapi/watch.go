@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -104,7 +105,7 @@ func (op *operation) watch(ctx context.Context, req transport.WatchRequest, chan
 			return nil
 		})
 		rejected := apierror.Documented(err) && !errors.Is(err, sema.ErrOutcomeUnknown)
-		if rejected || !op.sleep(ctx, maxPause) {
+		if rejected || !op.sleep(ctx, nil, maxPause-rand.N(maxPause/2), maxPause) {
 			return cmp.Or(err, sema.ErrClosed)
 		}
 	}
