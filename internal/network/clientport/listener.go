@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 
 // Listen wraps lis to limit its connections. At the limit for authenticated connections, it closes one
 // from the origin that has the most. At the limit for unauthenticated connections, it closes the
-// oldest.
+// oldest, or delays the new one; see [connlimit.FIFO.AwaitSpace].
 func (p *Port) Listen(lis net.Listener) net.Listener {
 	if p.maxConns == 0 {
 		return lis
@@ -22,8 +23,13 @@ func (p *Port) Listen(lis net.Listener) net.Listener {
 		identified: connlimit.NewByOrigin(p.maxConns)}
 }
 
+// acceptBatch is the number of connections after which the accepting goroutine yields. Go's scheduler has no
+// priorities, so thousands of runnable handshakes would delay Raft's heartbeats and cost the node its leadership.
+const acceptBatch = 16
+
 type listener struct {
 	net.Listener
+	accepted   int // only Accept uses it
 	port       *Port
 	pending    *connlimit.FIFO // not yet authenticated
 	identified *connlimit.ByOrigin
@@ -56,6 +62,10 @@ func (l *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		keepalive.Enable(raw)
+		if l.accepted++; l.accepted%acceptBatch == 0 {
+			runtime.Gosched()
+		}
+		l.pending.AwaitSpace()
 		conn := &listenedConn{Conn: raw, listener: l}
 		evicted, ok := l.add(conn)
 		if !ok {
@@ -116,7 +126,7 @@ func (c *listenedConn) SetDeadline(t time.Time) error {
 
 // identify moves the connection to the authenticated set. It is idempotent.
 func (c *listenedConn) identify() {
-	c.listener.pending.Remove(c.pending)
+	c.listener.pending.Authenticated(c.pending)
 	if evicted := c.listener.identified.Add(&c.identified, c); evicted != nil {
 		c.listener.drop(evicted)
 	}
