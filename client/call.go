@@ -16,6 +16,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -32,6 +34,7 @@ type caller struct {
 	tryTimeout  time.Duration
 	backoffBase time.Duration
 	backoffMax  time.Duration
+	budget      *retry.Budget
 	log         hclog.Logger
 	tracer      trace.Tracer     // nil without tracing
 	swaps       session.Numberer // allocates the attempts of Swap
@@ -44,6 +47,7 @@ type kind int
 const (
 	readCall  kind = iota
 	writeCall      // changes state and returns promptly
+	renewCall      // a writeCall that keeps a lock
 	waitCall       // changes state and may block in the queue
 )
 
@@ -68,7 +72,7 @@ func (c *caller) Acquire(ctx context.Context, req transport.AcquireRequest) (sem
 func (c *caller) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
 	call := newCall(transport.Call{Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 	defer calls.Put(call)
-	_, err := c.do(ctx, writeCall, call, nil)
+	_, err := c.do(ctx, renewCall, call, nil)
 	return call.Info, err
 }
 
@@ -84,7 +88,13 @@ func (c *caller) Wait(ctx context.Context, req transport.AcquireRequest, onPosit
 }
 
 func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
-	resp, _, err := unary(ctx, c, writeCall, transport.TouchAllToWire(req), semav1.SemaClient.TouchAll)
+	var resp *semav1.TouchAllResponse
+	var err error
+	if m := transport.TouchAllToWire(req); c.nodes.local || len(req.Holds) > minBatch { // copies of a large one would add to the load
+		resp, _, err = unary(ctx, c, renewCall, m, semav1.SemaClient.TouchAll)
+	} else {
+		resp, err = c.renewHedged(ctx, m)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -181,12 +191,14 @@ func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeAppli
 		if newRound {
 			t.tried = nil
 		}
-		if kind == waitCall {
-			t.began = time.Now()
-		}
+		t.began = time.Now()
 		leader, sent, err := try(ctx, n, t.maybeApplied)
+		if kind != waitCall && n.conn != nil && (err == nil || errors.Is(err, sema.ErrOverloaded)) {
+			nodeconn.Responded(n.conn.Conn, time.Since(t.began))
+		}
 		if err == nil {
 			c.nodes.succeeded(n, leader)
+			t.responded()
 			return t.maybeApplied, nil
 		}
 		again, err := t.handleFailure(ctx, n, err, sent)
@@ -247,7 +259,7 @@ func (c *caller) send(ctx context.Context, n *node, kind kind, call *transport.C
 		var deadline time.Time
 		if kind != waitCall {
 			now := time.Now()
-			deadline = now.Add(c.timeLimit(ctx, now))
+			deadline = now.Add(c.timeLimit(ctx, n, now))
 		}
 		return n.stream.DoUntil(ctx, call, deadline, onPosition)
 	}
@@ -284,10 +296,17 @@ func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 }
 
 // call makes one try as a separate gRPC call, or as a direct call to an in-process node.
-func (c *caller) call(ctx context.Context, n *node, kind kind,
-	rpc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error) (leader string, sent bool, err error) {
+func (c *caller) call(ctx context.Context, n *node, kind kind, rpc rpcFunc) (leader string, sent bool, err error) {
 	ctx, done := c.tryContext(ctx, n, kind)
 	defer done()
+	return c.callUnlimited(ctx, n, kind, rpc)
+}
+
+// An rpcFunc calls one gRPC method.
+type rpcFunc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error
+
+// callUnlimited is like call, but without the timeout of a try.
+func (c *caller) callUnlimited(ctx context.Context, n *node, kind kind, rpc rpcFunc) (leader string, sent bool, err error) {
 	if c.tracer != nil {
 		ctx = transport.WithTraceparent(ctx)
 	}
@@ -314,7 +333,7 @@ func (c *caller) tryContext(ctx context.Context, n *node, kind kind) (_ context.
 	if kind == waitCall {
 		ctx, cancel = context.WithCancel(ctx)
 	} else {
-		ctx, cancel = context.WithTimeout(ctx, c.timeLimit(ctx, time.Now()))
+		ctx, cancel = context.WithTimeout(ctx, c.timeLimit(ctx, n, time.Now()))
 	}
 	if n.conn != nil {
 		return ctx, cancel
@@ -323,12 +342,13 @@ func (c *caller) tryContext(ctx context.Context, n *node, kind kind) (_ context.
 	return ctx, func() { stop(); cancel() }
 }
 
-// timeLimit returns the timeout for a try that starts now. It leaves half of the remaining time of ctx
-// for other nodes.
-func (c *caller) timeLimit(ctx context.Context, now time.Time) time.Duration {
+// timeLimit returns the timeout for a try that starts now. It allows for the load of n, unless that is nil, and leaves
+// half of the remaining time of ctx for other nodes.
+func (c *caller) timeLimit(ctx context.Context, n *node, now time.Time) time.Duration {
+	limit := c.tryTimeout + n.backlog()
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		return c.tryTimeout
+		return limit
 	}
-	return min(c.tryTimeout, max(minTryTimeout, deadline.Sub(now)/2))
+	return min(limit, max(minTryTimeout, deadline.Sub(now)/2))
 }

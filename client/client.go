@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
@@ -57,7 +58,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 	life, end := context.WithCancel(context.Background())
 	c := &caller{
 		nodes: nodes, log: cfg.Logger, life: life, swaps: session.NewNumberer(),
-		tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax,
+		tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax, budget: retry.NewBudget(),
 	}
 	if cfg.TracerProvider != nil {
 		c.tracer = cfg.TracerProvider.Tracer(transport.TracerName)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
@@ -27,7 +29,20 @@ const (
 	avoidFor = 10 * time.Second
 	// maxHinted limits the number of connections to leader addresses that are not endpoints.
 	maxHinted = 8
+	// While a follower is busy, only one in busyDialOdds of the calls that it forwards makes the client dial the leader.
+	// A handshake costs as much as forwarding dozens of calls, and after a failover all clients would dial at once.
+	busyDialOdds = 32
 )
+
+// reconnectParams lets gRPC redial a node that is down only every few seconds, because thousands of clients may do so.
+// A call that needs the node does not wait for that; see [nodes.redial].
+//
+// An attempt lasts long enough for a node that all clients dial at once. A longer one would delay recovery from a
+// partition, because TCP retransmits less and less often.
+var reconnectParams = grpc.ConnectParams{
+	Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 8 * time.Second},
+	MinConnectTimeout: 7 * time.Second,
+}
 
 // node is the address of a node together with its connection.
 type node struct {
@@ -37,12 +52,21 @@ type node struct {
 	stream *transport.Stream // nil if each call is a separate gRPC call
 
 	// Guarded by nodes.mu.
+	retired    bool      // the connection is being closed
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
 	hungUntil  time.Time // the node did not respond to calls; avoid it until this time or until it responds
 }
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }
 func (n *node) silent() bool    { return n.conn != nil && n.conn.Silent() }
+
+// backlog returns how much longer than usual a call to n may take; see [nodeconn.Backlog].
+func (n *node) backlog() time.Duration {
+	if n == nil || n.conn == nil {
+		return 0
+	}
+	return nodeconn.Backlog(n.conn.Conn)
+}
 
 // serviceOf returns a client for another gRPC service of n. An in-process node implements the client itself.
 func serviceOf[C any](n *node, newClient func(grpc.ClientConnInterface) C) (C, error) {
@@ -79,12 +103,14 @@ type nodes struct {
 	local      bool              // the only node is in this process and forwards calls itself
 	resolver   *nameResolver     // nil if no endpoint has a host name
 	configured int               // the number of configured endpoints, which come first in endpoints
-	closing    sync.WaitGroup    // connections that are being closed
+	slowCalls  nodeconn.SlowCalls
+	closing    sync.WaitGroup // connections that are being closed
 
 	mu           sync.Mutex
 	closed       bool
 	endpoints    []*node // the configured endpoints, then the addresses that their names resolve to
 	hinted       []*node // leader addresses that nodes reported, oldest first
+	spare        *node   // the silent predecessor of the only endpoint, or nil; see raceSilentEndpoint
 	nextEndpoint int     // index of the endpoint to try next while preferred is nil
 	preferred    *node   // the node to use: the last one that responded, or the reported leader; may be nil
 	leader       *node   // the leader that preferred reported, which replaces it once connected; may be nil
@@ -102,7 +128,7 @@ func newNodes(cfg Config) (*nodes, error) {
 	ns := &nodes{unary: cfg.Unary, creds: creds, token: newTokenCredentials(cfg), options: []grpc.DialOption{
 		grpc.WithStaticStreamWindowSize(1 << 20), grpc.WithStaticConnWindowSize(1 << 20),
 		grpc.WithReadBufferSize(wire.ReadBufferBytes),
-		grpc.WithConnectParams(transport.ReconnectParams),
+		grpc.WithConnectParams(reconnectParams),
 		transport.SentOption(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxMessageBytes)),
 		// Detect a vanished host within 15 s even if no call is pending.
@@ -116,6 +142,9 @@ func newNodes(cfg Config) (*nodes, error) {
 		n, err := ns.newNode(addr, "")
 		if err != nil {
 			return nil, errors.Join(err, ns.close())
+		}
+		if len(cfg.Endpoints) == 1 {
+			nodeconn.RedialIfSilent(n.conn.Conn)
 		}
 		ns.endpoints = append(ns.endpoints, n)
 	}
@@ -143,6 +172,7 @@ func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
 	if n.conn, err = transport.NewConn(target+url.PathEscape(endpoint), ns.creds, append(options, ns.token.option(n.addr))...); err != nil {
 		return nil, err
 	}
+	ns.slowCalls.Attach(n.conn.Conn)
 	n.client = semav1.NewSemaClient(n.conn)
 	if !ns.unary {
 		n.stream = transport.NewStream(n.conn)
@@ -158,6 +188,7 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 	if ns.closed {
 		return nil, false, sema.ErrClosed
 	}
+	ns.raceSilentEndpoint()
 	if b := ns.leader; b != nil && b.connected() && !b.hungUntil.After(time.Now()) {
 		ns.preferred, ns.leader = b, nil
 	}
@@ -165,6 +196,9 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 		return ns.preferred, false, nil
 	}
 	ns.resolver.refresh(len(tried) > 0)
+	if len(tried) > 0 {
+		ns.redial()
+	}
 	now := time.Now()
 	var fallback *node // used if no node is usable
 	for i := range ns.endpoints {
@@ -188,6 +222,15 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 		return fallback, false, nil
 	}
 	return ns.endpoints[ns.nextEndpoint], true, nil
+}
+
+// redial starts new connection attempts to the endpoints whose last one failed, in case they are back. ns.mu must be held.
+func (ns *nodes) redial() {
+	for _, e := range ns.endpoints {
+		if e.conn != nil && nodeconn.Failing(e.conn.Conn) {
+			e.conn.ConnectSoon()
+		}
+	}
 }
 
 // pickFollower is like pick for calls that any node can serve locally. It selects a random follower to
@@ -220,14 +263,16 @@ func (ns *nodes) succeeded(n *node, leader string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	n.avoidUntil, n.hungUntil = time.Time{}, time.Time{}
-	if ns.preferred == nil {
+	if ns.preferred == nil && !n.retired {
 		ns.preferred = n
 	}
 	if leader == "" {
 		ns.leader = nil
 	} else if l := ns.find(leader); l != nil && l != ns.preferred {
 		ns.leader = l
-		l.conn.ConnectSoon()
+		if n.backlog() == 0 || rand.N(busyDialOdds) == 0 {
+			l.conn.ConnectSoon()
+		}
 	}
 }
 
@@ -318,13 +363,19 @@ func (ns *nodes) dropHinted() {
 // closeLater closes the connection to a node that is no longer needed. Pending calls are retried
 // elsewhere. It does not wait, because gRPC takes seconds to close a connection to a vanished machine.
 // ns.mu must be held.
-func (ns *nodes) closeLater(n *node) { ns.closing.Go(func() { _ = n.close() }) }
+func (ns *nodes) closeLater(n *node) {
+	n.retired = true
+	ns.closing.Go(func() { _ = n.close() })
+}
 
 // close closes all connections, which ends the calls on them. It may be called more than once.
 func (ns *nodes) close() error {
 	ns.mu.Lock()
 	all := slices.Concat(ns.endpoints, ns.hinted)
-	ns.endpoints, ns.hinted, ns.closed = nil, nil, true
+	if ns.spare != nil {
+		all = append(all, ns.spare)
+	}
+	ns.endpoints, ns.hinted, ns.spare, ns.closed = nil, nil, nil, true
 	ns.mu.Unlock()
 	ns.resolver.close()
 	ns.closing.Wait()

@@ -182,7 +182,7 @@ func (k *keepAlive) requestContext(ctx context.Context, n int) (context.Context,
 func (k *keepAlive) targetLatency(ctx context.Context) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return min(k.caller.timeLimit(ctx, time.Now())/2, k.slack/3)
+	return min(k.caller.timeLimit(ctx, nil, time.Now())/2, k.slack/3)
 }
 
 // resize adjusts the batch limit after a request completed n locks. It scales n to the target

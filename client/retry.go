@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/transport"
 )
 
@@ -28,17 +28,19 @@ type retryState struct {
 	kind         kind
 	maybeApplied bool // an earlier try may have been applied, but its response was lost
 	hops         int  // redirects followed since the last backoff
-	backoff      time.Duration
+	backoff      retry.Backoff
+	retried      bool    // the call has slept before a retry
 	tried        []*node // nodes that failed in the current round through the endpoints
 	lastErrors   []EndpointError
 
 	rejections  int       // consecutive rejections by an intermediary; see countRejection
 	lastUnknown *node     // the last node that returned "outcome unknown"
-	began       time.Time // start of the current try; only set for a waitCall
+	lastBusy    *node     // the last node that timed out while it was busy
+	began       time.Time // start of the current try
 }
 
 func (c *caller) newRetryState(kind kind) *retryState {
-	return &retryState{caller: c, kind: kind, backoff: c.backoffBase}
+	return &retryState{caller: c, kind: kind, backoff: retry.Backoff{Base: c.backoffBase, Max: c.backoffMax}}
 }
 
 // handleFailure processes a failed try. It returns either the call's final error, or whether to retry
@@ -46,6 +48,7 @@ func (c *caller) newRetryState(kind kind) *retryState {
 func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent bool) (immediately bool, final error) {
 	action, applied := classify(err, sent)
 	if action == finalResponse {
+		t.responded()
 		return false, err
 	}
 	t.maybeApplied = t.maybeApplied || applied
@@ -61,6 +64,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		return false, err
 	}
 	t.record(ctx, n.addr, err)
+	if t.kind == waitCall && applied {
+		t.backoff.Waited(time.Since(t.began))
+	}
 	if t.tracer != nil {
 		traceFailedTry(ctx, n, err)
 	}
@@ -72,6 +78,10 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		// The node is healthy but has just lost its leader. It will be among the first to learn of the
 		// next one.
 		t.lastUnknown, action = n, tryAgain
+	}
+	if timedOut(err) && n.backlog() > 0 && !n.silent() && (!sent || t.lastBusy != n) {
+		// The timeout may not have allowed for the load yet. An unsent call is still waiting for its connection.
+		t.lastBusy, action = n, tryAgain
 	}
 	if action == tryAgain || expired(ctx) { // the node is not at fault
 		return false, nil
@@ -96,13 +106,17 @@ func expired(ctx context.Context) bool {
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
+func timedOut(err error) bool {
+	return status.Code(err) == codes.DeadlineExceeded || errors.Is(err, context.DeadlineExceeded)
+}
+
 // hangPenalty returns how long to avoid a node that accepted a call but did not respond. It is five
 // times the try's timeout, so that calls lose at most a fifth of their time to such a node.
 func (t *retryState) hangPenalty(ctx context.Context, err error, sent bool) time.Duration {
-	if !sent || status.Code(err) != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded) {
+	if !sent || !timedOut(err) {
 		return 0
 	}
-	return 5 * t.timeLimit(ctx, time.Now())
+	return 5 * t.timeLimit(ctx, nil, time.Now())
 }
 
 // record stores a node's latest error for the call's final error. An error that follows the expiry of
@@ -117,16 +131,21 @@ func (t *retryState) record(ctx context.Context, addr string, err error) {
 	}
 }
 
-// backOff sleeps before the next try. The delay is random, so that clients that failed together do not
-// retry together. It returns early if ctx is done or the client is closed.
+// backOff sleeps before the next try. It returns early if ctx is done or the client is closed.
 func (t *retryState) backOff(ctx context.Context) {
-	select {
-	case <-time.After(rand.N(t.backoff + 1)):
-	case <-ctx.Done():
-	case <-t.life.Done():
+	budget := t.budget
+	if t.kind == renewCall || t.kind == waitCall && t.maybeApplied { // a delay could cost a lock or a queue position
+		budget = nil
 	}
-	t.hops = 0
-	t.backoff = min(2*t.backoff, t.backoffMax)
+	budget.Sleep(ctx, t.life.Done(), t.backoff.Next(), t.backoffMax)
+	t.hops, t.retried = 0, true
+}
+
+// responded records that the call got its final response.
+func (t *retryState) responded() {
+	if t.retried {
+		t.budget.Succeeded()
+	}
 }
 
 // finalError returns the error for a call that gives up without a response, for example because its

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -13,16 +14,27 @@ import (
 
 var _ wire.Swapper = (*caller)(nil)
 
-// Swap implements [wire.Swapper]. All tries carry the same new attempt, so the request takes effect at most once.
+// Swap implements [wire.Swapper]. All tries carry the same attempt, so the request takes effect at most once. If req
+// has no attempt, Swap allocates one.
 func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
 	if err := (wire.SwapRequest{Steps: req.Steps}).Validate(); err != nil {
 		return wire.SwapResult{}, err
 	}
-	attempt := c.swaps.Begin()
-	defer attempt.End()
-	call := newCall(wire.SwapRequest{Steps: req.Steps, Attempt: attempt.Attempt}.Call())
+	if req.Attempt.Client.IsZero() {
+		attempt := c.swaps.Begin()
+		defer attempt.End()
+		req.Attempt = attempt.Attempt
+	}
+	call := newCall(wire.SwapRequest{Steps: req.Steps, Attempt: req.Attempt, Retry: req.Retry}.Call())
 	defer calls.Put(call)
-	if _, err := c.do(ctx, writeCall, call, nil); err != nil {
+	has := func(a wire.SwapAction) bool {
+		return slices.ContainsFunc(req.Steps, func(s wire.SwapStep) bool { return s.Action == a })
+	}
+	kind := renewCall // an extension may begin with a swap that only reads
+	if has(wire.SwapGrant) && !has(wire.SwapSetTTL) {
+		kind = writeCall
+	}
+	if _, err := c.do(ctx, kind, call, nil); err != nil {
 		return wire.SwapResult{}, err
 	}
 	if got, want := len(call.Swapped.Keys), len(req.Steps); got != want {

@@ -79,7 +79,7 @@ func (w *watch) run(ctx context.Context) error {
 			t.tried, tooOld = nil, 0
 		}
 		began := time.Now()
-		synced, sent, err := w.watchNode(ctx, n, t.timeLimit(ctx, began))
+		synced, sent, err := w.watchNode(ctx, n, t.timeLimit(ctx, n, began))
 		switch {
 		case w.stopped:
 			return nil
@@ -102,7 +102,7 @@ func (w *watch) run(ctx context.Context) error {
 		}
 		again, err := t.handleFailure(ctx, n, err, sent)
 		if limit := (*sema.LimitError)(nil); w.everSynced && errors.As(err, &limit) && limit.RetryAfter > 0 {
-			t.backoff = max(t.backoff, limit.RetryAfter) // the watches of a failed node all reconnect at the same time
+			t.backoff.AtLeast(limit.RetryAfter) // the watches of a failed node all reconnect at the same time
 		} else if err != nil {
 			return err
 		}

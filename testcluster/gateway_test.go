@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/redis"
 	"github.com/semanode/sema/internal/testutil"
@@ -36,7 +37,7 @@ func TestGatewayChaos(t *testing.T) {
 	if duration == 0 && testutil.LongEnabled() {
 		duration = 10 * time.Minute
 	}
-	run := runGateways(t, *gatewaySeed, duration, nil)
+	run := runGateways(t, *gatewaySeed, duration, func(s wire.Swapper) wire.Swapper { return delayingSwapper{s} })
 	t.Log(run)
 	if err := errors.Join(run.violations, run.checkConclusive()); err != nil {
 		t.Errorf("seed %d: %v\nfaults:\n%s", run.opts.Seed, err, strings.Join(run.events, "\n"))
@@ -277,4 +278,19 @@ func (s notifyingSwapper) Swap(ctx context.Context, req wire.SwapRequest) (wire.
 		}).Stop()
 	}
 	return s.Swapper.Swap(ctx, req)
+}
+
+// delayingSwapper reports an unknown outcome for some swaps at once, and delivers them a little later.
+type delayingSwapper struct{ wire.Swapper }
+
+func (s delayingSwapper) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
+	if len(req.Steps) <= 2 || rand.N(10) > 0 { // only pipelines have larger batches
+		return s.Swapper.Swap(ctx, req)
+	}
+	time.AfterFunc(rand.N(10*time.Millisecond), func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_, _ = s.Swapper.Swap(ctx, req) // nothing waits for the response
+	})
+	return wire.SwapResult{}, sema.ErrOutcomeUnknown
 }

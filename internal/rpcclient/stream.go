@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -22,6 +23,9 @@ const (
 	minSweep = 5 * time.Millisecond
 	// gatherMore is the number of new calls that make it worthwhile to yield again before sending.
 	gatherMore = 4
+	// congested is the number of open calls from which renewals and releases use a second gRPC stream. It is well
+	// below the number at which a node stops reading a stream.
+	congested = 4096
 )
 
 // Stream multiplexes concurrent calls to one node over a single gRPC stream, the Exchange method.
@@ -31,6 +35,9 @@ const (
 // The first call opens the stream, and the next call reopens it if it breaks. A Stream runs one
 // sending and one receiving goroutine. A caller that has the stream to itself sends its own call,
 // which saves two goroutine switches.
+//
+// A gRPC stream delivers in order. While thousands of calls are open, renewals and releases therefore use a second
+// one, so that they do not wait behind acquires that the node has not read yet.
 type Stream struct {
 	conn     grpc.ClientConnInterface
 	nodeConn *Conn // conn, if it is a *Conn, which monitors the node while calls are pending
@@ -41,6 +48,7 @@ type Stream struct {
 
 	mu      sync.Mutex
 	current *clientStream // nil if no gRPC stream is open
+	express *clientStream // the second stream, or nil
 }
 
 // NewStream returns a Stream that uses conn. The Stream does not close conn.
@@ -59,10 +67,12 @@ func newStream(ctx context.Context, conn grpc.ClientConnInterface) *Stream {
 func (s *Stream) pending() (calls int, started uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current == nil {
-		return 0, 0
+	for _, cs := range [...]*clientStream{s.current, s.express} {
+		if cs != nil {
+			calls, started = calls+len(cs.open), started+cs.lastID
+		}
 	}
-	return len(s.current.open), s.current.lastID
+	return calls, started
 }
 
 // Close cancels pending calls and waits for the Stream's goroutines to exit. It is idempotent.
@@ -181,12 +191,7 @@ func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err err
 	if s.life.Err() != nil {
 		return nil, false, status.Error(codes.Canceled, "the connection is closing")
 	}
-	if s.current == nil {
-		s.current = &clientStream{stream: s, wake: make(chan struct{}, 1), open: map[uint64]*pendingCall{}}
-		s.current.ctx, s.current.cancel = context.WithCancel(s.life)
-		s.wg.Go(s.current.run)
-	}
-	cs = s.current
+	cs = s.streamFor(p.call)
 	cs.lastID++
 	p.id = cs.lastID
 	cs.open[p.id] = p
@@ -202,6 +207,29 @@ func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err err
 	}
 	signal(cs.wake)
 	return cs, false, nil
+}
+
+// streamFor returns the gRPC stream for a call, and opens it if necessary. s.mu must be held.
+func (s *Stream) streamFor(c *wire.Call) *clientStream {
+	slot := &s.current
+	if s.current != nil && len(s.current.open) >= congested && keepsOrFrees(c) && !failpoint.On(failpoint.OneLane) {
+		slot = &s.express
+	}
+	if *slot == nil {
+		cs := &clientStream{stream: s, wake: make(chan struct{}, 1), open: map[uint64]*pendingCall{}}
+		cs.ctx, cs.cancel = context.WithCancel(s.life)
+		s.wg.Go(cs.run)
+		*slot = cs
+	}
+	return *slot
+}
+
+// keepsOrFrees reports whether a call renews or releases a lock whose token it has.
+func keepsOrFrees(c *wire.Call) bool {
+	if c.Steps != nil {
+		return slices.ContainsFunc(*c.Steps, func(s wire.SwapStep) bool { return s.Action == wire.SwapSetTTL || s.Action == wire.SwapEnd })
+	}
+	return c.Token != 0 && (c.Method == wire.MethodTouch || c.Method == wire.MethodRelease)
 }
 
 // abandon records that the caller of p has stopped waiting. done is true if the response had already

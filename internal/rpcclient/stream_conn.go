@@ -222,8 +222,11 @@ func fillName(info *sema.Info, requested string) {
 
 // retire makes the next call open a new gRPC stream. The Stream's mu must be held.
 func (cs *clientStream) retire() {
-	if cs.stream.current == cs {
-		cs.stream.current = nil
+	switch s := cs.stream; cs {
+	case s.current:
+		s.current = nil
+	case s.express:
+		s.express = nil
 	}
 }
 

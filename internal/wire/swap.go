@@ -31,7 +31,7 @@ type Swapper interface {
 // with its own token.
 type SwapRequest struct {
 	Steps []SwapStep
-	// Attempt, Retry and Account are as in [AcquireRequest]. The client's Backend sets the first two itself.
+	// Attempt, Retry and Account are as in [AcquireRequest]. The client's Backend allocates a missing Attempt.
 	Attempt sema.Attempt
 	Retry   bool
 	Account *Account

@@ -12,32 +12,26 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
-	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/transport/semav1"
 )
 
-const (
-	// checkInterval is how often a connection with pending calls is checked.
-	checkInterval = 350 * time.Millisecond
-	// checksPerProbe is the number of checks between two probes of a silent node, about one second.
-	// Queued waiters are silent for a long time, so they must not cause more probes. A new call
-	// triggers a probe at the next check.
-	checksPerProbe = 3
-	// minProbeTimeout and maxProbeTimeout bound how long a probed node has to send any byte.
-	minProbeTimeout, maxProbeTimeout = 400 * time.Millisecond, 2 * time.Second
-	// connectTimeout is how long a call waits for a connection before it fails and can try another
-	// node.
-	connectTimeout = 500 * time.Millisecond
-)
+// connectTimeout is how long a call waits for a connection before it fails and can try another node.
+const connectTimeout = 500 * time.Millisecond
 
-// Conn is a gRPC connection that closes itself when its node stops responding. TCP does not promptly
+// ErrSilent ends the calls to a node that does not respond to a probe.
+var ErrSilent = status.Error(codes.Unavailable, "the node does not respond")
+
+// Conn is a gRPC connection whose calls fail when its node stops responding. TCP does not promptly
 // report a vanished machine, a stopped process or a network that drops packets. While calls are pending
 // and no data arrives, Conn therefore probes the node's health service, which requires no permission.
-// If still no data arrives, it closes the connection. Pending calls then fail as if the node had
-// crashed, and gRPC reconnects as soon as the node responds.
+// If still no data arrives, the pending calls fail as if the node had crashed. Conn closes the
+// connection a few seconds later, or as soon as another call needs it, and gRPC then reconnects.
+//
+// A busy node differs from a frozen one in that it responds late. Conn then keeps the connection, and
+// probes later and with a longer timeout until the node responds quickly again; see [latency].
 //
 // Any received byte counts as a sign of life, including part of a large response. Conn runs one
 // goroutine while calls are pending.
@@ -47,33 +41,33 @@ type Conn struct {
 	life    context.Context                     // canceled by Close
 	end     context.CancelFunc
 
-	current      atomic.Pointer[watchedConn] // the open connection, once it has received data; otherwise nil
-	received     atomic.Uint64               // number of reads that returned data
-	silent       atomic.Bool                 // closed as unresponsive, and no data has arrived since
-	probeTimeout atomic.Int64                // a time.Duration
-	calls        atomic.Int64                // pending calls, excluding those of multiplexed
-	started      atomic.Uint64               // total number of such calls
-	multiplexed  atomic.Pointer[PendingFunc] // see Watch
-	checking     atomic.Bool                 // the goroutine is running
-	doubted      atomic.Bool                 // Doubt was called since the last check
+	current     atomic.Pointer[watchedConn] // the open connection, once it has received data; otherwise nil
+	received    atomic.Uint64               // number of reads that returned data
+	silent      atomic.Bool                 // found unresponsive, and no data has arrived since
+	calls       atomic.Int64                // pending calls, excluding those of multiplexed
+	started     atomic.Uint64               // total number of such calls
+	multiplexed atomic.Pointer[PendingFunc] // see Watch
+	checking    atomic.Bool                 // the goroutine is running
+	doubted     atomic.Bool                 // Doubt was called since the last check
 
-	mu      sync.Mutex // serializes starting the goroutine with Close
-	wg      sync.WaitGroup
-	trusted context.Context // canceled and replaced by Doubt
-	doubt   context.CancelFunc
+	latency          latency
+	firstByteTimeout atomic.Int64 // a time.Duration, or 0; see RedialIfSilent
 
-	lastReset time.Time // when ConnectSoon last reset the backoff; guarded by mu
+	mu         sync.Mutex // serializes starting the goroutine with Close
+	wg         sync.WaitGroup
+	trusted    context.Context // canceled and replaced by Doubt
+	doubt      context.CancelFunc
+	responsive context.Context // canceled and replaced by giveUpCalls
+	giveUp     context.CancelFunc
+
+	nextReset time.Time // when ConnectSoon may next reset the backoff; guarded by mu
 }
-
-// A PendingFunc returns the number of pending calls, and a counter that increases with each new call.
-type PendingFunc func() (calls int, started uint64)
 
 // New prepares a connection, as [grpc.NewClient] does. If maxWait is not nil, it returns how long a
 // call with the given context may wait for the connection. Zero selects the default of 0.5 s.
 func New(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration,
 	options ...grpc.DialOption) (*Conn, error) {
 	c := &Conn{maxWait: maxWait}
-	c.probeTimeout.Store(int64(minProbeTimeout))
 	var err error
 	options = append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c})}, options...)
 	c.ClientConn, err = grpc.NewClient(target, options...)
@@ -82,6 +76,7 @@ func New(target string, creds credentials.TransportCredentials, maxWait func(con
 	}
 	c.life, c.end = context.WithCancel(context.Background())
 	c.trusted, c.doubt = context.WithCancel(c.life)
+	c.responsive, c.giveUp = context.WithCancel(context.Background())
 	return c, nil
 }
 
@@ -104,6 +99,19 @@ func (c *Conn) HangUp() {
 	}
 }
 
+// giveUpCalls marks the node as silent and makes the pending calls fail, but leaves the connection open.
+func (c *Conn) giveUpCalls(conn *watchedConn) {
+	if failpoint.On(failpoint.ProbeLoop) {
+		c.closeSilent(conn)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.silent.Store(true)
+	c.giveUp()
+	c.responsive, c.giveUp = context.WithCancel(context.Background())
+}
+
 func (c *Conn) closeSilent(conn *watchedConn) {
 	c.silent.Store(true)
 	_ = conn.Close() // gRPC notices through its failed read
@@ -122,7 +130,7 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// Silent reports whether the connection was closed as unresponsive, and no data has arrived since.
+// Silent reports whether the node was found unresponsive, and no data has arrived since.
 func (c *Conn) Silent() bool { return c.silent.Load() }
 
 // Ready reports whether a call can be sent at once.
@@ -133,29 +141,84 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, opts 
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
+	ctx, done := c.whileResponsive(ctx)
+	defer done()
 	c.begin()
 	defer c.calls.Add(-1)
-	return c.ClientConn.Invoke(ctx, method, args, reply, opts...)
+	return explain(ctx, c.ClientConn.Invoke(ctx, method, args, reply, opts...))
 }
 
 // NewStream implements [grpc.ClientConnInterface]. The stream counts as a pending call until ctx is
-// done.
+// done or the stream has ended.
 func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if err := c.connect(ctx); err != nil {
 		return nil, err
 	}
+	ctx, done := c.whileResponsive(ctx)
+	context.AfterFunc(ctx, done)
 	if method != semav1.Sema_Exchange_FullMethodName { // the calls on this stream are counted through Watch
 		c.begin()
 		context.AfterFunc(ctx, func() { c.calls.Add(-1) })
 	}
-	return c.ClientConn.NewStream(ctx, desc, method, opts...)
+	st, err := c.ClientConn.NewStream(ctx, desc, method, opts...)
+	if err != nil {
+		done()
+		return nil, explain(ctx, err)
+	}
+	return &stream{st, ctx, done}, nil
+}
+
+type patientKey struct{}
+
+// Patient returns a context for a call that stays open when the node goes silent, until the connection is closed. The
+// channel is closed when other calls fail with [ErrSilent].
+func Patient(ctx context.Context, c *Conn) (_ context.Context, silent <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return context.WithValue(ctx, patientKey{}, true), c.responsive.Done()
+}
+
+// whileResponsive returns the context for a call, which giveUpCalls cancels unless the call is [Patient].
+func (c *Conn) whileResponsive(ctx context.Context) (_ context.Context, done func()) {
+	if ctx.Value(patientKey{}) != nil {
+		return context.WithCancel(ctx)
+	}
+	c.mu.Lock()
+	responsive := c.responsive
+	c.mu.Unlock()
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(responsive, func() { cancel(ErrSilent) })
+	return ctx, func() { stop(); cancel(nil) }
+}
+
+// explain replaces the error of a call that giveUpCalls has canceled.
+func explain(ctx context.Context, err error) error {
+	if status.Code(err) == codes.Canceled && context.Cause(ctx) == ErrSilent {
+		return ErrSilent
+	}
+	return err
+}
+
+// stream is a gRPC stream with a context from whileResponsive.
+type stream struct {
+	grpc.ClientStream
+	ctx  context.Context
+	done func()
+}
+
+func (s *stream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if err != nil {
+		s.done()
+	}
+	return explain(s.ctx, err)
 }
 
 // connect waits until the connection is established or has failed. If the call gives up first, gRPC
 // keeps connecting for later calls. If the last attempt failed, connect starts another but does not
 // wait for it, so that the caller can try a different node.
 func (c *Conn) connect(ctx context.Context) error {
-	if c.current.Load() != nil {
+	if c.current.Load() != nil && !c.silent.Load() {
 		return nil
 	}
 	limit := connectTimeout
@@ -167,18 +230,45 @@ func (c *Conn) connect(ctx context.Context) error {
 	return Connect(ctx, c, limit)
 }
 
-// Connect is like connect, but waits for at most limit. It is not a method, because [Conn] is part
-// of an exported type.
+// Connect is like connect, but waits for limit, or longer if this process lacks CPU time. It is not a method, because
+// [Conn] is part of an exported type.
 func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
-	if c.current.Load() != nil {
+	conn := c.current.Load()
+	if conn != nil && !c.silent.Load() {
 		return nil
 	}
-	waiting, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	c.mu.Lock()
 	trusted := c.trusted
 	c.mu.Unlock()
+	doubted, cancel := context.WithCancel(ctx)
+	defer cancel()
 	defer context.AfterFunc(trusted, cancel)()
+	began := time.Now()
+	for deadline := began.Add(limit); ; deadline = time.Now().Add(connectTimeout) {
+		waiting, cancel := context.WithDeadline(doubted, deadline)
+		if conn != nil {
+			// The caller has no better node. A new connection may work if a proxy or the network has lost this one.
+			c.closeSilent(conn)
+			c.WaitForStateChange(waiting, connectivity.Ready)
+			conn = nil
+		}
+		done := c.awaitAttempt(waiting)
+		cancel()
+		if done {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return status.FromContextError(ctx.Err()).Err()
+		}
+		if catchUp(); doubted.Err() != nil || time.Since(began) >= min(4*processDelay(), maxProbeTimeout) {
+			return status.Error(codes.Unavailable, "timed out waiting for a connection")
+		}
+	}
+}
+
+// awaitAttempt waits until the current connection attempt has ended, and starts one if necessary. It returns false if
+// ctx is done first.
+func (c *Conn) awaitAttempt(ctx context.Context) bool {
 	for {
 		state := c.GetState()
 		switch state {
@@ -187,15 +277,12 @@ func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 		case connectivity.Connecting:
 		case connectivity.TransientFailure:
 			c.ConnectSoon()
-			return nil
+			return true
 		default:
-			return nil
+			return true
 		}
-		if !c.WaitForStateChange(waiting, state) {
-			if ctx.Err() != nil {
-				return status.FromContextError(ctx.Err()).Err()
-			}
-			return status.Error(codes.Unavailable, "timed out waiting for a connection")
+		if !c.WaitForStateChange(ctx, state) {
+			return false
 		}
 	}
 }
@@ -204,114 +291,4 @@ func (c *Conn) begin() {
 	c.calls.Add(1)
 	c.started.Add(1)
 	Check(c)
-}
-
-// Watch registers a function that counts the calls that are multiplexed on one stream, which c cannot
-// see. The caller must call [Check] whenever it starts such a call. Watch is not a method, because
-// [Conn] is part of an exported type.
-func Watch(c *Conn, multiplexed PendingFunc) { c.multiplexed.Store(&multiplexed) }
-
-// Check starts the goroutine that monitors the connection, unless it is already running. The new call
-// must already be counted as pending, or the goroutine could exit without seeing it.
-func Check(c *Conn) {
-	if c.checking.Load() || !c.checking.CompareAndSwap(false, true) {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.life.Err() == nil {
-		c.wg.Go(c.run)
-	}
-}
-
-// pending is the [PendingFunc] for all calls on the connection.
-func (c *Conn) pending() (calls int, started uint64) {
-	calls, started = int(c.calls.Load()), c.started.Load()
-	if multiplexed := c.multiplexed.Load(); multiplexed != nil {
-		open, last := (*multiplexed)()
-		calls, started = calls+open, started+last
-	}
-	return calls, started
-}
-
-// run monitors the connection until no calls are pending. It counts checks instead of measuring time,
-// so that a process that was paused does not conclude that its nodes are dead.
-func (c *Conn) run() {
-	ticker := time.NewTicker(checkInterval)
-	defer ticker.Stop()
-	c.doubted.Store(false)
-	received, probedAt := c.received.Load(), uint64(0) // probedAt is the value of started at the last probe
-	for since := checksPerProbe; ; {                   // checks since the last probe
-		c.calibrate()
-		select {
-		case <-c.life.Done():
-			return
-		case <-ticker.C:
-		}
-		calls, started := c.pending()
-		state := c.GetState()
-		// If the state is Ready, gRPC has not noticed the close yet.
-		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready)
-		if lost {
-			c.Connect() // gRPC keeps retrying after the first attempt
-		}
-		if calls == 0 && !lost {
-			c.checking.Store(false)
-			if calls, _ = c.pending(); calls == 0 || !c.checking.CompareAndSwap(false, true) {
-				return
-			}
-		}
-		since++
-		now, current := c.received.Load(), c.current.Load()
-		if now != received || calls == 0 || current == nil || failpoint.On(failpoint.SilentNodes) {
-			received = now
-			continue
-		}
-		timeout := time.Duration(c.probeTimeout.Load())
-		if c.doubted.Swap(false) {
-			timeout /= 2
-		} else if since < checksPerProbe && started == probedAt {
-			continue
-		}
-		if probedAt, since = started, 0; !c.probe(timeout) {
-			c.closeSilent(current)
-		}
-	}
-}
-
-// calibrate probes a node whose handshake was slow, once per connection. The node may only have been
-// starting up. Without this probe it would keep its long timeout until it first goes silent, which is
-// when the timeout matters.
-func (c *Conn) calibrate() {
-	conn := c.current.Load()
-	if conn == nil || !conn.slowHandshake.Swap(false) || failpoint.On(failpoint.SilentNodes) {
-		return
-	}
-	if !c.probe(time.Duration(c.probeTimeout.Load())) {
-		c.closeSilent(conn)
-	}
-}
-
-// probe sends a health check and reports whether the node is alive. If the check overran its timeout,
-// this process was probably paused and a response may be waiting to be read, so probe tries again.
-//
-// A fast response lowers the timeout of later probes, because the node may have been busy or paused
-// when the connection was established.
-func (c *Conn) probe(timeout time.Duration) bool {
-	received := c.received.Load()
-	for {
-		began := time.Now()
-		ctx, cancel := context.WithTimeout(c.life, timeout)
-		_, err := healthv1.NewHealthClient(c.ClientConn).Check(ctx, &healthv1.HealthCheckRequest{})
-		cancel()
-		if err == nil { // a probe takes one round trip, and a handshake at least two
-			c.probeTimeout.Store(min(c.probeTimeout.Load(), int64(max(minProbeTimeout, 8*time.Since(began)))))
-		}
-		if status.Code(err) != codes.DeadlineExceeded || c.received.Load() != received {
-			return true // the node is alive, or gRPC has already detected the failure
-		}
-		if time.Since(began) < timeout*5/4 {
-			return false
-		}
-	}
 }

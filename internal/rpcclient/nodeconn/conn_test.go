@@ -161,7 +161,7 @@ func probeTimeoutAfterSlowHandshake(t *testing.T, delay time.Duration) (probeTim
 			t.Error(err)
 		}
 		conn.wg.Wait() // until the connection is no longer checked
-		probeTimeout = time.Duration(conn.probeTimeout.Load())
+		probeTimeout = conn.latency.probeTimeout()
 		_ = conn.Close()
 		server.Stop()
 		<-served

@@ -3,11 +3,17 @@ package nodeconn
 import (
 	"context"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/credentials"
 )
+
+// minFirstByteTimeout is the initial timeout of [RedialIfSilent].
+const minFirstByteTimeout = 2 * time.Second
+
+// RedialIfSilent makes c abandon a new connection on which nothing arrives, because a load balancer may route the next
+// one to a better node. The timeout doubles each time, so that a busy node can complete a handshake.
+func RedialIfSilent(c *Conn) { c.firstByteTimeout.Store(int64(minFirstByteTimeout)) }
 
 // watchingCreds wraps each raw connection, below TLS, so that a [Conn] can observe incoming data.
 type watchingCreds struct {
@@ -20,7 +26,14 @@ func (c watchingCreds) ClientHandshake(ctx context.Context, authority string, ra
 	if t, ok := raw.(timedConn); ok {
 		dialed = t.dialed
 	}
-	return c.TransportCredentials.ClientHandshake(ctx, authority, &watchedConn{Conn: raw, owner: c.conn, dialed: dialed})
+	conn := &watchedConn{Conn: raw, owner: c.conn, dialed: dialed}
+	if limit := time.Duration(c.conn.firstByteTimeout.Load()); limit > 0 {
+		conn.noResponse = time.AfterFunc(limit, func() {
+			c.conn.firstByteTimeout.Store(int64(min(2*limit, time.Minute)))
+			_ = raw.Close() // gRPC notices through its failed read
+		})
+	}
+	return c.TransportCredentials.ClientHandshake(ctx, authority, conn)
 }
 
 func (c watchingCreds) Clone() credentials.TransportCredentials {
@@ -30,11 +43,10 @@ func (c watchingCreds) Clone() credentials.TransportCredentials {
 // watchedConn is one of the successive network connections that gRPC opens for a [Conn].
 type watchedConn struct {
 	net.Conn
-	owner   *Conn
-	dialed  time.Time
-	gotData bool // data has arrived; only the reading goroutine uses it
-
-	slowHandshake atomic.Bool // set until a probe shows whether the node is distant or was only busy
+	owner      *Conn
+	dialed     time.Time
+	gotData    bool        // data has arrived; only the reading goroutine uses it
+	noResponse *time.Timer // see RedialIfSilent; may be nil
 }
 
 func (c *watchedConn) Read(b []byte) (int, error) {
@@ -45,6 +57,9 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 			c.onFirstData()
 		}
 		c.owner.received.Add(1)
+		if c.owner.silent.Load() && c.owner.current.Load() == c {
+			c.owner.silent.Store(false)
+		}
 	}
 	return n, err
 }
@@ -52,14 +67,18 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 // onFirstData runs when the first bytes arrive. It derives the probe timeout from their delay, so that
 // a distant or busy node gets more time to respond.
 func (c *watchedConn) onFirstData() {
-	probeTimeout := min(max(minProbeTimeout, 4*time.Since(c.dialed)), maxProbeTimeout)
-	c.slowHandshake.Store(probeTimeout > minProbeTimeout)
-	c.owner.probeTimeout.Store(int64(probeTimeout))
+	if c.noResponse != nil && c.noResponse.Stop() {
+		RedialIfSilent(c.owner)
+	}
+	c.owner.latency.connected(time.Since(c.dialed))
+	c.owner.silent.Store(false) // first, or a call could take the new connection for the silent one
 	c.owner.current.Store(c)
-	c.owner.silent.Store(false)
 }
 
 func (c *watchedConn) Close() error {
+	if c.noResponse != nil {
+		c.noResponse.Stop()
+	}
 	c.owner.current.CompareAndSwap(c, nil)
 	return c.Conn.Close()
 }

@@ -2,6 +2,7 @@ package nodeconn
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -12,11 +13,11 @@ import (
 )
 
 // After a failed connection attempt, gRPC fails every call until a later attempt succeeds, and it
-// waits up to a second between attempts. This file shortens that wait when the connection is needed.
+// waits a second or more between attempts. This file shortens that wait when the connection is needed.
 
-// minResetInterval limits how often calls reset the backoff, and thus the rate of connection
-// attempts to a node that stays down.
-const minResetInterval = 250 * time.Millisecond
+// maxResetInterval limits how often calls reset the backoff, and thus the rate of connection
+// attempts to a node that stays down. Each interval is shortened by a random amount of up to half.
+const maxResetInterval = 250 * time.Millisecond
 
 // Failing reports whether the last connection attempt failed.
 func Failing(c *Conn) bool { return c.GetState() == connectivity.TransientFailure }
@@ -43,9 +44,9 @@ func (c *Conn) ConnectSoon() {
 		return
 	}
 	c.mu.Lock()
-	due := time.Since(c.lastReset) >= minResetInterval
+	due := !time.Now().Before(c.nextReset)
 	if due {
-		c.lastReset = time.Now()
+		c.nextReset = time.Now().Add(maxResetInterval - rand.N(maxResetInterval/2))
 	}
 	c.mu.Unlock()
 	if due {
@@ -62,7 +63,7 @@ func AwaitReady(ctx context.Context, c *Conn) bool {
 		}
 		c.ConnectSoon()
 		// A failed attempt does not change the state, so reset the backoff again after a while.
-		round, cancel := context.WithTimeout(ctx, minResetInterval)
+		round, cancel := context.WithTimeout(ctx, maxResetInterval)
 		c.WaitForStateChange(round, state)
 		cancel()
 		if ctx.Err() != nil {

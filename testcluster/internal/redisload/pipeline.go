@@ -76,18 +76,15 @@ func (l *Library) sendPipeline(ops []op) {
 	}
 }
 
-// checkOrder checks that the log has the writes of each connection in the order sent, and that the replies
-// match the log. It ignores a lock from its first unknown outcome on.
+// checkOrder checks that the log has the writes of each connection in the order sent, including those with an unknown
+// outcome, and that the replies match the log.
 func checkOrder(ops []op, changes map[string][]change) error {
 	type write struct {
 		op       op
 		position int
 	}
-	latest, unknown := map[string]write{}, map[string]bool{}
+	latest := map[string]write{}
 	for _, o := range ops {
-		if unknown[o.value] = unknown[o.value] || o.reply == replyUnknown; unknown[o.value] {
-			continue
-		}
 		private := o.group >= privateGroup
 		if o.connection == "" || o.kind == unlock && !private && o.reply != "1" { // another client's DEL may have ended the lock
 			continue

@@ -1,0 +1,177 @@
+package nodeconn
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/connectivity"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/semanode/sema/internal/failpoint"
+)
+
+const (
+	// checkInterval is how often a connection with pending calls is checked.
+	checkInterval = 350 * time.Millisecond
+	// checksPerProbe is the number of checks between two probes of a silent node, about one second.
+	// Queued waiters are silent for a long time, so they must not cause more probes. A new call
+	// triggers a probe at the next check.
+	checksPerProbe = 3
+	// lateResponseTime is how long a connection stays open after a probe has timed out.
+	lateResponseTime = 4 * time.Second
+)
+
+// A PendingFunc returns the number of pending calls, and a counter that increases with each new call.
+type PendingFunc func() (calls int, started uint64)
+
+// Watch registers a function that counts the calls that are multiplexed on one stream, which c cannot
+// see. The caller must call [Check] whenever it starts such a call. Watch is not a method, because
+// [Conn] is part of an exported type.
+func Watch(c *Conn, multiplexed PendingFunc) { c.multiplexed.Store(&multiplexed) }
+
+// Check starts the goroutine that monitors the connection, unless it is already running. The new call
+// must already be counted as pending, or the goroutine could exit without seeing it.
+func Check(c *Conn) {
+	if c.checking.Load() || !c.checking.CompareAndSwap(false, true) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.life.Err() == nil {
+		c.wg.Go(c.run)
+	}
+}
+
+// Backlog returns how much longer than usual a call may take because the node or this process is busy. It is zero unless
+// responses have recently been slow.
+func Backlog(c *Conn) time.Duration { return time.Duration(c.latency.usualSilence()) * checkInterval }
+
+// Responded records how long the node took for a call that does not wait for a lock.
+func Responded(c *Conn, took time.Duration) {
+	c.latency.limitBase(took)
+	c.latency.calls.observe(took)
+}
+
+// pending is the [PendingFunc] for all calls on the connection.
+func (c *Conn) pending() (calls int, started uint64) {
+	calls, started = int(c.calls.Load()), c.started.Load()
+	if multiplexed := c.multiplexed.Load(); multiplexed != nil {
+		open, last := (*multiplexed)()
+		calls, started = calls+open, started+last
+	}
+	return calls, started
+}
+
+// run monitors the connection until no calls are pending. It counts checks instead of measuring time,
+// so that a process that was paused does not conclude that its nodes are dead.
+func (c *Conn) run() {
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
+	c.doubted.Store(false)
+	received, probedAt := c.received.Load(), uint64(0)  // probedAt is the value of started at the last probe
+	silence, sinceProbe, stride := 0, checksPerProbe, 1 // in checks
+	for {
+		if conn := c.current.Load(); conn != nil && c.latency.isDue() {
+			c.probe(conn, false)
+		}
+		if n := 1 + c.latency.usualSilence()/2; n != stride { // thousands of idle checks would add to the load
+			stride = n
+			ticker.Reset(time.Duration(stride) * checkInterval)
+		}
+		select {
+		case <-c.life.Done():
+			return
+		case <-ticker.C:
+		}
+		calls, started := c.pending()
+		state := c.GetState()
+		// If the state is Ready, gRPC has not noticed the close yet.
+		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready)
+		if lost {
+			c.Connect() // gRPC keeps retrying after the first attempt
+		}
+		if calls == 0 && !lost {
+			c.checking.Store(false)
+			if calls, _ = c.pending(); calls == 0 || !c.checking.CompareAndSwap(false, true) {
+				return
+			}
+		}
+		silence, sinceProbe = silence+stride, sinceProbe+stride
+		now, conn := c.received.Load(), c.current.Load()
+		if now != received || calls == 0 || conn == nil {
+			received, silence = now, 0
+			continue
+		}
+		doubted := c.doubted.Swap(false)
+		if !doubted && (sinceProbe < checksPerProbe && started == probedAt || !c.isOverdue(silence, received)) {
+			continue
+		}
+		probedAt, sinceProbe = started, 0
+		c.probe(conn, doubted)
+	}
+}
+
+// isOverdue reports whether load cannot explain a silence of this many checks. received is the value of c.received
+// at its start.
+func (c *Conn) isOverdue(silence int, received uint64) bool {
+	if silence <= c.latency.usualSilence() {
+		return false
+	}
+	catchUp()
+	return silence > c.latency.usualSilence() && c.received.Load() == received
+}
+
+// probe sends a health check and waits for its result. If no byte arrives for the probe timeout, or half of it if the
+// node is doubted, the pending calls fail, so that they can try another node. The connection stays open for
+// lateResponseTime more, because a late response shows that the node is only busy, and reconnecting would add to its load.
+func (c *Conn) probe(conn *watchedConn, doubted bool) {
+	if failpoint.On(failpoint.SilentNodes) {
+		return
+	}
+	timeout := func() time.Duration { // it grows if this process begins to lag
+		if doubted {
+			return c.latency.probeTimeout() / 2
+		}
+		return c.latency.probeTimeout()
+	}
+	began, received := time.Now(), c.received.Load()
+	ctx, cancel := context.WithCancel(c.life)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() {
+		_, err := healthv1.NewHealthClient(c.ClientConn).Check(ctx, &healthv1.HealthCheckRequest{})
+		done <- err
+	}()
+	for silentSince, gaveUp := began, false; ; {
+		deadline := silentSince.Add(timeout())
+		if gaveUp {
+			deadline = time.Now().Add(lateResponseTime)
+		}
+		select {
+		case err := <-done:
+			if err == nil {
+				c.silent.Store(false)
+				c.latency.observe(time.Since(began))
+			}
+			return
+		case <-time.After(time.Until(deadline)):
+		}
+		catchUp()
+		switch now := c.received.Load(); {
+		case now != received || c.current.Load() != conn: // the node is alive, or the connection is gone
+			if time.Since(began) > maxProbeTimeout {
+				cancel()
+			}
+			c.latency.unanswered(time.Since(began))
+			received, silentSince, gaveUp = now, time.Now(), false
+		case time.Since(deadline) > timeout()/4: // this process was paused, and a response may be waiting to be read
+			silentSince = time.Now()
+		case gaveUp:
+			c.closeSilent(conn)
+		case time.Since(silentSince) >= timeout():
+			c.latency.unanswered(time.Since(began))
+			c.giveUpCalls(conn)
+			gaveUp = true
+		}
+	}
+}
