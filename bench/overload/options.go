@@ -65,7 +65,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.Holders, "holders", 100, "number of clients that hold and renew a lock")
 	flags.DurationVar(&o.TTL, "ttl", 10*time.Second, "TTL of the holders' locks")
 	flags.IntVar(&o.Processes, "processes", 4, "number of processes for the busy clients")
-	flags.DurationVar(&o.Settle, "settle", 15*time.Second, "longest wait after a burst for every client to complete a cycle")
+	flags.DurationVar(&o.Settle, "settle", 45*time.Second, "longest wait after a burst for every client to complete a cycle")
 	flags.DurationVar(&o.Warmup, "warmup", 2*time.Second, "time from the end of that wait to the measurement")
 	flags.DurationVar(&o.Duration, "duration", 8*time.Second, "duration of each point, and of the measurement before a fault")
 	flags.DurationVar(&o.Outage, "outage", 20*time.Second, "time without a majority")
