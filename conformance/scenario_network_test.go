@@ -103,6 +103,27 @@ func lostRelease(stall proxy.Fault) func(*scene) {
 	}
 }
 
+// slowResponses: concurrent calls of one client complete although every response of its node takes seconds.
+func slowResponses(s *scene) {
+	c := s.newClient()
+	holder := c.acquire(job, options{}).awaitAcquired()
+	fault := s.network().Inject(proxy.Fault{Responses: proxy.Delay})
+
+	others := make([]*acquisition, 4)
+	for i := range others {
+		others[i] = c.acquire(s.uniqueID("other"), options{})
+	}
+	for _, a := range others {
+		s.requireHolder(a.awaitAcquired())
+	}
+	s.awaitHit(fault)
+	s.network().Heal()
+
+	for _, a := range append(others, holder) {
+		a.release()
+	}
+}
+
 // duplicatedAcquire: an acquire succeeds although a copy of its request reaches the node first.
 func duplicatedAcquire(opts options) func(*scene) {
 	opts.owner = marked

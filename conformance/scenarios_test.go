@@ -50,6 +50,7 @@ var scenarios = []scenario{
 	{name: "MultiLockLostReclaim", run: multiLockLostReclaim, requires: features{protocol.FeatureMulti}},
 	{name: "MultiLockAllOrNothing", run: multiLockAllOrNothing, requires: features{protocol.FeatureMulti}},
 
+	{name: "SlowResponses", run: slowResponses},
 	{name: "ExpiredGrant", run: expiredGrant},
 	{name: "LostAcquireRequest", run: lostAcquire(stallRequests)},
 	{name: "LostAcquireResponse", run: lostAcquire(stallResponses)},

@@ -71,6 +71,12 @@ func (c *conn) apply(dir direction, data []byte) []byte {
 		case <-healed:
 		case <-c.ctx.Done():
 		}
+	case action == Delay:
+		select {
+		case <-time.After(Latency):
+		case <-healed:
+		case <-c.ctx.Done():
+		}
 	case action == Duplicate && dir == request:
 		c.mirror.flush()
 		time.Sleep(headStart)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Action is what the proxy does with data.
@@ -18,7 +19,12 @@ const (
 	// Duplicate delivers the data twice. The copy of a request arrives first, over another connection, and the
 	// response to the copy is discarded. The copy of a response follows the original.
 	Duplicate
+	// Delay holds back each read, and everything behind it, for [Latency] or until the fault is healed.
+	Delay
 )
+
+// Latency is the duration of [Delay]. It exceeds the time for which clients wait for a node that has been fast so far.
+const Latency = 2500 * time.Millisecond
 
 // Fault selects traffic and describes what happens to it.
 type Fault struct {
