@@ -70,7 +70,7 @@ func (p *proposal) isLate(now time.Time) bool {
 // queue would commit every request just after its caller has timed out, and callers could not distinguish a busy leader
 // from one that hangs. Waits, renewals and releases are never rejected for their age.
 func (p *proposal) limitQueueTime() {
-	if r := p.request; r != nil && r.wait == nil && !p.priority && !r.call.Deadline.IsZero() {
+	if r := p.request; r != nil && r.wait == nil && !p.priority && p.last().Kind != fsm.Release && !r.call.Deadline.IsZero() {
 		p.rejectAt = r.call.Deadline.Add(-time.Until(r.call.Deadline) / 2)
 	}
 }
