@@ -184,21 +184,20 @@ func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeAppli
 		if err := ctx.Err(); err != nil {
 			return t.maybeApplied, t.finalError(apierror.FromContext(ctx))
 		}
-		n, newRound, err := c.nodes.pick(t.tried)
+		n, newRound, err := t.next(c.nodes.pick)
 		if err != nil {
 			return t.maybeApplied, t.finalError(err)
 		}
 		if newRound {
 			t.tried = nil
 		}
-		t.began = time.Now()
-		leader, sent, err := try(ctx, n, t.maybeApplied)
-		if kind != waitCall && n.conn != nil && (err == nil || errors.Is(err, sema.ErrOverloaded)) {
-			nodeconn.Responded(n.conn.Conn, time.Since(t.began))
+		if kind == waitCall {
+			t.began = time.Now()
 		}
+		leader, sent, err := try(ctx, n, t.maybeApplied)
 		if err == nil {
-			c.nodes.succeeded(n, leader)
 			t.responded()
+			c.nodes.succeeded(n, leader)
 			return t.maybeApplied, nil
 		}
 		again, err := t.handleFailure(ctx, n, err, sent)
@@ -225,11 +224,27 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosi
 			sent, err = c.sendWait(ctx, n, call, onPosition)
 			return call.Leader, sent, err
 		}
-		if sent = c.send(ctx, n, kind, call, nil); call.Err != nil {
-			return "", sent, call.ExplainError(n.addr, transport.ErrorFromStatus(call.Err))
+		began := time.Now()
+		if sent = c.send(ctx, n, kind, call, nil); call.Err == nil {
+			leader = call.Leader
+		} else {
+			err = call.ExplainError(n.addr, transport.ErrorFromStatus(call.Err))
 		}
-		return call.Leader, sent, nil
+		if n.conn != nil && (err == nil || errors.Is(err, sema.ErrOverloaded)) {
+			c.observe(n, call, time.Since(began))
+		}
+		return leader, sent, err
 	})
+}
+
+// observe updates the estimates of the cluster's load with the time until a response.
+func (c *caller) observe(n *node, call *transport.Call, took time.Duration) {
+	nodeconn.Responded(n.conn.Conn, took)
+	if call.Err == nil && call.Method == transport.MethodAcquire && call.Info.Status == sema.Acquired {
+		c.nodes.slowCalls.ObserveGrant(took)
+	} else {
+		c.nodes.slowCalls.Observe(took)
+	}
 }
 
 // sendWait is like send for a Wait call. If ctx expires after the node has reported a queue position,

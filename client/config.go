@@ -50,11 +50,13 @@ type Config struct {
 	InsecureToken bool
 	// TryTimeout is how long to wait for one node before trying the next. The default is 2 s. A try
 	// also takes at most half of the context's remaining time, which leaves time for another node if
-	// one hangs.
+	// one hangs. While the cluster responds slowly, the timeout grows by up to 8 s, and a busy node gets
+	// a second try.
 	TryTimeout time.Duration
 	// BackoffBase and BackoffMax control the delay after a failed try. The delay is random, up to a
 	// limit that starts at BackoffBase and doubles until it reaches BackoffMax. The defaults are 25 ms
-	// and 1 s.
+	// and 1 s. If many calls fail together, most of them wait for up to BackoffMax, or until the retry
+	// of another has succeeded.
 	BackoffBase, BackoffMax time.Duration
 	// Logger, if set, logs failed tries at debug level.
 	Logger hclog.Logger

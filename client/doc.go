@@ -53,7 +53,8 @@
 // to gRPC's own goroutines, it runs:
 //
 //   - two for each node in use, which send and receive all calls (see [Config.Unary]);
-//   - two while it holds locks, which renew them and detect suspensions of the machine;
-//   - one for each node with a pending response, which detects whether the node hangs;
+//   - two while it holds locks, which renew them and detect suspensions of the machine, and one for
+//     each open try of a renewal;
+//   - up to two for each node with a pending response, which detect whether the node hangs;
 //   - one while it resolves host names.
 package client

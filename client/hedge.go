@@ -17,7 +17,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-var errNoResponse = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
+// errTryLeftOpen is the result of a try that has timed out but may still succeed.
+var errTryLeftOpen = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 
 // renewHedged sends a renewal with retries, but leaves each try open when it moves on to the next node. The first
 // response wins. A busy node responds to the oldest try first, and starting over at the end of its queue could cost
@@ -71,7 +72,7 @@ func (c *caller) renewHedged(ctx context.Context, m *semav1.TouchAllRequest) (re
 		case <-silent:
 			return "", true, nodeconn.ErrSilent
 		case <-time.After(limit):
-			return "", true, errNoResponse
+			return "", true, errTryLeftOpen
 		}
 	})
 	if resp = first.Load(); resp != nil {

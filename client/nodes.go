@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -18,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -31,18 +31,8 @@ const (
 	maxHinted = 8
 	// While a follower is busy, only one in busyDialOdds of the calls that it forwards makes the client dial the leader.
 	// A handshake costs as much as forwarding dozens of calls, and after a failover all clients would dial at once.
-	busyDialOdds = 32
+	busyDialOdds = 256
 )
-
-// reconnectParams lets gRPC redial a node that is down only every few seconds, because thousands of clients may do so.
-// A call that needs the node does not wait for that; see [nodes.redial].
-//
-// An attempt lasts long enough for a node that all clients dial at once. A longer one would delay recovery from a
-// partition, because TCP retransmits less and less often.
-var reconnectParams = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 8 * time.Second},
-	MinConnectTimeout: 7 * time.Second,
-}
 
 // node is the address of a node together with its connection.
 type node struct {
@@ -50,6 +40,8 @@ type node struct {
 	conn   *transport.Conn // nil for an in-process node
 	client semav1.SemaClient
 	stream *transport.Stream // nil if each call is a separate gRPC call
+
+	endpoint, resolved string // the arguments of newNode
 
 	// Guarded by nodes.mu.
 	retired    bool      // the connection is being closed
@@ -103,7 +95,7 @@ type nodes struct {
 	local      bool              // the only node is in this process and forwards calls itself
 	resolver   *nameResolver     // nil if no endpoint has a host name
 	configured int               // the number of configured endpoints, which come first in endpoints
-	slowCalls  nodeconn.SlowCalls
+	slowCalls  retry.SlowCalls
 	closing    sync.WaitGroup // connections that are being closed
 
 	mu           sync.Mutex
@@ -160,7 +152,7 @@ func localNodes(svc semav1.SemaClient) *nodes {
 // newNode prepares a connection to an endpoint at the address addr. If addr is empty, gRPC selects one
 // of the endpoint's addresses.
 func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
-	n, target, options := &node{addr: endpoint}, "passthrough:///", slices.Clip(ns.options)
+	n, target, options := &node{addr: endpoint, endpoint: endpoint, resolved: addr}, "passthrough:///", slices.Clip(ns.options)
 	if addr == "" && strings.Contains(endpoint, "%") { // the zone must not be part of the authority
 		addr = endpoint
 	}
@@ -172,7 +164,7 @@ func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
 	if n.conn, err = transport.NewConn(target+url.PathEscape(endpoint), ns.creds, append(options, ns.token.option(n.addr))...); err != nil {
 		return nil, err
 	}
-	ns.slowCalls.Attach(n.conn.Conn)
+	nodeconn.ShareSlowCalls(n.conn.Conn, &ns.slowCalls)
 	n.client = semav1.NewSemaClient(n.conn)
 	if !ns.unary {
 		n.stream = transport.NewStream(n.conn)
@@ -196,9 +188,6 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 		return ns.preferred, false, nil
 	}
 	ns.resolver.refresh(len(tried) > 0)
-	if len(tried) > 0 {
-		ns.redial()
-	}
 	now := time.Now()
 	var fallback *node // used if no node is usable
 	for i := range ns.endpoints {
@@ -222,15 +211,6 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 		return fallback, false, nil
 	}
 	return ns.endpoints[ns.nextEndpoint], true, nil
-}
-
-// redial starts new connection attempts to the endpoints whose last one failed, in case they are back. ns.mu must be held.
-func (ns *nodes) redial() {
-	for _, e := range ns.endpoints {
-		if e.conn != nil && nodeconn.Failing(e.conn.Conn) {
-			e.conn.ConnectSoon()
-		}
-	}
 }
 
 // pickFollower is like pick for calls that any node can serve locally. It selects a random follower to
@@ -311,14 +291,19 @@ func (ns *nodes) redirected(n *node, leader string) bool {
 
 // rotateFrom ensures that n is not the next node to be picked. ns.mu must be held.
 func (ns *nodes) rotateFrom(n *node) {
+	ns.forget(n)
+	if i := slices.Index(ns.endpoints, n); i >= 0 {
+		ns.nextEndpoint = (i + 1) % len(ns.endpoints)
+	}
+}
+
+// forget ends the preference for n. ns.mu must be held.
+func (ns *nodes) forget(n *node) {
 	if ns.preferred == n {
 		ns.preferred = nil
 	}
 	if ns.leader == n {
 		ns.leader = nil
-	}
-	if i := slices.Index(ns.endpoints, n); i >= 0 {
-		ns.nextEndpoint = (i + 1) % len(ns.endpoints)
 	}
 }
 

@@ -196,6 +196,17 @@ func TestFailoverIsFastAgainAfterASlowPeriod(t *testing.T) {
 			mustAcquire(t, c, "during")
 			time.Sleep(time.Second)
 		},
+		"two slow calls": func(t *testing.T, n *slowNode, c *client.Client) {
+			n.Intercept(func(_ context.Context, _ any, apply func() error) error {
+				time.Sleep(1900 * time.Millisecond)
+				return apply()
+			})
+			mustAcquire(t, c, "slow 1")
+			mustAcquire(t, c, "slow 2")
+			n.failNext()
+			mustAcquire(t, c, "fast")
+			time.Sleep(2 * time.Second)
+		},
 		"load": func(t *testing.T, n *slowNode, c *client.Client) {
 			clients := []*client.Client{c}
 			for range 60 {
@@ -223,6 +234,33 @@ func TestFailoverIsFastAgainAfterASlowPeriod(t *testing.T) {
 			}
 		}))
 	}
+}
+
+func TestBusyNodeThatFreezesIsLeftWithinTheBound(t *testing.T) {
+	testutil.Slow(t)
+	runVirtual(t, func(t *testing.T) {
+		first, second := serveSlowly(t, nil), serve(t, nil)
+		second.follow(first.addr, first.addr)
+		clients := make([]*client.Client, 120)
+		for i := range clients {
+			clients[i] = dialWith(t, client.Config{Endpoints: []string{first.addr, second.addr}})
+		}
+		stop := keepBusy(t, clients, new(atomic.Int64))
+		time.Sleep(20 * time.Second)
+		stop()
+		second.failNext()
+		defer first.freeze()()
+		var wg sync.WaitGroup
+		for i, c := range clients {
+			wg.Go(func() {
+				began := time.Now()
+				if _, err := c.Acquire(t.Context(), fmt.Sprint("after ", i), "me", timeout); err != nil || time.Since(began) > 8500*time.Millisecond {
+					t.Errorf("the call returned %v after %v, want a response within 8s and a backoff", err, time.Since(began))
+				}
+			})
+		}
+		wg.Wait()
+	})
 }
 
 // A late response shows that the node was only busy, so the client continues on the same connection.
@@ -273,7 +311,7 @@ func TestOnlyEndpointIsRedialedAtOnceIfItsNodeFreezes(t *testing.T) {
 	})
 }
 
-func TestNodeThatStaysDownIsRarelyDialed(t *testing.T) {
+func TestNodeThatIsDownIsNotDialedWhileAnotherServes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		down, up := refusingAddr(t), serve(t, nil)
 		var dials atomic.Int64
@@ -282,8 +320,33 @@ func TestNodeThatStaysDownIsRarelyDialed(t *testing.T) {
 			mustAcquire(t, c, fmt.Sprint(i))
 			time.Sleep(time.Second)
 		}
-		if dials.Load() > 15 {
-			t.Errorf("%d dials in a minute, want at most 15", dials.Load())
+		if dials.Load() > 2 {
+			t.Errorf("%d dials in a minute, want at most 2", dials.Load())
+		}
+	})
+}
+
+// The client's only connection is to a node without a leader, and stays so after the other node has returned.
+func TestRedialsBackOffDuringAnOutageAndFindANodeThatReturns(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		leaderless, down := serve(t, nil), refusingAddr(t)
+		leaderless.follow("", "")
+		var dials atomic.Int64
+		c := dialWith(t, client.Config{Endpoints: []string{leaderless.addr, down}, DialOptions: []grpc.DialOption{countDials(&dials, down)}})
+		done := make(chan error, 1)
+		go func() {
+			_, err := c.Acquire(t.Context(), "job", "me", timeout)
+			done <- err
+		}()
+		time.Sleep(20 * time.Second)
+		dials.Store(0)
+		if time.Sleep(time.Minute); dials.Load() > 20 {
+			t.Errorf("%d dials in a minute, want at most 20", dials.Load())
+		}
+		serveAt(t, down, nil)
+		began := time.Now()
+		if err := <-done; err != nil || time.Since(began) > 5*time.Second+client.DefaultBackoffMax {
+			t.Errorf("the call returned %v after %v, want a response within 5s and a backoff", err, time.Since(began))
 		}
 	})
 }

@@ -29,14 +29,14 @@ type retryState struct {
 	maybeApplied bool // an earlier try may have been applied, but its response was lost
 	hops         int  // redirects followed since the last backoff
 	backoff      retry.Backoff
-	retried      bool    // the call has slept before a retry
-	tried        []*node // nodes that failed in the current round through the endpoints
+	failingSince time.Time // the first backoff; zero before it
+	tried        []*node   // nodes that failed in the current round through the endpoints
 	lastErrors   []EndpointError
 
 	rejections  int       // consecutive rejections by an intermediary; see countRejection
 	lastUnknown *node     // the last node that returned "outcome unknown"
 	lastBusy    *node     // the last node that timed out while it was busy
-	began       time.Time // start of the current try
+	began       time.Time // start of the current try; only set for a waitCall
 }
 
 func (c *caller) newRetryState(kind kind) *retryState {
@@ -79,7 +79,7 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		// next one.
 		t.lastUnknown, action = n, tryAgain
 	}
-	if timedOut(err) && n.backlog() > 0 && !n.silent() && (!sent || t.lastBusy != n) {
+	if timedOut(err) && err != errTryLeftOpen && n.backlog() > 0 && !n.silent() && (!sent || t.lastBusy != n) {
 		// The timeout may not have allowed for the load yet. An unsent call is still waiting for its connection.
 		t.lastBusy, action = n, tryAgain
 	}
@@ -137,14 +137,30 @@ func (t *retryState) backOff(ctx context.Context) {
 	if t.kind == renewCall || t.kind == waitCall && t.maybeApplied { // a delay could cost a lock or a queue position
 		budget = nil
 	}
+	if t.failingSince.IsZero() {
+		t.failingSince = time.Now()
+	}
 	budget.Sleep(ctx, t.life.Done(), t.backoff.Next(), t.backoffMax)
-	t.hops, t.retried = 0, true
+	t.hops = 0
+}
+
+// next returns the node for the next try, which pick selects, and whether that starts a new round through the endpoints.
+func (t *retryState) next(pick func(tried []*node) (*node, bool, error)) (n *node, newRound bool, err error) {
+	if t.failingSince.IsZero() {
+		return pick(t.tried)
+	}
+	skip := t.nodes.redial(t.failingSince)
+	if n, newRound, err = pick(slices.Concat(t.tried, skip)); newRound && slices.Contains(skip, n) {
+		n, _, err = pick(skip)
+	}
+	return n, newRound, err
 }
 
 // responded records that the call got its final response.
 func (t *retryState) responded() {
-	if t.retried {
+	if !t.failingSince.IsZero() {
 		t.budget.Succeeded()
+		t.nodes.stopRedialing()
 	}
 }
 

@@ -68,7 +68,7 @@ func (w *watch) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return t.finalError(apierror.FromContext(ctx))
 		}
-		n, newRound, err := w.nodes.pickFollower(t.tried)
+		n, newRound, err := t.next(w.nodes.pickFollower)
 		if err != nil {
 			return t.finalError(err)
 		}

@@ -10,11 +10,11 @@ import (
 	"github.com/semanode/sema/internal/rpcclient"
 )
 
-// Conn is a gRPC connection to a node, with the methods of [grpc.ClientConn]. It drops the connection when the node
-// stops responding, so that calls fail instead of hanging. It adds these methods:
+// Conn is a gRPC connection to a node, with the methods of [grpc.ClientConn]. Its calls fail instead of hanging when
+// the node stops responding. It adds these methods:
 //
 //   - Ready() bool: reports whether a call can be sent at once
-//   - Silent() bool: reports whether the connection was dropped for silence and nothing has arrived since
+//   - Silent() bool: reports whether the node has failed a health check and nothing has arrived since
 //   - ConnectSoon(): reconnects without the usual backoff; rate-limited, so it can be called for every request
 //   - Doubt(): signals that the node may be down. Calls that wait for a connection fail, and a silent node is
 //     probed sooner.

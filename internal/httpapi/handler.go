@@ -58,4 +58,5 @@ type api struct {
 	Config
 	numberers numberersByIdentity
 	budget    *retry.Budget
+	slowCalls retry.SlowCalls
 }

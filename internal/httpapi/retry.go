@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// tryTime limits one try of a call that does not wait in a queue. It ends a try at a leader that hangs.
+	// tryTime limits one try of a call that does not wait in a queue. It ends a try at a leader that hangs, and is
+	// extended while the leader has a backlog.
 	tryTime = 2 * time.Second
 	// minTryTime is the limit of a try that starts when leaderlessTime is nearly over.
 	minTryTime = 250 * time.Millisecond
@@ -29,9 +30,10 @@ var errWaitOver = errors.New("the wait is over")
 // operation makes the backend calls for one request, and retries them through elections and overload. Its methods
 // never return [sema.ErrOutcomeUnknown]. They set submitted instead, and [operation.result] takes that into account.
 type operation struct {
-	backend  Backend
-	stopping context.Context
-	budget   *retry.Budget // of all requests to this node; nil for a renewal, which is exempt
+	backend   Backend
+	stopping  context.Context
+	budget    *retry.Budget    // of all requests to this node; nil for a renewal, which is exempt
+	slowCalls *retry.SlowCalls // of all requests to this node
 
 	// submitted is true if a try may have taken effect that the response does not report.
 	submitted bool
@@ -43,7 +45,7 @@ type operation struct {
 }
 
 func (a *api) newOperation(backend Backend) operation {
-	return operation{backend: backend, stopping: a.Stopping, budget: a.budget}
+	return operation{backend: backend, stopping: a.Stopping, budget: a.budget, slowCalls: &a.slowCalls}
 }
 
 // result returns the error to report for a write that ended with err.
@@ -74,10 +76,16 @@ func leaderless(err error) bool {
 
 // call retries a call that does not wait in a queue, for at most responseTime.
 func (op *operation) call(ctx context.Context, try func(context.Context) error) error {
-	return op.retry(ctx, time.Now().Add(responseTime-tryTime), func() error {
-		ctx, cancel := context.WithTimeout(ctx, op.tryLimit())
+	end := time.Now().Add(responseTime)
+	return op.retry(ctx, end.Add(-tryTime), func() error {
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(ctx, min(op.tryLimit(), max(tryTime, end.Sub(began))))
 		defer cancel()
-		return try(ctx)
+		err := try(ctx)
+		if err == nil || errors.Is(err, sema.ErrOverloaded) {
+			op.slowCalls.Observe(time.Since(began))
+		}
+		return err
 	})
 }
 
@@ -95,7 +103,7 @@ func invoke[Request, Result any](ctx context.Context, op *operation, method func
 // extend far beyond leaderlessTime.
 func (op *operation) tryLimit() time.Duration {
 	if op.leaderSeen.IsZero() {
-		return tryTime
+		return tryTime + op.slowCalls.Backlog()
 	}
 	return min(tryTime, max(minTryTime, leaderlessTime-time.Since(op.leaderSeen)))
 }

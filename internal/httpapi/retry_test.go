@@ -416,3 +416,45 @@ func TestWaitEndsIfTheLeaderIsLostAfterTheGrant(t *testing.T) {
 		}
 	})
 }
+
+// A try that timed out in the leader's backlog would start over at its end, and never complete.
+func TestTimeoutGrowsWithTheLeadersBacklog(t *testing.T) {
+	inBubble(t, Config{}, func(h *harness) {
+		for i, backlog := range []time.Duration{tryTime / 2, tryTime * 3 / 4, 2 * tryTime} {
+			h.node.Intercept(func(ctx context.Context, _ any, apply func() error) error {
+				select {
+				case <-time.After(backlog):
+					return apply()
+				case <-ctx.Done():
+					return &sema.OutcomeUnknownError{Cause: ctx.Err()}
+				}
+			})
+			h.want(200, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "%d"}`, i))
+		}
+	})
+}
+
+func TestRetriesOfAllRequestsShareABudget(t *testing.T) {
+	inBubble(t, Config{}, func(h *harness) {
+		const requests = 200
+		var tries atomic.Int64
+		h.node.Intercept(func(context.Context, any, func() error) error {
+			tries.Add(1)
+			return sema.ErrOverloaded
+		})
+		var replies []<-chan reply
+		for i := range requests {
+			replies = append(replies, h.start(fmt.Sprintf(`{"name": "%d"}`, i)))
+		}
+		time.Sleep(maxPause/2 - time.Millisecond)
+		if retries := tries.Load() - requests; retries < 20 || retries > 25 {
+			h.t.Errorf("%d retries in a quarter of a second, want the burst of 20 and up to 5 more", retries)
+		}
+		h.node.Intercept(nil)
+		for _, r := range replies {
+			if got := <-r; got.status != 200 {
+				h.t.Errorf("got status %d after the overload, want 200", got.status)
+			}
+		}
+	})
+}

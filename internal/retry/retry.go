@@ -1,5 +1,6 @@
 // Package retry paces retries, so that they cannot multiply the load on a cluster that is down or overloaded. A
-// [Backoff] spaces the tries of one call, and a [Budget] limits those of all calls together.
+// [Backoff] spaces the tries of one call, and a [Budget] limits those of all calls together. [SlowCalls]
+// avoids retries by extending timeouts.
 package retry
 
 import (

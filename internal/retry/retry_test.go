@@ -94,3 +94,28 @@ func TestSleepEndsWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogNeedsConsecutiveSlowCallsAndEndsWithThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s SlowCalls
+		calls := func(n int, took time.Duration) time.Duration {
+			time.Sleep(took)
+			for range n {
+				s.Observe(took)
+			}
+			return s.Backlog()
+		}
+		if got := calls(100, time.Second); got != 0 {
+			t.Errorf("after one stall of many calls: backlog %v, want 0", got)
+		}
+		if got := calls(1, time.Second); got != 3*time.Second {
+			t.Errorf("after another slow call: backlog %v, want 3s", got)
+		}
+		if got := calls(1, time.Millisecond); got != 3*time.Second {
+			t.Errorf("after one fast call: backlog %v, want 3s", got)
+		}
+		if time.Sleep(4 * time.Second); s.Backlog() != 0 {
+			t.Errorf("after 4 s without slow calls: backlog %v, want 0", s.Backlog())
+		}
+	})
+}

@@ -21,8 +21,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Conn is a gRPC connection to a node. It drops the connection when the node stops responding, so
-// that calls fail instead of hanging.
+// Conn is a gRPC connection to a node. Its calls fail instead of hanging when the node stops responding.
 type Conn struct{ *nodeconn.Conn }
 
 // NewConn prepares a connection, as [grpc.NewClient] does.

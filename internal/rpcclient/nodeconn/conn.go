@@ -113,7 +113,9 @@ func (c *Conn) giveUpCalls(conn *watchedConn) {
 }
 
 func (c *Conn) closeSilent(conn *watchedConn) {
-	c.silent.Store(true)
+	if c.current.Load() == conn { // otherwise its successor may already be working
+		c.silent.Store(true)
+	}
 	_ = conn.Close() // gRPC notices through its failed read
 }
 
@@ -230,8 +232,8 @@ func (c *Conn) connect(ctx context.Context) error {
 	return Connect(ctx, c, limit)
 }
 
-// Connect is like connect, but waits for limit, or longer if this process lacks CPU time. It is not a method, because
-// [Conn] is part of an exported type.
+// Connect is like connect, but waits for limit. Unless c has a maxWait, it waits longer if this process lacks CPU
+// time. It is not a method, because [Conn] is part of an exported type.
 func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 	conn := c.current.Load()
 	if conn != nil && !c.silent.Load() {
@@ -260,7 +262,7 @@ func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 		if ctx.Err() != nil {
 			return status.FromContextError(ctx.Err()).Err()
 		}
-		if catchUp(); doubted.Err() != nil || time.Since(began) >= min(4*processDelay(), maxProbeTimeout) {
+		if catchUp(); doubted.Err() != nil || c.maxWait != nil || time.Since(began) >= min(4*processDelay(), maxLagTimeout) {
 			return status.Error(codes.Unavailable, "timed out waiting for a connection")
 		}
 	}

@@ -7,13 +7,19 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/retry"
 )
 
 const (
 	// minProbeTimeout is how long a nearby, idle node has to respond to a probe.
 	minProbeTimeout = 400 * time.Millisecond
-	// maxBaseTimeout limits the timeout that a node gets for its distance, and maxProbeTimeout the one for its load.
-	maxBaseTimeout, maxProbeTimeout = 2 * time.Second, 8 * time.Second
+	// maxBaseTimeout limits the timeout that a node gets for its distance.
+	maxBaseTimeout = 2 * time.Second
+	// maxSilence and maxLoadTimeout limit the silence before a probe and the probe's timeout, so that leaving a busy node
+	// that freezes stays within the bound on availability.
+	maxSilence, maxLoadTimeout = 5 * time.Second, 3 * time.Second
+	// maxLagTimeout replaces those limits while this process lacks CPU time.
+	maxLagTimeout = 8 * time.Second
 	// loadValidFor is how long a slow response counts as a sign of load. While calls are pending, it is measured
 	// again after a third to two thirds of this time.
 	loadValidFor = 15 * time.Second
@@ -29,8 +35,8 @@ type latency struct {
 	mu         sync.Mutex
 	recent     time.Duration // the response time under the current load
 	measuredAt time.Time
-	dueAt      time.Time  // when to measure again if recent is slow
-	calls      *SlowCalls // may be nil
+	dueAt      time.Time        // when to measure again if recent is slow
+	calls      *retry.SlowCalls // may be nil
 }
 
 // connected starts the estimate for a new connection from the time until the node's first bytes.
@@ -82,11 +88,12 @@ func (l *latency) current() time.Duration {
 	return l.recent
 }
 
-// isDue reports whether the node should be probed only to update the estimate. It returns true once per measurement.
+// isDue reports whether the node should be probed only to update the estimate. It returns true once per measurement,
+// and not while there are other signs of load.
 func (l *latency) isDue() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !isSlow(l.current()) || time.Now().Before(l.dueAt) || processDelay() > 0 {
+	if !isSlow(l.current()) || time.Now().Before(l.dueAt) || processDelay() > 0 || l.calls.Backlog() > 0 {
 		return false
 	}
 	l.dueAt = time.Now().Add(loadValidFor)
@@ -105,13 +112,13 @@ func (l *latency) loadTimeout() time.Duration {
 	if failpoint.On(failpoint.ProbeLoop) {
 		return 0
 	}
-	return min(4*max(l.current(), processDelay()), maxProbeTimeout)
+	return max(min(max(4*l.current(), l.calls.Backlog()/3), maxLoadTimeout), min(4*processDelay(), maxLagTimeout))
 }
 
-// usualSilence returns how long the node's load may delay a response, in whole checks beyond the first. Probing
-// sooner would only add to that load.
+// usualSilence returns how long load may delay a response, in whole checks beyond the first. Probing sooner would only
+// add to that load.
 func (l *latency) usualSilence() (checks int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(0, int(max(l.loadTimeout(), l.calls.timeout())/checkInterval)-1)
+	return max(0, int(max(l.loadTimeout(), min(l.calls.Backlog()*2/3, maxSilence))/checkInterval)-1)
 }

@@ -8,6 +8,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/retry"
 )
 
 const (
@@ -17,6 +18,8 @@ const (
 	// Queued waiters are silent for a long time, so they must not cause more probes. A new call
 	// triggers a probe at the next check.
 	checksPerProbe = 3
+	// maxStride is the most check intervals between two checks of a busy node.
+	maxStride = 3
 	// lateResponseTime is how long a connection stays open after a probe has timed out.
 	lateResponseTime = 4 * time.Second
 )
@@ -44,13 +47,16 @@ func Check(c *Conn) {
 
 // Backlog returns how much longer than usual a call may take because the node or this process is busy. It is zero unless
 // responses have recently been slow.
-func Backlog(c *Conn) time.Duration { return time.Duration(c.latency.usualSilence()) * checkInterval }
-
-// Responded records how long the node took for a call that does not wait for a lock.
-func Responded(c *Conn, took time.Duration) {
-	c.latency.limitBase(took)
-	c.latency.calls.observe(took)
+func Backlog(c *Conn) time.Duration {
+	return max(time.Duration(c.latency.usualSilence())*checkInterval, c.latency.calls.Backlog())
 }
+
+// ShareSlowCalls makes c use s. The wait in the leader's queue is the same through every node, so the
+// connections of a client share one estimate. It must be called before c is used.
+func ShareSlowCalls(c *Conn, s *retry.SlowCalls) { c.latency.calls = s }
+
+// Responded records how long the node took for a call. A fast response corrects the timeout from a slow handshake.
+func Responded(c *Conn, took time.Duration) { c.latency.limitBase(took) }
 
 // pending is the [PendingFunc] for all calls on the connection.
 func (c *Conn) pending() (calls int, started uint64) {
@@ -74,7 +80,8 @@ func (c *Conn) run() {
 		if conn := c.current.Load(); conn != nil && c.latency.isDue() {
 			c.probe(conn, false)
 		}
-		if n := 1 + c.latency.usualSilence()/2; n != stride { // thousands of idle checks would add to the load
+		// Thousands of idle checks would add to the load.
+		if n := min(max(1, c.latency.usualSilence()+1-silence), maxStride); n != stride {
 			stride = n
 			ticker.Reset(time.Duration(stride) * checkInterval)
 		}
@@ -159,7 +166,7 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 		catchUp()
 		switch now := c.received.Load(); {
 		case now != received || c.current.Load() != conn: // the node is alive, or the connection is gone
-			if time.Since(began) > maxProbeTimeout {
+			if time.Since(began) > maxLagTimeout {
 				cancel()
 			}
 			c.latency.unanswered(time.Since(began))
