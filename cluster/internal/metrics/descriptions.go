@@ -33,7 +33,7 @@ var (
 	descHeld        = describe("hold_seconds", "Wall-clock time from the grant of a lock to its end.")
 	descEntrySize   = describe("entry_commands", "Commands per log entry proposed by this node.")
 	descEntryTook   = describe("entry_seconds", "Time from proposing a log entry to receiving its results.")
-	descOverloaded  = describe("overloaded_total", "Commands rejected because the proposal queue was full.")
+	descOverloaded  = describe("overloaded_total", "Commands rejected because the proposal queue was full or too slow.")
 	descDisk        = describe("disk_write_seconds", "Time to write and sync log entries, or the Raft term and vote.", "what")
 	descDiskSlow    = describe("disk_slow_operations", "Disk operations in progress for more than a tenth of the watchdog timeout.")
 	descDiskBytes   = describe("log_store_bytes", "Disk size of the Raft log, term and vote, sampled every 15 s.")
