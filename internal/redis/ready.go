@@ -49,7 +49,9 @@ func (s *Server) Ready(ctx context.Context) error {
 // probe reads a name, which tests the credentials, the quorum and the feature level. If the access file limits
 // the gateway to other names, probe only checks that the cluster has a leader.
 func (s *Server) probe(ctx context.Context) error {
-	_, err := s.config.Swapper.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: probeName}}})
+	attempt := s.keyspace.BeginAttempt()
+	defer attempt.End()
+	_, err := s.config.Swapper.Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{{Name: probeName}}, Attempt: attempt.Attempt})
 	backend, ok := s.config.Swapper.(wire.Backend)
 	if !ok || !errors.Is(err, sema.ErrDenied) {
 		return err

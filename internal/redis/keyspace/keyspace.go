@@ -40,6 +40,10 @@ func New(swapper wire.Swapper, allowPlainSet bool, log *slog.Logger) *Keyspace {
 		keyWarnings: ratelimit.New(warningInterval, 1), identityWarnings: ratelimit.New(warningInterval, 1)}
 }
 
+// BeginAttempt opens an attempt for a swap outside a session. A gateway uses one client ID for all of its swaps, because
+// each ID counts against the quota of its identity.
+func (k *Keyspace) BeginAttempt() session.OpenAttempt { return k.attempts.Begin() }
+
 // warn logs the mistakes of a finished job that its library is likely to hide.
 func (k *Keyspace) warn(job *Job) {
 	if job.tx.tooManyKeys {
