@@ -87,7 +87,7 @@ func (b *Budget) Sleep(ctx context.Context, stop <-chan struct{}, delay, longest
 		}
 		return false
 	}
-	if !sleep(delay, nil) || b == nil {
+	if delay > 0 && !sleep(delay, nil) || b == nil {
 		return
 	}
 	if wait := b.reserve(longest - rand.N(longest/2+1) - delay); wait > 0 {
