@@ -22,7 +22,7 @@ var pageTemplate string
 // chartFloor replaces lower values in charts, so that a rate of 0 stays visible on a logarithmic axis.
 const chartFloor = 0.1
 
-// withSuffix returns the page's path with its extension replaced by suffix.
+// withSuffix returns the report's path with its extension replaced by suffix.
 func withSuffix(out, suffix string) string {
 	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
 }
@@ -41,7 +41,7 @@ func readResults(out string) (results, error) {
 	return r, nil
 }
 
-// write writes the JSON, the charts and the page.
+// write writes the JSON, the charts and the report.
 func (r results) write(out string) error {
 	raw, err := json.MarshalIndent(r, "", "\t")
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // maxMemoryGiB is the memory limit of each Sema node.
 const maxMemoryGiB = 2
 
-// results holds everything that the page shows. It is stored as JSON next to the page.
+// results holds all figures of the report. It is stored as JSON next to the report.
 type results struct {
 	Day        string       `json:"day"`
 	Machine    host.Facts   `json:"machine"`

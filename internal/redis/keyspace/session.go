@@ -227,7 +227,7 @@ func pause(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// causedByOneStep reports whether err is a rejection that the other jobs of a batch might not get by themselves.
+// causedByOneStep reports whether err is a rejection that may apply to only one job of a batch.
 func causedByOneStep(err error) bool {
 	return !errors.Is(err, sema.ErrOutcomeUnknown) &&
 		isAny(err, sema.ErrInvalid, sema.ErrDenied, sema.ErrLimit, sema.ErrFull, sema.ErrNotHeld)
