@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, get_args
 from semanode import _arguments, _decorator, _names, _process, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
+from semanode._closing import Closing
 from semanode._cluster import Cluster
 from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
@@ -269,9 +270,13 @@ class Client:
         """Return the nodes of the cluster and its leader. This works without a leader."""
         return Answer(self._session().backend.status)
 
-    def close(self) -> Answer[None]:
-        """Close the connections. This is optional and releases no locks. The client reconnects if it is used again."""
-        return Answer(self._session().backend.close)
+    def close(self, *, wait: Seconds | None = 5) -> Answer[None]:
+        """Wait up to `wait` seconds for running blocks to end and release their locks, then close the connections.
+
+        This is optional. It stops no work and releases no lock, and the client reconnects if it is used again. It does
+        not wait for a block that encloses the call, or for one whose thread is blocked in `result()`.
+        """
+        return Closing(self._session(), _arguments.wait("wait", wait))
 
 
 async def _list(backend: Backend, prefix: str, line: int) -> AsyncGenerator[Semaphore, None]:

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
-from semanode import _clock, _log, _process, _runtime
+from semanode import _clock, _log, _process, _queue, _runtime
 from semanode._backend import Request
 from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
 from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
@@ -19,6 +19,8 @@ from semanode._session import UNDO_PATIENCE, Grant, Session
 
 RELEASE_PATIENCE = 5.0
 """How long a caller waits for a release, which then continues in the background."""
+LAPSED_PATIENCE, OUTAGE_PATIENCE = 1.0, 0.25
+"""The same for a lapsed lease, which the release may still confirm, and for one whose renewal has failed."""
 MAX_RELEASE_TIME = 60.0
 
 renewing: set[Lease] = set()
@@ -121,21 +123,24 @@ class Lease:
 
     def release(self) -> Promise[bool]:
         """Stop renewal and release the lock. `was_intact` is valid once the promise is done."""
+        patience = RELEASE_PATIENCE
         if self.lapsed:
-            self._lost = True
+            self._lost, patience = True, OUTAGE_PATIENCE if self._cause else LAPSED_PATIENCE
         self._released = True
-        released = DONE if self.inherited else _runtime.clean_up(self._release, RELEASE_PATIENCE)
+        released = DONE if self.inherited else _runtime.clean_up(self._release, patience)
 
-        def warn() -> None:
-            if not released.result():
+        def finish() -> None:
+            self.session.blocks.pop(self, None)
+            if not released.result() and patience == RELEASE_PATIENCE:
                 _log.log(logging.WARNING, "could not release %r yet, retrying in the background", self.request.name)
 
-        released.subscribe(warn)
+        released.subscribe(finish)
         return released
 
     def abandon(self) -> Promise[bool]:
         """Cancel the acquire, or undo it if it has succeeded, so that no minimum hold time applies."""
         self._released = True
+        self.session.blocks.pop(self, None)
         if self.inherited or self.acquired.done and not self.grant:  # the session cleans up after a failure
             return DONE
         self.acquired.cancel()
@@ -216,7 +221,13 @@ class Lease:
         if self._renewal:
             self._renewal.cancel()
         self._timer = self._renewal = None
+        if self._lost:
+            self._free_permits()
         self.ended.resolve(self._lost or self._cutoff is not None)
+
+    def _free_permits(self) -> None:
+        if self.grant:
+            _queue.release(self.session.backend, self.request, self.grant.attempt)
 
     async def _release(self) -> None:
         self._stop()
@@ -230,9 +241,12 @@ class Lease:
             self.lose(error)
         except Exception as error:
             _log.log(logging.WARNING, "could not release %r, which will expire: %s", name, error)
+        finally:
+            self._free_permits()
 
     async def _abandon(self) -> None:
         await self.acquired
         self._stop()
         if self.grant:
             await self.session.undo(self.request, self.grant.attempt)
+            self._free_permits()

@@ -327,6 +327,8 @@ class Lock:
             raise lease.loss()
         if self._options.on_lost and len(entry.siblings) == 1:
             call_on_loss(lease, self._options.on_lost)
+        if entry.frame:
+            lease.session.blocks[lease] = entry.caller[:2]
         self._entries[entry] = None
         entry.activate()
         return entry

@@ -3,6 +3,11 @@
 Waiters for one name join one at a time, because concurrent requests could arrive in any order. Only shared waiters
 that follow each other join concurrently, since they are granted together.
 
+A request for free permits needs no order. While the holders and the requests of this process fit into the permit limit,
+the next waiters therefore make one try each, concurrently. A try never joins the cluster's queue, so a refused waiter
+keeps its local position. A refusal shows that other processes use the permits, and ends the tries. Each later grant
+that needed no wait allows one more concurrent try.
+
 Multi-locks share a local queue only if they list the same names in the same order. The cluster serves such requests in
 order too, so the local queue adds no dependency. If a multi-lock shared the queue of its first name, it could keep
 requests for that name out of the cluster while it waits for another name, whose holder may be one of them.
@@ -18,25 +23,32 @@ from collections import OrderedDict
 from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
 
-from semanode._backend import Backend, Outcome, Request, Under
+from semanode._backend import Attempt, Backend, Outcome, Request, Under
 from semanode._limits import Limits
 from semanode._model import Terms
 
 STALL_TIME = 1.0
 """A queue is stalled if none of the waiters that have joined has left it for this long."""
+MAX_TRIES = 256
+"""How many waiters of one queue may try concurrently."""
+FULL = 1 << 40
+"""The load of a request that takes all permits."""
 
 
 class Ticket:
     """One waiter, from its arrival in the local queue until it has the lock or gives up."""
 
-    __slots__ = ("_interrupt", "admitted", "connected", "hurried", "queue", "shared", "under")
+    __slots__ = ("_interrupt", "connected", "hurried", "load", "queue", "shared", "turn", "under", "waited")
 
-    def __init__(self, queue: Queue, shared: bool, under: Under) -> None:
+    def __init__(self, queue: Queue, request: Request) -> None:
         self.queue = queue
-        self.shared = shared
-        self.under = under
-        self.admitted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Done when the waiter may send requests."""
+        self.shared = request.terms.shared and all(part.shared for part in request.terms.also)
+        self.load = load_of(request)
+        self.under = request.under
+        self.turn: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        """Resolves with True when the waiter may join the cluster's queue, or with False when it may try once."""
+        self.waited = False
+        """The waiter has had a position in the cluster's queue."""
         self.connected = False
         """The waiter may keep a connection open. Otherwise it has to poll."""
         self.hurried = False
@@ -69,8 +81,18 @@ class Ticket:
 
     def confirm(self) -> None:
         """Record that the waiter has a position in the cluster's queue."""
-        self.hurried = False
-        self.queue.confirm(self)
+        self.hurried, self.waited = False, True
+        self.queue.refuse(self)
+
+
+def load_of(request: Request) -> int:
+    """Return the largest share that a request takes of the permits of any name, as a fraction of FULL."""
+    if request.terms.permits == 1 and not request.terms.shared:
+        return FULL
+    try:
+        return max(FULL * part.weight // part.permits for part in request.parts if not part.shared)
+    except (ArithmeticError, TypeError, ValueError):  # all names are shared, or the cluster will reject the request
+        return FULL
 
 
 class Queue:
@@ -83,6 +105,13 @@ class Queue:
         self.refusal: tuple[Terms, float, Outcome] | None = None
         """The latest refusal of such a request, with its time."""
         self.size = 0
+        self.holders: dict[tuple[str, int], int] = {}
+        """The load of each attempt that holds permits."""
+        self._load = 0
+        """The total load of `holders`, `_admitted` and `_trying`."""
+        self._trying: set[Ticket] = set()
+        """The waiters in `_local` that have a try in progress."""
+        self._max_tries = MAX_TRIES
         self._local: OrderedDict[Ticket, None] = OrderedDict()
         self._joining: set[Ticket] = set()
         self._admitted: dict[Ticket, None] = {}
@@ -98,8 +127,24 @@ class Queue:
             self._nested.setdefault(ticket.under, {})[ticket] = None
         self._admit()
 
-    def confirm(self, ticket: Ticket) -> None:
+    def refuse(self, ticket: Ticket) -> None:
+        """Record that a waiter has to wait: in the local queue after a try, otherwise in the cluster's queue."""
+        if self._load <= FULL:
+            self._max_tries = 0
+        if self._end_try(ticket):
+            ticket.turn = asyncio.get_running_loop().create_future()
         self._joining.discard(ticket)
+        self._admit()
+
+    def grant(self, ticket: Ticket, attempt: Attempt) -> None:
+        """Count a waiter's permits as taken until `release` is called."""
+        if ticket.load < FULL:
+            self.holders[attempt.client, attempt.number] = ticket.load
+            self._load += ticket.load
+            self._max_tries = min(self._max_tries + (not ticket.waited), MAX_TRIES)
+
+    def release(self, attempt: Attempt) -> None:
+        self._load -= self.holders.pop((attempt.client, attempt.number), 0)
         self._admit()
 
     def remove(self, ticket: Ticket) -> None:
@@ -108,12 +153,22 @@ class Queue:
         self.limits.waits -= ticket.connected
         if ticket in self._admitted:
             del self._admitted[ticket]
+            self._load -= ticket.load
             if self._stall_timer:
                 self._stall_timer.cancel()
             self._stall_timer, self._stalled = None, False
             if ticket.connected and (polling := next((t for t in self._admitted if not t.connected), None)):
                 polling.connect()  # the waiter nearest to the head needs the connection first
-        self.confirm(ticket)
+        self._end_try(ticket)
+        self._joining.discard(ticket)
+        self._admit()
+
+    def _end_try(self, ticket: Ticket) -> bool:
+        if ticket not in self._trying:
+            return False
+        self._trying.remove(ticket)
+        self._load -= ticket.load
+        return True
 
     def _remove_local(self, ticket: Ticket) -> None:
         self._local.pop(ticket, None)
@@ -140,18 +195,32 @@ class Queue:
 
     def _admit(self) -> None:
         while self._local and (ticket := self._next()):
-            if ticket.admitted.cancelled():  # it has given up
+            if ticket.turn.cancelled():  # it has given up
                 self._remove_local(ticket)
                 continue
-            if self._joining and not (ticket.shared and next(iter(self._joining)).shared):
-                for earlier in self._joining:
-                    earlier.hurry()
+            if ticket in self._trying or self._joining and not (ticket.shared and next(iter(self._joining)).shared):
+                self._start_tries()
+                if ticket not in self._trying:
+                    for earlier in self._joining:
+                        earlier.hurry()
                 return
             self._remove_local(ticket)
             self._joining.add(ticket)
             self._admitted[ticket] = None
+            self._load += ticket.load
             ticket.connect()
-            ticket.admitted.set_result(None)
+            ticket.turn.set_result(True)
+        self._start_tries()
+
+    def _start_tries(self) -> None:
+        for ticket in self._local:
+            if ticket.turn.done():
+                continue
+            if len(self._trying) >= self._max_tries or ticket.load >= FULL or self._load + ticket.load > FULL:
+                return
+            self._trying.add(ticket)
+            self._load += ticket.load
+            ticket.turn.set_result(False)
 
 
 _queues: dict[Hashable, Queue] = {}
@@ -160,16 +229,27 @@ _queues: dict[Hashable, Queue] = {}
 @contextmanager
 def enter(backend: Backend, request: Request) -> Iterator[Ticket]:
     """Put a request into the local queue for its names. Clients with the same settings share the queue."""
-    limits = backend.limits
-    key = limits, backend.identity, request.names
+    key = _key(backend, request)
     queue = _queues.get(key)
     if queue is None:
-        queue = _queues[key] = Queue(limits)
-    ticket = Ticket(queue, request.terms.shared and all(part.shared for part in request.terms.also), request.under)
+        queue = _queues[key] = Queue(backend.limits)
+    ticket = Ticket(queue, request)
     queue.add(ticket)
     try:
         yield ticket
     finally:
         queue.remove(ticket)
-        if not queue.size:
+        if not queue.size and not queue.holders:
             del _queues[key]
+
+
+def release(backend: Backend, request: Request, attempt: Attempt) -> None:
+    """Record that the permits of an attempt are no longer held. Repeated calls have no effect."""
+    if load_of(request) < FULL and (queue := _queues.get(key := _key(backend, request))):
+        queue.release(attempt)
+        if not queue.size and not queue.holders:
+            del _queues[key]
+
+
+def _key(backend: Backend, request: Request) -> Hashable:
+    return backend.limits, backend.identity, request.names

@@ -61,6 +61,7 @@ class Stream(Generic[T]):
         self._items = items
         self._step: Job[T] | None = None
         self._consumed = False
+        self._closed = False
 
     def __iter__(self) -> Stream[T]:
         return self
@@ -69,8 +70,8 @@ class Stream(Generic[T]):
         return self
 
     def __next__(self) -> T:
-        self._pending_step().wait()
         try:
+            self._pending_step().wait()
             return self._consume()
         except StopAsyncIteration:
             raise StopIteration from None
@@ -78,6 +79,22 @@ class Stream(Generic[T]):
     async def __anext__(self) -> T:
         await self._pending_step()
         return self._consume()
+
+    def close(self) -> None:
+        """End the iteration, including a step that another thread or task waits for. This does not block."""
+        self._closed = True
+        if self._step and not self._step.inherited:
+            self._step.cancel()
+            Job(self._close).start()
+
+    async def aclose(self) -> None:
+        """The same as `close`, for `contextlib.aclosing`."""
+        self.close()
+
+    async def _close(self) -> None:
+        if self._step:
+            await self._step
+        await self._items.aclose()
 
     def __del__(self) -> None:
         # If no step is pending, asyncio closes the generator on the loop that started it.
@@ -87,11 +104,16 @@ class Stream(Generic[T]):
     def _pending_step(self) -> Job[T]:
         if self._step and self._step.inherited:
             raise RuntimeError("this iterator belongs to the parent process: create a new one after the fork")
-        if self._step is None or self._consumed:
+        if not self._closed and (self._step is None or self._consumed):
             self._step, self._consumed = Job(self._items.__anext__).start(), False
+        if self._closed or not self._step:  # read after the step has started, so that a concurrent close is not missed
+            self.close()
+            raise StopAsyncIteration
         return self._step
 
     def _consume(self) -> T:
+        if self._closed:
+            raise StopAsyncIteration
         if self._step is None or self._consumed or not self._step.done:
             raise RuntimeError("several threads or tasks read this iterator at the same time")
         item = self._step.result()

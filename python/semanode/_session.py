@@ -101,17 +101,23 @@ class Session:
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
         self.nesting = Nesting(backend)
+        self.blocks: dict[object, tuple[object, object]] = {}
+        """The leases of running or releasing blocks, each with its thread and greenlet. Any thread may use this."""
         self._attempts = Attempts()
 
     async def acquire(self, request: Request, deadline: Deadline) -> Grant:
-        """Acquire a lock, or raise `LockHeld` at the deadline. After the deadline it only tries, without queueing."""
+        """Acquire a lock, or raise `LockHeld` at the deadline. After the deadline it only tries, without queueing.
+
+        The caller must call `_queue.release` when the grant has ended.
+        """
         acquire = _Acquire(request, deadline)
         if deadline.passed():
             result = await self._try(acquire)
         else:
             nested = self.nesting.waiting(request) if request.under else nullcontext()
             with _queue.enter(self.backend, request) as ticket, nested as acquire.nested:
-                result = await self._wait(acquire, ticket)
+                if isinstance(result := await self._wait(acquire, ticket), Grant):
+                    ticket.queue.grant(ticket, result.attempt)
         if isinstance(result, Grant):
             return result
         text = describe_blocker(request.name, result.hold)
@@ -148,23 +154,35 @@ class Session:
     async def _wait(self, acquire: _Acquire, ticket: _queue.Ticket) -> Grant | Outcome:
         """Wait in the local queue, then in the cluster's queue."""
         deadline = acquire.deadline
-        if not ticket.admitted.done():
-            try:
-                async with _timeout_at(deadline.wait):
-                    await ticket.admitted
-            except TimeoutError:
-                return await self._last_try(acquire, ticket.queue)
-        if not ticket.connected:  # a free lock must not wait for the polls of other names
-            try:
-                if isinstance(result := await self._try(acquire), Grant) or deadline.passed():
-                    return result
-            except (Unavailable, OutcomeUnknown):
-                if deadline.passed():
-                    raise
+        while True:
+            if not ticket.turn.done():
+                try:
+                    async with _timeout_at(deadline.wait):
+                        await ticket.turn
+                except TimeoutError:
+                    return await self._last_try(acquire, ticket.queue)
+            if ticket.turn.result():
+                break
+            if early := await self._try_before_waiting(acquire):
+                return early
+            ticket.queue.refuse(ticket)
+        # A free lock must not wait for the polls of other names.
+        if not ticket.connected and (early := await self._try_before_waiting(acquire)):
+            return early
         while not _is_final(result := await self._attempt(acquire, partial(self._send_waiting, ticket))):
             if deadline.passed():
                 return await self._try(acquire)
         return result
+
+    async def _try_before_waiting(self, acquire: _Acquire) -> Grant | Outcome | None:
+        """Try without joining the cluster's queue. Return None if the acquire has to wait."""
+        try:
+            if isinstance(result := await self._try(acquire), Grant) or acquire.deadline.passed():
+                return result
+        except (Unavailable, OutcomeUnknown):
+            if acquire.deadline.passed():
+                raise
+        return None
 
     async def _last_try(self, acquire: _Acquire, queue: _queue.Queue) -> Grant | Outcome:
         """Finish a wait that ended in the local queue. Only the cluster can show that the lock is held."""

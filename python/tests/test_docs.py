@@ -13,11 +13,14 @@ from pathlib import Path
 import pytest
 from nodes import Nodes
 
+from semanode import Client
+
 CHECKOUT = Path(__file__).parents[2]
 EXPECTED_OUTPUT = {
     "Quick start": "writing under token",
     "Locks": "closing under accounts/7",
     "Lock loss": "importing under token",
+    "Shutdown": "leading",
     "Blocking work in a coroutine": "exported 3 pages",
     "Maximum hold time and revocation": "stopped: revoked",
     "Multi-locks": "deploying on runner 0",
@@ -69,9 +72,13 @@ def test_documented_program_prints_expected_output(heading: str, program: str, c
                 break
         if "while True:" in program:
             process.kill()
+        elif "SIGTERM" in program:
+            process.terminate()
         output += process.stdout.read()
     assert EXPECTED_OUTPUT[heading] in output
     assert process.returncode == 0 or "while True:" in program, output
+    if "SIGTERM" in program:
+        assert not Client(cluster.endpoints).lock("scheduler").locked()
 
 
 def test_every_expected_program_is_found() -> None:

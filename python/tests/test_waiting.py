@@ -6,15 +6,16 @@ import asyncio
 import json
 import socket
 import sys
+from collections.abc import Callable
 from datetime import timedelta
 
 import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, Server, error
-from support import PATIENCE, Network, eventually, held_elsewhere, output_of
+from support import PATIENCE, Network, eventually, held_elsewhere, no_fault, on_io_thread, output_of
 
 import semanode
-from semanode import _settings
+from semanode import _queue, _settings
 from semanode._backend import Attempt, Request
 from semanode._cluster import Cluster
 from semanode.testing import FakeCluster
@@ -41,7 +42,7 @@ def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> No
             served, files = [], 0
             async def work(number):
                 nonlocal files
-                async with client.lock(name, permits=4, ttl=ttl) as lock:
+                async with client.lock(name, ttl=ttl) as lock:
                     served.append((lock.token, number))
                     if number % 100 == 0:
                         progress()
@@ -104,6 +105,93 @@ async def test_waiters_join_the_queue_in_order(network: Network, client: semanod
         await eventually(lambda: network.state("a").waiting == 5, "all have joined")
         assert "".join(waiter.owner for waiter in network.state("a").line) == "abcde"
     await asyncio.gather(*waiters)
+
+
+class Batches:
+    """Holds back acquires, and lets all that have arrived through together, so that a batch is one round trip."""
+
+    def __init__(self, network: Network) -> None:
+        self.sizes: list[int] = []
+        self._waiting: list[asyncio.Future[None]] = []
+        network.before = self._hold
+
+    async def _hold(self, call: str) -> None:
+        if call == "acquire":
+            self._waiting.append(arrived := asyncio.get_running_loop().create_future())
+            await arrived
+
+    @property
+    def pending(self) -> int:
+        return sum(not arrived.done() for arrived in list(self._waiting))
+
+    def deliver(self) -> None:
+        """Deliver the requests in reverse order."""
+
+        def deliver() -> None:
+            waiting, self._waiting = [arrived for arrived in self._waiting if not arrived.done()], []
+            self.sizes += [len(waiting)] if waiting else []
+            for arrived in reversed(waiting):
+                arrived.set_result(None)
+
+        on_io_thread(deliver)
+
+    async def deliver_until(self, condition: Callable[[], object], what: str) -> None:
+        await eventually(lambda: self.deliver() or condition(), what)
+
+
+async def test_requests_for_free_permits_are_sent_concurrently(network: Network, client: semanode.Client) -> None:
+    batches, locks = Batches(network), [client.lock("a", permits=200) for _ in range(201)]
+    acquires = [asyncio.create_task(lock.acquire_async()) for lock in locks]
+    await eventually(lambda: batches.pending == 200, "all requests that fit are in transit")
+    await batches.deliver_until(lambda: network.state("a").waiting == 1, "the last one waits")
+    assert all(await asyncio.gather(*acquires[:200])) and not acquires[200].done()
+    network.before = no_fault
+    batches.deliver()
+    for lock, acquire in zip(locks, acquires, strict=True):
+        await acquire
+        await lock.release_async()
+    assert on_io_thread(lambda: (network.limits, None, ("a",)) not in _queue._queues)
+
+
+async def test_refused_requests_for_permits_join_in_order(network: Network, client: semanode.Client) -> None:
+    holder = held_elsewhere(client, "a")
+    batches, locks = Batches(network), [client.lock("a", permits=8, owner=owner) for owner in "abcdefgh"]
+    acquires = [asyncio.create_task(lock.acquire_async()) for lock in locks]
+    await eventually(lambda: batches.pending == 8, "all requests are in transit")
+    await batches.deliver_until(lambda: network.state("a").waiting == 8, "all have joined")
+    assert "".join(waiter.owner for waiter in network.state("a").line) == "abcdefgh"
+    holder.release()
+    await batches.deliver_until(lambda: all(acquire.done() for acquire in acquires), "all hold a permit")
+    for lock in locks:
+        await lock.release_async()
+
+
+async def test_concurrent_requests_resume_after_a_refusal(network: Network, client: semanode.Client) -> None:
+    holder = held_elsewhere(client, "a")
+    batches, locks = Batches(network), [client.lock("a", permits=100) for _ in range(100)]
+    acquires = [asyncio.create_task(lock.acquire_async()) for lock in locks]
+    await eventually(lambda: batches.pending == 100, "all requests are in transit")
+    await batches.deliver_until(lambda: network.state("a").waiting, "the first one has joined")
+    holder.release()
+    batches.sizes.clear()
+    await batches.deliver_until(lambda: all(acquire.done() for acquire in acquires), "all hold a permit")
+    assert max(batches.sizes) > 8
+    for lock in locks:
+        await lock.release_async()
+
+
+async def test_later_waiters_do_not_compete_for_a_released_permit(network: Network, client: semanode.Client) -> None:
+    holders = [client.lock("a", permits=4) for _ in range(4)]
+    for lock in holders:
+        await lock.acquire_async()
+    batches, locks = Batches(network), [client.lock("a", permits=4) for _ in range(8)]
+    acquires = [asyncio.create_task(lock.acquire_async()) for lock in locks]
+    await eventually(lambda: batches.pending, "the first request is in transit")
+    for number, lock in enumerate(holders + locks):
+        await lock.release_async()
+        if number < len(locks):
+            await batches.deliver_until(acquires[number].done, "the next waiter has the permit")
+            assert not any(acquire.done() for acquire in acquires[number + 1 :])
 
 
 async def test_wait_that_ends_in_the_local_queue_names_the_holder(client: semanode.Client) -> None:
