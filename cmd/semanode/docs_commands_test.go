@@ -230,8 +230,15 @@ func (doc *docRunner) run(text string, fails ...string) string {
 // The documented commands create certificates, start three nodes with TLS and use them.
 func TestDocumentedTLSClusterSetup(t *testing.T) {
 	t.Parallel()
+	t.Run("without access file", func(t *testing.T) { runDocumentedTLSCluster(t, "") })
+	t.Run("with access file", func(t *testing.T) { runDocumentedTLSCluster(t, " --access-file jobs.yaml") })
+}
+
+func runDocumentedTLSCluster(t *testing.T, serveFlags string) {
+	t.Parallel()
 	doc := newDocRunner(t)
 	doc.run(doc.block("security.md", "cert ca"))
+	doc.run(doc.block("security.md", "cat > jobs.yaml"))
 	first := doc.block("README.md", "serve --id n1")
 	if same := doc.block("security.md", "serve --id n1"); first != same {
 		t.Errorf("README.md starts a node with\n%sbut security.md with\n%s", first, same)
@@ -242,7 +249,7 @@ func TestDocumentedTLSClusterSetup(t *testing.T) {
 		own := strings.NewReplacer("--id n1", "--id "+id, "n1.pem", id+".pem", "n1-key.pem", id+"-key.pem", doc.data, doc.data+"-"+id,
 			"--raft-addr "+doc.localize("10.0.0.1:7373"), "--raft-addr "+doc.localize(fmt.Sprintf("10.0.0.%d:7373", i+1)),
 			"--grpc-addr "+doc.localize("10.0.0.1:7362"), "--grpc-addr "+doc.localize(fmt.Sprintf("10.0.0.%d:7362", i+1)))
-		nodes = append(nodes, doc.begin("exec "+own.Replace(strings.TrimSpace(first))))
+		nodes = append(nodes, doc.begin("exec "+own.Replace(strings.TrimSpace(first))+serveFlags))
 	}
 	for _, node := range nodes {
 		node.waitForStdout("is ready")
