@@ -16,8 +16,10 @@ import (
 	"github.com/semanode/sema/conformance/internal/proc"
 )
 
+var builtIn = []string{"go", "cli", "python-threads", "python-asyncio", "typescript", "typescript-http1"}
+
 var (
-	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of go, cli, python-threads, python-asyncio, typescript`)
+	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of `+strings.Join(builtIn, ", "))
 	driverCommand = flag.String("driver-command", "", "command line of an external driver to test")
 	python        = flag.String("python", "python3", "Python interpreter, 3.11 or later")
 	pythonPath    = flag.String("python-path", "../python", "directory that contains the Python package semanode")
@@ -58,7 +60,7 @@ func TestConformance(t *testing.T) {
 func selectDrivers(t *testing.T, semanode string) []driver.Config {
 	names := strings.FieldsFunc(*driverNames, func(r rune) bool { return r == ',' })
 	if slices.Equal(names, []string{"all"}) {
-		names = []string{"go", "cli", "python-threads", "python-asyncio", "typescript"}
+		names = builtIn
 	}
 	var drivers []driver.Config
 	for _, name := range names {
@@ -71,11 +73,12 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
 			d.Env = pythonEnv(t)
-		case "typescript":
+		case "typescript", "typescript-http1":
 			if _, err := os.Stat("../typescript/dist/index.js"); err != nil {
 				t.Fatalf(`the TypeScript client is not built: %v; run "npm ci && npm run build" in its directory`, err)
 			}
 			d.Args = []string{"node", "drivers/typescript/main.mjs"}
+			d.RejectHTTP2 = name == "typescript-http1"
 		default:
 			t.Fatalf("unknown driver %q in -drivers", name)
 		}

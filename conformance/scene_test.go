@@ -80,7 +80,7 @@ func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
 }
 
 func (s *scene) startCluster(semanode string, target nodes.Role) {
-	config := nodes.Config{Semanode: semanode, Dir: s.dir, Size: 1}
+	config := nodes.Config{Semanode: semanode, Dir: s.dir, Size: 1, RejectHTTP2: s.config.RejectHTTP2}
 	if target != "" {
 		config.Size = 3
 	}
@@ -98,7 +98,7 @@ func (s *scene) startDriver() *driver.Driver {
 	d, err := driver.Start(s.ctx, s.config, filepath.Join(s.dir, s.uniqueID("driver")+".log"))
 	s.must(err)
 	s.t.Cleanup(d.Close)
-	s.tasks.Go(func() { s.fail(d.Wait()) })
+	s.tasks.Go(func() { s.must(d.Wait()) })
 	return d
 }
 

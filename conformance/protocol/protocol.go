@@ -20,12 +20,13 @@ type Op string
 
 // The commands.
 const (
-	OpOpen    Op = "open"    // create a client
-	OpCopy    Op = "copy"    // copy a client; requires FeatureCopy
-	OpAcquire Op = "acquire" // acquire a lock and enter its block
-	OpRelease Op = "release" // leave the block
-	OpCancel  Op = "cancel"  // interrupt the acquire, or leave the block; requires FeatureCancel
-	OpSlew    Op = "slew"    // change the rate of the client's clock; requires FeatureSlew
+	OpOpen     Op = "open"     // create a client
+	OpCopy     Op = "copy"     // copy a client; requires FeatureCopy
+	OpAcquire  Op = "acquire"  // acquire a lock and enter its block
+	OpRelease  Op = "release"  // leave the block
+	OpCancel   Op = "cancel"   // interrupt the acquire, or leave the block; requires FeatureCancel
+	OpSlew     Op = "slew"     // change the rate of the client's clock; requires FeatureSlew
+	OpShutdown Op = "shutdown" // run the client's documented shutdown sequence, and exit
 )
 
 // Command is a message from the suite to a driver.
@@ -47,8 +48,21 @@ type Command struct {
 	Also    []Part  `json:"also,omitempty"`    // further names; requires FeatureMulti
 	Object  string  `json:"object,omitempty"`  // acquires with the same value share a lock object; requires FeatureShare
 
+	Block Block `json:"block,omitempty"` // acquire
+
 	PPM int `json:"ppm,omitempty"` // slew: parts per million by which the clock runs slow
 }
+
+// Block selects a variant of the code that runs under a lock. The default block only checks its lock.
+type Block string
+
+// The variants.
+const (
+	BlockSignal     Block = "signal"     // checks only the state of the lock's signal, context or event
+	BlockBackground Block = "background" // leaves work behind that continues until the client stops it
+	BlockGraceful   Block = "graceful"   // reports EventStopping at a shutdown, and continues until OpRelease
+	BlockReentering Block = "reentering" // first waits for its own lock, until the client reports the deadlock
+)
 
 // Part is one name of a multi-lock.
 type Part struct {
@@ -67,6 +81,7 @@ const (
 	EventReady    EventType = "ready"    // the driver's first message
 	EventAcquired EventType = "acquired" // the block was entered
 	EventLost     EventType = "lost"     // the client notified the block that the lock is lost
+	EventStopping EventType = "stopping" // a BlockGraceful was notified of the shutdown
 	EventEnded    EventType = "ended"    // the last event of every acquisition
 	EventSlewed   EventType = "slewed"   // the response to OpSlew
 )
@@ -117,11 +132,14 @@ type Feature string
 
 // The features.
 const (
-	FeatureInProcess Feature = "in-process" // the block can check the lock, or is stopped in time even if the client is paused
-	FeatureCancel    Feature = "cancel"     // a pending acquire can be interrupted
-	FeatureSlew      Feature = "slew"       // the driver can slew the clock that the client reads
-	FeatureCopy      Feature = "copy"       // a client can be copied
-	FeatureShare     Feature = "share"      // concurrent blocks can share a lock object
-	FeatureCutoff    Feature = "cutoff"     // the client supports a maximum hold time and reports revocations
-	FeatureMulti     Feature = "multi"      // the client supports multi-locks
+	FeatureInProcess  Feature = "in-process"  // the block can check the lock, or is stopped in time even if the client is paused
+	FeatureCancel     Feature = "cancel"      // a pending acquire can be interrupted
+	FeatureSlew       Feature = "slew"        // the driver can slew the clock that the client reads
+	FeatureCopy       Feature = "copy"        // a client can be copied
+	FeatureShare      Feature = "share"       // concurrent blocks can share a lock object
+	FeatureCutoff     Feature = "cutoff"      // the client supports a maximum hold time and reports revocations
+	FeatureMulti      Feature = "multi"       // the client supports multi-locks
+	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
+	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
+	FeaturePromptLoss Feature = "prompt-loss" // the result of a block that was notified of a loss does not depend on its release
 )

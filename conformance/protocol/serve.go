@@ -18,6 +18,8 @@ type Client interface {
 	// Run performs one acquisition and returns the fields of its EventEnded. Canceling ctx interrupts the acquire.
 	// Run is called concurrently.
 	Run(ctx context.Context, a *Acquisition) Event
+	// Close is called at a shutdown, after every call of Run has been canceled and has returned.
+	Close() error
 }
 
 // Acquisition is an OpAcquire in progress.
@@ -37,13 +39,17 @@ func (a *Acquisition) Acquired(token uint64, at Micros) {
 // Lost reports that the client notified the block of a lost lock.
 func (a *Acquisition) Lost() { a.emit(Event{Type: EventLost, ID: a.ID}) }
 
+// Stopping reports that a [BlockGraceful] was notified of the shutdown.
+func (a *Acquisition) Stopping() { a.emit(Event{Type: EventStopping, ID: a.ID}) }
+
 // Server is the command loop of a driver that is written in Go.
 type Server struct {
 	Features []Feature
 	Open     func(endpoints []string) (Client, error)
 }
 
-// Serve executes commands until in ends. It does not wait for running acquisitions, because the process exits next.
+// Serve executes commands until in ends or a shutdown is complete. If in ends, Serve does not wait for running
+// acquisitions, because the process exits next.
 func (s Server) Serve(in io.Reader, out io.Writer) error {
 	var mu sync.Mutex
 	encoder := json.NewEncoder(out)
@@ -54,8 +60,22 @@ func (s Server) Serve(in io.Reader, out io.Writer) error {
 	}
 	emit(Event{Type: EventReady, Features: s.Features})
 
-	clients := make(map[string]Client)
-	running := make(map[string]controls)
+	l := &loop{Server: s, emit: emit, clients: map[string]Client{}, running: map[string]controls{}, result: make(chan error, 2)}
+	go func() { l.result <- l.execute(in) }()
+	return <-l.result
+}
+
+// loop is the state of one call of Serve.
+type loop struct {
+	Server
+	emit    func(Event)
+	clients map[string]Client
+	running map[string]controls
+	runs    sync.WaitGroup
+	result  chan error // from execute and from shutdown
+}
+
+func (l *loop) execute(in io.Reader) error {
 	for decoder := json.NewDecoder(in); ; {
 		var cmd Command
 		if err := decoder.Decode(&cmd); errors.Is(err, io.EOF) {
@@ -65,34 +85,48 @@ func (s Server) Serve(in io.Reader, out io.Writer) error {
 		}
 		switch cmd.Op {
 		case OpOpen:
-			client, err := s.Open(cmd.Endpoints)
+			client, err := l.Open(cmd.Endpoints)
 			if err != nil {
 				return fmt.Errorf("open client: %w", err)
 			}
-			clients[cmd.Client] = client
+			l.clients[cmd.Client] = client
 		case OpAcquire:
-			running[cmd.ID] = start(clients[cmd.Client], cmd, emit)
+			l.running[cmd.ID] = l.start(cmd)
 		case OpRelease:
-			running[cmd.ID].leave()
+			l.running[cmd.ID].leave()
 		case OpCancel:
-			running[cmd.ID].cancel()
-			running[cmd.ID].leave()
+			l.running[cmd.ID].cancel()
+			l.running[cmd.ID].leave()
+		case OpShutdown:
+			go func() { l.result <- l.shutdown() }() // only releases follow, so the maps no longer change
 		default:
 			return fmt.Errorf("unsupported command %q", cmd.Op)
 		}
 	}
 }
 
+func (l *loop) shutdown() (err error) {
+	for _, c := range l.running {
+		c.cancel()
+	}
+	l.runs.Wait()
+	for _, client := range l.clients {
+		err = errors.Join(err, client.Close())
+	}
+	return err
+}
+
 // controls end a running acquisition. Both functions are idempotent.
 type controls struct{ cancel, leave func() }
 
-func start(client Client, cmd Command, emit func(Event)) controls {
+func (l *loop) start(cmd Command) controls {
+	client := l.clients[cmd.Client]
 	ctx, cancel := context.WithCancel(context.Background())
 	leave := make(chan struct{})
-	go func() {
-		ended := client.Run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: emit})
+	l.runs.Go(func() {
+		ended := client.Run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: l.emit})
 		ended.Type, ended.ID = EventEnded, cmd.ID
-		emit(ended)
-	}()
+		l.emit(ended)
+	})
 	return controls{cancel: cancel, leave: sync.OnceFunc(func() { close(leave) })}
 }

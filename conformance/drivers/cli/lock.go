@@ -18,6 +18,7 @@ import (
 const (
 	exitNotAcquired = 75
 	exitLost        = 76
+	exitDeadlock    = 77
 	exitTerminated  = 128 + int(syscall.SIGTERM)
 )
 
@@ -25,6 +26,9 @@ type cli struct {
 	semanode, self string // paths of the executables
 	endpoints      []string
 }
+
+// Close implements [protocol.Client].
+func (cli) Close() error { return nil }
 
 // Run implements [protocol.Client].
 func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
@@ -87,7 +91,11 @@ func (c cli) args(cmd protocol.Command) []string {
 			args = append(args, "--permits", strconv.Itoa(part.Permits))
 		}
 	}
-	return append(args, "--", c.self, blockArg)
+	args = append(args, "--", c.self, blockArg, string(cmd.Block))
+	if cmd.Block == protocol.BlockReentering {
+		args = append(args, c.semanode, "lock", cmd.Name, "--endpoints", strings.Join(c.endpoints, ","), "--", "true")
+	}
+	return args
 }
 
 func outcome(state *os.ProcessState) protocol.Outcome {

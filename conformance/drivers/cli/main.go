@@ -7,7 +7,7 @@
 //	cli PATH-OF-SEMANODE
 //
 // Each acquisition is one run of "semanode lock". The command that runs under the lock is this program again, with
-// the argument -block.
+// the argument -block and the variant of the block.
 package main
 
 import (
@@ -20,19 +20,23 @@ import (
 const blockArg = "-block"
 
 func main() {
+	if len(os.Args) > 2 && os.Args[1] == blockArg {
+		if err := runBlock(protocol.Block(os.Args[2]), os.Args[3:]); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	if len(os.Args) != 2 {
 		log.Fatal("usage: cli PATH-OF-SEMANODE")
-	}
-	if os.Args[1] == blockArg {
-		runBlock()
-		return
 	}
 	self, err := os.Executable()
 	if err != nil {
 		log.Fatal(err)
 	}
 	server := protocol.Server{
-		Features: []protocol.Feature{protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti},
+		Features: []protocol.Feature{
+			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeaturePromptLoss,
+		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, endpoints: endpoints}, nil
 		},

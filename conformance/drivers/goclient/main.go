@@ -6,8 +6,10 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema"
@@ -17,7 +19,9 @@ import (
 
 func main() {
 	server := protocol.Server{
-		Features: []protocol.Feature{protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti},
+		Features: []protocol.Feature{
+			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeatureBurst,
+		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			c, err := client.New(client.Config{Endpoints: endpoints})
 			return goClient{c}, err
@@ -30,11 +34,24 @@ func main() {
 
 type goClient struct{ client *client.Client }
 
+// Close implements [protocol.Client].
+func (c goClient) Close() error { return c.client.Close() }
+
 // Run implements [protocol.Client].
 func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 	lock, err := c.acquire(ctx, a.Command)
 	if err != nil {
 		return protocol.Event{Outcome: outcome(err), Reason: reason(err), Error: err.Error()}
+	}
+	if a.Block == protocol.BlockReentering {
+		if err := c.reenter(lock); err != nil {
+			return protocol.Event{Outcome: protocol.Failed, Error: err.Error()}
+		}
+	}
+	var background sync.WaitGroup
+	var backgroundConfirmed protocol.Micros
+	if a.Block == protocol.BlockBackground {
+		background.Go(func() { backgroundConfirmed, _ = checkUntil(nil, isDone(lock.Context())) })
 	}
 	a.Acquired(lock.Token(), protocol.Now())
 	ended := protocol.Event{Confirmed: work(lock, a), At: protocol.Now()}
@@ -44,7 +61,25 @@ func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Eve
 	if ended.Outcome = outcome(err); err != nil {
 		ended.Reason, ended.Error = reason(err), err.Error()
 	}
+	background.Wait()
+	ended.Confirmed = max(ended.Confirmed, backgroundConfirmed)
 	return ended
+}
+
+// reenter waits for a lock under itself, and gives up when the client reports the deadlock.
+func (c goClient) reenter(outer *client.Lock) error {
+	errDeadlock := errors.New("deadlock")
+	ctx, cancel := context.WithCancelCause(outer.Context())
+	defer cancel(nil)
+	_, err := c.client.Lock(ctx, outer.Name(), client.LockOptions{Notify: func(place sema.Place) {
+		if place.Deadlock != nil {
+			cancel(errDeadlock)
+		}
+	}})
+	if err == nil || context.Cause(ctx) != errDeadlock {
+		return fmt.Errorf("the nested acquire reported no deadlock: its error is %v", err)
+	}
+	return nil
 }
 
 func (c goClient) acquire(ctx context.Context, cmd protocol.Command) (*client.Lock, error) {
@@ -68,21 +103,48 @@ func (c goClient) acquire(ctx context.Context, cmd protocol.Command) (*client.Lo
 }
 
 // work checks the lock until the block must end. It returns the time of the last successful check.
-func work(lock *client.Lock, a *protocol.Acquisition) (confirmed protocol.Micros) {
+func work(lock *client.Lock, a *protocol.Acquisition) protocol.Micros {
+	ctx := lock.Context()
+	mustStop := func() bool { return ctx.Err() != nil }
+	if a.Block == protocol.BlockSignal {
+		mustStop = isDone(ctx)
+	}
+	confirmed, stopped := checkUntil(a.Leave, mustStop)
+	switch {
+	case !stopped:
+	case errors.Is(context.Cause(ctx), sema.ErrLost):
+		a.Lost()
+	case a.Block == protocol.BlockGraceful:
+		a.Stopping()
+	}
+	<-a.Leave
+	return confirmed
+}
+
+// checkUntil calls mustStop until it returns true or leave is closed. It returns the time of the last successful check.
+func checkUntil(leave <-chan struct{}, mustStop func() bool) (confirmed protocol.Micros, stopped bool) {
 	for {
 		now := protocol.Now()
-		if lock.Context().Err() != nil {
-			if errors.Is(context.Cause(lock.Context()), sema.ErrLost) {
-				a.Lost()
-			}
-			<-a.Leave
-			return confirmed
+		if mustStop() {
+			return confirmed, true
 		}
 		confirmed = now
 		select {
-		case <-a.Leave:
-			return confirmed
+		case <-leave:
+			return confirmed, false
 		case <-time.After(protocol.CheckInterval):
+		}
+	}
+}
+
+// isDone returns a check that uses only the context's Done method.
+func isDone(ctx context.Context) func() bool {
+	return func() bool {
+		select {
+		case <-ctx.Done():
+			return true
+		default:
+			return false
 		}
 	}
 }

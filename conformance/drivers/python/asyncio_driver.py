@@ -3,6 +3,7 @@
 import asyncio
 import threading
 import time
+from contextlib import suppress
 
 import semanode
 
@@ -14,7 +15,7 @@ BUSY_BEFORE_CANCEL = 0.005
 
 
 class AsyncioDriver(Driver):
-    features = (*Driver.features, "cancel")
+    features = (*Driver.features, "cancel", "ordered", "prompt-loss")
 
     def __init__(self) -> None:
         super().__init__()
@@ -32,6 +33,14 @@ class AsyncioDriver(Driver):
     def cancel(self, id: str) -> None:
         self._loop.call_soon_threadsafe(self._cancel, id)
 
+    def stop_blocks(self) -> None:
+        asyncio.run_coroutine_threadsafe(self._cancel_all(), self._loop).result()
+
+    async def _cancel_all(self) -> None:
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.wait(self._tasks.values())
+
     def _start(self, acquisition: Acquisition) -> None:
         leave = self._leave[acquisition.id] = asyncio.Event()
         task = self._tasks[acquisition.id] = self._loop.create_task(_run(acquisition, leave))
@@ -44,14 +53,33 @@ class AsyncioDriver(Driver):
 
 
 async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
+    background = None
     async with acquisition.lock:
+        if acquisition.block == "reentering":
+            with suppress(semanode.SelfDeadlock):
+                async with acquisition.lock:
+                    raise AssertionError("the lock was granted within itself")
+        if acquisition.block == "background":
+            background = asyncio.create_task(_work_in_background(acquisition))
         acquisition.entered()
         try:
             while not leave.is_set():
                 acquisition.check()  # only records the time: after a loss, the client has to cancel this task
                 await asyncio.sleep(CHECK_INTERVAL)
+        except asyncio.CancelledError:
+            if acquisition.block == "graceful":
+                acquisition.stopping()
+                await leave.wait()
+            raise
         finally:
             acquisition.leaving()
+    if background:
+        await background
+
+
+async def _work_in_background(acquisition: Acquisition) -> None:
+    while acquisition.check():  # noqa: ASYNC110 (polling the lock is the subject)
+        await asyncio.sleep(CHECK_INTERVAL)
 
 
 def _report(acquisition: Acquisition, task: asyncio.Task[None]) -> None:

@@ -2,6 +2,8 @@
 
 import abc
 import copy
+import os
+import threading
 from typing import Any
 
 import semanode
@@ -13,7 +15,7 @@ from protocol import Acquisition, Command, commands, emit
 class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
-    features: tuple[str, ...] = ("in-process", "slew", "copy", "share")
+    features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst")
     if hasattr(semanode, "Part"):  # earlier packages lack both features
         features += ("cutoff", "multi")
 
@@ -29,6 +31,10 @@ class Driver(abc.ABC):
     def release(self, id: str) -> None:
         """Make a block end."""
 
+    @abc.abstractmethod
+    def stop_blocks(self) -> None:
+        """Notify all blocks of a shutdown, and wait until their statements have ended."""
+
     def cancel(self, id: str) -> None:
         """Interrupt an acquire or its block. Only drivers with the feature "cancel" implement it."""
         raise NotImplementedError
@@ -42,15 +48,23 @@ class Driver(abc.ABC):
                 case "copy":
                     self._clients[command["client"]] = _copy(self._clients[command["from"]])
                 case "acquire":
-                    self.start(Acquisition(command["id"], self._lock(command)))
+                    self.start(Acquisition(command["id"], self._lock(command), command.get("block", "")))
                 case "release":
                     self.release(command["id"])
                 case "cancel":
                     self.cancel(command["id"])
                 case "slew":
                     emit("slewed", lag=clock.slew(command.get("ppm", 0)))
+                case "shutdown":
+                    threading.Thread(target=self._shut_down).start()
                 case op:
                     raise ValueError(f"unsupported command {op!r}")
+
+    def _shut_down(self) -> None:
+        for client in self._clients.values():
+            client.close().result()  # must neither release a lock nor prevent its release
+        self.stop_blocks()
+        os._exit(0)
 
     def _lock(self, command: Command) -> semanode.Lock:
         optional: dict[str, Any] = {}

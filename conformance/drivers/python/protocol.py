@@ -4,7 +4,7 @@ import asyncio
 import json
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import semanode
@@ -34,27 +34,39 @@ def emit(event: str, **fields: object) -> None:
 class Acquisition:
     """Observes one acquire and its block, and reports them to the suite."""
 
-    def __init__(self, id: str, lock: semanode.Lock) -> None:
+    def __init__(self, id: str, lock: semanode.Lock, block: str) -> None:
         self.id = id
         self.lock = lock
+        self.block = block
+        self._is_lost: Callable[[], bool] = self._check_fails
         self._confirmed = 0
         self._left = 0
 
     def entered(self) -> None:
+        if self.block == "signal":
+            self._is_lost = self.lock.lost.is_set
         emit("acquired", id=self.id, token=str(self.lock.token), at=clock.now())
 
     def check(self) -> bool:
         """Return whether the client still considers the lock held."""
         now = clock.now()  # read first, so that a delay cannot make a correct client look late
-        try:
-            self.lock.check()
-        except semanode.LockLost:
+        if self._is_lost():
             return False
         self._confirmed = now
         return True
 
+    def _check_fails(self) -> bool:
+        try:
+            self.lock.check()
+        except (semanode.LockLost, semanode.NotHeld):
+            return True
+        return False
+
     def lost(self) -> None:
         emit("lost", id=self.id)
+
+    def stopping(self) -> None:
+        emit("stopping", id=self.id)
 
     def leaving(self) -> None:
         self._left = clock.now()

@@ -1,6 +1,10 @@
 """Runs each acquisition as a `with` block in its own thread."""
 
 import threading
+import time
+from contextlib import suppress
+
+import semanode
 
 from driver import Driver
 from protocol import CHECK_INTERVAL, Acquisition
@@ -12,31 +16,54 @@ class ThreadsDriver(Driver):
     def __init__(self) -> None:
         super().__init__()
         self._leave: dict[str, threading.Event] = {}
+        self._threads: list[threading.Thread] = []
+        self._shutdown = threading.Event()
 
     def start(self, acquisition: Acquisition) -> None:
         leave = self._leave[acquisition.id] = threading.Event()
-        threading.Thread(target=_run, args=(acquisition, leave), daemon=True).start()
+        self._threads.append(threading.Thread(target=self._run, args=(acquisition, leave), daemon=True))
+        self._threads[-1].start()
 
     def release(self, id: str) -> None:
         self._leave[id].set()
 
+    def stop_blocks(self) -> None:
+        self._shutdown.set()
+        for thread in self._threads:
+            thread.join()
 
-def _run(acquisition: Acquisition, leave: threading.Event) -> None:
-    try:
-        with acquisition.lock:
-            acquisition.entered()
-            _work(acquisition, leave)
-            acquisition.leaving()
-    except Exception as error:
-        acquisition.ended(error)
-    else:
-        acquisition.ended(None)
+    def _run(self, acquisition: Acquisition, leave: threading.Event) -> None:
+        background = threading.Thread(target=_work_in_background, args=(acquisition,), daemon=True)
+        try:
+            with acquisition.lock:
+                if acquisition.block == "reentering":
+                    with suppress(semanode.SelfDeadlock), acquisition.lock:
+                        raise AssertionError("the lock was granted within itself")
+                if acquisition.block == "background":
+                    background.start()
+                acquisition.entered()
+                self._work(acquisition, leave)
+                acquisition.leaving()
+        except Exception as error:
+            acquisition.ended(error)
+        else:
+            if background.is_alive():
+                background.join()
+            acquisition.ended(None)
+
+    def _work(self, acquisition: Acquisition, leave: threading.Event) -> None:
+        """Return normally even after a loss, so that the end of the block has to report it too."""
+        while acquisition.check():
+            if self._shutdown.is_set():
+                acquisition.stopping()
+                break
+            if leave.wait(CHECK_INTERVAL):
+                return
+        else:
+            acquisition.lost()
+        leave.wait()
 
 
-def _work(acquisition: Acquisition, leave: threading.Event) -> None:
-    """Return normally even after a loss, so that the end of the block has to report it too."""
+def _work_in_background(acquisition: Acquisition) -> None:
     while acquisition.check():
-        if leave.wait(CHECK_INTERVAL):
-            return
-    acquisition.lost()
-    leave.wait()
+        time.sleep(CHECK_INTERVAL)

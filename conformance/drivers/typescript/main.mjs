@@ -1,6 +1,6 @@
 // The conformance driver for the TypeScript client. It tests the build in typescript/dist.
 import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import clock from "./clock.cjs";
 
 // The package binds its clock functions when it loads, so it has to load after clock.cjs.
@@ -8,6 +8,7 @@ const semanode = await import("../../../typescript/dist/index.js");
 
 /**
  * @typedef {InstanceType<typeof semanode.Client>} Client
+ * @typedef {import("../../../typescript/dist/index.js").Lock} Lock
  * @typedef {object} Acquire The fields of an acquire command. Durations are in microseconds.
  * @property {string} id
  * @property {string} name
@@ -18,8 +19,10 @@ const semanode = await import("../../../typescript/dist/index.js");
  * @property {number} [atLeast]
  * @property {number} [atMost]
  * @property {{ name: string, permits?: number }[]} [also]
+ * @property {"signal" | "background" | "graceful" | "reentering"} [block]
  */
 
+const FEATURES = ["in-process", "cancel", "slew", "copy", "cutoff", "multi", "burst", "ordered", "prompt-loss"];
 /** Milliseconds between two checks of a held lock. */
 const CHECK_INTERVAL = 10;
 /** Milliseconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed. */
@@ -33,9 +36,41 @@ function emit(event, fields) {
   console.log(JSON.stringify({ event, ...fields }));
 }
 
+/** @param {number} duration in milliseconds */
+function blockEventLoop(duration) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, duration);
+}
+
 /** @param {number | undefined} micros */
 function milliseconds(micros) {
   return micros === undefined ? undefined : micros / 1000;
+}
+
+/**
+ * The two ways to read the state of a signal. Each throws if the signal has aborted. Blocks use them in turn.
+ * @type {((signal: AbortSignal) => void)[]}
+ */
+const signalChecks = [
+  (signal) => signal.throwIfAborted(),
+  (signal) => {
+    if (signal.aborted) throw signal.reason;
+  },
+];
+let signalBlocks = 0;
+
+/**
+ * Waits for a lock under itself, and resolves when the client rejects that.
+ * @param {Client} client
+ * @param {string} name
+ */
+async function reenter(client, name) {
+  try {
+    await client.withLock(name, {}, () => {});
+  } catch (error) {
+    if (error instanceof semanode.LockHeldError) return;
+    throw error;
+  }
+  throw new Error("the lock was granted within itself");
 }
 
 /** Runs one acquire and its block with `withLock`, and reports them to the suite. */
@@ -44,12 +79,15 @@ class Acquisition {
   #leave = false;
   #confirmed = 0;
   #left = 0;
+  /** @type {Promise<void> | undefined} */
+  #background;
 
   /**
    * @param {Client} client
    * @param {Acquire} command
    */
-  async run(client, { id, name, owner, ttl, wait, permits, atLeast, atMost, also }) {
+  async run(client, command) {
+    const { id, name, owner, ttl, wait, permits, atLeast, atMost, also } = command;
     const options = {
       owner,
       permits,
@@ -61,11 +99,12 @@ class Acquisition {
       signal: this.#controller.signal,
     };
     const result = await client
-      .withLock(name, options, (lock) => this.#block(id, lock))
+      .withLock(name, options, (lock) => this.#block(client, command, lock))
       .then(
         () => ({ outcome: "released" }),
         (error) => ({ outcome: this.#outcome(error), reason: error.reason, error: String(error) }),
       );
+    await this.#background;
     emit("ended", { id, confirmed: this.#confirmed, at: this.#left, ...result });
   }
 
@@ -74,19 +113,24 @@ class Acquisition {
   }
 
   cancel() {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_BEFORE_CANCEL);
+    blockEventLoop(BUSY_BEFORE_CANCEL);
     this.#controller.abort();
     this.release();
   }
 
   /**
-   * @param {string} id
-   * @param {import("../../../typescript/dist/index.js").Lock} lock
+   * @param {Client} client
+   * @param {Acquire} command
+   * @param {Lock} lock
    */
-  async #block(id, { token, signal, check }) {
+  async #block(client, { id, name, block }, { token, signal, check }) {
+    if (block === "reentering") await reenter(client, name);
+    if (block === "background") this.#background = this.#workInBackground(signal);
+    if (block === "signal") check = signalChecks[signalBlocks++ % signalChecks.length].bind(null, signal);
     emit("acquired", { id, token: String(token), at: clock.now() });
-    if (signal.aborted) emit("lost", { id });
-    signal.addEventListener("abort", () => emit("lost", { id }));
+    const notified = () => emit(block === "graceful" ? "stopping" : "lost", { id });
+    if (signal.aborted) notified();
+    else signal.addEventListener("abort", notified);
     while (!this.#leave) {
       const now = clock.now(); // read first, so that a delay cannot make a correct client look late
       try {
@@ -95,9 +139,21 @@ class Acquisition {
       } catch (error) {
         if (!(error instanceof semanode.LockLostError)) throw error;
       }
+      if (block === "signal") {
+        await setImmediate();
+        blockEventLoop(CHECK_INTERVAL); // after a pause, the check then runs before any message from the client
+      } else await sleep(CHECK_INTERVAL);
+    }
+    signal.removeEventListener("abort", notified); // the release aborts the signal too
+    this.#left = clock.now();
+  }
+
+  /** @param {AbortSignal} signal */
+  async #workInBackground(signal) {
+    for (let now = clock.now(); !signal.aborted; now = clock.now()) {
+      this.#confirmed = now;
       await sleep(CHECK_INTERVAL);
     }
-    this.#left = clock.now();
   }
 
   /** @param {unknown} error */
@@ -116,7 +172,13 @@ const clients = {};
 /** @type {Record<string, Acquisition>} */
 const acquisitions = {};
 
-emit("ready", { features: ["in-process", "cancel", "slew", "copy", "cutoff", "multi"] });
+async function shutDown() {
+  await Promise.all(Object.values(clients).map(({ client }) => client.close()));
+  await setImmediate(); // reports the acquisitions that have just ended
+  process.exit(0);
+}
+
+emit("ready", { features: FEATURES });
 for await (const line of createInterface({ input: process.stdin })) {
   const command = JSON.parse(line);
   switch (command.op) {
@@ -139,6 +201,9 @@ for await (const line of createInterface({ input: process.stdin })) {
       break;
     case "slew":
       emit("slewed", { lag: clock.slew(command.ppm ?? 0) });
+      break;
+    case "shutdown":
+      void shutDown();
       break;
     default:
       throw new Error(`unsupported command ${command.op}`);

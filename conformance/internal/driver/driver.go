@@ -11,6 +11,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/poll"
@@ -23,6 +24,8 @@ type Config struct {
 	Name string
 	Args []string // the executable and its arguments
 	Env  []string // added to the environment
+	// RejectHTTP2 puts the driver behind proxies that accept only HTTP/1.1.
+	RejectHTTP2 bool
 }
 
 // Driver is a running driver process. Its methods are safe for concurrent use.
@@ -32,6 +35,8 @@ type Driver struct {
 	replies  chan protocol.Event // events that belong to no acquisition
 	done     chan struct{}       // closed when the driver's output ends
 	err      error               // why it ended; valid once done is closed
+
+	mayExit atomic.Bool // set by Shutdown
 
 	sendMu  sync.Mutex
 	encoder *json.Encoder
@@ -80,10 +85,20 @@ func (d *Driver) Close() {
 	<-d.done
 }
 
-// Wait blocks until the driver exits or violates the protocol, and returns the reason.
+// Wait blocks until the driver exits or violates the protocol, and returns the reason. It returns nil if the driver
+// exits after Shutdown.
 func (d *Driver) Wait() error {
 	<-d.done
 	return d.err
+}
+
+// Exited returns a channel that is closed once the driver has exited and all its events have been handled.
+func (d *Driver) Exited() <-chan struct{} { return d.done }
+
+// Shutdown starts the driver's shutdown sequence, and does not wait for it.
+func (d *Driver) Shutdown() error {
+	d.mayExit.Store(true)
+	return d.Send(protocol.Command{Op: protocol.OpShutdown})
 }
 
 // Supports reports whether the driver has a feature.
@@ -131,6 +146,9 @@ func (d *Driver) dispatch(output io.Reader) error {
 	for decoder := json.NewDecoder(output); ; {
 		var event protocol.Event
 		if err := decoder.Decode(&event); errors.Is(err, io.EOF) {
+			if d.mayExit.Load() {
+				return nil
+			}
 			return errors.New("the driver exited")
 		} else if err != nil {
 			return fmt.Errorf("read from the driver: %w", err)

@@ -51,6 +51,19 @@ func (n *Node) Get(ctx context.Context, name string) (Lock, error) {
 	return lock, err
 }
 
+// EndCause returns how the lock with the given token ended according to the lock history, such as "released" or
+// "expired".
+func (n *Node) EndCause(ctx context.Context, token uint64) (string, error) {
+	var history struct{ Records []struct{ End string } }
+	if err := n.call(ctx, "history?token="+strconv.FormatUint(token, 10), nil, &history); err != nil {
+		return "", err
+	}
+	if len(history.Records) != 1 {
+		return "", fmt.Errorf("the history has %d records of token %d", len(history.Records), token)
+	}
+	return history.Records[0].End, nil
+}
+
 // Acquire waits for an exclusive lock with a TTL of one hour, and returns its token. It retries across leader changes.
 func (n *Node) Acquire(ctx context.Context, name, owner string) (uint64, error) {
 	request := fields{"name": name, "owner": owner, "timeout": "1h", "wait": "1h", "attempt": rand.Text()}

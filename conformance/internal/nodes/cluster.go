@@ -27,6 +27,8 @@ type Config struct {
 	Semanode string // path of the executable
 	Dir      string // for data directories and logs
 	Size     int
+	// RejectHTTP2 makes the proxies for the client under test accept only HTTP/1.1.
+	RejectHTTP2 bool
 }
 
 // Cluster is a running cluster.
@@ -64,6 +66,9 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 		c.nodes = append(c.nodes, n)
 		if err := n.listen(); err != nil {
 			return err
+		}
+		if cfg.RejectHTTP2 {
+			n.Proxy.RejectHTTP2()
 		}
 		peers = append(peers, n.ID+"="+n.raftProxy.Addr())
 	}

@@ -50,6 +50,10 @@ func (c *conn) pump(dir direction, from, to net.Conn) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, readErr := from.Read(buf)
+		if dir == request && c.proxy.rejectHTTP2.Load() && isHTTP2(buf[:n]) {
+			c.reject()
+			return
+		}
 		data := c.apply(dir, buf[:n]) // also at the end of the stream, because a partition hides that too
 		if c.ctx.Err() != nil {
 			return

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,11 +34,14 @@ type Fault struct {
 	Containing string
 	// Conn, if not nil, restricts the fault to some connections. It is called once for each.
 	Conn func(fromPort, toPort int) bool
+	// SpareNew exempts the connections that are opened after the fault was injected.
+	SpareNew bool
 }
 
 // Injection is a fault in effect.
 type Injection struct {
 	fault    Fault
+	existing []*conn // the connections at the time of the injection
 	hits     atomic.Int64
 	selected sync.Map // from *conn to the result of fault.Conn
 	healed   chan struct{}
@@ -47,7 +51,7 @@ type Injection struct {
 func (p *Proxy) Inject(f Fault) *Injection {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.active = &Injection{fault: f, healed: make(chan struct{})}
+	p.active = &Injection{fault: f, existing: slices.Clone(p.conns), healed: make(chan struct{})}
 	return p.active
 }
 
@@ -89,6 +93,9 @@ func (p *Proxy) decide(c *conn, dir direction, data []byte) (Action, <-chan stru
 }
 
 func (in *Injection) selects(c *conn) bool {
+	if in.fault.SpareNew && !slices.Contains(in.existing, c) {
+		return false
+	}
 	if in.fault.Conn == nil {
 		return true
 	}

@@ -14,14 +14,22 @@ type mirror struct {
 
 	mu       sync.Mutex
 	conn     net.Conn // nil until the first flush
-	pending  []byte
+	recorded []byte
+	flushed  int // the length of recorded at the last flush
 	received []byte
 }
 
 func (m *mirror) record(data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pending = append(m.pending, data...)
+	m.recorded = append(m.recorded, data...)
+}
+
+// requests returns everything that was recorded. The caller must not modify it.
+func (m *mirror) requests() []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.recorded
 }
 
 // flush sends the requests that were recorded since the last flush. It ignores errors: the caller notices them as
@@ -38,8 +46,8 @@ func (m *mirror) flush() {
 		context.AfterFunc(m.proxy.ctx, func() { _ = conn.Close() })
 		m.proxy.wg.Go(func() { m.receive(conn) })
 	}
-	_, _ = m.conn.Write(m.pending)
-	m.pending = nil
+	_, _ = m.conn.Write(m.recorded[m.flushed:])
+	m.flushed = len(m.recorded)
 }
 
 func (m *mirror) responses() []byte {

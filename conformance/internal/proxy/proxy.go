@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // Proxy forwards connections to one target. Its methods are safe for concurrent use.
@@ -18,6 +19,9 @@ type Proxy struct {
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
+
+	rejectHTTP2 atomic.Bool
+	rejected    atomic.Int64
 
 	mu     sync.Mutex
 	conns  []*conn // including closed ones, for Replay
