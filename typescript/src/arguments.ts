@@ -1,12 +1,12 @@
 // Checks the types of arguments and converts them to request fields. The cluster checks their ranges.
 
 import { InvalidRequestError } from "./errors.js";
-import type { AcquireRequest } from "./protocol.js";
+import type { AcquireFields, AcquireRequest } from "./protocol.js";
 import type { LockOptions, Part } from "./types.js";
 
 const DEFAULT_TTL = 30_000;
 const PART_OPTIONS = ["name", "permits", "weight", "shared"];
-const LOCK_OPTIONS = ["owner", "ttl", "wait", "signal", "permits", "weight", "shared", "atLeast", "atMost", "also"];
+const LOCK_OPTIONS = "owner ttl wait signal permits weight shared atLeast atMost also windDown rejectNested".split(" ");
 
 function invalid(argument: string, expected: string, value: unknown): InvalidRequestError {
   const actual = typeof value === "number" || value === null ? value : typeof value;
@@ -35,6 +35,11 @@ export function duration(argument: string, value: number): string {
   return `${Math.ceil(value)}ms`;
 }
 
+export function waitLimit(value: number): number {
+  if (value !== Number.POSITIVE_INFINITY) duration("wait", value);
+  return value;
+}
+
 export function fencingToken(value: bigint): string {
   if (typeof value !== "bigint") throw invalid("token", "a bigint", value);
   return String(value);
@@ -52,8 +57,12 @@ function count(argument: string, value: number | undefined): number | undefined 
   throw invalid(argument, "an integer of 1 or more", value);
 }
 
+function checkFlag(argument: string, value: boolean | undefined): void {
+  if (value !== undefined && typeof value !== "boolean") throw invalid(argument, "a boolean", value);
+}
+
 function part(name: string, { permits, weight, shared }: LockOptions): Part {
-  if (shared !== undefined && typeof shared !== "boolean") throw invalid("shared", "a boolean", shared);
+  checkFlag("shared", shared);
   return { name: text("name", name), permits: count("permits", permits), weight: count("weight", weight), shared };
 }
 
@@ -66,21 +75,33 @@ function furtherPart(item: Part | string): Part {
 export function acquireRequest(
   name: string,
   options: LockOptions,
-  defaults: { owner: string; wait: number; under: string },
+  defaultOwner: string,
+  defaultWait: number,
 ): AcquireRequest {
   checkOptions(options, LOCK_OPTIONS);
-  const { owner = defaults.owner, wait = defaults.wait, ttl = DEFAULT_TTL, atLeast = 0, atMost, also = [] } = options;
-  if (wait !== Number.POSITIVE_INFINITY) duration("wait", wait);
+  const { owner = defaultOwner, wait = defaultWait, ttl = DEFAULT_TTL, atLeast = 0, atMost, also = [] } = options;
+  const { windDown = 0 } = options;
   // Nodes would treat 0 as the default TTL, or as no maximum.
   if (ttl === 0 || atMost === 0) throw invalid(ttl ? "atMost" : "ttl", "more than 0", 0);
   if (!Array.isArray(also)) throw invalid("also", "an array", also);
-  const fields = {
-    ...part(name, options),
-    owner: text("owner", owner),
-    timeout: duration("ttl", ttl),
-    atLeast: atLeast === 0 ? undefined : duration("atLeast", atLeast),
-    atMost: atMost === undefined ? undefined : duration("atMost", atMost),
-    also: also.length > 0 ? also.map(furtherPart) : undefined,
-  };
-  return { fields, ttl, wait, lifetime: Math.max(ttl, atLeast), under: defaults.under };
+  checkFlag("rejectNested", options.rejectNested);
+  const fields = part(name, options) as AcquireFields;
+  fields.owner = text("owner", owner);
+  fields.timeout = duration("ttl", ttl);
+  if (atLeast !== 0) fields.atLeast = duration("atLeast", atLeast);
+  if (atMost !== undefined) fields.atMost = duration("atMost", atMost);
+  if (also.length > 0) fields.also = also.map(furtherPart);
+  if (typeof windDown !== "number" || !(windDown >= 0 && windDown <= ttl / 2)) {
+    throw invalid("windDown", "between 0 and half the TTL", windDown);
+  }
+  return { fields, ttl: ttl - windDown, wait: waitLimit(wait), lifetime: Math.max(ttl, atLeast), under: "" };
+}
+
+export function checkWork(work: unknown, extra: unknown): void {
+  if (typeof work !== "function" || (extra && work !== extra)) {
+    throw new InvalidRequestError("withLock takes a name, optional options and a function, in this order");
+  }
+  if ((work as { [Symbol.toStringTag]?: string })[Symbol.toStringTag]?.endsWith("GeneratorFunction")) {
+    throw new InvalidRequestError("a generator would run after withLock has released the lock: call lock() inside it");
+  }
 }

@@ -2,30 +2,41 @@
 
 import { hostname } from "node:os";
 import { onAbort } from "./abort.js";
-import { acquireRequest, checkOptions, duration, fencingToken, text, time } from "./arguments.js";
-import { ClientClosedError, InvalidRequestError, LockHeldError, LockLostError, unpackError } from "./errors.js";
+import { acquireRequest, checkOptions, checkWork, duration, fencingToken, text, time, waitLimit } from "./arguments.js";
+import {
+  ClientClosedError,
+  LockHeldError,
+  LockLostError,
+  NotHeldError,
+  type PackedError,
+  unpackError,
+} from "./errors.js";
 import { HeldLock, type Lock } from "./lock.js";
-import { runUnder, underHeader } from "./nesting.js";
-import type { Fields, Grant, Operation, Reply } from "./protocol.js";
+import { checkNested, type Enclosing, enclosing, runUnder, underHeader } from "./nesting.js";
+import type { Fields, Grant, Operation } from "./protocol.js";
 import { readSettings } from "./settings.js";
 import * as thread from "./thread.js";
 import type {
   Abortable,
   Change,
   ClientOptions,
+  CloseOptions,
   ClusterStatus,
   History,
   HistoryGap,
   HistoryQuery,
   HistoryRecord,
   HistorySummary,
+  Holder,
   LockOptions,
   LockState,
   ReadOptions,
+  WaitOptions,
 } from "./types.js";
 
 const CLIENT_OPTIONS = ["endpoints", "token", "tokenFile", "ca", "cert", "key", "serverName", "owner"];
 const HISTORY_OPTIONS = ["prefix", "exact", "at", "since", "until", "token", "owner", "stale", "pageSize", "signal"];
+const DEFAULT_CLOSE_WAIT = 5000;
 
 type Work<T> = (lock: Lock) => T | PromiseLike<T>;
 
@@ -46,17 +57,26 @@ export class Client implements AsyncDisposable {
   readonly #owner: string;
   /** The IDs of the operations and watches that `close` cancels. */
   readonly #cancelable = new Set<number>();
-  readonly #pending = new Set<Promise<unknown>>();
   /** The locks that are being renewed, by the ID of their acquire. */
   readonly #locks = new Map<number, HeldLock>();
-  #used = false;
-  #closed: Promise<void> | undefined;
+  /** The locks of the running `withLock` calls, and whether their work has called `close`. */
+  readonly #working = new Map<HeldLock, boolean>();
+  /** Wakes the running `close` calls when an operation or a `withLock` call ends. */
+  readonly #closers = new Set<() => void>();
+  readonly #usesDefaultCa: boolean;
+  /** The number of operations that have not replied yet. */
+  #pending = 0;
+  /** The number of `close` calls that are waiting for work. */
+  #draining = 0;
+  #attached = false;
+  #closed = false;
 
   constructor(options: ClientOptions = {}) {
     checkOptions(options, CLIENT_OPTIONS);
     const settings = readSettings(options);
     this.#settings = JSON.stringify(settings);
     this.#cluster = String(settings.endpoints.map(({ host, port, path }) => `${host}:${port}${path}`).sort());
+    this.#usesDefaultCa = !settings.ca && settings.endpoints.some(({ tls }) => tls);
     this.#owner = text("owner", options.owner ?? `${hostname()}:${process.pid}`);
   }
 
@@ -67,35 +87,69 @@ export class Client implements AsyncDisposable {
   withLock<T>(name: string, work: Work<T>): Promise<T>;
   withLock<T>(name: string, options: LockOptions | undefined, work: Work<T>): Promise<T>;
   async withLock<T>(name: string, second: LockOptions | Work<T> | undefined, third?: Work<T>): Promise<T> {
-    const [options, work] = typeof second === "function" ? [{}, second] : [second ?? {}, third];
-    if (typeof work !== "function" || (third && work !== third)) {
-      throw new InvalidRequestError("withLock takes a name, optional options and a function, in this order");
-    }
-    const lock = await this.#acquire(name, options, Number.POSITIVE_INFINITY);
-    let result: T;
+    const work = (typeof second === "function" ? second : third) as Work<T>;
+    checkWork(work, third);
+    const options = typeof second === "function" ? {} : (second ?? {});
+    const entry = await this.#acquire(name, options, Number.POSITIVE_INFINITY, true);
+    const { lock } = entry;
     try {
-      result = await runUnder(this.#cluster, lock, () => work(lock));
-    } catch (error) {
-      const loss = lock.loss();
-      await lock.release().catch(() => {}); // the error of the work takes precedence
-      // Node.js wraps the reason of a signal in an AbortError.
-      throw loss && (error as Error | undefined)?.name === "AbortError" ? loss : error;
+      let result: T;
+      try {
+        result = await runUnder(entry, work);
+      } catch (error) {
+        const loss = lock.loss();
+        await lock.end().catch(() => {}); // the error of the work takes precedence
+        // Node.js wraps the reason of a signal in an AbortError.
+        throw loss && (error as Error | undefined)?.name === "AbortError" ? loss : error;
+      }
+      await lock.end();
+      return result;
+    } finally {
+      this.#working.delete(lock);
+      this.#wakeClosers();
     }
-    await lock.release();
-    return result;
   }
 
   /** Waits for a lock, or rejects with a `LockHeldError` after `wait`. The caller must release the lock. */
-  lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return this.#acquire(name, options, Number.POSITIVE_INFINITY);
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return (await this.#acquire(name, options, Number.POSITIVE_INFINITY)).lock;
   }
 
   /** Acquires a lock if it is available now, or within `wait`. Otherwise it resolves with null. */
   async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
     try {
-      return await this.#acquire(name, options, 0);
+      return (await this.#acquire(name, options, 0)).lock;
     } catch (error) {
       if (error instanceof LockHeldError && error !== options.signal?.reason) return null;
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until an exclusive acquire would succeed, or rejects with a `LockHeldError` after `wait`. It does not acquire
+   * the lock, so another client may take it at any moment.
+   */
+  async waitUntilFree(name: string, options: WaitOptions = {}): Promise<void> {
+    checkOptions(options, ["wait", "signal"]);
+    const { wait = Number.POSITIVE_INFINITY, signal } = options;
+    await this.#call({ op: "free", name: text("name", name), wait: waitLimit(wait) }, signal);
+  }
+
+  /** Renews the lock with this token once, whichever process acquired it. It rejects if the lock has ended. */
+  async touchToken(name: string, token: bigint, options: Abortable = {}): Promise<Holder> {
+    checkOptions(options, ["signal"]);
+    return await this.#call({ op: "renew", name: text("name", name), token: fencingToken(token) }, options.signal);
+  }
+
+  /** Releases the lock with this token, whichever process acquired it. It resolves with false if the lock had ended. */
+  async releaseToken(name: string, token: bigint, options: Abortable = {}): Promise<boolean> {
+    checkOptions(options, ["signal"]);
+    const fields = { name: text("name", name), token: fencingToken(token) };
+    const operation: Operation = { op: "call", method: "POST", path: "/v1/release", fields, expect: "released" };
+    try {
+      return (await this.#call<Fields | undefined>(operation, options.signal))?.released !== false;
+    } catch (error) {
+      if (error instanceof NotHeldError && error !== options.signal?.reason) return false;
       throw error;
     }
   }
@@ -123,19 +177,19 @@ export class Client implements AsyncDisposable {
   }
 
   /** Yields the current state, then each change. If its node fails, it continues on another one with a `restart`. */
-  async *watch(prefix = "", options: Abortable = {}): AsyncGenerator<Change, void> {
-    checkOptions(options, ["signal"]);
-    const stream = thread.newId();
-    const operation: Operation = { op: "watch", stream, prefix: text("prefix", prefix) };
-    const unsubscribe = options.signal && onAbort(options.signal, () => thread.cancel(stream));
-    this.#cancelable.add(stream);
-    try {
-      for (;;) yield await this.#call<Change>(operation, options.signal);
-    } finally {
-      unsubscribe?.();
-      this.#cancelable.delete(stream);
-      thread.cancel(stream);
+  watch(prefix = "", options: Abortable = {}): AsyncGenerator<Change, void> {
+    const stream = { id: thread.newId(), ended: false };
+    const changes = this.#changes(stream, prefix, options);
+    // A generator queues these calls behind a pending next(), which may wait forever.
+    for (const method of ["return", "throw"] as const) {
+      const finish = changes[method].bind(changes);
+      changes[method] = (value: never) => {
+        stream.ended = true;
+        thread.cancel(stream.id);
+        return finish(value);
+      };
     }
+    return changes;
   }
 
   /** Yields past and present locks, newest first. */
@@ -165,45 +219,86 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Cancels all pending calls, and reports held locks as lost. It does not release those locks, because their work may
-   * still be running: each stays held until its holder releases it or its TTL expires.
+   * Cancels all pending calls, reports held locks as lost, and waits for a limited time until the running `withLock`
+   * calls have ended and released their locks. It never releases a lock itself, because its work may still be running:
+   * each stays held until its holder releases it or its TTL expires.
    */
-  close(): Promise<void> {
-    this.#closed ??= Promise.resolve().then(async () => {
-      for (const id of this.#cancelable) thread.cancel(id);
-      for (const [id, lock] of this.#locks) {
-        this.#abandon(id, lock, "the client was closed");
-        thread.drop(id);
+  async close(options: CloseOptions = {}): Promise<void> {
+    // Programs also use close as a callback, which receives arguments such as the name of a signal.
+    const wait = waitLimit(options?.wait ?? DEFAULT_CLOSE_WAIT);
+    this.#closed = true;
+    for (const id of this.#cancelable) thread.cancel(id);
+    this.#draining++;
+    try {
+      for (const lock of this.#locks.values()) stop(lock, "the client was closed");
+      await this.#awaitWork(wait);
+    } finally {
+      if (--this.#draining === 0) {
+        for (const id of this.#locks.keys()) thread.drop(id);
+        this.#locks.clear();
       }
-      do {
-        await Promise.allSettled(this.#pending);
-        if (this.#used) await this.#send({ op: "disconnect" });
-      } while (this.#pending.size > 0); // a grant that crossed its cancellation is being undone
-    });
-    return this.#closed;
+    }
+    do {
+      await this.#until(() => this.#pending === 0);
+      if (this.#attached) await this.#send({ op: "disconnect" });
+    } while (this.#pending > 0); // a grant that crossed its cancellation is being undone
+    if (this.#attached) thread.detach();
+    this.#attached = false;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #acquire(name: string, options: LockOptions, wait: number): Promise<HeldLock> {
-    const request = acquireRequest(name, options, { owner: this.#owner, wait, under: underHeader(this.#cluster) });
+  /** Waits for the running `withLock` calls. Work that calls `close` waits neither for itself nor for other such work. */
+  async #awaitWork(wait: number): Promise<void> {
+    const own = enclosing().filter(({ lock }) => this.#working.has(lock));
+    for (const { lock } of own) this.#working.set(lock, true);
+    const finished = () => [...this.#working.values()].every((closing) => closing && own.length > 0);
+    if (finished()) return;
+    const timer = thread.newId();
+    let expired = false;
+    thread.start(timer, this.#settings, { op: "sleep", time: wait }, () => {
+      expired = true;
+      this.#wakeClosers();
+    });
+    await this.#until(() => expired || finished());
+    thread.drop(timer);
+  }
+
+  async #until(condition: () => boolean): Promise<void> {
+    while (!condition()) await new Promise<void>((wake) => this.#closers.add(wake));
+  }
+
+  #wakeClosers(): void {
+    if (this.#closers.size === 0) return;
+    for (const wake of this.#closers) wake();
+    this.#closers.clear();
+  }
+
+  async #acquire(name: string, options: LockOptions, wait: number, forWork = false): Promise<Enclosing> {
+    const request = acquireRequest(name, options, this.#owner, wait);
     const { signal } = options;
+    const outer = enclosing().filter(({ cluster, lock }) => cluster === this.#cluster && lock.held);
+    if (outer.length > 0 && request.wait > 0) {
+      checkNested(outer, request.fields, options.rejectNested === true);
+      request.under = underHeader(outer);
+    }
     const id = thread.newId();
-    let exited: string | undefined;
-    const grant = await this.#call<Grant>({ op: "acquire", request }, signal, id, ({ value, error, more }) => {
+    let failure: string | undefined;
+    const grant = await this.#call<Grant>({ op: "acquire", request }, signal, id, (outcome, value) => {
       const lock = this.#locks.get(id);
-      exited = error?.message;
-      if (lock && exited) this.#abandon(id, lock, exited);
-      lock?.loss(value as string);
-      if (!more) this.#locks.delete(id);
+      if (outcome !== "cutoff") this.#locks.delete(id);
+      if (outcome === "failed") failure = (value as PackedError).message;
+      if (lock && failure) stop(lock, failure);
+      else lock?.loss(value as string);
     });
-    const lock = new HeldLock(grant, async () => {
+    const lock = new HeldLock(grant, (done) => {
       this.#locks.delete(id);
-      return (await this.#send({ op: "release", name, token: grant.token, ttl: request.ttl }, id)).value !== false;
+      const operation: Operation = { op: "release", name, token: String(grant.token), ttl: request.ttl };
+      this.#start(thread.newId(), operation, (_, intact) => done(intact !== false), id);
     });
-    if (exited) this.#abandon(id, lock, exited);
+    if (failure) stop(lock, failure);
     try {
       // The grant may have crossed a cancellation, or have lapsed while the process was paused.
       this.#checkActive(signal);
@@ -213,14 +308,31 @@ export class Client implements AsyncDisposable {
       throw error;
     }
     this.#locks.set(id, lock);
-    return lock;
+    if (forWork) this.#working.set(lock, false);
+    return { cluster: this.#cluster, lock, fields: request.fields };
   }
 
-  /** Reports the loss of a lock that is no longer renewed. */
-  #abandon(id: number, lock: HeldLock, why: string): void {
-    this.#locks.delete(id);
-    const message = `lock ${JSON.stringify(lock.name)} is no longer renewed: ${why}`;
-    lock.lose(lock.loss() ?? new LockLostError(message, { lockName: lock.name }));
+  async *#changes(
+    stream: { id: number; ended: boolean },
+    prefix: string,
+    options: Abortable,
+  ): AsyncGenerator<Change, void> {
+    checkOptions(options, ["signal"]);
+    const operation: Operation = { op: "watch", stream: stream.id, prefix: text("prefix", prefix) };
+    const unsubscribe = options.signal && onAbort(options.signal, () => thread.cancel(stream.id));
+    this.#cancelable.add(stream.id);
+    try {
+      while (!stream.ended) {
+        const change = await this.#call<Change>(operation, options.signal).catch((error) => {
+          if (!stream.ended) throw error;
+        });
+        if (change) yield change;
+      }
+    } finally {
+      unsubscribe?.();
+      this.#cancelable.delete(stream.id);
+      thread.cancel(stream.id);
+    }
   }
 
   async *#records(query: HistoryQuery, summaries: HistorySummary[], gaps: HistoryGap[]): AsyncGenerator<HistoryRecord> {
@@ -250,47 +362,59 @@ export class Client implements AsyncDisposable {
     operation: Operation,
     signal: AbortSignal | undefined,
     id = thread.newId(),
-    onUpdate?: (reply: Reply) => void,
+    onUpdate?: thread.Receiver,
   ): Promise<T> {
     this.#checkActive(signal);
+    if (!this.#attached) thread.attach(this.#usesDefaultCa);
+    this.#attached = true;
     const unsubscribe = signal && onAbort(signal, () => thread.cancel(id));
     this.#cancelable.add(id);
     try {
-      const { value, error } = await this.#send(operation, undefined, id, onUpdate);
-      if (!error) return value as T;
+      const [outcome, value] = await new Promise<Parameters<thread.Receiver>>((resolve) => {
+        this.#start(id, operation, (...reply) => resolve(reply), undefined, onUpdate);
+      });
+      if (outcome !== "failed") return value as T;
       this.#checkActive(signal);
-      throw unpackError(error);
+      throw unpackError(value as PackedError);
     } finally {
       unsubscribe?.();
       this.#cancelable.delete(id);
     }
   }
 
-  async #send(
+  /** Runs an operation that cannot be canceled and has no result. */
+  #send(operation: Operation, replaces?: number): Promise<unknown> {
+    return new Promise((resolve) => this.#start(thread.newId(), operation, resolve, replaces));
+  }
+
+  /** Starts an operation whose first reply `close` waits for. */
+  #start(
+    id: number,
     operation: Operation,
+    onReply: thread.Receiver,
     replaces?: number,
-    id = thread.newId(),
-    onUpdate?: (reply: Reply) => void,
-  ): Promise<Reply> {
-    const first = new Promise<Reply>((resolve) => {
-      let receive: ((reply: Reply) => void) | undefined = resolve;
-      const dispatch = (reply: Reply) => {
-        receive?.(reply);
-        receive = onUpdate;
-      };
-      thread.start(id, this.#settings, operation, dispatch, replaces);
-    });
-    this.#used = true;
-    this.#pending.add(first);
-    try {
-      return await first;
-    } finally {
-      this.#pending.delete(first);
-    }
+    onUpdate?: thread.Receiver,
+  ): void {
+    let replied = false;
+    const receive: thread.Receiver = (outcome, value) => {
+      if (replied) return onUpdate?.(outcome, value);
+      replied = true;
+      this.#pending--;
+      onReply(outcome, value);
+      this.#wakeClosers();
+    };
+    thread.start(id, this.#settings, operation, receive, replaces);
+    this.#pending++;
   }
 
   #checkActive(signal: AbortSignal | undefined): void {
     if (signal?.aborted) throw signal.reason;
     if (this.#closed) throw new ClientClosedError("the client is closed");
   }
+}
+
+/** Reports the loss of a lock that the client cannot keep. */
+function stop(lock: HeldLock, why: string): void {
+  const message = `lock ${JSON.stringify(lock.name)} can no longer be kept: ${why}`;
+  lock.lose(lock.loss() ?? new LockLostError(message, { lockName: lock.name }));
 }

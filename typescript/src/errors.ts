@@ -10,6 +10,12 @@ export class SemaError extends Error {
     Object.assign(this, details);
   }
 
+  /** Returns the error for `JSON.stringify`, with tokens as strings. */
+  toJSON(): Record<string, unknown> {
+    const fields = Object.assign({ name: this.name, message: this.message }, this);
+    return JSON.parse(JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? String(value) : value)));
+  }
+
   /** Also matches the errors of another copy of the package, as when a program loads it as ESM and as CommonJS. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: this is the subclass on the right of instanceof

@@ -11,6 +11,15 @@ const MAXIMUM = 1; // the end of the maximum hold time, or 0
 const REVOKED = 2; // when the revocation was reported, or 0
 const GONE = 3; // 1 if the cluster has ended the lock
 
+const CELLS = 4;
+const LEASE_SIZE = CELLS * BigInt64Array.BYTES_PER_ELEMENT;
+/** Shared memory is expensive to create and to send, so leases share slabs. One live lease retains its whole slab. */
+const SLAB_SIZE = 64 * LEASE_SIZE;
+
+// Cells are never reused, so an old lock object cannot see the lease of a later lock.
+let slab = new SharedArrayBuffer(0);
+let slabUsed = 0;
+
 /** Replaces a maximum that one thread has seen pass, because the other thread's clock may be slightly behind. */
 const LONG_AGO = 1n;
 
@@ -33,10 +42,16 @@ export class Lease {
     this.cells = cells;
   }
 
+  static at(memory: SharedArrayBuffer, offset: number): Lease {
+    return new Lease(new BigInt64Array(memory, offset, CELLS));
+  }
+
   static until(deadline: number): Lease {
-    const cells = new BigInt64Array(new SharedArrayBuffer(4 * BigInt64Array.BYTES_PER_ELEMENT));
-    cells[DEADLINE] = toCell(deadline);
-    return new Lease(cells);
+    if (slabUsed === slab.byteLength) [slab, slabUsed] = [new SharedArrayBuffer(SLAB_SIZE), 0];
+    const lease = Lease.at(slab, slabUsed);
+    slabUsed += LEASE_SIZE;
+    lease.cells[DEADLINE] = toCell(deadline);
+    return lease;
   }
 
   get deadline(): number {

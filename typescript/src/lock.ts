@@ -1,8 +1,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { AsyncResource } from "node:async_hooks";
+import { leaseTime } from "./clock.js";
 import { type LockLostError, NotHeldError } from "./errors.js";
 import { Lease, lossError } from "./lease.js";
 import type { Grant } from "./protocol.js";
+import { liveController } from "./signal.js";
 import type { HeldPart } from "./types.js";
 
 /** A lock that is renewed until it is released or lost. Its members can be destructured. */
@@ -11,16 +14,22 @@ export interface Lock extends HeldPart, AsyncDisposable {
   readonly token: bigint;
   /** All names of a multi-lock, starting with `name`. */
   readonly parts: readonly HeldPart[];
-  /** Aborts with a `LockLostError` before another client can acquire the lock, unless the event loop is blocked. */
+  /**
+   * Aborts before another client can acquire the lock: with a `LockLostError` on a loss, and with a `NotHeldError` on
+   * release. Reading its state consults the clock. Its listeners are late if the event loop is blocked.
+   */
   readonly signal: AbortSignal;
   /** Throws a `LockLostError` if the work must stop. It reads the clock, so it also works in synchronous code. */
   readonly check: () => void;
   /**
    * Releases the lock, and rejects with a `LockLostError` if it was lost before. If the cluster does not respond within
-   * 5 s, the release continues in the background. Further calls return the same result.
+   * 5 s, or the lease has already ended, the release continues in the background. Further calls return the same result.
    */
   readonly release: () => Promise<void>;
 }
+
+/** Releases a lock in the cluster, and calls `done` with false if the lock had already ended. */
+type SendRelease = (done: (intact: boolean) => void) => void;
 
 export class HeldLock implements Lock {
   readonly name: string;
@@ -29,25 +38,31 @@ export class HeldLock implements Lock {
   readonly fence: string;
   readonly parts: readonly HeldPart[];
   readonly #lease: Lease;
-  readonly #send: () => Promise<boolean>;
+  readonly #send: SendRelease;
+  /** The asynchronous context of the acquire, in which abort listeners run. */
+  readonly #context = new AsyncResource("SemaLock");
   #controller: AbortController | undefined;
   #error: LockLostError | undefined;
   #released: Promise<void> | undefined;
 
-  /** `send` releases the lock in the cluster, and resolves with false if the lock had already ended. */
-  constructor(grant: Grant, send: () => Promise<boolean>) {
+  constructor(grant: Grant, send: SendRelease) {
     ({ name: this.name, slots: this.slots, fence: this.fence } = grant.parts[0]);
     this.token = grant.token;
     this.parts = grant.parts;
-    this.#lease = new Lease(grant.cells);
+    this.#lease = Lease.at(grant.slab as SharedArrayBuffer, grant.offset);
     this.#send = send;
   }
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    const error = this.loss();
-    if (error) this.#controller.abort(error);
+    if (!this.#controller) {
+      this.#controller = liveController(() => this.loss());
+      if (!this.held) this.#abort();
+    }
     return this.#controller.signal;
+  }
+
+  get released(): boolean {
+    return this.#released !== undefined;
   }
 
   get held(): boolean {
@@ -55,22 +70,40 @@ export class HeldLock implements Lock {
   }
 
   readonly check = (): void => {
-    const error = this.loss();
-    if (error) throw error;
-    if (this.#released)
-      throw new NotHeldError(`lock ${JSON.stringify(this.name)} was released`, { lockName: this.name });
+    if (this.loss() || this.#released) throw this.#reason();
   };
 
   readonly release = (): Promise<void> => {
-    this.loss();
-    this.#released ??= this.#release();
-    this.#released.catch(() => {}); // a caller need not wait for the result
-    return this.#released;
+    const released = this.end();
+    released.catch(() => {}); // a caller need not wait for the result
+    return released;
   };
 
   async [Symbol.asyncDispose](): Promise<void> {
     // The caller of an earlier release has already received its error.
-    await (this.#released?.catch(() => {}) ?? this.release());
+    await (this.#released?.catch(() => {}) ?? this.end());
+  }
+
+  /** Is like `release`, but the caller must handle the result. */
+  end(): Promise<void> {
+    const lost = this.loss(); // its listeners may release the lock
+    if (this.#released) return this.#released;
+    let settle!: (error?: unknown) => void;
+    this.#released = new Promise((resolve, reject) => {
+      settle = (error) => (error ? reject(error) : resolve());
+    });
+    if (!lost) this.#abort();
+    // A lease usually ends in an outage, in which the release would keep the caller waiting in vain.
+    else if (this.#lease.ended(leaseTime())) settle(lost);
+    try {
+      this.#send((intact) => {
+        if (!intact) this.lose(lossError(this.name, "gone"));
+        settle(this.#error);
+      });
+    } catch (error) {
+      settle(error);
+    }
+    return this.#released;
   }
 
   /** Returns the error if the lock is lost, after consulting the lease. */
@@ -82,11 +115,14 @@ export class HeldLock implements Lock {
 
   lose(error: LockLostError): void {
     this.#error ??= error;
-    this.#controller?.abort(this.#error);
+    this.#abort();
   }
 
-  async #release(): Promise<void> {
-    if (!(await this.#send())) this.lose(lossError(this.name, "gone"));
-    if (this.#error) throw this.#error;
+  #reason(): Error {
+    return this.#error ?? new NotHeldError(`lock ${JSON.stringify(this.name)} was released`, { lockName: this.name });
+  }
+
+  #abort(): void {
+    if (this.#controller) this.#context.runInAsyncScope(this.#controller.abort, this.#controller, this.#reason());
   }
 }

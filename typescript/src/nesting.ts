@@ -1,27 +1,66 @@
-// Tracks the locks under which code runs, so that the leader can report deadlocks among nested waits.
+// Tracks the locks under which code runs, to detect a wait for an enclosing lock, and so that the leader can report
+// deadlocks among nested waits.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { InvalidRequestError } from "./errors.js";
 import type { HeldLock } from "./lock.js";
+import type { AcquireFields } from "./protocol.js";
+import type { Part } from "./types.js";
 
 const MAX_ENTRIES = 32;
 const MAX_BYTES = 4096;
 
-const enclosing = new AsyncLocalStorage<{ cluster: string; lock: HeldLock }[]>();
-
-function stillHeld() {
-  return enclosing.getStore()?.filter(({ lock }) => lock.held) ?? [];
+export interface Enclosing {
+  readonly cluster: string;
+  readonly lock: HeldLock;
+  readonly fields: AcquireFields;
+  warned?: boolean;
 }
 
-export function runUnder<T>(cluster: string, lock: HeldLock, work: () => T): T {
-  return enclosing.run([...stillHeld(), { cluster, lock }], work);
+const storage = new AsyncLocalStorage<Enclosing[]>();
+
+/** Returns the unreleased locks of the `withLock` calls that the caller runs in, outermost first. */
+export function enclosing(): Enclosing[] {
+  return storage.getStore()?.filter(({ lock }) => !lock.released) ?? [];
 }
 
-/** Returns the Sema-Under header for a cluster. If the locks exceed its limits, the innermost are kept. */
-export function underHeader(cluster: string): string {
-  const entries = stillHeld()
-    .filter((entry) => entry.cluster === cluster)
+export function runUnder<T>(entry: Enclosing, work: (lock: HeldLock) => T): T {
+  return storage.run([...enclosing(), entry], work, entry.lock);
+}
+
+/** Returns the Sema-Under header. If the locks exceed its limits, the innermost are kept. */
+export function underHeader(outer: Enclosing[]): string {
+  const entries = outer
     .flatMap(({ lock }) => lock.parts.map(({ name }) => `${lock.token}:${encodeURIComponent(name)}`))
     .slice(-MAX_ENTRIES);
   while (entries.join().length > MAX_BYTES) entries.shift();
   return entries.join();
+}
+
+/**
+ * Warns, or throws if `reject` is set, if the enclosing locks alone keep a request from being granted. The wait may
+ * still succeed, because work that `withLock` does not await inherits its context.
+ */
+export function checkNested(outer: Enclosing[], fields: AcquireFields, reject: boolean): void {
+  for (const part of partsOf(fields)) {
+    const sameName = (entry: Enclosing) => partsOf(entry.fields).filter(({ name }) => name === part.name);
+    const holder = outer.findLast((entry) => sameName(entry).length > 0);
+    if (!holder || fit([part, ...outer.flatMap(sameName)])) continue;
+    const message =
+      `lock ${JSON.stringify(part.name)} is requested inside a withLock call that holds it: ` +
+      "locks are not reentrant, so pass the held lock to the inner code";
+    if (reject) throw new InvalidRequestError(message, { lockName: part.name });
+    if (!holder.warned) process.emitWarning(`${message}. This wait ends only after that call has.`, "SemaWarning");
+    holder.warned = true;
+  }
+}
+
+function partsOf(fields: AcquireFields): Part[] {
+  return [fields, ...(fields.also ?? [])];
+}
+
+/** Reports whether the parts can hold one name together. The smallest permit limit applies. */
+function fit(parts: Part[]): boolean {
+  const total = parts.reduce((sum, { weight = 1 }) => sum + weight, 0);
+  return parts.every(({ shared, permits = 1 }) => shared || total <= permits);
 }

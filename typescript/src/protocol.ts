@@ -1,6 +1,5 @@
 // The messages between a program's thread and its worker thread.
 
-import type { PackedError } from "./errors.js";
 import type { HeldPart, Part } from "./types.js";
 
 /** The fields of an acquire request, apart from its wait and its idempotency key. */
@@ -14,6 +13,7 @@ export interface AcquireFields extends Part {
 
 export interface AcquireRequest {
   fields: AcquireFields;
+  /** The part of the TTL that the holder relies on, which excludes the wind-down. `fields` has the whole TTL. */
   ttl: number;
   wait: number;
   /** How long the lock could outlast a client that fails to undo the acquire. */
@@ -33,38 +33,53 @@ export interface Grant {
   token: bigint;
   parts: [HeldPart, ...HeldPart[]];
   key: AttemptKey;
-  /** The shared memory of the Lease. */
-  cells: BigInt64Array;
+  /** The position of the lease in `slab`, in bytes. */
+  offset: number;
+  /** The program's thread adds the slab, which is sent only once for all of its leases. */
+  slab?: SharedArrayBuffer;
 }
 
 export type Fields = Record<string, unknown>;
 
+/** Operations are sent as JSON, so tokens are strings, and an unlimited wait arrives as null. */
 export type Operation =
-  /** Replies with a Grant and renews it. After a loss it replies again, with the last renewal error or "". */
+  /** Replies "granted" and renews the lock. After a loss it replies "done", with the last renewal error or "". */
   | { op: "acquire"; request: AcquireRequest }
   /** Replies with false if the cluster had already ended the lock. */
-  | { op: "release"; name: string; token: bigint; ttl: number }
+  | { op: "release"; name: string; token: string; ttl: number }
   /** Takes back a grant that the program never received, regardless of its minimum hold time. */
   | { op: "undo"; name: string; key: AttemptKey; lifetime: number }
+  | { op: "renew"; name: string; token: string }
   | { op: "call"; method: "GET" | "POST"; path: string; fields: Fields; expect: string }
   /** Replies with the next event of a watch, which the first such operation opens under the ID `stream`. */
   | { op: "watch"; stream: number; prefix: string }
+  | { op: "free"; name: string; wait: number | null }
+  | { op: "sleep"; time: number | null }
   | { op: "disconnect" };
 
 export interface Command {
   /** The ID of an operation or watch to cancel first. */
   cancel?: number | undefined;
-  /** `settings` is the JSON of the client's Settings. Clients with equal settings share connections and queues. */
-  start?: { id: number; settings: string; operation: Operation };
+  /** The JSON of the Settings for this and later operations. Equal settings share connections and queues. */
+  settings?: string | undefined;
+  id?: number;
+  operation?: Operation;
+  /** The default CAs of the program. */
+  roots?: readonly string[];
+  /** No client is open. The worker thread returns this ID after a delay, in which a new client can reuse it. */
+  idle?: number;
+  /** No commands follow. The worker thread exits once its releases and undos have finished. */
+  exit?: true;
 }
 
-export interface Reply {
-  id: number;
-  value?: unknown;
-  error?: PackedError;
-  /** The operation continues. */
-  more?: boolean;
-}
+/** An operation continues after "granted" and "cutoff". The value of "failed" is a PackedError. */
+export type Outcome = "granted" | "cutoff" | "done" | "failed";
 
-/** `busy` reports whether the process should stay alive for a cleanup in the background. */
-export type Message = Reply | { warning: string } | { busy: boolean };
+/** The worker thread posts arrays of messages. */
+export type Message =
+  | [kind: Outcome, value: unknown, id: number]
+  | [kind: "warning", text: string]
+  /** Whether the process should stay alive for a cleanup in the background. */
+  | [kind: "busy", busy: boolean]
+  | [kind: "slab", memory: SharedArrayBuffer]
+  | [kind: "idle", id: number];

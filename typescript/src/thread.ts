@@ -3,81 +3,132 @@
 // nothing that a program can copy contains them.
 
 import { Worker } from "node:worker_threads";
+import { CommandWriter } from "./channel.js";
 import { workerSource } from "./embedded.js";
 import { messageOf, OutcomeUnknownError, packError, UnavailableError } from "./errors.js";
-import type { Command, Message, Operation, Reply } from "./protocol.js";
+import type { Grant, Message, Operation, Outcome } from "./protocol.js";
+import { defaultRoots } from "./roots.js";
 
-const receivers = new Map<number, (reply: Reply) => void>();
-let worker: Worker | undefined;
-let busy = false;
+export type Receiver = (outcome: Outcome, value: unknown) => void;
+
+/** A worker thread, and what it has been sent. */
+interface Thread {
+  readonly worker: Worker;
+  readonly commands: CommandWriter;
+  settings?: string;
+  roots?: readonly string[] | undefined;
+  /** The memory of the leases in the following grants. */
+  slab?: SharedArrayBuffer;
+  /** A cleanup is running in the background. */
+  busy?: boolean;
+  referenced: boolean;
+  /** The ID of the idle command, if no operation has followed it. */
+  idle: number;
+}
+
+const receivers = new Map<number, Receiver>();
+let current: Thread | undefined;
+let clients = 0;
 let lastId = 0;
 
 export function newId(): number {
   return ++lastId;
 }
 
+/** Keeps the worker thread until `detach`. With `tls`, the thread adopts the default CAs of the program. */
+export function attach(tls: boolean): void {
+  current ??= spawn();
+  clients++;
+  const roots = tls ? defaultRoots() : undefined;
+  if (!roots || roots === current.roots) return;
+  current.roots = roots;
+  current.commands.write({ roots });
+}
+
+export function detach(): void {
+  clients--;
+  updateLifetime();
+}
+
 /** Starts an operation, which keeps the process alive until its last reply. `replaces` is dropped first. */
-export function start(
-  id: number,
-  settings: string,
-  operation: Operation,
-  receive: (reply: Reply) => void,
-  replaces?: number,
-): void {
-  worker ??= spawn();
-  worker.postMessage({ cancel: replaces, start: { id, settings, operation } } satisfies Command);
+export function start(id: number, settings: string, operation: Operation, receive: Receiver, replaces?: number): void {
+  current ??= spawn();
+  current.commands.write({
+    cancel: replaces,
+    settings: settings === current.settings ? undefined : settings,
+    id,
+    operation,
+  });
+  current.settings = settings;
+  current.idle = 0;
   if (replaces) receivers.delete(replaces);
   receivers.set(id, receive);
-  updateRef();
+  updateLifetime();
 }
 
 /** Cancels an operation. If it has not replied yet, it still does. */
 export function cancel(id: number): void {
-  worker?.postMessage({ cancel: id } satisfies Command);
+  current?.commands.write({ cancel: id });
 }
 
 /** Cancels an operation and ignores its further replies. */
 export function drop(id: number): void {
   cancel(id);
   receivers.delete(id);
-  updateRef();
+  updateLifetime();
 }
 
-function updateRef(): void {
-  if (receivers.size > 0 || busy) worker?.ref();
-  else worker?.unref();
+function updateLifetime(): void {
+  if (!current) return;
+  const needed = receivers.size > 0 || current.busy === true;
+  if (needed !== current.referenced) current.worker[needed ? "ref" : "unref"]();
+  current.referenced = needed;
+  if (needed || clients > 0 || current.idle) return;
+  current.idle = newId();
+  current.commands.write({ idle: current.idle });
 }
 
-function spawn(): Worker {
+function spawn(): Thread {
   // The program's loaders and preloads could fail in this thread, or install fake timers and HTTP mocks in it.
   const { NODE_OPTIONS: _, ...env } = process.env;
-  let thread: Worker;
+  let worker: Worker;
   try {
-    thread = new Worker(workerSource, { eval: true, execArgv: [], env, name: "semanode" });
+    worker = new Worker(workerSource, { eval: true, execArgv: [], env, name: "semanode" });
   } catch (cause) {
     throw new UnavailableError(`cannot start the client's worker thread: ${messageOf(cause)}`, { cause });
   }
+  const commands = new CommandWriter((message) => worker.postMessage(message));
+  const thread: Thread = { worker, commands, referenced: true, idle: 0 };
   let failure = "it was terminated";
-  thread.on("message", dispatch);
-  thread.on("error", (error) => {
+  worker.on("message", (messages: Message[]) => {
+    for (const message of messages) dispatch(thread, message);
+    updateLifetime();
+  });
+  worker.on("error", (error) => {
     failure = messageOf(error);
   });
-  thread.on("exit", () => {
-    worker = undefined;
-    busy = false;
+  worker.on("exit", () => {
+    if (current !== thread) return;
+    current = undefined;
     const error = packError(new OutcomeUnknownError(`the client's worker thread has exited: ${failure}`));
-    for (const id of [...receivers.keys()]) dispatch({ id, error });
+    for (const id of [...receivers.keys()]) dispatch(thread, ["failed", error, id]);
   });
   return thread;
 }
 
-function dispatch(message: Message): void {
-  if ("warning" in message) process.emitWarning(message.warning, "SemaWarning");
-  else if ("busy" in message) busy = message.busy;
-  else {
-    const receive = receivers.get(message.id);
-    if (!message.more) receivers.delete(message.id);
-    receive?.(message);
+function dispatch(thread: Thread, message: Message): void {
+  if (message[0] === "warning") process.emitWarning(message[1], "SemaWarning");
+  else if (message[0] === "busy") thread.busy = message[1];
+  else if (message[0] === "slab") thread.slab = message[1];
+  else if (message[0] === "idle") {
+    if (message[1] !== thread.idle || clients > 0) return;
+    thread.commands.write({ exit: true });
+    current = undefined;
+  } else {
+    const [outcome, value, id] = message;
+    const receive = receivers.get(id);
+    if (outcome === "granted") (value as Grant).slab = thread.slab as SharedArrayBuffer;
+    else if (outcome !== "cutoff") receivers.delete(id);
+    receive?.(outcome, value);
   }
-  updateRef();
 }

@@ -49,6 +49,10 @@ export interface LockOptions extends Mode {
   wait?: number | undefined;
   /** Cancels the wait. It has no effect once the lock is held. */
   signal?: AbortSignal | undefined;
+  /** Reports a failure to renew this much earlier, so that the work can stop. It is at most half the TTL. */
+  windDown?: number | undefined;
+  /** Rejects instead of warning if the call would wait for an enclosing `withLock`. */
+  rejectNested?: boolean | undefined;
   /** The minimum hold time. */
   atLeast?: number | undefined;
   /** The maximum hold time. */
@@ -64,6 +68,16 @@ export interface HeldPart {
   readonly slots: readonly number[];
   /** The tokens that a resource with several holders must accept. */
   readonly fence: string;
+}
+
+export interface WaitOptions extends Abortable {
+  /** The longest wait. The default is no limit. */
+  wait?: number | undefined;
+}
+
+export interface CloseOptions {
+  /** How long to wait for running `withLock` calls. The default is 5 s. */
+  wait?: number | undefined;
 }
 
 export type CutoffReason = "maximum" | "revoked";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, it } from "node:test";
-import { LockRevokedError, NotHeldError } from "semanode";
+import { LockHeldError, LockRevokedError, NotHeldError } from "semanode";
 import { startNode } from "semanode/testing";
 import { awaitState, collect, eventually, longTTL, shortTTL, timeout } from "./fixtures.js";
 
@@ -64,6 +64,46 @@ describe("Client", { concurrency: true, timeout }, () => {
     const pending = collect(changes);
     controller.abort();
     await assert.rejects(pending, { name: "AbortError" });
+  });
+
+  it("closing a watch ends a pending next", async () => {
+    const changes = client.watch("quiet/");
+    while (!(await changes.next()).value.synced);
+    const done = { done: true, value: undefined };
+    assert.deepEqual(await Promise.all([changes.next(), changes.return()]), [done, done]);
+  });
+
+  it("waitUntilFree waits for the release, and reports the holder after its wait", async () => {
+    const { name, token, release } = await client.lock("free", { ttl: longTTL });
+    const free = client.waitUntilFree(name).then(() => client.get(name));
+    const error = await client.waitUntilFree(name, { wait: 0 }).catch((error) => error);
+    assert.ok(error instanceof LockHeldError);
+    assert.equal(error.holder.token, token);
+    await assert.rejects(client.waitUntilFree(name, { signal: AbortSignal.timeout(100) }), { name: "TimeoutError" });
+    await release();
+    assert.equal((await free).free, true);
+  });
+
+  it("touchToken and releaseToken continue the lock of a closed client", async () => {
+    const first = node.client({ owner: "bob" });
+    const { name, token } = await first.lock("token", { ttl: longTTL });
+    await first.close();
+    const [before] = (await client.get(name)).holders;
+    const { owner, ttl, expiresAt } = await client.touchToken(name, token);
+    assert.deepEqual([owner, ttl], ["bob", longTTL]);
+    assert.ok(expiresAt > before.expiresAt);
+    await assert.rejects(client.touchToken(name, token + 1n), NotHeldError);
+    assert.equal(await client.releaseToken(name, token + 1n), false);
+    assert.equal(await client.releaseToken(name, token), true);
+    assert.equal(await client.releaseToken(name, token), false);
+    await assert.rejects(client.touchToken(name, token), NotHeldError);
+  });
+
+  it("errors can be serialized as JSON", async () => {
+    const { name, token } = await client.lock("json", { ttl: longTTL });
+    const error = await client.lock(name, { wait: 0 }).catch((error) => error);
+    const json = JSON.parse(JSON.stringify(error));
+    assert.deepEqual([json.name, json.message, json.holder.token], ["LockHeldError", error.message, String(token)]);
   });
 
   it("revoke notifies the holder, which keeps the lock until it releases it", async () => {

@@ -38,6 +38,15 @@ test("a renewal does not revive a lease", () => {
   assert.equal(worker.loss(), "lapsed");
 });
 
+test("later leases do not affect an earlier one", () => {
+  const [ended, valid] = [Lease.until(leaseTime() - 1), Lease.until(leaseTime() + HOUR)];
+  for (let i = 0; i < 1000; i++) {
+    const lease = Lease.until(leaseTime() + HOUR);
+    assert.deepEqual([ended.loss(), valid.loss(), lease.loss()], ["lapsed", undefined, undefined]);
+    lease.end();
+  }
+});
+
 test("a maximum that one thread has seen pass has passed for the other", () => {
   const worker = Lease.until(leaseTime() + 2 * HOUR);
   worker.cutOff("maximum", HOUR);

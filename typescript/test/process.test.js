@@ -14,10 +14,14 @@ describe("a process", { concurrency: true, timeout }, () => {
 
   it("keeps its lock while the event loop is blocked", (t) => start(t, "blocked.js").exited);
 
+  it("releases its locks while the event loop is blocked", (t) => start(t, "blocked-release.js").exited);
+
+  it("ends the worker thread after its last client", (t) => start(t, "threads.js").exited);
+
   it("fails its first check after a stop that outlasts the TTL", { skip: process.platform === "win32" }, async (t) => {
     const { child, exited, firstOutput } = start(t, "stopped.js");
     await firstOutput;
-    await node.client().withLock("stopped", async () => {
+    await node.client().withLock("stopped", { also: ["stopped/1", "stopped/2", "stopped/3"] }, async () => {
       child.kill("SIGCONT");
       await exited;
     });

@@ -1,41 +1,62 @@
 // The entry point of the worker thread. It runs the operations of protocol.ts.
 
 import { parentPort } from "node:worker_threads";
+import { CommandReader } from "../channel.js";
 import { monotonic } from "../clock.js";
 import { NotHeldError, packError } from "../errors.js";
 import type { AcquireRequest, Command, Grant, Operation } from "../protocol.js";
+import { adoptRoots } from "../roots.js";
 import type { Change, HeldPart } from "../types.js";
 import { Acquire } from "./acquire.js";
 import { CALL_TIME, type Call } from "./cluster.js";
+import { waitUntilFree } from "./free.js";
 import { Renewal } from "./renewal.js";
 import { post } from "./report.js";
 import { type Hold, Session } from "./session.js";
-import { Scope } from "./sync.js";
+import { Scope, sleep } from "./sync.js";
 import { watch } from "./watch.js";
 
 /** The cluster remembers a client ID for at least this long, so a shorter life would only multiply the IDs. */
 const MAX_SESSION_IDLE_TIME = 3_600_000;
+/** How long the thread outlives its last client, so that a series of short-lived clients needs only one. */
+const MAX_THREAD_IDLE_TIME = 250;
 
 const sessions = new Map<string, { session: Session; active: number; used: number }>();
 /** The running operations and the open watches. */
 const scopes = new Map<number, Scope>();
 const watches = new Map<number, AsyncGenerator<Change, unknown>>();
 
-parentPort?.on("message", ({ cancel, start }: Command) => {
+let currentSettings = "";
+let postedSlab: ArrayBufferLike | undefined;
+
+const commands = new CommandReader(({ cancel, settings, id, operation, roots, idle, exit }: Command) => {
   if (cancel) {
     scopes.get(cancel)?.cancel();
     scopes.delete(cancel);
     void watches.get(cancel)?.return(undefined);
     watches.delete(cancel);
   }
-  if (start) void serve(start.id, start.settings, start.operation);
+  if (settings) currentSettings = settings;
+  if (id && operation) void serve(id, currentSettings, operation);
+  if (roots) adoptRoots(roots);
+  if (idle) setTimeout(post, MAX_THREAD_IDLE_TIME, ["idle", idle]);
+  if (exit) {
+    parentPort?.unref();
+    disconnect();
+    setInterval(disconnect, MAX_THREAD_IDLE_TIME).unref();
+  }
 });
+parentPort?.on("message", (message) => commands.wake(message));
+
+function disconnect(): void {
+  for (const { session } of sessions.values()) session.transport.closeIdle();
+}
 
 setInterval(() => {
   for (const [settings, { active, used }] of sessions) {
     if (active === 0 && monotonic() - used > MAX_SESSION_IDLE_TIME) sessions.delete(settings);
   }
-}, MAX_SESSION_IDLE_TIME);
+}, MAX_SESSION_IDLE_TIME).unref();
 
 async function serve(id: number, settings: string, operation: Operation): Promise<void> {
   const entry = sessions.get(settings) ?? { session: new Session(JSON.parse(settings)), active: 0, used: 0 };
@@ -45,9 +66,9 @@ async function serve(id: number, settings: string, operation: Operation): Promis
   entry.active++;
   try {
     if (operation.op === "acquire") await hold(id, entry.session, operation.request, scope);
-    else post({ id, value: await run(entry.session, operation, scope) });
+    else post(["done", await run(entry.session, operation, scope), id]);
   } catch (error) {
-    post({ id, error: packError(error) });
+    post(["failed", packError(error), id]);
   } finally {
     scopes.delete(id);
     entry.active--;
@@ -57,13 +78,17 @@ async function serve(id: number, settings: string, operation: Operation): Promis
 
 /** Acquires a lock and renews it. Renewal starts at once, because the program's thread may be blocked. */
 async function hold(id: number, session: Session, request: AcquireRequest, scope: Scope): Promise<void> {
+  request.wait ??= Number.POSITIVE_INFINITY;
   const acquired = await new Acquire(session, request, scope).run();
   const renewal = new Renewal(session, acquired, request.ttl);
   const { token, also = [] } = acquired.hold;
   const parts: Grant["parts"] = [toPart(acquired.hold), ...also.map(toPart)];
-  post({ id, value: { token, parts, key: acquired.key, cells: renewal.lease.cells } satisfies Grant, more: true });
-  await renewal.run(scope, () => post({ id, value: "", more: true }));
-  if (!scope.canceled) post({ id, value: renewal.failure });
+  const { buffer, byteOffset } = renewal.lease.cells;
+  if (buffer !== postedSlab) post(["slab", buffer as SharedArrayBuffer]);
+  postedSlab = buffer;
+  post(["granted", { token, parts, key: acquired.key, offset: byteOffset } satisfies Grant, id]);
+  await renewal.run(scope, () => post(["cutoff", "", id]));
+  if (!scope.canceled) post(["done", renewal.failure, id]);
 }
 
 function toPart({ name, slots = [], fence = "" }: Omit<Hold, "token">): HeldPart {
@@ -73,9 +98,15 @@ function toPart({ name, slots = [], fence = "" }: Omit<Hold, "token">): HeldPart
 async function run(session: Session, operation: Exclude<Operation, { op: "acquire" }>, scope: Scope): Promise<unknown> {
   switch (operation.op) {
     case "release":
-      return await session.release(operation.name, operation.token, operation.ttl);
+      return await session.release(operation.name, BigInt(operation.token), operation.ttl);
     case "undo":
       return await session.undo(operation.name, operation.key, operation.lifetime);
+    case "renew":
+      return await session.renew(operation.name, BigInt(operation.token), monotonic() + CALL_TIME, scope);
+    case "free":
+      return await waitUntilFree(session, operation.name, operation.wait ?? Number.POSITIVE_INFINITY, scope);
+    case "sleep":
+      return await sleep(operation.time ?? Number.POSITIVE_INFINITY, scope);
     case "disconnect":
       return session.transport.closeIdle();
     case "watch": {
@@ -101,7 +132,7 @@ async function run(session: Session, operation: Exclude<Operation, { op: "acquir
         accept: (body, status) => status === 200 && expect in body,
       };
       return await session.send(call).catch((error) => {
-        // The retry of a revocation may find that the holder has already obeyed it.
+        // The retry of a release or revocation may find that the first try has ended the lock.
         if (!(error instanceof NotHeldError && call.maybeApplied)) throw error;
       });
     }

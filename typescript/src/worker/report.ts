@@ -9,22 +9,28 @@ const WARNING_INTERVAL = 5000;
 const MAX_LINGER = 5000;
 
 const lastWarnings = new Map<string, number>();
+const batch: Message[] = [];
 let cleanups = 0;
 
+/** Posts a message, together with the others of this turn of the event loop. */
 export function post(message: Message): void {
-  parentPort?.postMessage(message);
+  if (parentPort && batch.push(message) === 1) setImmediate(flush);
+}
+
+function flush(): void {
+  parentPort?.postMessage(batch.splice(0));
 }
 
 /** Emits a process warning, unless one of the same kind was emitted recently. An outage affects many calls at once. */
 export function warn(kind: "acquire" | "deadlock" | "release" | "undo", warning: string): void {
   if (monotonic() < (lastWarnings.get(kind) ?? 0)) return;
   lastWarnings.set(kind, monotonic() + WARNING_INTERVAL);
-  post({ warning });
+  post(["warning", warning]);
 }
 
 /** Keeps the process alive for a cleanup, but not for as long as an outage may last. */
 export async function linger(cleanup: Promise<unknown>): Promise<void> {
-  if (cleanups++ === 0) post({ busy: true });
+  if (cleanups++ === 0) post(["busy", true]);
   await awaitAtMost(MAX_LINGER, cleanup);
-  if (--cleanups === 0) post({ busy: false });
+  if (--cleanups === 0) post(["busy", false]);
 }

@@ -12,6 +12,7 @@ mock.timers.enable();
 // Jest and Sinon also replace these.
 performance.now = () => Date.now();
 process.hrtime = Object.assign(() => [Date.now() / 1000, 0], { bigint: () => BigInt(Date.now()) * 1_000_000n });
+globalThis.queueMicrotask = () => {};
 const { Client } = await import("semanode");
 
 const client = new Client();
@@ -23,3 +24,7 @@ await client.withLock(name, { ttl: shortTTL }, async ({ check }) => {
   assertRivalFails(name, shortTTL); // and renewal continues
   check();
 });
+
+// The wait of close also ends while fake time stands still.
+await new Promise((started) => client.withLock(name, () => new Promise(started)));
+await client.close({ wait: 100 });
