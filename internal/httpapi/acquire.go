@@ -105,7 +105,11 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 		}
 		info, err = op.renewGrant(ctx, info)
 	}
-	return op.acquired(info, nil), op.result(err)
+	reply := op.acquired(info, nil)
+	if req.Client != "" {
+		reply.client = in.Attempt.Client
+	}
+	return reply, op.result(err)
 }
 
 // grantedAs reports whether a lock has the TTL and options of a request. They differ if an earlier request with the

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"net/http"
 	"strconv"
@@ -16,6 +17,9 @@ type response struct {
 	body   any // encoded as JSON
 	// retryAfter, if set, is sent as the Retry-After header.
 	retryAfter time.Duration
+	// client, if set, is sent as the Sema-Client-Id header. A caller that numbers its attempts needs it to send the same
+	// attempt over both HTTP and gRPC.
+	client sema.ClientID
 	// undelivered, if set, is called if the client disconnected before it could have received the response.
 	undelivered func() error
 }
@@ -89,6 +93,9 @@ func (a response) write(w http.ResponseWriter, r *http.Request) {
 	}
 	if a.retryAfter > 0 {
 		h.Set("Retry-After", strconv.Itoa(int((a.retryAfter+time.Second-1)/time.Second)))
+	}
+	if a.client != (sema.ClientID{}) {
+		h["Sema-Client-Id"] = []string{hex.EncodeToString(a.client[:])}
 	}
 	// The deadline must outlast the handler, because the server flushes afterwards. The server then clears it.
 	conn := http.NewResponseController(w)
