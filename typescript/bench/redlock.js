@@ -1,5 +1,6 @@
 // Compares this client on three nodes with redlock on one Redis server. Both servers flush every write to a
-// temporary directory. Each task locks its own name in a loop, with automatic renewal and an empty block.
+// temporary directory. Each task locks its own name in a loop, with automatic renewal and an empty block. Then each
+// client holds 10,000 idle locks, and renews them every third of their TTL.
 //
 // Usage: node bench/redlock.js [SECONDS]
 //
@@ -12,11 +13,13 @@ import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { cpus, homedir, tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "semanode";
 
 const rounds = 3;
 const taskCounts = [1, 64];
 const ttl = 30_000;
+const idleLocks = 10_000;
 const startTimeout = 30_000;
 
 const duration = Number(process.argv[2] ?? 3) * 1000;
@@ -72,13 +75,13 @@ async function startSema() {
       return (await startServer(process.env.SEMANODE || "semanode", args, /clients at (\S+),/))[1];
     }),
   );
-  // The client stays with its first endpoint. Start at a follower, as two out of three clients do.
+  // Start at a follower, as two out of three clients do.
   const { nodes } = await new Client({ endpoints }).status();
   nodes.sort((a, b) => Number(a.leader) - Number(b.leader));
   const client = new Client({ endpoints: nodes.map(({ grpcAddr }) => grpcAddr) });
   return {
-    label: "semanode, 3 nodes, via a follower",
-    cycle: (name) => client.withLock(name, { ttl }, async () => {}),
+    label: "Sema",
+    cycle: (name, work = async () => {}) => client.withLock(name, { ttl }, work),
   };
 }
 
@@ -87,8 +90,8 @@ async function startRedlock() {
   const args = ["--bind", "127.0.0.1", "--port", String(port), "--dir", dir];
   args.push("--appendonly", "yes", "--appendfsync", "always", "--save", "");
   await startServer(join(tools, "redis", "bin", "redis-server"), args, /Ready to accept connections/);
-  const redlock = new Redlock([new Redis(port, "127.0.0.1")]);
-  return { label: "redlock, 1 Redis", cycle: (name) => redlock.using([name], ttl, async () => {}) };
+  const redlock = new Redlock([new Redis(port, "127.0.0.1")], { automaticExtensionThreshold: (2 * ttl) / 3 });
+  return { label: "redlock", cycle: (name, work = async () => {}) => redlock.using([name], ttl, work) };
 }
 
 /** Runs `tasks` loops of `cycle` for `length` milliseconds. The CPU time covers all threads of this process. */
@@ -114,6 +117,30 @@ async function measure(cycle, tasks, length) {
   };
 }
 
+/** Returns the fraction of a core that holding idle locks takes. The locks are acquired evenly over a renewal period. */
+async function measureIdle(cycle) {
+  const period = ttl / 3;
+  const batches = 1000;
+  let finish;
+  const finished = new Promise((resolve) => {
+    finish = resolve;
+  });
+  const holders = [];
+  for (let batch = 0, start = performance.now(); batch < batches; batch++) {
+    for (let i = 0; i < idleLocks / batches; i++) holders.push(cycle(`idle/${holders.length}`, () => finished));
+    await sleep(Math.max(0, start + (period * (batch + 1)) / batches - performance.now()));
+  }
+  await sleep(period / 5);
+  const start = performance.now();
+  const startCPU = process.cpuUsage();
+  await sleep(period);
+  const { user, system } = process.cpuUsage(startCPU);
+  const share = (user + system) / 1000 / (performance.now() - start);
+  finish();
+  await Promise.all(holders); // rejects if a lock was lost
+  return share;
+}
+
 function quantile(values, q) {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length * q)];
 }
@@ -126,14 +153,20 @@ for (let round = 0; round < rounds; round++) {
 }
 
 console.log(`Node.js ${process.versions.node}, ${cpus().length} × ${cpus()[0]?.model}, median of ${rounds} rounds\n`);
-console.log("| Client | Tasks | Locks/s | p50 (ms) | p99 (ms) | Client CPU per lock (µs) |");
-console.log("| --- | ---: | ---: | ---: | ---: | ---: |");
+console.log("| Client | Tasks | Locks/s | × redlock | p50 / p99, ms | Client CPU per lock, µs |");
+console.log("| --- | --- | --- | --- | --- | --- |");
 for (const { label, tasks, results } of cases) {
-  const median = (field, digits) => {
-    const values = results.map((result) => result[field]);
-    return quantile(values, 0.5).toFixed(digits);
-  };
-  const cells = [label, tasks, median("rate", 0), median("p50", 2), median("p99", 2), median("cpu", 0)];
+  const peer = cases.findLast((other) => other.tasks === tasks);
+  const median = (read, digits) => quantile(results.map(read), 0.5).toFixed(digits);
+  const ratio = median(({ rate }, round) => rate / peer.results[round].rate, 2);
+  const latency = `${median(({ p50 }) => p50, 1)} / ${median(({ p99 }) => p99, 1)}`;
+  const cells = [label, tasks, median(({ rate }) => rate, 0), ratio, latency, median(({ cpu }) => cpu, 0)];
   console.log(`| ${cells.join(" | ")} |`);
+}
+console.log();
+for (const { label, cycle } of systems) {
+  console.log(
+    `${label} holds ${idleLocks} idle locks with ${(100 * (await measureIdle(cycle))).toFixed(1)}% of a core`,
+  );
 }
 process.exit(0);

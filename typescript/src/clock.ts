@@ -26,3 +26,18 @@ export function leaseTime(): number {
   offset = Math.max(offset, sinceBoot - now);
   return now + offset;
 }
+
+/** Reading the uptime takes three system calls, so `recentLeaseTime` repeats it only after this time. */
+const MAX_OFFSET_AGE = 10;
+let offsetRead = Number.NEGATIVE_INFINITY;
+
+/**
+ * Like `leaseTime`, but cheap. Just after a suspension it may return an earlier time, so it may start a lease but must
+ * not confirm one to its holder.
+ */
+export function recentLeaseTime(): number {
+  const now = monotonic();
+  if (offset > Number.NEGATIVE_INFINITY && now - offsetRead < MAX_OFFSET_AGE) return now + offset;
+  offsetRead = now;
+  return leaseTime();
+}

@@ -1,6 +1,6 @@
 // Acquiring: each attempt is sent until it has a result, and undone if its caller gives up.
 
-import { leaseTime, monotonic } from "../clock.js";
+import { monotonic, recentLeaseTime } from "../clock.js";
 import {
   LimitReachedError,
   LockHeldError,
@@ -74,11 +74,17 @@ export class Acquire {
     const { queues } = this.#session;
     const ticket = queues.enter(this.#request.fields);
     try {
-      if (!ticket.queue.admitted.has(ticket)) {
-        await pause(this.#waitUntil, this.#scope, (wake) => {
-          ticket.wake = wake;
-        });
-        this.#scope.check();
+      while (!ticket.queue.admitted.has(ticket) && this.#left > 0) {
+        if (ticket.trying) {
+          const acquired = await this.#tryBeforeWaiting();
+          queues.noteTry(ticket, acquired !== undefined);
+          if (acquired) return acquired;
+        } else {
+          await pause(this.#waitUntil, this.#scope, (wake) => {
+            ticket.wake = wake;
+          });
+          this.#scope.check();
+        }
       }
       if (this.#left > 0 || ticket.queue.admitted.has(ticket)) return await this.#wait(ticket);
     } finally {
@@ -99,15 +105,21 @@ export class Acquire {
     }
   }
 
+  /** Like `try`, but resolves with undefined after a failure that waiting may overcome. */
+  async #tryBeforeWaiting(): Promise<Acquired | undefined> {
+    try {
+      return await this.#try();
+    } catch (error) {
+      if (this.#left <= 0 || !(error instanceof LockHeldError || isTransient(error))) throw error;
+      return undefined;
+    }
+  }
+
   /** Waits in the cluster's queue. */
   async #wait(ticket: Ticket): Promise<Acquired> {
-    if (!ticket.connected) {
-      try {
-        return await this.#try(); // a free lock must not wait for the polls of other names
-      } catch (error) {
-        if (this.#left <= 0 || !(error instanceof LockHeldError || isTransient(error))) throw error;
-      }
-    }
+    // A free lock must not wait for the polls of other names.
+    const free = ticket.connected ? undefined : await this.#tryBeforeWaiting();
+    if (free) return free;
     do {
       const acquired = await this.#attempt((attempt) => this.#sendUntilGranted(attempt, ticket));
       if (acquired) return acquired;
@@ -136,7 +148,7 @@ export class Acquire {
   /** Makes one attempt. It resolves with undefined if the lock may be free, so that another attempt should follow. */
   async #attempt(send: (attempt: Attempt) => Promise<Fields>): Promise<Acquired | undefined> {
     const attempt = { key: this.#session.attempts.begin(), needsUndo: false, retry: false };
-    const since = leaseTime();
+    const since = recentLeaseTime();
     try {
       const body = await send(attempt);
       if (body.status === BUSY) throw heldError(this.#name, body);
@@ -159,8 +171,8 @@ export class Acquire {
   /** Renews a grant that may be old, because the cluster may have made it at any time since the first request. */
   async #refresh(acquired: Acquired): Promise<Acquired> {
     let { hold, since } = acquired;
-    for (let slow = 0; leaseTime() - since > this.#request.ttl / 3; ) {
-      const sent = leaseTime();
+    for (let slow = 0; recentLeaseTime() - since > this.#request.ttl / 3; ) {
+      const sent = recentLeaseTime();
       try {
         const deadline = Math.max(this.#deadline(0), monotonic() + RESPONSE_TIME);
         const { cutoff } = await this.#session.renew(this.#name, hold.token, deadline, this.#scope);
@@ -193,6 +205,7 @@ export class Acquire {
       const wait = queued && connected ? Math.min(this.#left, MAX_WAIT_PER_REQUEST) : 0;
       try {
         const body = await this.#send(attempt, Math.max(wait, SHORT_WAIT), connected ? undefined : lanes.polls);
+        if (body.status === "ACQUIRED" && !queued) queues.noteTry(ticket, true);
         if (body.status !== BUSY) return body;
         attempt.needsUndo = true;
         if (this.#left <= 0) return body;
@@ -230,6 +243,7 @@ export class Acquire {
       deadline: this.#deadline(wait),
       waits: wait > 0,
       waitUntil: monotonic() + wait,
+      joins: !attempt.needsUndo,
       under: wait > 0 ? this.#request.under : "",
       maybeApplied: attempt.retry,
       exempt: attempt.needsUndo,

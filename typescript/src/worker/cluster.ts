@@ -11,10 +11,12 @@ import {
 } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Settings } from "../settings.js";
+import type { Request } from "./calls.js";
 import { Failure, REFUSED, TIMED_OUT, Transport } from "./http.js";
 import { type Node, Nodes } from "./nodes.js";
-import { type Expectation, interpret } from "./response.js";
+import { type Expectation, interpret, interpretBody } from "./response.js";
 import { Backoff, Budget, MAX_PAUSE } from "./retry.js";
+import { type Route, Streams } from "./streams.js";
 import { Lane, Scope, sleep } from "./sync.js";
 
 /** The time limit of a call, apart from its wait. */
@@ -39,6 +41,8 @@ export interface Call extends Expectation {
   lane?: Lane | undefined;
   /** The end of the wait, if `waits` is set. */
   waitUntil?: number;
+  /** The wait only joins the queue, so it may end as soon as it has a position. */
+  joins?: boolean;
   under?: string;
   /** The call keeps a lock or a queue position, so its retries do not wait for the retry budget. */
   exempt?: boolean;
@@ -104,6 +108,7 @@ export class Tries {
 export class Cluster {
   readonly nodes: Nodes;
   readonly transport: Transport;
+  readonly streams: Streams;
   /** HTTP/1.1 needs a connection for each request in progress. Each kind has its own share, so none starves another. */
   readonly lanes = {
     renewals: new Lane(32),
@@ -118,11 +123,18 @@ export class Cluster {
   constructor(settings: Settings) {
     this.nodes = new Nodes(settings.endpoints);
     this.transport = new Transport(settings);
+    this.streams = new Streams(this.nodes, this.transport);
+  }
+
+  /** Closes the connections that no call is using. */
+  disconnect(): void {
+    this.transport.closeIdle();
+    this.streams.close();
   }
 
   /** Sends a call until it has a response, its time is up or it is canceled. A late success also counts. */
   async send(call: Call): Promise<Fields> {
-    const { lane, scope, deadline, maybeApplied: isRetry } = call;
+    const { scope, deadline, maybeApplied: isRetry } = call;
     const tries = new Tries(this.nodes);
     let result: Success | undefined;
     let finished = false;
@@ -132,12 +144,21 @@ export class Cluster {
       scope.interrupt?.();
     };
     try {
-      while (!result && monotonic() < deadline && (!lane || (await lane.enter(deadline, scope)))) {
+      while (!result && monotonic() < deadline) {
+        const lane = this.#route(call, tries) ? undefined : call.lane;
+        if (lane && !(await lane.enter(deadline, scope))) break;
         const began = monotonic();
         let node: Node | undefined;
         let pause: number;
         try {
           await this.transport.credentials.refresh(deadline);
+          const route = this.#route(call, tries);
+          if (route) {
+            node = route.stream.node;
+            result ??= await this.#tryOnStream(route, call, onLate);
+            break;
+          }
+          if (lane !== call.lane) continue; // the stream has become unusable
           node = await this.nodes.pick(tries.failed);
           result ??= { node, body: await this.#try(node, call, tries.any, onLate) };
           break;
@@ -149,6 +170,7 @@ export class Cluster {
           call.maybeApplied ||= error.maybeApplied && call.method === "POST";
           scope.check();
           if (result) break;
+          if (node && error.message === TIMED_OUT) this.transport.discardIdle(node);
           const waited = Math.min(monotonic(), call.waitUntil ?? 0) - began;
           if (waited > MAX_PAUSE) tries.backoff = new Backoff();
           pause = tries.note(node, error, call.waits ? MAX_PAUSE : MAX_RETRY_AFTER);
@@ -171,6 +193,50 @@ export class Cluster {
     return result.body;
   }
 
+  /** Returns the stream for the next try, if it can use one. A wait can only join the queue there. */
+  #route(call: Call, tries: Tries): Route | undefined {
+    if (tries.any || call.maybeApplied || call.method !== "POST" || (call.waits && !call.joins)) return undefined;
+    return this.streams.route(call.path, call.fields as Request, call.waits === true);
+  }
+
+  #tryOnStream({ stream, kind, clientId }: Route, call: Call, onLate: (late: Success) => void): Promise<Success> {
+    const { scope } = call;
+    return new Promise((resolve, reject) => {
+      if (scope.canceled) throw new Failure("canceled", { maybeApplied: false });
+      let failed = false;
+      const onFailure = (error: unknown) => {
+        if (failed) return;
+        failed = true;
+        scope.interrupt = undefined;
+        reject(error);
+      };
+      const onResponse = (status: number, response: Fields, leader: string) => {
+        try {
+          const body = interpretBody(status, undefined, response, call);
+          const success = { node: (leader && this.streams.findLeader(leader)) || stream.node, body };
+          if (!failed) {
+            scope.interrupt = undefined;
+            resolve(success);
+          } else if (status === 200) onLate(success);
+        } catch (error) {
+          onFailure(error);
+        }
+      };
+      const respondWithin = this.#limit(stream.node, call, call.deadline - monotonic());
+      const id = stream.send({ kind, request: call.fields as Request, clientId, respondWithin, onResponse, onFailure });
+      scope.interrupt = () => {
+        stream.cancel(id);
+        onFailure(new Failure("canceled"));
+      };
+    });
+  }
+
+  /** Returns the time limit of a try at a node, when the call has this much time left. */
+  #limit(node: Node, call: Call, left: number): number {
+    const share = !call.waits || left >= 2 * TRY_TIME || this.nodes.all().length > 1 ? 2 : 1;
+    return node.latency.extend(Math.min(TRY_TIME, Math.max(MIN_TRY_TIME, left / share)));
+  }
+
   async #try(node: Node | undefined, call: Call, repeated: boolean, onLate?: (late: Success) => void): Promise<Fields> {
     const { method, path, scope, under } = call;
     if (!node || scope.canceled) throw new Failure("no address", { maybeApplied: false });
@@ -183,8 +249,7 @@ export class Cluster {
       fields.wait = `${wait}ms`;
     }
     if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
-    const share = this.nodes.all().length > 1 || !call.waits ? 2 : 1;
-    const limit = (time: number) => node.latency.extend(Math.min(TRY_TIME, Math.max(MIN_TRY_TIME, time / share)));
+    const limit = (time: number) => this.#limit(node, call, time);
     const exchange = this.transport.open(node, {
       method,
       target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
@@ -210,7 +275,9 @@ export class Cluster {
       const response = await exchange.response;
       if (!response.complete) exchange.limit(method === "GET" ? Math.max(left, MIN_TRY_TIME) : limit(left - wait));
       const text = await exchange.read(response);
-      return interpret(response.statusCode ?? 0, response.headers["retry-after"], text, call);
+      const body = interpret(response.statusCode ?? 0, response.headers["retry-after"], text, call);
+      this.streams.noteResponse(node, fields.client as string | undefined, response.headers["sema-client-id"]);
+      return body;
     } catch (error) {
       // After an invalid response, the connection may be out of step with its requests.
       if (error instanceof Failure && error.fault === "node") exchange.discard();
@@ -229,6 +296,7 @@ export class Cluster {
     for (let limit = firstLimit; node.waits.size > 0; limit = TRY_TIME) {
       const [name = ""] = node.waits.values();
       if (!(await this.#probe(node, name, limit))) {
+        this.transport.discardIdle(node);
         for (const exchange of node.waits.keys()) exchange.abort("the node does not respond, or cannot reach a leader");
       }
       await sleep(PROBE_INTERVAL);

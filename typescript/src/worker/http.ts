@@ -1,6 +1,7 @@
 import http from "node:http";
 import https from "node:https";
-import { isIP, type Socket } from "node:net";
+import net, { type Socket } from "node:net";
+import tls from "node:tls";
 import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import type { Settings } from "../settings.js";
@@ -12,13 +13,14 @@ export const MAX_BODY = 64 << 20;
 export const REFUSED = "connection refused";
 export const TIMED_OUT = "no response in time";
 /** How long the connection of a request that has timed out stays open for a late response, and how many may. */
-const LATE_TIME = 10_000;
+export const LATE_TIME = 10_000;
 const MAX_OVERDUE = 128;
 /** The response time of a request that may wait for longer is no measure of the node's latency. */
 const LONG_WAIT = 500;
 
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
-const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: 50_000 };
+export const IDLE_TIME = 50_000;
+const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: IDLE_TIME };
 
 const UNKNOWN_CA = "the node's certificate is from an unknown CA: check ca";
 const HINTS: [RegExp, string][] = [
@@ -71,18 +73,35 @@ export class Transport {
   }
 
   open(node: Node, request: HttpRequest): Exchange {
-    const { host, port, tls, path } = node.endpoint;
-    const { token, context } = this.credentials;
-    const headers: http.OutgoingHttpHeaders = { host: node.authority, "user-agent": "semanode-node" };
-    if (token) headers.authorization = `Bearer ${token}`;
+    const { port, path } = node.endpoint;
+    const headers: http.OutgoingHttpHeaders = { host: node.authority, ...this.headers() };
     if (request.under) headers["sema-under"] = request.under;
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
-    if (!tls)
-      return new Exchange(http.request({ ...options, agent: this.#plain }), request, node.latency, this.#overdue);
-    const servername = this.#serverName ?? (isIP(host) ? "" : host);
-    const secure = { ...options, agent: this.#secure, servername, secureContext: context, rejectUnauthorized: true };
-    return new Exchange(https.request(secure), request, node.latency, this.#overdue);
+    const started = node.endpoint.tls
+      ? https.request({ ...options, ...this.#tlsOptions(node), agent: this.#secure })
+      : http.request({ ...options, agent: this.#plain });
+    return new Exchange(started, request, node.latency, this.#overdue);
+  }
+
+  /** Returns the headers that every request has. */
+  headers(): Record<string, string> {
+    const { token } = this.credentials;
+    return { "user-agent": "semanode-node", ...(token && { authorization: `Bearer ${token}` }) };
+  }
+
+  connectHttp2(node: Node): Socket {
+    const options = { host: node.address, port: node.endpoint.port };
+    if (!node.endpoint.tls) return net.connect(options);
+    return tls.connect({ ...options, ...this.#tlsOptions(node), ALPNProtocols: ["h2"] });
+  }
+
+  /** Closes the idle connections to a node. Behind a load balancer, they may be dead although new ones work. */
+  discardIdle({ address, endpoint }: Node): void {
+    const prefix = `${address}:${endpoint.port}:`;
+    for (const [name, sockets] of Object.entries((endpoint.tls ? this.#secure : this.#plain).freeSockets)) {
+      if (name.startsWith(prefix)) for (const socket of [...(sockets ?? [])]) socket.destroy();
+    }
   }
 
   closeIdle(): void {
@@ -90,6 +109,11 @@ export class Transport {
     for (const { freeSockets } of [this.#plain, this.#secure]) {
       for (const socket of Object.values(freeSockets).flat()) socket?.destroy();
     }
+  }
+
+  #tlsOptions({ endpoint: { host } }: Node): tls.ConnectionOptions {
+    const servername = this.#serverName ?? (net.isIP(host) ? "" : host);
+    return { servername, secureContext: this.credentials.context, rejectUnauthorized: true };
   }
 }
 

@@ -29,6 +29,12 @@ export class Node {
     this.authority = `${host.includes(":") ? `[${host}]` : host}:${port}`;
     this.name = address === host ? this.authority : `${this.authority} (${address})`;
   }
+
+  /** Reports whether HOST:PORT refers to this node. */
+  hasAddress(text: string): boolean {
+    const { address, endpoint } = this;
+    return text === this.authority || text === `${address.includes(":") ? `[${address}]` : address}:${endpoint.port}`;
+  }
 }
 
 /** The nodes of one endpoint. Lookups run in the background, because the program can occupy their thread pool. */
@@ -46,7 +52,7 @@ class Addresses {
   }
 
   refresh(maxAge: number): void {
-    if (this.lookup || monotonic() - this.#updated < maxAge) return;
+    if (this.lookup || this.#updated === Number.POSITIVE_INFINITY || monotonic() - this.#updated < maxAge) return;
     const node = (address: string) => this.nodes.find((n) => n.address === address) ?? new Node(this.endpoint, address);
     this.lookup = lookup(this.endpoint.host, { all: true })
       .catch(() => this.nodes) // the last addresses stay in use, and Nodes.unresolved reports a name without any
@@ -78,16 +84,21 @@ export class Nodes {
     return this.#endpoints.filter(({ nodes }) => nodes.length === 0).map(({ endpoint }) => endpoint.host);
   }
 
+  /** Returns the node for a first try, and refreshes old addresses. */
+  first(): Node | undefined {
+    const { preferred } = this;
+    const current = preferred && this.#endpoints.some(({ nodes }) => nodes.includes(preferred));
+    const node = current ? preferred : this.all()[0];
+    for (const addresses of this.#endpoints) addresses.refresh(node ? MAX_ADDRESS_AGE : MAX_ADDRESS_AGE_AFTER_FAILURE);
+    return node;
+  }
+
   /** Returns the first node that has not failed. It waits for lookups only if no address is known. */
   async pick(failed: ReadonlySet<Node>): Promise<Node | undefined> {
-    let nodes = this.all();
-    for (const addresses of this.#endpoints) {
-      addresses.refresh(nodes.length > 0 ? MAX_ADDRESS_AGE : MAX_ADDRESS_AGE_AFTER_FAILURE);
-    }
-    if (nodes.length === 0) {
+    if (!this.first()) {
       await awaitAtMost(LOOKUP_PATIENCE, Promise.all(this.#endpoints.map((addresses) => addresses.lookup)));
-      nodes = this.all();
     }
+    const nodes = this.all();
     return nodes.find((node) => !failed.has(node)) ?? nodes[0];
   }
 

@@ -3,6 +3,9 @@
 // Waiters for one name join one at a time, because concurrent requests could arrive in any order. Only shared waiters
 // that follow each other join concurrently, since they are granted together.
 //
+// Free permits need no order. While none of a queue's waiters has a position in the cluster, those at its front that fit
+// into the permit limit try concurrently without waiting. One that is refused keeps its place, and joins in its turn.
+//
 // Multi-locks share a local queue only if they list the same names in the same order. The cluster serves such requests
 // in order too, so the local queue adds no dependency. If a multi-lock shared the queue of its first name, it could keep
 // requests for that name out of the cluster while it waits for another name, whose holder may be one of them.
@@ -13,14 +16,22 @@ import { Lane } from "./sync.js";
 
 /** The number of waiters that may keep a connection open. Half are reserved for the first waiter of each name. */
 const MAX_CONNECTED = 192;
+/** The number of waiters for one name that may try concurrently. */
+const MAX_TRYING = 256;
+/** One permit of the largest limit. It also stands for a shared waiter, which has no limit. */
+const MIN_FRACTION = 1 / 10_000;
 
 /** One waiter, from its arrival in the local queue until it has the lock or gives up. */
 export interface Ticket {
   readonly queue: Queue;
   readonly shared: boolean;
+  /** The fraction of the permit limit that the waiter requests. */
+  readonly fraction: number;
   /** The waiter may keep a connection open. Otherwise it has to poll. */
   connected: boolean;
-  /** Called when the waiter is admitted. */
+  /** The waiter may try once without waiting, although it is not admitted. */
+  trying: boolean;
+  /** Called when the waiter is admitted, or may try. */
   wake?: () => void;
 }
 
@@ -32,6 +43,8 @@ class Queue {
   readonly admitted = new Set<Ticket>();
   /** The admitted waiters whose position in the cluster's queue is not confirmed yet. */
   readonly joining = new Set<Ticket>();
+  /** How many more tries may start. A refusal sets it to 0, and each grant without waiting adds 2. */
+  tries = MAX_TRYING;
   /** Serializes the final requests of waiters whose time is up, so that they can share `refusal`. */
   readonly lastTry = new Lane(1);
   refusal: { modes: string; at: number; error: LockHeldError } | undefined;
@@ -50,7 +63,11 @@ export class Queues {
     const key = JSON.stringify(parts.map(({ name }) => name));
     const queue = this.#queues.get(key) ?? new Queue(key);
     this.#queues.set(key, queue);
-    const ticket = { queue, shared: parts.every(({ shared }) => shared), connected: false };
+    const shared = parts.every(({ shared }) => shared);
+    const fraction = Math.max(
+      ...parts.map(({ permits = 1, weight = 1, shared }) => (shared ? MIN_FRACTION : weight / permits)),
+    );
+    const ticket = { queue, shared, fraction, connected: false, trying: false };
     queue.local.add(ticket);
     this.#admit(queue);
     return ticket;
@@ -68,7 +85,14 @@ export class Queues {
   /** Records that the waiter has a position in the cluster's queue. */
   confirm(ticket: Ticket): void {
     ticket.queue.joining.delete(ticket);
+    ticket.queue.tries = 0;
     this.#admit(ticket.queue);
+  }
+
+  /** Records whether a waiter got the lock without waiting. */
+  noteTry(ticket: Ticket, granted: boolean): void {
+    ticket.trying = false;
+    ticket.queue.tries = granted ? Math.min(ticket.queue.tries + 2, MAX_TRYING) : 0;
   }
 
   /** Removes a waiter. It may be called again. */
@@ -82,16 +106,31 @@ export class Queues {
     else if (queue.admitted.size === 0) this.#queues.delete(queue.key);
   }
 
-  #admit({ local, admitted, joining }: Queue): void {
+  #admit(queue: Queue): void {
+    const { local, admitted, joining } = queue;
     for (const ticket of local) {
-      if (admitted.size > 0 && this.#connected >= MAX_CONNECTED / 2) return;
       const [earlier] = joining;
-      if (earlier && !(earlier.shared && ticket.shared)) return;
+      if (admitted.size > 0 && this.#connected >= MAX_CONNECTED / 2) break;
+      if (earlier && !(earlier.shared && ticket.shared)) break;
       local.delete(ticket);
       admitted.add(ticket);
       joining.add(ticket);
       this.connect(ticket);
       ticket.wake?.();
     }
+    if (queue.tries > 0 && local.size > 0 && admitted.size === joining.size) startTries(queue);
+  }
+}
+
+function startTries(queue: Queue): void {
+  let [used, count] = [0, 0];
+  for (const { fraction } of queue.admitted) used += fraction;
+  for (const ticket of queue.local) {
+    used += ticket.fraction;
+    if (used > 1 + MIN_FRACTION / 2 || ++count > MAX_TRYING || queue.tries === 0) return;
+    if (ticket.trying) continue;
+    queue.tries--;
+    ticket.trying = true;
+    ticket.wake?.();
   }
 }

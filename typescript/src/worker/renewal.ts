@@ -1,15 +1,36 @@
-import { leaseTime, monotonic } from "../clock.js";
+import { monotonic, recentLeaseTime } from "../clock.js";
 import { LockRevokedError, messageOf, NotHeldError } from "../errors.js";
 import { Lease, leaseDuration } from "../lease.js";
 import type { Acquired } from "./acquire.js";
 import { CALL_TIME } from "./cluster.js";
 import { jitter } from "./retry.js";
 import type { Hold, Session } from "./session.js";
-import { pause, Scope } from "./sync.js";
+import { pause, Scope, sleep } from "./sync.js";
 
-/** Timers stop during a suspension, so none runs longer than this before the clock is read again. */
-const MAX_TICK = 1000;
 const MAX_RETRY_PAUSE = 5000;
+/** Renewals start up to this much early, so that many of them share a message. */
+const MAX_ADVANCE = 100;
+/** Timers stop during a suspension, so the clocks are compared this often. */
+const SUSPENSION_CHECK_INTERVAL = 1000;
+/** A smaller change in the difference between the clocks is within their resolution. */
+const MIN_SUSPENSION = 15;
+
+/** The function that wakes each running renewal. */
+const running = new Set<() => void>();
+let checking = false;
+
+/** Wakes all renewals after a suspension, for as long as there are any. */
+async function checkForSuspensions(): Promise<void> {
+  checking = true;
+  for (let offset = recentLeaseTime() - monotonic(); running.size > 0; ) {
+    await sleep(SUSPENSION_CHECK_INTERVAL);
+    const current = recentLeaseTime() - monotonic();
+    if (Math.abs(current - offset) < MIN_SUSPENSION) continue;
+    offset = current;
+    for (const wake of running) wake();
+  }
+  checking = false;
+}
 
 /** Renews one lock every third of its TTL, and reports its loss. */
 export class Renewal {
@@ -28,7 +49,7 @@ export class Renewal {
     this.#session = session;
     this.#hold = hold;
     this.#ttl = ttl;
-    this.#due = since + ttl / 3;
+    this.#due = this.#dueAfter(since);
     if (hold.cutoff) this.lease.cutOff(hold.cutoff.reason, hold.cutoff.renewableFor);
   }
 
@@ -38,9 +59,12 @@ export class Renewal {
    */
   async run(scope: Scope, onCutoff: () => void): Promise<void> {
     const requests = new Scope();
+    const wakeUp = () => this.#wake?.();
+    running.add(wakeUp);
+    if (!checking) void checkForSuspensions();
     let notified = false;
     while (!scope.canceled && !this.#rejected) {
-      const now = leaseTime();
+      const now = recentLeaseTime();
       if (this.lease.ended(now)) break;
       if (!notified && this.lease.loss(now)) {
         notified = true;
@@ -48,11 +72,17 @@ export class Renewal {
       }
       if (now >= this.#due) void this.#renew(now, requests);
       const next = Math.min(this.#due, this.lease.deadline, notified ? Number.POSITIVE_INFINITY : this.lease.maximum);
-      await pause(monotonic() + Math.min(next - now, MAX_TICK), scope, (wake) => {
+      await pause(monotonic() + next - now, scope, (wake) => {
         this.#wake = wake;
       });
     }
+    running.delete(wakeUp);
     requests.cancel();
+  }
+
+  #dueAfter(sent: number): number {
+    const due = sent + this.#ttl / 3;
+    return due - (due % Math.min(this.#ttl / 100, MAX_ADVANCE));
   }
 
   async #renew(sent: number, scope: Scope): Promise<void> {
@@ -64,7 +94,7 @@ export class Renewal {
       this.lease.extend(sent + leaseDuration(this.#ttl));
       if (cutoff) this.lease.cutOff(cutoff.reason, cutoff.renewableFor);
       this.failure = "";
-      this.#due = sent + this.#ttl / 3;
+      this.#due = this.#dueAfter(sent);
     } catch (error) {
       if (error instanceof NotHeldError) this.lease.end();
       if (error instanceof LockRevokedError) {
@@ -72,7 +102,7 @@ export class Renewal {
         this.#rejected = true;
       }
       this.failure = messageOf(error);
-      this.#due = leaseTime() + jitter(Math.min(this.#ttl / 20, MAX_RETRY_PAUSE));
+      this.#due = recentLeaseTime() + jitter(Math.min(this.#ttl / 20, MAX_RETRY_PAUSE));
     }
     this.#wake?.();
   }

@@ -83,7 +83,17 @@ export function interpret(
   text: string,
   expected: Expectation,
 ): Fields {
-  const body = parse(text);
+  return interpretBody(status, retryHeader, parse(text), expected, text);
+}
+
+/** Like `interpret`, for a body that is already decoded from `text`. */
+export function interpretBody(
+  status: number,
+  retryHeader: string | undefined,
+  body: Fields | undefined,
+  expected: Expectation,
+  text = "",
+): Fields {
   const { code, message, reason } = Object(body?.error);
   if (typeof code !== "string" || typeof message !== "string") {
     if (body && expected.accept(body, status)) return body;

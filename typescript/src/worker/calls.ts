@@ -1,0 +1,155 @@
+// Translates between the HTTP API and the calls of the Exchange stream, so that the rest of the client sees one API.
+// The field numbers are those of proto/sema/v1/sema.proto.
+
+import type { AcquireFields, AttemptKey, Fields } from "../protocol.js";
+import type { Message, Writer } from "./protobuf.js";
+
+/** The field of a Call, and that of its Answer. */
+export const ACQUIRE = 3;
+export const WAIT = 4;
+export const TOUCH = 5;
+export const RELEASE = 6;
+export const CANCEL = 8;
+const ERROR = 8;
+
+/** No call is larger. Longer names and owners are invalid, and the HTTP API explains why. */
+export const MAX_CALL_SIZE = 4096;
+const MAX_TEXT = 512;
+const MAX_COUNT = 10_000;
+
+const STATUSES = [undefined, "ACQUIRED", "RELEASED_IN_THE_MEAN_TIME", "OWNED_BY_SOMEONE_ELSE", "FORCED_RELEASED"];
+/** The errors that have the same meaning in both APIs. */
+const ERROR_CODES: Record<number, string> = { 2: "NOT_HELD", 4: "NOT_LEADER", 5: "OVERLOADED", 6: "OUTCOME_UNKNOWN" };
+/** INVALID, DENIED, UNAUTHENTICATED, LIMIT and UPGRADING, which mean that the request had no effect. */
+const REJECTIONS = [1, 10, 11, 12, 13];
+const NOT_HELD = "no lock is held with this token: stop any work that depends on it";
+
+/** The body of an acquire, a renewal or a release. */
+export type Request = Partial<AcquireFields & AttemptKey> & { name: string; token?: string };
+
+/** Returns the kind of call for a POST request, or undefined if it needs the HTTP API. */
+export function kindOf(path: string, request: Request, waits: boolean): number | undefined {
+  if (path === "/v1/acquire") {
+    const { name, owner = "", also, permits = 0, weight = 0 } = request;
+    const fits = Math.max(name.length, owner.length) <= MAX_TEXT && Math.max(permits, weight) <= MAX_COUNT;
+    const times = [request.timeout, request.atLeast, request.atMost];
+    if (fits && !also && times.every((time = "0ms") => /^\d{1,12}ms$/.test(time))) return waits ? WAIT : ACQUIRE;
+  } else if (request.token && /^[1-9]\d{0,17}$/.test(request.token) && request.name.length <= MAX_TEXT) {
+    return path === "/v1/touch" ? TOUCH : path === "/v1/release" ? RELEASE : undefined;
+  }
+  return undefined;
+}
+
+/** Writes the request of a Call. `clientId` is what the node derives from the request's `client`, in hex. */
+export function writeRequest(out: Writer, kind: number, request: Request, clientId: string): void {
+  const start = out.begin(kind);
+  out.bytes(1, request.name);
+  if (request.token) out.uint(2, BigInt(request.token));
+  else {
+    out.bytes(2, request.owner ?? "");
+    const attempt = out.begin(4);
+    out.bytes(1, clientId, "hex").uint(2, Number(request.attempt));
+    out.uint(3, request.lowestOpen ?? 0).end(attempt);
+    out.uint(5, Number(kind === WAIT));
+    writeOptions(out, request);
+  }
+  out.end(start);
+}
+
+/** Writes the TTL in the innermost message that has options, so that a node cannot ignore them. */
+function writeOptions(out: Writer, { timeout, permits = 0, weight = 0, shared, atLeast, atMost }: Request): void {
+  const milliseconds = (text = "0") => Number.parseInt(text, 10);
+  if (!(permits || weight || shared || atLeast || atMost)) {
+    out.duration(3, milliseconds(timeout));
+    return;
+  }
+  const terms = out.begin(6);
+  out
+    .uint(2, permits)
+    .uint(3, weight)
+    .uint(4, Number(shared === true))
+    .duration(5, milliseconds(atLeast));
+  if (atMost) {
+    const extra = out.begin(6);
+    out.duration(1, milliseconds(timeout)).duration(2, milliseconds(atMost)).end(extra);
+  } else out.duration(1, milliseconds(timeout));
+  out.end(terms);
+}
+
+/** What the HTTP API would have responded. Without a body, the request must be repeated there. */
+export interface Translation {
+  status: number;
+  body?: Fields;
+  /** The call reports a queue position, and continues until it is canceled. */
+  queued?: boolean;
+  /** The request had no effect. */
+  rejected?: boolean;
+}
+
+/** Translates the Answer to a call. It throws a RangeError if the encoding is invalid. */
+export function translate(answer: Message, kind: number, name: string): Translation {
+  const response = answer.message(kind);
+  if (!response) return translateError(answer.message(ERROR));
+  if (kind === RELEASE) {
+    if (response.number(1)) return { status: 200, body: { name, released: true } };
+    return { status: 409, body: { error: { code: "NOT_HELD", message: NOT_HELD } } };
+  }
+  if (kind === WAIT && response.number(1) > 0) {
+    return { status: 409, body: refusal(response.message(3), name, "OWNED_BY_SOMEONE_ELSE"), queued: true };
+  }
+  const info = response.message(kind === WAIT ? 2 : 1);
+  const status = STATUSES[info?.number(1) ?? 0];
+  if (!info || !status) return { status: 500 };
+  if (status !== "ACQUIRED") return { status: 409, body: refusal(info, name, status) };
+  return info.number(5) ? { status: 200, body: hold(info, name) } : { status: 500 };
+}
+
+function translateError(status: Message | undefined): Translation {
+  const any = status?.messages(3).find((detail) => detail.text(1).endsWith("/sema.v1.ErrorDetail"));
+  const detail = any?.message(2);
+  const code = ERROR_CODES[detail?.number(1) ?? 0];
+  if (!status || !detail || !code) return { status: 500, rejected: REJECTIONS.includes(detail?.number(1) ?? 0) };
+  const reason = detail.number(6) ? cutoffReason(detail.number(6)) : undefined;
+  const message = code === "NOT_HELD" ? NOT_HELD : status.text(2);
+  return { status: code === "NOT_HELD" ? 409 : 503, body: { error: { code, message, reason } } };
+}
+
+function cutoffReason(value: number): string {
+  return value === 1 ? "maximum" : "revoked";
+}
+
+function hold(info: Message, name: string): Fields {
+  const token = info.bigint(5);
+  const sharing = info.message(10);
+  const cutoff = info.message(12);
+  return {
+    status: "ACQUIRED",
+    name: info.text(2) || name,
+    token,
+    ttl: info.time(4),
+    slots: sharing?.message(1)?.number(4) ? [] : (sharing?.text(4) || "0").split(",").map(Number),
+    fence: sharing?.text(5) || String(token),
+    cutoff: cutoff && {
+      reason: cutoffReason(cutoff.number(1)),
+      at: new Date(cutoff.time(2)),
+      renewableFor: cutoff.time(3),
+    },
+  };
+}
+
+function refusal(info: Message | undefined, name: string, status: string): Fields {
+  if (!info) return { status, name };
+  const date = (field: number) => info.message(field) && new Date(info.time(field));
+  return {
+    status,
+    name,
+    holder: info.text(3),
+    holderToken: info.bigint(5),
+    holderTimeout: info.time(4),
+    holderExpiresAt: date(6),
+    holderCreatedAt: date(7),
+    holderUpdatedAt: date(8),
+    waiting: info.number(9),
+    waitingFor: info.text(13),
+  };
+}

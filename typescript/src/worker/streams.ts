@@ -1,0 +1,100 @@
+// The fast path: the first try of an acquire, a renewal or a release uses an Exchange stream if one is ready. Streams
+// open in the background, so no call waits for one. Every retry uses the HTTP API, with the same idempotency key.
+
+import { monotonic } from "../clock.js";
+import { ACQUIRE, kindOf, type Request, WAIT } from "./calls.js";
+import type { Transport } from "./http.js";
+import type { Node, Nodes } from "./nodes.js";
+import { jitter } from "./retry.js";
+import { Stream } from "./stream.js";
+
+/** A node stops reading a stream with 16,384 pending calls. Acquires leave most of that to renewals and releases. */
+const MAX_LOAD = 12_288;
+const MAX_LOAD_FOR_ACQUIRES = 1024;
+/** The pause after a stream has failed. It doubles while none can be established, as behind an HTTP/1.1 proxy. */
+const FIRST_PAUSE = 5000;
+const MAX_PAUSE = 600_000;
+
+/** How a request can be sent on a stream. */
+export interface Route {
+  stream: Stream;
+  kind: number;
+  clientId: string;
+}
+
+/** The streams to the nodes of one cluster. */
+export class Streams {
+  readonly #nodes: Nodes;
+  readonly #transport: Transport;
+  readonly #streams = new Map<Node, Stream>();
+  readonly #pauses = new WeakMap<Node, { length: number; until: number }>();
+  /** The gRPC client ID for each `client` of the HTTP API. It depends on the caller's identity. */
+  readonly #clientIds = new Map<string, string>();
+  /** A node has reported a client ID. Older nodes do not, and get only HTTP requests. */
+  #supported = false;
+  #token: unknown;
+  #context: unknown;
+
+  constructor(nodes: Nodes, transport: Transport) {
+    this.#nodes = nodes;
+    this.#transport = transport;
+  }
+
+  /** Returns the route for a POST request, or undefined if it must use the HTTP API. */
+  route(path: string, request: Request, waits: boolean): Route | undefined {
+    this.#checkCredentials();
+    const node = this.#streams.size > 0 ? this.#nodes.first() : undefined;
+    const stream = node && this.#streams.get(node);
+    const kind = stream?.ready && kindOf(path, request, waits);
+    if (!kind) return undefined;
+    const acquires = kind === ACQUIRE || kind === WAIT;
+    const clientId = acquires ? this.#clientIds.get(request.client ?? "") : "";
+    if (clientId === undefined || stream.load >= (acquires ? MAX_LOAD_FOR_ACQUIRES : MAX_LOAD)) return undefined;
+    return { stream, kind, clientId };
+  }
+
+  /** Records a successful HTTP request. `clientId` is the response's Sema-Client-Id header. */
+  noteResponse(node: Node, client: string | undefined, clientId: unknown): void {
+    this.#checkCredentials();
+    if (client && typeof clientId === "string" && /^[0-9a-f]{32}$/.test(clientId)) {
+      this.#clientIds.set(client, clientId);
+      this.#supported = true;
+    }
+    if (this.#supported) this.#open(node);
+  }
+
+  /** Returns the node with this address if it is one of the endpoints and its stream is ready. */
+  findLeader(address: string): Node | undefined {
+    const node = this.#nodes.all().find((node) => node.hasAddress(address));
+    return node && this.#open(node)?.ready ? node : undefined;
+  }
+
+  /** Closes each stream once its pending calls have their results. */
+  close(): void {
+    for (const stream of this.#streams.values()) stream.end(false);
+  }
+
+  /** A stream keeps the identity with which it was opened. */
+  #checkCredentials(): void {
+    const { token, context } = this.#transport.credentials;
+    if (token === this.#token && context === this.#context) return;
+    [this.#token, this.#context] = [token, context];
+    this.#clientIds.clear();
+    this.close();
+  }
+
+  #open(node: Node): Stream | undefined {
+    const pause = this.#pauses.get(node);
+    // A gRPC method cannot have a path prefix.
+    if (!this.#streams.has(node) && !node.endpoint.path && monotonic() >= (pause?.until ?? 0)) {
+      const stream = new Stream(node, this.#transport.connectHttp2(node), this.#transport.headers(), (failed) => {
+        this.#streams.delete(node);
+        if (!failed) return;
+        const length = pause && !stream.established ? Math.min(2 * pause.length, MAX_PAUSE) : FIRST_PAUSE;
+        this.#pauses.set(node, { length, until: monotonic() + jitter(length) });
+      });
+      this.#streams.set(node, stream);
+    }
+    return this.#streams.get(node);
+  }
+}
