@@ -5,10 +5,11 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { build, transform } from "esbuild";
 import { startNode } from "semanode/testing";
+import { collect } from "./fixtures.js";
 
 const source = fileURLToPath(new URL("..", import.meta.url));
 const page = readFileSync(join(source, "../docs/typescript.md"), "utf8");
@@ -26,18 +27,27 @@ const env = {
   npm_config_update_notifier: "false",
 };
 
-async function run(cwd, [command, ...args], variables) {
+/** Runs a command, and returns its output. It sends `signal`, if given, once the command has written something. */
+async function run(cwd, [command, ...args], variables, signal) {
+  const result = promisify(execFile)(command, args, { cwd, env: { ...env, ...variables }, timeout: 300_000 });
+  if (signal) result.child.stdout.once("data", () => result.child.kill(signal));
   try {
-    return (await promisify(execFile)(command, args, { cwd, env: { ...env, ...variables }, timeout: 180_000 })).stdout;
+    return (await result).stdout;
   } catch (error) {
     throw new Error(`${error.message}\n${error.stdout}`);
   }
 }
 
-/** Runs a program against a node of its own, and returns its output. */
-async function runProgram(file, cwd = project) {
+/** Runs a program against a node of its own, and returns its output. A program must shut down cleanly on `signal`. */
+async function runProgram(file, cwd = project, signal = undefined) {
   const node = await startNode();
-  return run(cwd, [process.execPath, file], { SEMANODE_ENDPOINTS: node.endpoints.join() }).finally(node.stop);
+  try {
+    const output = await run(cwd, [process.execPath, file], { SEMANODE_ENDPOINTS: node.endpoints.join() }, signal);
+    if (signal) assert.deepEqual(await collect(node.client().list()), []);
+    return output;
+  } finally {
+    await node.stop();
+  }
 }
 
 /** Writes files to the project, and compiles them with strict checks that include the package's declarations. */
@@ -69,20 +79,22 @@ describe("the installed package", { concurrency: 4 }, () => {
     for (const file of files.split("\0").filter((file) => file && existsSync(join(source, file)))) {
       cpSync(join(source, file), join(origin, "typescript", file));
     }
+    cpSync(join(source, "../package.json"), join(origin, "package.json"));
     const commit = "git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -qm test";
-    await run(origin, ["sh", "-ec", `git init -q; git add .; ${commit}; git clone -q . ../sema`]);
+    await run(origin, ["sh", "-ec", `git init -q; git add .; ${commit}`]);
 
     mkdirSync(project);
     writeFileSync(join(project, "package.json"), "{}");
-    await run(project, ["sh", "-ec", blocks("sh")[0]]);
-    for (const dir of [origin, join(root, "sema")]) rmSync(dir, { recursive: true });
+    await run(project, ["sh", "-ec", blocks("sh")[0]], { URL: String(pathToFileURL(origin)) });
+    rmSync(origin, { recursive: true });
   });
   after(() => rmSync(root, { recursive: true }));
 
   test("is private and has only the build, with no dependencies", () => {
     const modules = join(project, "node_modules");
     assert.deepEqual(readdirSync(modules).sort(), [".package-lock.json", "semanode"]);
-    assert.deepEqual(readdirSync(join(modules, "semanode")).sort(), ["dist", "package.json"]);
+    assert.deepEqual(readdirSync(join(modules, "semanode")).sort(), ["package.json", "typescript"]);
+    assert.deepEqual(readdirSync(join(modules, "semanode/typescript")), ["dist"]);
     assert.equal(JSON.parse(readFileSync(join(modules, "semanode/package.json"), "utf8")).private, true);
   });
 
@@ -110,7 +122,7 @@ describe("the installed package", { concurrency: 4 }, () => {
     assert.ok(examples.length >= 5, `found only ${examples.length} examples`);
     await compile("examples", Object.fromEntries(examples.map((text, i) => [`example${i}.mts`, text])));
     for (const [i, text] of examples.entries()) {
-      const output = await runProgram(`example${i}.mjs`);
+      const output = await runProgram(`example${i}.mjs`, project, /SIGTERM/.exec(text)?.[0]);
       for (const [, line] of text.matchAll(/\/\/ prints: (.*)/g))
         assert.ok(output.includes(line), `${text}\n${output}`);
     }
@@ -161,6 +173,12 @@ import { startNode } from "semanode/testing";
       assert.match(output, /^rival: null$/m);
     });
   }
+});
+
+test("the manifest for Git URLs describes the same package", () => {
+  const read = (path) => JSON.parse(readFileSync(join(source, path), "utf8").replaceAll("typescript/dist", "dist"));
+  const withoutTools = ({ "//": _, scripts, devDependencies, ...manifest }) => manifest;
+  assert.deepEqual(withoutTools(read("../package.json")), withoutTools(read("package.json")));
 });
 
 test("the lockfile names no registry", () => {
