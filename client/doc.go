@@ -14,6 +14,9 @@
 // [Lock.Context] is canceled before another client can acquire the lock. A waiting call keeps its
 // queue position when a node or the leader fails.
 //
+// The Client renews the earliest deadline first, in requests that it sizes to take half of a try's
+// timeout. If it falls behind, it skips the locks that it cannot save.
+//
 // [LockOptions] selects a counting semaphore, a read lock or a minimum hold time.
 //
 // # Errors and retries

@@ -22,6 +22,26 @@
 // [Node.Done], and call [Node.Close]. A node shuts down when its disk fails or stalls, so that
 // another node can lead. [Node.Err] then returns the cause.
 //
+// [Open] returns at most 2 s after its context is done. [Node.Close] waits 5 s for calls in
+// progress, and 25 s plus 2 s in total. If the disk never responds, the node's goroutines remain and
+// its directory stays locked. The semanode command exits at most 10 s after its node has stopped.
+//
+// # Membership
+//
+// Each disk has a random incarnation, and a node exchanges no Raft traffic until the cluster has
+// accepted it.
+//
+//   - Initial members record each other's incarnations before they participate, so none accepts a
+//     replacement disk. This is why bootstrapping needs all of them running at once.
+//   - A joining node is added as a non-voter named id@incarnation. Another disk cannot use that ID
+//     until the member is removed. The leader promotes it once it has applied its admission and is
+//     within 1,024 entries at two checks 0.5 s apart.
+//   - Changes happen one at a time, and a leader transfers leadership before it is removed.
+//   - Connections name their target member, so a node at a reused address cannot vote for its
+//     predecessor.
+//   - A node that hears from no leader queries its peers. It shuts down if it was removed, and
+//     requests an update if its address changed.
+//
 // # Request path
 //
 // On the leader, a request becomes a command in a bounded queue. The proposer drains the queue,

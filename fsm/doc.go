@@ -51,12 +51,22 @@
 // A queue holds at most [MaxWaiting] tickets. Further waiters are rejected, and no outcome is
 // recorded for their attempts.
 //
+// # Several holders
+//
+// A lock with several holders has a group that tracks the permits taken and the smallest permit
+// limit in O(log n). Exclusive locks have no such overhead. A departing waiter also triggers grants,
+// so that readers do not wait behind a writer that gave up. Each entry makes a bounded number of
+// grants, so that a large queue cannot stall other requests. The next entry continues the work; the
+// leader proposes an empty one if necessary.
+//
 // # Multi-locks and cutoffs
 //
 // An acquire with Terms.Also is granted all of its names or none. Each name then has a hold with the
 // same token, and a command on any of them applies to all. While it waits, it reserves its names in
 // order and is in one queue at a time, where it is sorted by ticket number. A name can therefore have
-// reservations and waiters but no holder. The rules are in reservation.go.
+// reservations and waiters but no holder. Joining all queues at once, or sorting the names, would
+// deadlock with programs that nest locks in an agreed order. Each name counts toward an entry's size
+// and budget. The rules are in reservation.go.
 //
 // A maximum hold time or a [Revoke] sets the hold's cutoff, from which renewals fail. Neither changes
 // its deadline.
@@ -89,6 +99,8 @@
 // A ticket takes about 220 bytes, plus 130 if its client is new. Tickets are immutable, so
 // snapshots share them without copying.
 //
-// Taking a snapshot blocks Apply for O(1). The snapshot is then written a hundred records at a
-// time, and Apply runs in between. Every snapshot must be persisted or released.
+// The machine indexes locks and clients in a map for commands, and in a copy-on-write B-tree for
+// lists and snapshots. Taking a snapshot copies the roots, and so blocks Apply for O(1). The snapshot
+// is then written a hundred records at a time, and Apply runs in between.
+// Every snapshot must be persisted or released.
 package fsm

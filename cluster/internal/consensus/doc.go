@@ -37,4 +37,57 @@
 //
 // [Raft.Await] starts a goroutine for each raft future. It exits when the future completes or
 // [Config.Aborted] is closed; see [EndWith].
+//
+// # Changes to raft's behavior
+//
+// Numbers refer to https://github.com/hashicorp/raft/issues.
+//
+//   - In raft, the leader writes an entry before sending it. Here it writes in parallel with its
+//     followers, and the fastest majority of disks commits the entry.
+//   - Raft takes one to two election timeouts to detect a dead leader. Here it takes one, or an
+//     eighth if the leader's connection closed and its port refuses connections. Candidates take
+//     turns to avoid split votes.
+//   - In raft, a leader that accepts no connections stays leader. Here it transfers leadership after
+//     3 to 5 s.
+//   - In raft, a transfer can reject entries indefinitely (#696). Here the leader pauses until the
+//     target has caught up. If that fails, it resumes but stops rejecting from memory for that term.
+//   - In raft, the loser of an election ignores a transfer until its candidacy times out. Here it
+//     first becomes a follower in the next term.
+//   - In raft, a new term's heartbeat can cause old entries to be written under that term (#695).
+//     Here such heartbeats go through the main loop.
+//   - In raft, a deposed leader can send its successor's entries as its own. Here it sends nothing
+//     for a past term, and followers reject such entries.
+//   - In raft, a follower commits whichever entry it has at the commit index. Here the commit index
+//     is capped at the entries sent.
+//   - In raft, a crash while voting can record the wrong candidate. Here the candidate is written
+//     before the term.
+//   - In raft, a late or duplicate snapshot rolls back entries (#697). Here it is acknowledged but
+//     not installed.
+//   - In raft, a follower's snapshot can conflict with the leader's (#248). Here a follower takes
+//     none during an installation.
+//   - In raft, a node cannot vote while receiving a snapshot. Here snapshots are received outside the
+//     main loop.
+//   - In raft, a returning member can wait 10 s for entries. Here replication resumes at its first
+//     heartbeat response.
+//   - In raft, a pipeline can block forever (#612). Here it is closed after two election timeouts
+//     without progress.
+//
+// # Timeouts
+//
+// A blocked leader still sends heartbeats, so an unbounded wait could stall the cluster. ET is the
+// election timeout, 750 ms by default.
+//
+//   - Raft's main loop, including the disk and the state machine's queue of 128 batches: 10 s without
+//     progress, or 10 min to install a snapshot. Then the node shuts down.
+//   - Sending to a follower: 2 ET (at least 1 s), or 10 s without a pipeline. For an absent member,
+//     1 min or until it responds to a heartbeat.
+//   - Receiving the next part of a request or snapshot: 2 ET (at least 2 s). Then the connection is
+//     closed.
+//   - Writing a snapshot: no limit, but the node can still vote and shut down. At most three
+//     snapshots from a leader are in progress.
+//   - Leadership transfer: 2 ET (at least 1 s) to find a member, 1 ET for it to catch up, and 2 ET
+//     for its election. Then the next member is tried.
+//   - Submitting an entry to raft: 5 s.
+//
+// Package cluster documents the limits on starting and stopping a node.
 package consensus

@@ -22,4 +22,51 @@
 //	watchDeadlines  reclaims expired locks and requests clock entries
 //	watchQueues     drops disconnected waiters and reports queue positions
 //	countExpired    counts expired locks, if metrics are enabled
+//
+// # Proposals
+//
+// Renewals and releases have their own lane in the proposal queue. Expirations go last in an entry and name the
+// observed token and deadline, so that a renewal in the same or an earlier entry wins.
+//
+// Only one large entry is in flight at a time, or four small ones with fewer than eight commands in total. More
+// pipelining would shrink the batches. The proposer briefly waits for the callers that it just responded to.
+// Otherwise callers would split into two alternating half-size batches.
+//
+// Renewal requests for over 256 locks bypass the queue and take turns in up to 32 pipelined entries, one per 4 ms of
+// commit latency (renew.go). Halfway to its deadline, such a request returns a partial result.
+//
+// Rejections from memory are not recorded, so retries and duplicates of a known or pending attempt always go through
+// the log.
+//
+// # Capacity
+//
+// The leader polls the members' capacity every second, and shares the smallest with them for the next leader. An
+// unreachable member keeps its last capacity. A retry may already have been granted, so it goes through the log even
+// if the cluster is full.
+//
+// # Time and expiry
+//
+// An idle leader writes entries that have only a timestamp, and one more before it transfers leadership
+// (clock_entry.go). After a pause, it expires nothing for 2 s so that it can first read pending renewals. One expiry
+// may not free enough permits, so the leader checks locks with several holders ten times per second.
+//
+// ExpiresAt is cluster time plus an offset that is adjusted only after 100 ms of drift, which keeps the displayed
+// value stable.
+//
+// # Waiters
+//
+//   - If a call is canceled or times out, one entry removes the ticket, or frees the lock if it was just granted.
+//   - If the attempt is retried without waiting, one entry returns the grant, or removes the ticket and records the
+//     rejection.
+//   - If the connection is lost, or the forwarding member misses heartbeats for an election timeout, the same attempt
+//     can resume through any node for WaiterLinger (5 s). Then the leader cancels the ticket or undoes its grant.
+//   - After a leader change, the same applies with WaiterGrace (10 s).
+//
+// The leader undoes only grants made while the waiter was disconnected, and never one that was renewed or whose
+// attempt was retried.
+//
+// # Deadlocks
+//
+// Once per second, the leader copies a bounded view of the queues, removes every waiter that can still be granted, and
+// reduces the rest to minimal cycles (deadlocks.go). It reports a cycle that two passes agree on.
 package leader
