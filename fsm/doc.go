@@ -103,4 +103,40 @@
 // lists and snapshots. Taking a snapshot copies the roots, and so blocks Apply for O(1). The snapshot
 // is then written a hundred records at a time, and Apply runs in between.
 // Every snapshot must be persisted or released.
+//
+// # Log entry format
+//
+//	1 byte   format version: 1
+//	4 bytes  CRC-32C of the body, little endian
+//	rest     sema.log.v1.Batch: term, cluster time, wall time and up to 1,024 commands
+//
+// An entry is at most 1 MiB and has exactly one valid encoding. Any other encoding, or an unknown
+// version, field or command kind, is fatal. The decoders are therefore not generated from
+// proto/sema/log/v1/log.proto: generated ones skip unknown fields.
+//
+// # Snapshot format
+//
+//	8 bytes  "SEMASNAP"
+//	4 bytes  format version, big endian: 1
+//	rest     sema.log.v1.Snapshot records: state, semaphores by name, clients by generation and
+//	         ID, tickets by number, multi-locks by token, trailer
+//
+// The trailer holds the length and CRC-32C of all preceding bytes. Equal states have identical
+// encodings. A reader validates order, counts, tokens, permits, tickets and attempts before it
+// applies anything.
+//
+//   - A ticket has a number, name, owner, TTL, wall-clock start time and attempt. Ticket numbers
+//     define the queue order. The state stores the highest number issued (field 7) and the count
+//     (field 8).
+//   - An exclusive lock is one record with permits 1 and one hold. Other locks use records without
+//     permits, each with the name and up to 32 holds: active holds in token order, then finished
+//     holds. These holds include options, slots and fence (field 11). From feature level 4, a hold
+//     omits a fence that it shares with the previous one.
+//   - From level 5, a hold can have a cutoff (fields 12 and 13). Each name of a multi-lock has a hold
+//     with the same token, and one record links them. A waiting multi-lock is one ticket with the
+//     number of names that it has reserved (field 10); reservations are derived from that.
+//   - From level 6, field 14 marks a hold that a swap created. Its TTL can be any positive duration.
+//     Without one, its deadline is 2^63 - 1.
+//   - Holds (field 10) and tickets (field 8) store their identity, if any, except for past holds in
+//     recorded outcomes. Per-identity counts are derived from the records.
 package fsm

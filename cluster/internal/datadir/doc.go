@@ -14,4 +14,27 @@
 //
 // Damaged data is rejected rather than repaired, because a node that forgets its votes or
 // acknowledged entries could let two clients hold the same lock.
+//
+// # Fields of node.json
+//
+//	format        1: BoltDB log; 2: WAL; 3: the node joined an existing cluster
+//	nodeId        the node
+//	clusterName   the cluster name
+//	peers         the initial members
+//	clusterId     the bootstrap ID
+//	bootstrapped  the log was written, so a missing log means data loss
+//	logStore      the log store; omitted for boltdb
+//	incarnation   16 random bytes that identify this disk
+//	founders      the initial members and their incarnations, once all are known
+//	joined        whether the node joined
+//	admitted      the log entry that admitted it
+//	restored      the backup's SHA-256, the token generation, and what the restore omitted
+//
+// # Cluster IDs
+//
+// Each ID is the first half of the SHA-256 of these values, joined by newlines:
+//
+//   - The bootstrap ID: the cluster name and the initial member list. After a restore, a third value
+//     follows: the backup's SHA-256 in hex, "/", the generation, and "/no holds" if locks were omitted.
+//   - The cluster ID in the peer handshake: the bootstrap ID in hex, and the founders.
 package datadir

@@ -14,6 +14,20 @@
 // which raft-wal itself verifies only for the last append, and only when it opens the log. So our
 // entries have a checksum of their own, see [codec], which is verified whenever an entry is read.
 //
+// # Format
+//
+// Segments use the layout of raft-wal 0.4: a 32-byte header (codec 53454d4100000001), frames, then
+// zeros. Each frame has an 8-byte header and holds an entry, an index (in a full segment) or a commit.
+// A commit follows each append and holds the CRC-32C of everything since the previous commit.
+//
+// An entry frame holds a little-endian CRC-32C of the remaining fields: index, term and type
+// (varints), data and extensions (each prefixed with a varint length), and the append time (15 bytes,
+// from time.Time's MarshalBinary).
+//
+// The table is the value LogSegments in raft.db: a little-endian CRC-32C followed by JSON with the
+// format (1), the next ID, an index that the log is known to have reached (Floor), and each segment's
+// ID, index range and index offset.
+//
 // # Problems of raft-wal v0.4.1 that this package avoids
 //
 //   - If the last segment is missing, raft-wal creates a new, empty one, and so silently loses the

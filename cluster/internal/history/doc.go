@@ -8,4 +8,18 @@
 //
 // The manifest (manifest.go) commits the blocks, together with the log index up to which they are complete.
 // After a restart, the recorder ignores the entries up to that index and records the later ones again.
+//
+// # Format
+//
+// The streams are series of append-only files named quiet-<number> and busy-<number>. A file is a sequence of
+// blocks, which block.go defines.
+//
+// The file named manifest is "SEMH", the format version (1), a CRC-32C and JSON with the files, their committed
+// sizes, the gaps and the log index. It is replaced by rename after blocks are written: every minute, every
+// 64 KiB and before a snapshot. Nothing is synced. The node skips a damaged file or one of a newer version with a
+// warning, and reports a gap unless the log still has the entries.
+//
+// History does not use bbolt, which can panic on a damaged page, risks the whole file in a power failure unless
+// it syncs, and never returns space to the file system. An LSM store such as Pebble or Badger would add
+// compactions that compete with the log for the disk, although history only appends and deletes its oldest data.
 package history
