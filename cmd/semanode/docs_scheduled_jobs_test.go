@@ -63,7 +63,7 @@ func TestDocumentedScheduledJobs(t *testing.T) {
 		}
 	}
 	units := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindAllStringSubmatch(page, -1)
-	want = []string{"ran0 75 75 ", "ran0 ran0 ran0 "}
+	want = []string{"ran0 75 75 "}
 	if len(units) != len(want) {
 		t.Fatalf("the page has %d units, want %d", len(units), len(want))
 	}
