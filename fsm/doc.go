@@ -101,8 +101,8 @@
 //
 // The machine indexes locks and clients in a map for commands, and in a copy-on-write B-tree for
 // lists and snapshots. Taking a snapshot copies the roots, and so blocks Apply for O(1). The snapshot
-// is then written a hundred records at a time, and Apply runs in between.
-// Every snapshot must be persisted or released.
+// is then written a hundred records at a time, and Apply runs in between. Every snapshot must be
+// persisted or released.
 //
 // # Log entry format
 //

@@ -15,6 +15,20 @@
 // Damaged data is rejected rather than repaired, because a node that forgets its votes or
 // acknowledged entries could let two clients hold the same lock.
 //
+// # Crash recovery
+//
+// At startup, a node repairs only what a crash or power cut can leave behind:
+//
+//   - If the last append is torn (a bad checksum and a zero sector), it was never acknowledged. The node
+//     zeroes it and logs a message.
+//   - If the last append is complete but may be unsynced, the node rewrites and syncs it.
+//   - If a full segment has no listed successor, the node creates one.
+//   - If an interrupted snapshot installation left a log that ends before the snapshot or diverges from
+//     it, the node deletes the log.
+//   - If a snapshot is unfinished, or lacks metadata and has two successors, the node deletes it.
+//
+// docs/formats.md lists the damage that keeps a node from starting, and the damage that it cannot detect.
+//
 // # Fields of node.json
 //
 //	format        1: BoltDB log; 2: WAL; 3: the node joined an existing cluster

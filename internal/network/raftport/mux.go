@@ -1,6 +1,3 @@
-// Package raftport implements the port on which the nodes of a cluster connect to each other. [Mux]
-// shares it between raft and forwarded calls. Apart from discovery, it accepts only nodes of the same
-// cluster. With TLS, every peer must present a node certificate.
 package raftport
 
 import (
