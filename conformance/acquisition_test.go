@@ -19,7 +19,7 @@ type acquisition struct {
 	scene *scene
 	send  func(protocol.Op) // releases or cancels it
 
-	acquired, lost, ended chan struct{} // closed when the event arrives
+	acquired, lost, stopping, ended chan struct{} // closed when the event arrives
 
 	mu       sync.Mutex
 	observed observations
@@ -42,6 +42,7 @@ func (s *scene) newAcquisition(cmd protocol.Command) *acquisition {
 		scene:    s,
 		acquired: make(chan struct{}),
 		lost:     make(chan struct{}),
+		stopping: make(chan struct{}),
 		ended:    make(chan struct{}),
 	}
 	s.mu.Lock()
@@ -60,6 +61,8 @@ func (a *acquisition) record(event protocol.Event) {
 			close(a.acquired)
 		case event.Type == protocol.EventLost && !closed(a.lost):
 			close(a.lost)
+		case event.Type == protocol.EventStopping && !closed(a.stopping):
+			close(a.stopping)
 		case event.Type == protocol.EventEnded && !closed(a.ended):
 			o.ended, o.finished = event, protocol.Now()
 			close(a.ended)
@@ -102,6 +105,15 @@ func (a *acquisition) release() { a.awaitAcquired().leave().awaitOutcome(protoco
 func (a *acquisition) forceRelease() {
 	a.update(func(o *observations) { o.forced = protocol.Now() })
 	a.scene.must(a.scene.cluster.Observer().ForceRelease(a.scene.ctx, a.Name, a.token()))
+}
+
+// releaseAll releases acquisitions concurrently.
+func (s *scene) releaseAll(all []*acquisition) {
+	var releases []func()
+	for _, a := range all {
+		releases = append(releases, a.release)
+	}
+	s.concurrently(releases...)
 }
 
 // revoke ends the renewals of the lock after the grace period, as an administrator would.

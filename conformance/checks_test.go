@@ -99,12 +99,12 @@ func (s *scene) history(name string) history.History {
 }
 
 // heldUntil returns until when the client claimed to hold the lock. A block that ends without an error claims all of
-// its duration. Any other block claims the time up to its last successful check.
+// its duration. Every block, and the work that it leaves behind, claims the time up to its last successful check.
 func (o observations) heldUntil() protocol.Micros {
 	until := o.ended.Confirmed
 	switch {
 	case o.ended.Outcome == protocol.Released:
-		until = o.ended.At
+		until = max(until, o.ended.At)
 	case o.excused != 0:
 		until = min(until, o.excused)
 	}

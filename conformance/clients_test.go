@@ -28,6 +28,7 @@ type options struct {
 	also    []protocol.Part
 	owner   string // the acquisition's ID if empty
 	object  string
+	block   protocol.Block
 }
 
 // newClient opens a client in the scene's first driver process.
@@ -61,6 +62,7 @@ func (c *client) acquire(name string, opts options) *acquisition {
 		AtMost:  protocol.ToMicros(opts.atMost),
 		Also:    opts.also,
 		Object:  opts.object,
+		Block:   opts.block,
 	}
 	if opts.tryOnce || opts.wait > 0 {
 		wait := protocol.ToMicros(opts.wait)
@@ -70,6 +72,14 @@ func (c *client) acquire(name string, opts options) *acquisition {
 	a.send = func(op protocol.Op) { s.must(c.driver.Send(protocol.Command{Op: op, ID: id})) }
 	s.must(c.driver.Acquire(cmd, a.record))
 	return a
+}
+
+// burstSize returns the number of acquisitions in a burst.
+func (c *client) burstSize() int {
+	if c.driver.Supports(protocol.FeatureBurst) {
+		return 24
+	}
+	return 3
 }
 
 // rival starts an exclusive acquisition by the suite itself, over HTTP at the observer node. No fault applies to it.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -59,12 +60,66 @@ func fifo(s *scene) {
 		one.acquire(job, options{}).awaitQueued(),
 	}
 	other.acquire(job, options{tryOnce: true}).awaitOutcome(protocol.Busy)
+	s.releaseAll(queue)
+}
 
-	var releases []func()
-	for _, a := range queue {
-		releases = append(releases, a.release)
+// freePermits: concurrent acquires of a semaphore with enough free permits do not wait for each other's responses.
+func freePermits(s *scene) {
+	c := s.newClient()
+	opts := options{permits: c.burstSize(), owner: marked}
+	fault := s.network().Inject(onlyMarked(stallResponses))
+	burst := make([]*acquisition, opts.permits)
+	for i := range burst {
+		burst[i] = c.acquire(job, opts)
 	}
-	s.concurrently(releases...)
+	s.awaitLock(job, "all permits taken before the first response", func(l nodes.Lock) bool { return len(l.Holders) == len(burst) })
+	s.awaitHit(fault)
+	s.network().Heal()
+
+	for _, a := range burst {
+		a.awaitAcquired()
+	}
+	s.releaseAll(burst)
+}
+
+// semaphoreFIFO: acquires of a full semaphore join its queue in the order of their calls, even if the request of the
+// first one is slow. The permits are held by the same client, or by another process.
+func semaphoreFIFO(s *scene) {
+	const permits, waiters = 3, 5
+	c := s.newClient()
+	for _, holder := range []*client{c, s.newClientIn(s.startDriver())} {
+		name, opts := s.uniqueID(job), options{permits: permits}
+		var holders []*acquisition
+		for range permits {
+			holders = append(holders, holder.acquire(name, opts).awaitAcquired())
+		}
+
+		fault := s.network().Inject(onlyMarked(stallRequests))
+		queue := []*acquisition{c.acquire(name, options{permits: permits, owner: marked})}
+		for c.driver.Supports(protocol.FeatureOrdered) && len(queue) < waiters {
+			queue = append(queue, c.acquire(name, opts))
+		}
+		s.awaitHit(fault)
+		s.sleep(stopDelay) // time for the others to overtake the first
+		s.network().Heal()
+		for _, a := range queue {
+			a.awaitQueued()
+		}
+		for len(queue) < waiters {
+			queue = append(queue, c.acquire(name, opts).awaitQueued())
+		}
+
+		s.requireQueue(0, queue...)
+		s.releaseAll(append(holders, queue...))
+	}
+}
+
+// lockWithinItself: a block that waits for its own lock learns of the deadlock. It keeps the lock and leaves no waiter.
+func lockWithinItself(s *scene) {
+	holder := s.newClient().acquire(job, options{block: protocol.BlockReentering}).awaitAcquired()
+	s.awaitLock(job, "no waiter", func(l nodes.Lock) bool { return len(l.Queue) == 0 })
+	s.requireHolder(holder)
+	holder.release()
 }
 
 // minimumHold: a lock stays held for its minimum hold time after an early release.

@@ -57,6 +57,12 @@ func (s *scene) requireHandover(holder, rival *acquisition, reason protocol.Reas
 	if ended.Reason != reason {
 		s.failf("%s was stopped with the reason %q, want %q: %s", holder.ID, ended.Reason, reason, ended.Error)
 	}
+	s.requireSuccessor(holder, rival)
+}
+
+// requireSuccessor requires that the rival's block starts after the holder's has ended, and releases the rival.
+func (s *scene) requireSuccessor(holder, rival *acquisition) {
+	ended := holder.observations().ended
 	if overlap := ended.At - rival.awaitAcquired().observations().acquired.At; overlap > 0 {
 		s.failf("%s ran for %v after %s had acquired the lock", holder.ID, overlap.Duration(), rival.ID)
 	}

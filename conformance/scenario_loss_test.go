@@ -45,18 +45,63 @@ func slewedClock(s *scene) {
 
 // pausedHolder: a holder that is stopped for longer than its TTL fails its first check after it continues.
 func pausedHolder(s *scene) {
-	holder := s.newClient().acquire(job, options{ttl: shortTTL}).awaitAcquired()
-	if !s.driver.Supports(protocol.FeatureInProcess) {
-		s.t.Log("partly applicable: a paused client cannot stop another process, so only the report of the loss is checked")
-		holder.update(func(o *observations) { o.excused = protocol.Now() })
+	s.pauseUntilLost(s.newClient().acquire(job, options{ttl: shortTTL}))
+}
+
+// pausedHolderSignal: the same holds for blocks that look only at the state of their signal. There are two, so that a
+// driver can cover two ways to read that state.
+func pausedHolderSignal(s *scene) {
+	c, opts := s.newClient(), options{ttl: shortTTL, block: protocol.BlockSignal}
+	s.pauseUntilLost(c.acquire("a", opts), c.acquire("b", opts))
+}
+
+// pauseUntilLost pauses the driver until rivals hold the locks of all holders.
+func (s *scene) pauseUntilLost(holders ...*acquisition) {
+	for _, holder := range holders {
+		holder.awaitAcquired()
+		if !s.driver.Supports(protocol.FeatureInProcess) {
+			s.t.Log("partly applicable: a paused client cannot stop another process, so only the report of the loss is checked")
+			holder.update(func(o *observations) { o.excused = protocol.Now() })
+		}
 	}
 
 	s.must(s.driver.Pause(s.ctx))
-	rival := s.rival(job).awaitAcquired()
+	var rivals []*acquisition
+	for _, holder := range holders {
+		rivals = append(rivals, s.rival(holder.Name).awaitAcquired())
+	}
 	s.must(s.driver.Resume())
 
-	holder.awaitLost().leave().awaitOutcome(protocol.Lost)
-	rival.release()
+	for _, holder := range holders {
+		holder.awaitLost().leave().awaitOutcome(protocol.Lost)
+	}
+	s.releaseAll(rivals)
+}
+
+// resultDuringPartition: a block that has stopped after a loss gets its result although its release never arrives.
+//
+// The block of an intact lock ends first, and waits for its release for as long as the client is willing to. A client
+// that does not wait after a loss therefore reports the two results in the opposite order.
+func resultDuringPartition(s *scene) {
+	c := s.newClient()
+	intact := c.acquire("intact", options{}).awaitAcquired()
+	holder := c.acquire(job, options{ttl: shortTTL}).awaitAcquired()
+	fault := s.network().Inject(partition)
+	holder.awaitLost()
+
+	if s.driver.Supports(protocol.FeaturePromptLoss) {
+		intact.leave()
+		s.sleep(stopDelay)
+	}
+	holder.leave().awaitOutcome(protocol.Lost)
+	if first := intact.observations().finished; first != 0 && first < holder.observations().finished {
+		s.failf("%s got its result only after %s had stopped waiting for its release", holder.ID, intact.ID)
+	}
+	s.awaitHit(fault)
+	s.network().Heal()
+
+	intact.release()
+	s.rival(job).release()
 }
 
 // releaseRetriedAfterLoss: the end of the block reports the loss even if the release is retried. A retry that finds

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/internal/proxy"
 	"github.com/semanode/sema/conformance/protocol"
 )
@@ -122,6 +123,31 @@ func slowResponses(s *scene) {
 	for _, a := range append(others, holder) {
 		a.release()
 	}
+}
+
+// deadPooledConnections: the client's only endpoint is a load balancer. A burst leaves idle connections to a node that
+// then hangs, while new connections work. The holder keeps its lock, and further calls succeed.
+func deadPooledConnections(s *scene) {
+	c := s.newClient()
+	burst := make([]*acquisition, c.burstSize())
+	s.network().Inject(onlyMarked(stallResponses)) // so that no request can reuse the connection of another
+	for i := range burst {
+		burst[i] = c.acquire(s.uniqueID("burst"), options{owner: marked})
+	}
+	for _, a := range burst {
+		s.awaitLock(a.Name, "it held", func(l nodes.Lock) bool { return len(l.Holders) == 1 })
+	}
+	s.network().Heal()
+	s.releaseAll(burst)
+	holder := c.acquire(job, options{ttl: failoverTTL}).awaitAcquired()
+
+	hang := partition
+	hang.SpareNew = true
+	fault := s.network().Inject(hang)
+	holder.awaitRenewed()
+	holder.release()
+	c.acquire(job, options{}).release()
+	s.awaitHit(fault)
 }
 
 // duplicatedAcquire: an acquire succeeds although a copy of its request reaches the node first.

@@ -33,10 +33,13 @@ var scenarios = []scenario{
 	{name: "FollowerPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Follower},
 	{name: "LeaderKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Leader},
 	{name: "FollowerKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Follower},
+	{name: "DeadPooledConnections", run: deadPooledConnections},
 
+	{name: "ResultDuringPartition", run: resultDuringPartition},
 	{name: "SlewedClock", run: slewedClock, requires: features{protocol.FeatureSlew}},
 	{name: "PartitionedHolder", run: partitionedHolder},
 	{name: "PausedHolder", run: pausedHolder},
+	{name: "PausedHolderSignal", run: pausedHolderSignal},
 	{name: "ReleaseRetriedAfterLoss", run: releaseRetriedAfterLoss},
 	{name: "ForcedRelease", run: forcedRelease},
 
@@ -67,10 +70,16 @@ var scenarios = []scenario{
 	{name: "CancelDuringGrant", run: cancelDuringGrant, requires: features{protocol.FeatureCancel}},
 	{name: "WaitExpiresAtRandom", run: waitExpiresAtRandom},
 
+	{name: "ReleaseStopsWork", run: releaseStopsWork},
+	{name: "Shutdown", run: shutdown},
+
 	{name: "Mutex", run: contention(1)},
 	{name: "Semaphore", run: contention(3)},
 	{name: "MutexAcrossFailover", run: contentionAcrossFailover, target: nodes.Leader},
 	{name: "FIFO", run: fifo},
+	{name: "FreePermits", run: freePermits},
+	{name: "SemaphoreFIFO", run: semaphoreFIFO},
+	{name: "LockWithinItself", run: lockWithinItself},
 	{name: "MinimumHold", run: minimumHold},
 	{name: "CopiedClient", run: copiedClient, requires: features{protocol.FeatureCopy}},
 	{name: "SharedLockObject", run: sharedLockObject, requires: features{protocol.FeatureShare}},
