@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/conformance/protocol"
 )
 
-// In these scenarios a program gives up an acquire. The leak check verifies that nothing stays locked.
+// In these scenarios a program gives up an acquire or a watch. The leak check verifies that nothing stays locked.
 
 const cancelRounds = 12
 
@@ -59,6 +59,13 @@ func cancelDuringGrant(s *scene) {
 	waiter := s.stallGrant(options{atLeast: longTTL})
 	waiter.cancel().awaitOutcome(protocol.Canceled)
 	s.network().Heal()
+}
+
+// closeWatchDuringRead: closing a watch ends a read that waits for a change, and the client remains usable.
+func closeWatchDuringRead(s *scene) {
+	c := s.newClient()
+	s.must(c.driver.Watch(s.ctx, c.id))
+	c.acquire(job, options{}).release()
 }
 
 // waitExpiresAtRandom releases a lock at about the moment at which its waiter gives up.

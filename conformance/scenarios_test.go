@@ -69,6 +69,7 @@ var scenarios = []scenario{
 	{name: "CancelAtRandomWithMinimumHold", run: cancelAtRandom(longTTL), requires: features{protocol.FeatureCancel}},
 	{name: "CancelDuringGrant", run: cancelDuringGrant, requires: features{protocol.FeatureCancel}},
 	{name: "WaitExpiresAtRandom", run: waitExpiresAtRandom},
+	{name: "CloseWatchDuringRead", run: closeWatchDuringRead, requires: features{protocol.FeatureWatch}},
 
 	{name: "ReleaseStopsWork", run: releaseStopsWork},
 	{name: "Shutdown", run: shutdown},

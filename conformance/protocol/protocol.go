@@ -26,6 +26,7 @@ const (
 	OpRelease  Op = "release"  // leave the block
 	OpCancel   Op = "cancel"   // interrupt the acquire, or leave the block; requires FeatureCancel
 	OpSlew     Op = "slew"     // change the rate of the client's clock; requires FeatureSlew
+	OpWatch    Op = "watch"    // watch all locks, and close the watch during a read; requires FeatureWatch
 	OpShutdown Op = "shutdown" // run the client's documented shutdown sequence, and exit
 )
 
@@ -33,7 +34,7 @@ const (
 type Command struct {
 	Op     Op     `json:"op"`
 	ID     string `json:"id,omitempty"`     // acquire, release, cancel: identifies the acquisition
-	Client string `json:"client,omitempty"` // open, copy: the new client; acquire: the client to use
+	Client string `json:"client,omitempty"` // open, copy: the new client; acquire, watch: the client to use
 
 	Endpoints []string `json:"endpoints,omitempty"` // open
 	From      string   `json:"from,omitempty"`      // copy: the original client
@@ -83,6 +84,7 @@ const (
 	EventLost     EventType = "lost"     // the client notified the block that the lock is lost
 	EventStopping EventType = "stopping" // a BlockGraceful was notified of the shutdown
 	EventEnded    EventType = "ended"    // the last event of every acquisition
+	EventWatched  EventType = "watched"  // the response to OpWatch
 	EventSlewed   EventType = "slewed"   // the response to OpSlew
 )
 
@@ -99,7 +101,7 @@ type Event struct {
 	Outcome   Outcome `json:"outcome,omitempty"`   // ended
 	Reason    Reason  `json:"reason,omitempty"`    // ended: set if the outcome is Lost because of a cutoff
 	Confirmed Micros  `json:"confirmed,omitempty"` // ended: read before the last successful check of the lock
-	Error     string  `json:"error,omitempty"`     // ended: for the log only
+	Error     string  `json:"error,omitempty"`     // ended: for the log only; watched: empty on success
 
 	Lag Micros `json:"lag,omitempty"` // slewed: how far behind the last reading of the slewed clock was
 }
@@ -139,7 +141,8 @@ const (
 	FeatureShare      Feature = "share"       // concurrent blocks can share a lock object
 	FeatureCutoff     Feature = "cutoff"      // the client supports a maximum hold time and reports revocations
 	FeatureMulti      Feature = "multi"       // the client supports multi-locks
+	FeatureWatch      Feature = "watch"       // a watch can be closed while the program continues
 	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
 	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
-	FeaturePromptLoss Feature = "prompt-loss" // the result of a block that was notified of a loss does not depend on its release
+	FeaturePromptLoss Feature = "prompt-loss" // after a loss, a block's result does not wait for a slow release
 )

@@ -22,6 +22,15 @@ type Client interface {
 	Close() error
 }
 
+// Watcher is a [Client] with [FeatureWatch].
+type Watcher interface {
+	// Watch performs an OpWatch.
+	Watch() error
+}
+
+// ReadTime is how long an OpWatch lets its last read wait before it closes the watch.
+const ReadTime = 100 * time.Millisecond
+
 // Acquisition is an OpAcquire in progress.
 type Acquisition struct {
 	Command
@@ -97,6 +106,12 @@ func (l *loop) execute(in io.Reader) error {
 		case OpCancel:
 			l.running[cmd.ID].cancel()
 			l.running[cmd.ID].leave()
+		case OpWatch:
+			watched := Event{Type: EventWatched}
+			if err := l.clients[cmd.Client].(Watcher).Watch(); err != nil {
+				watched.Error = err.Error()
+			}
+			l.emit(watched)
 		case OpShutdown:
 			go func() { l.result <- l.shutdown() }() // only releases follow, so the maps no longer change
 		default:

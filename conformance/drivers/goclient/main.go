@@ -20,7 +20,8 @@ import (
 func main() {
 	server := protocol.Server{
 		Features: []protocol.Feature{
-			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeatureBurst,
+			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
+			protocol.FeatureBurst, protocol.FeatureWatch,
 		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			c, err := client.New(client.Config{Endpoints: endpoints})
@@ -36,6 +37,21 @@ type goClient struct{ client *client.Client }
 
 // Close implements [protocol.Client].
 func (c goClient) Close() error { return c.client.Close() }
+
+// Watch implements [protocol.Watcher].
+func (c goClient) Watch() error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	for change, err := range c.client.Watch(ctx, "") {
+		if err != nil && ctx.Err() == nil {
+			return err
+		}
+		if change.Synced {
+			time.AfterFunc(protocol.ReadTime, cancel)
+		}
+	}
+	return nil
+}
 
 // Run implements [protocol.Client].
 func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {

@@ -8,14 +8,14 @@ from contextlib import suppress
 import semanode
 
 from driver import Driver
-from protocol import CHECK_INTERVAL, Acquisition
+from protocol import CHECK_INTERVAL, READ_TIME, Acquisition
 
 BUSY_BEFORE_CANCEL = 0.005
 """Seconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed."""
 
 
 class AsyncioDriver(Driver):
-    features = (*Driver.features, "cancel", "ordered", "prompt-loss")
+    features = (*Driver.features, "cancel", "ordered")
 
     def __init__(self) -> None:
         super().__init__()
@@ -34,12 +34,11 @@ class AsyncioDriver(Driver):
         self._loop.call_soon_threadsafe(self._cancel, id)
 
     def stop_blocks(self) -> None:
-        asyncio.run_coroutine_threadsafe(self._cancel_all(), self._loop).result()
-
-    async def _cancel_all(self) -> None:
         for task in self._tasks.values():
-            task.cancel()
-        await asyncio.wait(self._tasks.values())
+            self._loop.call_soon_threadsafe(task.cancel)
+
+    def watch(self, client: semanode.Client) -> None:
+        asyncio.run_coroutine_threadsafe(_watch(client), self._loop).result()
 
     def _start(self, acquisition: Acquisition) -> None:
         leave = self._leave[acquisition.id] = asyncio.Event()
@@ -80,6 +79,13 @@ async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
 async def _work_in_background(acquisition: Acquisition) -> None:
     while acquisition.check():  # noqa: ASYNC110 (polling the lock is the subject)
         await asyncio.sleep(CHECK_INTERVAL)
+
+
+async def _watch(client: semanode.Client) -> None:
+    changes = client.watch()
+    async for change in changes:
+        if change.synced:
+            asyncio.get_running_loop().call_later(READ_TIME, changes.close)
 
 
 def _report(acquisition: Acquisition, task: asyncio.Task[None]) -> None:

@@ -15,12 +15,13 @@ from protocol import Acquisition, Command, commands, emit
 class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
-    features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst")
+    features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "watch")
     if hasattr(semanode, "Part"):  # earlier packages lack both features
         features += ("cutoff", "multi")
 
     def __init__(self) -> None:
         self._clients: dict[str, semanode.Client] = {}
+        self._acquisitions: list[Acquisition] = []
         self._shared_locks: dict[str, semanode.Lock] = {}
 
     @abc.abstractmethod
@@ -33,7 +34,11 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def stop_blocks(self) -> None:
-        """Notify all blocks of a shutdown, and wait until their statements have ended."""
+        """Notify all blocks of a shutdown, without waiting for them."""
+
+    @abc.abstractmethod
+    def watch(self, client: semanode.Client) -> None:
+        """Watch all locks, close the watch during a read, and wait for that read."""
 
     def cancel(self, id: str) -> None:
         """Interrupt an acquire or its block. Only drivers with the feature "cancel" implement it."""
@@ -48,22 +53,28 @@ class Driver(abc.ABC):
                 case "copy":
                     self._clients[command["client"]] = _copy(self._clients[command["from"]])
                 case "acquire":
-                    self.start(Acquisition(command["id"], self._lock(command), command.get("block", "")))
+                    self._acquisitions.append(Acquisition(command["id"], self._lock(command), command.get("block", "")))
+                    self.start(self._acquisitions[-1])
                 case "release":
                     self.release(command["id"])
                 case "cancel":
                     self.cancel(command["id"])
                 case "slew":
                     emit("slewed", lag=clock.slew(command.get("ppm", 0)))
+                case "watch":
+                    self.watch(self._clients[command["client"]])
+                    emit("watched")
                 case "shutdown":
                     threading.Thread(target=self._shut_down).start()
                 case op:
                     raise ValueError(f"unsupported command {op!r}")
 
     def _shut_down(self) -> None:
-        for client in self._clients.values():
-            client.close().result()  # must neither release a lock nor prevent its release
         self.stop_blocks()
+        for client in self._clients.values():
+            client.close(wait=None).result()
+        for acquisition in self._acquisitions:
+            acquisition.await_report()
         os._exit(0)
 
     def _lock(self, command: Command) -> semanode.Lock:

@@ -1,7 +1,7 @@
 """The conformance drivers for the Python client. Usage: main.py threads|asyncio
 
-Apart from optional features, they use only the API of the first released package, so that the suite can run against
-every release.
+Only the commands and blocks that test later additions use more than the API of the first released package, so that the
+suite can run against every release.
 """
 
 import os

@@ -15,6 +15,8 @@ Command = dict[str, Any]
 
 CHECK_INTERVAL = 0.01
 """Seconds between two checks of a held lock."""
+READ_TIME = 0.1
+"""Seconds for which the last read of a watch waits before the watch is closed."""
 
 _output = threading.Lock()
 
@@ -41,6 +43,7 @@ class Acquisition:
         self._is_lost: Callable[[], bool] = self._check_fails
         self._confirmed = 0
         self._left = 0
+        self._reported = threading.Event()
 
     def entered(self) -> None:
         if self.block == "signal":
@@ -82,6 +85,12 @@ class Acquisition:
             at=self._left,
             error=text,
         )
+        self._reported.set()
+
+    def await_report(self) -> None:
+        """Wait until `ended` was sent, unless the block is still running."""
+        if self._left:
+            self._reported.wait()
 
 
 def _outcome(error: BaseException | None) -> str:

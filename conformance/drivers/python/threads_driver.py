@@ -7,7 +7,7 @@ from contextlib import suppress
 import semanode
 
 from driver import Driver
-from protocol import CHECK_INTERVAL, Acquisition
+from protocol import CHECK_INTERVAL, READ_TIME, Acquisition
 
 
 class ThreadsDriver(Driver):
@@ -16,21 +16,23 @@ class ThreadsDriver(Driver):
     def __init__(self) -> None:
         super().__init__()
         self._leave: dict[str, threading.Event] = {}
-        self._threads: list[threading.Thread] = []
         self._shutdown = threading.Event()
 
     def start(self, acquisition: Acquisition) -> None:
         leave = self._leave[acquisition.id] = threading.Event()
-        self._threads.append(threading.Thread(target=self._run, args=(acquisition, leave), daemon=True))
-        self._threads[-1].start()
+        threading.Thread(target=self._run, args=(acquisition, leave), daemon=True).start()
 
     def release(self, id: str) -> None:
         self._leave[id].set()
 
     def stop_blocks(self) -> None:
         self._shutdown.set()
-        for thread in self._threads:
-            thread.join()
+
+    def watch(self, client: semanode.Client) -> None:
+        changes = client.watch()
+        for change in changes:
+            if change.synced:
+                threading.Timer(READ_TIME, changes.close).start()
 
     def _run(self, acquisition: Acquisition, leave: threading.Event) -> None:
         background = threading.Thread(target=_work_in_background, args=(acquisition,), daemon=True)

@@ -22,9 +22,22 @@ const semanode = await import("../../../typescript/dist/index.js");
  * @property {"signal" | "background" | "graceful" | "reentering"} [block]
  */
 
-const FEATURES = ["in-process", "cancel", "slew", "copy", "cutoff", "multi", "burst", "ordered", "prompt-loss"];
+const FEATURES = [
+  "in-process",
+  "cancel",
+  "slew",
+  "copy",
+  "cutoff",
+  "multi",
+  "burst",
+  "ordered",
+  "prompt-loss",
+  "watch",
+];
 /** Milliseconds between two checks of a held lock. */
 const CHECK_INTERVAL = 10;
+/** Milliseconds for which the last read of a watch waits before the watch is closed. */
+const READ_TIME = 100;
 /** Milliseconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed. */
 const BUSY_BEFORE_CANCEL = 5;
 
@@ -65,12 +78,26 @@ let signalBlocks = 0;
  */
 async function reenter(client, name) {
   try {
-    await client.withLock(name, {}, () => {});
+    await client.withLock(name, { rejectNested: true }, () => {});
   } catch (error) {
-    if (error instanceof semanode.LockHeldError) return;
+    if (error instanceof semanode.InvalidRequestError && error.lockName === name) return;
     throw error;
   }
   throw new Error("the lock was granted within itself");
+}
+
+/**
+ * Watches all locks, closes the watch during a read, and waits for both.
+ * @param {Client} client
+ */
+async function watch(client) {
+  const changes = client.watch();
+  /** @type {Promise<unknown> | undefined} */
+  let closed;
+  for await (const { synced } of changes) {
+    if (synced) closed = sleep(READ_TIME).then(() => changes.return());
+  }
+  await closed;
 }
 
 /** Runs one acquire and its block with `withLock`, and reports them to the suite. */
@@ -173,7 +200,7 @@ const clients = {};
 const acquisitions = {};
 
 async function shutDown() {
-  await Promise.all(Object.values(clients).map(({ client }) => client.close()));
+  await Promise.all(Object.values(clients).map(({ client }) => client.close({ wait: Number.POSITIVE_INFINITY })));
   await setImmediate(); // reports the acquisitions that have just ended
   process.exit(0);
 }
@@ -201,6 +228,10 @@ for await (const line of createInterface({ input: process.stdin })) {
       break;
     case "slew":
       emit("slewed", { lag: clock.slew(command.ppm ?? 0) });
+      break;
+    case "watch":
+      await watch(clients[command.client].client);
+      emit("watched", {});
       break;
     case "shutdown":
       void shutDown();

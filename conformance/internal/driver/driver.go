@@ -126,6 +126,18 @@ func (d *Driver) Slew(ctx context.Context, ppm int) (lag time.Duration, err erro
 	return slewed.Lag.Duration(), err
 }
 
+// Watch makes a client close a watch during a read, and waits until both the read and the close have ended.
+func (d *Driver) Watch(ctx context.Context, client string) error {
+	if err := d.Send(protocol.Command{Op: protocol.OpWatch, Client: client}); err != nil {
+		return err
+	}
+	watched, err := d.reply(ctx, protocol.EventWatched)
+	if watched.Error != "" {
+		return fmt.Errorf("watch: %s", watched.Error)
+	}
+	return err
+}
+
 func (d *Driver) reply(ctx context.Context, want protocol.EventType) (protocol.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, poll.Patience)
 	defer cancel()
