@@ -99,6 +99,16 @@ func (s *scene) awaitHit(fault *proxy.Injection) {
 	})
 }
 
+// awaitFallback waits until a client behind an HTTP/1.1 proxy has tried HTTP/2, which proves that it has fallen back.
+func (s *scene) awaitFallback() {
+	s.eventually(func(context.Context) error {
+		if s.config.RejectHTTP2 && s.network().Rejected() == 0 {
+			return errors.New("the client has not tried HTTP/2")
+		}
+		return nil
+	})
+}
+
 // requireHolder requires that the acquisition is the only holder of its lock in the cluster.
 func (s *scene) requireHolder(a *acquisition) {
 	if lock := s.lockState(a.Name); len(lock.Holders) != 1 || lock.Holders[0].Token != a.token() {

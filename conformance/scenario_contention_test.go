@@ -32,6 +32,7 @@ func contention(permits int) func(*scene) {
 	return func(s *scene) {
 		opts := options{permits: permits}
 		s.concurrently(slices.Concat(s.newClient().workers(job, opts), s.newClientIn(s.startDriver()).workers(job, opts))...)
+		s.awaitFallback()
 	}
 }
 

@@ -190,6 +190,7 @@ func replayedRequests(s *scene) {
 		}
 		return nil
 	})
+	s.sleep(stopDelay) // the copies on other connections may take longer
 
 	s.requireHolder(rival)
 	rival.release()
