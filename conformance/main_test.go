@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/semanode/sema/conformance/internal/driver"
@@ -62,6 +63,7 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 	if slices.Equal(names, []string{"all"}) {
 		names = builtIn
 	}
+	env := sync.OnceValue(func() []string { return pythonEnv(t) })
 	var drivers []driver.Config
 	for _, name := range names {
 		d := driver.Config{Name: name}
@@ -72,7 +74,7 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			d.Args = []string{build(t, "./drivers/cli"), semanode}
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
-			d.Env = pythonEnv(t)
+			d.Env = env()
 			d.WarmUp = name == "python-threads"
 		case "typescript", "typescript-http1":
 			if _, err := os.Stat("../typescript/dist/index.js"); err != nil {
@@ -92,12 +94,19 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 	return drivers
 }
 
-// pythonEnv selects the package under test, and keeps its bytecode cache out of the source tree.
+// pythonEnv selects the package under test, and keeps its bytecode cache out of the source tree. It fills that
+// cache, because otherwise each of the first drivers would compile the standard library.
 func pythonEnv(t *testing.T) []string {
 	if _, err := os.Stat(filepath.Join(*pythonPath, "semanode", "__init__.py")); err != nil {
 		t.Fatalf("-python-path does not contain the package: %v", err) // Python could import an installed one instead
 	}
-	return []string{"PYTHONPATH=" + *pythonPath, "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
+	env := []string{"PYTHONPATH=" + *pythonPath, "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
+	cmd := proc.Command(*python, "drivers/python/main.py", "threads") // exits at the end of its empty input
+	cmd.Env = append(cmd.Env, env...)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("start the Python driver: %v\n%s", err, output)
+	}
+	return env
 }
 
 // build compiles a main package and returns the path of the executable.
