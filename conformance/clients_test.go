@@ -40,19 +40,19 @@ func (s *scene) newClientIn(d *driver.Driver) *client {
 	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
 	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: s.cluster.Endpoints()}))
 	// With several nodes, a warm client could move to the leader, and a fault at its first endpoint would miss it.
-	if s.config.WarmUp && len(s.cluster.Endpoints()) == 1 {
+	if s.config.RequireHTTP2 && len(s.cluster.Endpoints()) == 1 {
 		c.warmUp()
 	}
 	return c
 }
 
-// warmUp uses the client until its fast path is ready, so that the scenario's faults apply to that path.
+// warmUp uses the client until it acquires over HTTP/2, so that the scenario's faults apply to that path.
 func (c *client) warmUp() {
 	s := c.scene
 	s.eventually(func(context.Context) error {
 		a := c.acquire("warm-up", options{})
 		a.release()
-		if s.config.RequireHTTP2 && !s.network().SentOverHTTP2(a.Owner) {
+		if !s.network().SentOverHTTP2(a.Owner) {
 			return errors.New("the client does not acquire over HTTP/2")
 		}
 		return nil

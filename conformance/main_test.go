@@ -75,14 +75,13 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
 			d.Env = env()
-			d.WarmUp = name == "python-threads"
 		case "typescript", "typescript-http1":
 			if _, err := os.Stat("../typescript/dist/index.js"); err != nil {
 				t.Fatalf(`the TypeScript client is not built: %v; run "npm ci && npm run build" in its directory`, err)
 			}
 			d.Args = []string{"node", "drivers/typescript/main.mjs"}
 			d.RejectHTTP2 = name == "typescript-http1"
-			d.WarmUp, d.RequireHTTP2 = !d.RejectHTTP2, !d.RejectHTTP2
+			d.RequireHTTP2 = !d.RejectHTTP2
 		default:
 			t.Fatalf("unknown driver %q in -drivers", name)
 		}

@@ -24,9 +24,7 @@ type Config struct {
 	Name string
 	Args []string // the executable and its arguments
 	Env  []string // added to the environment
-	// WarmUp makes each client use a lock before the scenario does, because its first call may not take its fast path.
-	WarmUp bool
-	// RequireHTTP2 repeats the warm-up until the client acquires over HTTP/2.
+	// RequireHTTP2 is for a client that starts with HTTP/1.1 and must then switch to HTTP/2.
 	RequireHTTP2 bool
 	// RejectHTTP2 puts the driver behind proxies that accept only HTTP/1.1.
 	RejectHTTP2 bool
