@@ -3,6 +3,7 @@
 import { hostname } from "node:os";
 import { onAbort } from "./abort.js";
 import { acquireRequest, checkOptions, checkWork, duration, fencingToken, text, time, waitLimit } from "./arguments.js";
+import { recentLeaseTime } from "./clock.js";
 import {
   ClientClosedError,
   LockHeldError,
@@ -302,7 +303,8 @@ export class Client implements AsyncDisposable {
     try {
       // The grant may have crossed a cancellation, or have lapsed while the process was paused.
       this.#checkActive(signal);
-      lock.check();
+      const lost = lock.loss(undefined, recentLeaseTime());
+      if (lost) throw lost;
     } catch (error) {
       await this.#send({ op: "undo", name, key: grant.key, lifetime: request.lifetime }, id);
       throw error;

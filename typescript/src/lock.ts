@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { AsyncResource } from "node:async_hooks";
-import { leaseTime } from "./clock.js";
+import { monotonic, recentLeaseTime } from "./clock.js";
 import { type LockLostError, NotHeldError } from "./errors.js";
 import { Lease, lossError } from "./lease.js";
 import type { Grant } from "./protocol.js";
@@ -86,18 +86,22 @@ export class HeldLock implements Lock {
 
   /** Is like `release`, but the caller must handle the result. */
   end(): Promise<void> {
-    const lost = this.loss(); // its listeners may release the lock
+    const now = recentLeaseTime();
+    const lost = this.loss(undefined, now); // its listeners may release the lock
     if (this.#released) return this.#released;
+    const [began, deadline] = [monotonic(), this.#lease.deadline];
     let settle!: (error?: unknown) => void;
     this.#released = new Promise((resolve, reject) => {
       settle = (error) => (error ? reject(error) : resolve());
     });
     if (!lost) this.#abort();
     // A lease usually ends in an outage, in which the release would keep the caller waiting in vain.
-    else if (this.#lease.ended(leaseTime())) settle(lost);
+    else if (this.#lease.ended(now)) settle(lost);
     try {
       this.#send((intact) => {
         if (!intact) this.lose(lossError(this.name, "gone"));
+        // `now` may have missed a suspension, and an unconfirmed release also counts as intact.
+        else if (recentLeaseTime() - (monotonic() - began) >= deadline) this.lose(lossError(this.name, "lapsed"));
         settle(this.#error);
       });
     } catch (error) {
@@ -107,8 +111,8 @@ export class HeldLock implements Lock {
   }
 
   /** Returns the error if the lock is lost, after consulting the lease. */
-  loss(detail?: string): LockLostError | undefined {
-    const loss = this.held && this.#lease.loss();
+  loss(detail?: string, now?: number): LockLostError | undefined {
+    const loss = this.held && this.#lease.loss(now);
     if (loss) this.lose(lossError(this.name, loss, loss === "lapsed" ? detail : undefined));
     return this.#error;
   }
@@ -123,6 +127,12 @@ export class HeldLock implements Lock {
   }
 
   #abort(): void {
-    if (this.#controller) this.#context.runInAsyncScope(this.#controller.abort, this.#controller, this.#reason());
+    if (!this.#controller) return;
+    // A stack trace would be the most expensive part of a release.
+    const { stackTraceLimit } = Error;
+    Reflect.set(Error, "stackTraceLimit", 0);
+    const reason = this.#reason();
+    Reflect.set(Error, "stackTraceLimit", stackTraceLimit);
+    this.#context.runInAsyncScope(this.#controller.abort, this.#controller, reason);
   }
 }

@@ -4,6 +4,7 @@
 
 import { Worker } from "node:worker_threads";
 import { CommandWriter } from "./channel.js";
+import { leaseTime } from "./clock.js";
 import { workerSource } from "./embedded.js";
 import { messageOf, OutcomeUnknownError, packError, UnavailableError } from "./errors.js";
 import type { Grant, Message, Operation, Outcome } from "./protocol.js";
@@ -101,6 +102,7 @@ function spawn(): Thread {
   const thread: Thread = { worker, commands, referenced: true, idle: 0 };
   let failure = "it was terminated";
   worker.on("message", (messages: Message[]) => {
+    leaseTime(); // the receivers use recentLeaseTime, which now includes every suspension before these messages
     for (const message of messages) dispatch(thread, message);
     updateLifetime();
   });

@@ -27,6 +27,10 @@ describe("a process", { concurrency: true, timeout }, () => {
     });
   });
 
+  it("detects a suspension around a grant or a release", { skip: process.platform !== "linux" }, (t) =>
+    Promise.all(["grant", "release", "signal"].map((when) => start(t, "suspended.js", when).exited)),
+  );
+
   for (const kind of ["cluster", "worker_threads"]) {
     it(`has separate identities under ${kind}`, (t) => start(t, "copies.js", kind).exited);
   }
