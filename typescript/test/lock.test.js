@@ -102,12 +102,12 @@ describe("a lock", { concurrency: true, timeout }, () => {
   it("reports a lapse earlier by its wind-down", async (t) => {
     const silent = await mockNode(t, { touch: hang });
     const own = silent.client();
-    const plain = await own.lock("plain", { ttl: 2 * shortTTL });
     const early = await own.lock("early", { ttl: 2 * shortTTL, windDown: shortTTL });
+    const plain = await own.lock("plain", { ttl: 1.5 * shortTTL });
     const first = await Promise.race([plain, early].map(async (lock) => (await aborted(lock.signal)) && lock));
     assert.equal(first.name, "early");
     assert.equal(first.signal.reason.name, "LockLostError");
-    assert.deepEqual([...new Set(silent.bodies("acquire").map(({ timeout }) => timeout))], [`${2 * shortTTL}ms`]);
+    assert.equal(silent.bodies("acquire")[0].timeout, `${2 * shortTTL}ms`);
     for (const windDown of [-1, 501, "1", Number.NaN]) {
       await assert.rejects(own.lock("a", { ttl: 1000, windDown }), /windDown must be between 0 and half the TTL/);
     }

@@ -49,7 +49,7 @@ const commands = new CommandReader(({ cancel, settings, id, operation, roots, id
 parentPort?.on("message", (message) => commands.wake(message));
 
 function disconnect(): void {
-  for (const { session } of sessions.values()) session.transport.closeIdle();
+  for (const { session } of sessions.values()) session.disconnect();
 }
 
 setInterval(() => {
@@ -108,7 +108,7 @@ async function run(session: Session, operation: Exclude<Operation, { op: "acquir
     case "sleep":
       return await sleep(operation.time ?? Number.POSITIVE_INFINITY, scope);
     case "disconnect":
-      return session.transport.closeIdle();
+      return session.disconnect();
     case "watch": {
       let events = watches.get(operation.stream);
       if (!events) {
