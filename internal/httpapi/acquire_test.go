@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http/httptest"
@@ -272,6 +273,25 @@ func TestNumberedAttempts(t *testing.T) {
 		}
 		if len(clients) != 2 {
 			t.Errorf("got %d client IDs, want the caller's and the node's own", len(clients))
+		}
+	})
+}
+
+func TestNumberedAttemptReportsItsClientID(t *testing.T) {
+	inBubble(t, Config{}, func(h *harness) {
+		const body = `{"name": "a", "client": "random", "attempt": "1", "lowestOpen": 1}`
+		for i, status := range []int{200, 409} {
+			h := h.otherNode(Config{})
+			h.caller = fmt.Sprint("identity ", i)
+			got := h.want(status, "POST", "/v1/acquire", body).header.Get("Sema-Client-Id")
+			requests := h.node.Requests()
+			want := requests[len(requests)-1].(transport.AcquireRequest).Attempt.Client
+			if got != hex.EncodeToString(want[:]) {
+				t.Errorf("status %d: got the client ID %q, want %x", status, got, want[:])
+			}
+		}
+		if got := h.want(409, "POST", "/v1/acquire", `{"name": "a"}`).header.Get("Sema-Client-Id"); got != "" {
+			t.Errorf("an acquire without a client got the node's own client ID %s", got)
 		}
 	})
 }

@@ -78,7 +78,7 @@ async function advanceUntil(done) {
   }
 }
 
-/** Starts a node. `reply` gets the operation and the fields of each request, and returns [delay, status, body]. */
+/** Starts a node. `reply` gets the operation, fields and socket of each request, and returns [delay, status, body]. */
 export async function fakeNode(reply) {
   const directory = mkdtempSync(join(tmpdir(), "sema-"));
   const requests = [];
@@ -99,7 +99,7 @@ export async function fakeNode(reply) {
     const op = request.url.split("?")[0].slice("/v1/".length);
     requests.push({ op, at: time });
     events++;
-    const [after, status, body] = node.reply(op, JSON.parse(text || "{}"));
+    const [after, status, body] = node.reply(op, JSON.parse(text || "{}"), request.socket);
     setTimeout(() => response.writeHead(status).end(typeof body === "string" ? body : JSON.stringify(body)), after);
   });
   server.on("connection", (socket) => {
