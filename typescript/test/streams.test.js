@@ -16,13 +16,13 @@ import { awaitState, binary, eventually, longTTL, shortTTL, timeout } from "./fi
 let serial = 0;
 
 /**
- * Starts a TCP proxy to `proxy.target`. `sent` counts the client's writes, and `connections` its connections, for each
+ * Starts a TCP proxy to `target`. `sent` counts the client's writes, and `connections` its connections, for each
  * protocol. `onStream` may replace the forwarding of HTTP/2 data in the direction "request" or "response".
  */
 async function startProxy(t, target) {
-  const proxy = { target, sent: { http: 0, stream: 0 }, connections: { http: 0, stream: 0 }, onStream: {} };
+  const proxy = { sent: { http: 0, stream: 0 }, connections: { http: 0, stream: 0 }, onStream: {} };
   const server = createServer({ noDelay: true }, (near) => {
-    const [host, port] = proxy.target.split(":");
+    const [host, port] = target.split(":");
     const far = connect({ host, port, noDelay: true });
     let protocol;
     const forward = (direction, to, data) => {
@@ -153,6 +153,13 @@ describe("a client with a stream", { concurrency: true, timeout }, () => {
     assert.equal(reason.reason, "revoked");
   });
 
+  it("gets the whole holder from a renewal by token", async (t) => {
+    const { client } = await streamingClient(t);
+    const { name, token } = await client.lock("by token", { ttl: longTTL });
+    const { owner, ttl, expiresAt } = await client.touchToken(name, token);
+    assert.deepEqual([owner, ttl, expiresAt > new Date()], ["zoë", longTTL, true]);
+  });
+
   it("learns of a loss from its release", async (t) => {
     const { proxy, client } = await streamingClient(t);
     const error = await onStream(t, proxy, async (name) => {
@@ -255,22 +262,18 @@ it("a stream has the client's current identity, and its attempts match those ove
 });
 
 it("a client moves to the leader if that is one of its endpoints", { timeout }, async (t) => {
-  const proxies = [await startProxy(t), await startProxy(t)];
-  const first = await startNode({ flags: ["--grpc-advertise", proxies[0].endpoint] });
-  t.after(() => first.stop());
-  proxies[0].target = first.endpoints[0];
-  const [{ raftAddr }] = (await first.client().status()).nodes;
-  const joining = ["--id", "second", "--peers", `test=${raftAddr}`, "--join", raftAddr];
-  const second = await startNode({ flags: [...joining, "--grpc-advertise", proxies[1].endpoint] });
-  t.after(() => second.stop());
-  proxies[1].target = second.endpoints[0];
-
-  const client = second.client({ endpoints: [proxies[1].endpoint, proxies[0].endpoint] });
-  const sent = () => proxies[1].sent.http + proxies[1].sent.stream;
+  const leader = await startNode();
+  t.after(() => leader.stop());
+  const [{ raftAddr }] = (await leader.client().status()).nodes;
+  const follower = await startNode({ flags: ["--id", "second", "--peers", `test=${raftAddr}`, "--join", raftAddr] });
+  t.after(() => follower.stop());
+  const proxy = await startProxy(t, follower.endpoints[0]);
+  const client = follower.client({ endpoints: [proxy.endpoint, ...leader.endpoints] });
+  const sent = () => proxy.sent.http + proxy.sent.stream;
   await eventually(t, async () => {
     const before = sent();
     await client.withLock("moved", () => {});
     return sent() === before;
   });
-  assert.ok(proxies[1].connections.stream > 0);
+  assert.ok(proxy.sent.http > 0);
 });

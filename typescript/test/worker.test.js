@@ -29,6 +29,20 @@ function acquire(session, fields, wait = 60_000) {
   return new Acquire(session, { fields: { name: "a", ...fields }, wait, ttl: TTL, lifetime: TTL }, new Scope()).run();
 }
 
+// This test is the first, because the clocks restart for each test and the client remembers its last readings.
+virtual(
+  "a suspension ends a renewal long before its timer",
+  async () => {
+    const session = sessionOf(await fakeNode((_, body) => grant(body)));
+    const running = new Renewal(session, await acquire(session, {}), TTL).run(new Scope(), () => {});
+    await delay(5500);
+    suspended += TTL;
+    await running;
+    assert.ok(now() < 7000, `${now()} ms`);
+  },
+  { skip: process.platform !== "linux" },
+);
+
 for (const fields of [
   { permits: 200 },
   { permits: 400, weight: 2 },
@@ -98,16 +112,3 @@ virtual("renewals that are due at about the same time start together", async () 
   assert.equal(node.times("touch").length, 100);
   assert.ok(first.length <= 6, `${first.length} different times`); // each batch has two rounds, for lack of connections
 });
-
-virtual(
-  "a suspension ends a renewal long before its timer",
-  async () => {
-    const session = sessionOf(await fakeNode((_, body) => grant(body)));
-    const running = new Renewal(session, await acquire(session, {}), TTL).run(new Scope(), () => {});
-    await delay(5500);
-    suspended += TTL;
-    await running;
-    assert.ok(now() < 7000, `${now()} ms`);
-  },
-  { skip: process.platform !== "linux" },
-);

@@ -243,7 +243,7 @@ export class Acquire {
       deadline: this.#deadline(wait),
       waits: wait > 0,
       waitUntil: monotonic() + wait,
-      joins: !attempt.needsUndo,
+      fast: !attempt.needsUndo,
       under: wait > 0 ? this.#request.under : "",
       maybeApplied: attempt.retry,
       exempt: attempt.needsUndo,

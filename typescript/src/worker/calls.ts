@@ -126,14 +126,9 @@ function hold(info: Message, name: string): Fields {
     status: "ACQUIRED",
     name: info.text(2) || name,
     token,
-    ttl: info.time(4),
     slots: sharing?.message(1)?.number(4) ? [] : (sharing?.text(4) || "0").split(",").map(Number),
     fence: sharing?.text(5) || String(token),
-    cutoff: cutoff && {
-      reason: cutoffReason(cutoff.number(1)),
-      at: new Date(cutoff.time(2)),
-      renewableFor: cutoff.time(3),
-    },
+    cutoff: cutoff && { reason: cutoffReason(cutoff.number(1)), renewableFor: cutoff.time(3) },
   };
 }
 

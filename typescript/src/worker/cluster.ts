@@ -41,8 +41,8 @@ export interface Call extends Expectation {
   lane?: Lane | undefined;
   /** The end of the wait, if `waits` is set. */
   waitUntil?: number;
-  /** The wait only joins the queue, so it may end as soon as it has a position. */
-  joins?: boolean;
+  /** The first try may use a stream. The response then has fewer fields, and a wait ends once it has a position. */
+  fast?: boolean;
   under?: string;
   /** The call keeps a lock or a queue position, so its retries do not wait for the retry budget. */
   exempt?: boolean;
@@ -193,9 +193,9 @@ export class Cluster {
     return result.body;
   }
 
-  /** Returns the stream for the next try, if it can use one. A wait can only join the queue there. */
+  /** Returns the stream for the next try, if it can use one. */
   #route(call: Call, tries: Tries): Route | undefined {
-    if (tries.any || call.maybeApplied || call.method !== "POST" || (call.waits && !call.joins)) return undefined;
+    if (!call.fast || tries.any) return undefined;
     return this.streams.route(call.path, call.fields as Request, call.waits === true);
   }
 

@@ -31,7 +31,7 @@ export class Session extends Cluster {
   readonly attempts = new Attempts();
   readonly queues = new Queues();
 
-  async renew(name: string, token: bigint, deadline: number, scope: Scope): Promise<Hold> {
+  async renew(name: string, token: bigint, deadline: number, scope: Scope, fast = true): Promise<Hold> {
     const body = await this.send({
       method: "POST",
       path: "/v1/touch",
@@ -39,6 +39,7 @@ export class Session extends Cluster {
       lockName: name,
       lane: this.lanes.renewals,
       exempt: true,
+      fast,
       deadline,
       scope,
       accept: (body, status) => isHold(body, status, name) && body.token === token,
@@ -87,6 +88,7 @@ function releaseCall(name: string, fields: object, lane: Lane, within: number): 
     lockName: name,
     lane,
     urgent: true,
+    fast: "token" in fields,
     deadline: monotonic() + within,
     scope: new Scope(),
     accept: (body, status) => status === 200 && "released" in body,
