@@ -53,6 +53,10 @@ var (
 	promptedCommand = regexp.MustCompile(`(?m)^\$ (.*\n)`)
 )
 
+// timedCurl matches a watch that ends after a second. The test ends it after the first event instead, because a busy
+// machine may need longer.
+var timedCurl = regexp.MustCompile(`(curl .*)--max-time 1 (.*)`)
+
 // The console examples in docs/http.md, run in order, print the documented output.
 func TestHTTPDocExamples(t *testing.T) {
 	t.Parallel()
@@ -70,14 +74,15 @@ func TestHTTPDocExamples(t *testing.T) {
 			if i+1 < len(starts) {
 				end = starts[i+1][0]
 			}
-			text = append(text, doc.localize(lines[at[2]:at[3]])+"echo '"+mark+"'\n")
+			command := timedCurl.ReplaceAllString(lines[at[2]:at[3]], `{ head -n 2; kill $$!; } < <(exec $1$2)`)
+			text = append(text, doc.localize(command)+"echo '"+mark+"'\n")
 			wants = append(wants, lines[at[1]:end])
 		}
 	}
 	if len(wants) < 8 {
 		t.Fatalf("only %d commands were found", len(wants))
 	}
-	printed := strings.Split(doc.run(strings.Join(text, ""), "--max-time"), mark+"\n")
+	printed := strings.Split(doc.run(strings.Join(text, "")), mark+"\n")
 	for i, want := range wants {
 		like := regexp.MustCompile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + `$`)
 		if !like.MatchString(printed[i]) {

@@ -102,7 +102,7 @@ async function run(session: Session, operation: Exclude<Operation, { op: "acquir
     case "undo":
       return await session.undo(operation.name, operation.key, operation.lifetime);
     case "renew":
-      return await session.renew(operation.name, BigInt(operation.token), monotonic() + CALL_TIME, scope);
+      return await session.renew(operation.name, BigInt(operation.token), monotonic() + CALL_TIME, scope, false);
     case "free":
       return await waitUntilFree(session, operation.name, operation.wait ?? Number.POSITIVE_INFINITY, scope);
     case "sleep":
