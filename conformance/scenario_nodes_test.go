@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/poll"
 )
 
 const (
@@ -22,15 +23,7 @@ const (
 // nodeFailure: when the client's node fails, a holder keeps its lock and a waiter keeps its queue position.
 func nodeFailure(inject func(*nodes.Cluster, context.Context) error) func(*scene) {
 	return func(s *scene) {
-		blocker := s.rival(job).awaitAcquired()
-		first := s.newClient().acquire(job, options{}).awaitQueued()
-		s.eventually(func(ctx context.Context) error {
-			status, err := s.cluster.Target().Status(ctx)
-			if err == nil && status.Waiting == 0 {
-				return fmt.Errorf("%s does not wait at its first endpoint, so the fault would miss it", first.ID)
-			}
-			return err
-		})
+		blocker, first := s.queueAtTarget()
 		second := s.rival(job).awaitQueued()
 		holder := s.newClient().acquire("other", options{ttl: failoverTTL}).awaitAcquired()
 
@@ -42,6 +35,31 @@ func nodeFailure(inject func(*nodes.Cluster, context.Context) error) func(*scene
 		first.release()
 		second.release()
 	}
+}
+
+// queueAtTarget returns a holder, and a waiter whose request is pending at the target, so that a fault cannot miss it.
+// A client rightly leaves a first endpoint that is slow to respond, so a busy machine may need several clients.
+func (s *scene) queueAtTarget() (blocker, waiter *acquisition) {
+	const timeToArrive = 3 * time.Second // a client may send a short request before the one that waits
+	s.eventually(func(ctx context.Context) error {
+		blocker = s.rival(job).awaitAcquired()
+		waiter = s.newClient().acquire(job, options{}).awaitQueued()
+		ctx, cancel := context.WithTimeout(ctx, timeToArrive)
+		defer cancel()
+		err := poll.Until(ctx, func(ctx context.Context) error {
+			status, err := s.cluster.Target().Status(ctx)
+			if err == nil && status.Waiting == 0 {
+				return fmt.Errorf("%s does not wait at its first endpoint, so the fault would miss it", waiter.ID)
+			}
+			return err
+		})
+		if err != nil {
+			blocker.release()
+			waiter.release()
+		}
+		return err
+	})
+	return blocker, waiter
 }
 
 // fullNode: a waiter keeps its queue position while its node rejects new waiters, even if it has to reconnect.
