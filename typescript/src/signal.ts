@@ -1,41 +1,34 @@
-// An AbortSignal whose state is brought up to date whenever it is read. It remains a native signal with its usual
-// prototype, because fetch, timers and other libraries check for one.
+// An AbortSignal whose state is brought up to date whenever it is read. It remains a native signal, and its
+// `constructor` remains AbortSignal, because fetch, timers and other libraries check for these.
 
 const REFRESH = Symbol("refresh");
+// A polyfill that the program loads later must not replace only one of these.
+const Controller = AbortController;
+const nativePrototype = AbortSignal.prototype;
 
-type LiveSignal = AbortSignal & { [REFRESH](): void };
+type LiveSignal = AbortSignal & { [REFRESH]?: () => void };
 
 function read<Key extends keyof AbortSignal>(signal: LiveSignal, key: Key): AbortSignal[Key] {
-  signal[REFRESH]();
-  return Reflect.get(Object.getPrototypeOf(signal), key, signal);
+  signal[REFRESH]?.();
+  return Reflect.get(nativePrototype, key, signal);
 }
 
-const properties: PropertyDescriptorMap & ThisType<LiveSignal> = {
-  aborted: {
-    configurable: true,
-    get(this: LiveSignal) {
-      return read(this, "aborted");
-    },
+const prototype = {
+  get aborted() {
+    return read(this as LiveSignal, "aborted");
   },
-  reason: {
-    configurable: true,
-    get(this: LiveSignal) {
-      return read(this, "reason");
-    },
+  get reason() {
+    return read(this as LiveSignal, "reason");
   },
-  throwIfAborted: {
-    configurable: true,
-    writable: true,
-    value(this: LiveSignal) {
-      read(this, "throwIfAborted").call(this);
-    },
+  throwIfAborted() {
+    read(this as LiveSignal, "throwIfAborted").call(this);
   },
 };
+Object.setPrototypeOf(prototype, nativePrototype);
 
 /** Returns a controller whose signal calls `refresh` before it reports its state. */
 export function liveController(refresh: () => void): AbortController {
-  const controller = new AbortController();
-  Object.defineProperty(controller.signal, REFRESH, { value: refresh });
-  Object.defineProperties(controller.signal, properties);
+  const controller = new Controller();
+  Object.setPrototypeOf(controller.signal, prototype)[REFRESH] = refresh;
   return controller;
 }

@@ -61,7 +61,7 @@ describe("a lock", { concurrency: true, timeout }, () => {
   it("has a native signal", async (t) => {
     const silent = await mockNode(t, { get: hang });
     const { signal, release } = await client.lock("signal/native", long);
-    assert.equal(Object.getPrototypeOf(signal), AbortSignal.prototype);
+    assert.equal(Object.getPrototypeOf(signal).constructor, AbortSignal);
     const calls = [
       assert.rejects(fetch(`http://${silent.endpoint}/get`, { signal }), NotHeldError),
       assert.rejects(sleep(longTTL, 0, { signal }), { name: "AbortError" }),
