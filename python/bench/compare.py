@@ -1,10 +1,10 @@
 """Compares the Python client with redis-py's Lock and, optionally, with another version of the client.
 
-    python3 python/bench/compare.py --baseline compat/aff331e.tar.gz
+    python3 python/bench/compare.py [--baseline compat/aff331e.tar.gz]
 
-It needs redis-py, redis-server and either Go or a semanode binary, and takes about two and a half minutes. It starts
-one Sema node and one Redis server on loopback. Redis runs with `appendfsync always`, so that both servers write each
-change to disk before they respond. Every round measures all clients, in rotating order and each in a new process.
+It needs redis-py, redis-server and either Go or a semanode binary, and takes about 80 seconds per two clients. It
+starts one Sema node and one Redis server on loopback. Redis runs with `appendfsync always`, so that both servers write
+each change to disk before they respond. Every round measures all clients, in rotating order and each in a new process.
 """
 
 import argparse
@@ -38,9 +38,10 @@ class Workload:
     workers: int
 
 
-def workloads(threads: int, tasks: int) -> list[Workload]:
+def workloads(processes: int, threads: int, tasks: int) -> list[Workload]:
     return [
         Workload("1 thread", "threads", 1),
+        Workload(f"{processes:,} processes", "processes", processes),
         Workload(f"{threads:,} threads", "threads", threads),
         Workload(f"{tasks:,} asyncio tasks", "tasks", tasks),
     ]
@@ -177,7 +178,7 @@ def describe_setup(rounds: int, seconds: float) -> str:
     return (
         f"Python {platform.python_version()}, redis-py {redis.__version__}, {os.cpu_count()} CPUs.\n"
         f"One Sema node and one Redis {server} with `appendfsync always`, both on loopback.\n"
-        "A cycle is one acquire and one release. Each thread or task has its own lock.\n"
+        "A cycle is one acquire and one release. Each worker has its own lock.\n"
         f"Medians of {rounds} rounds of {seconds:g} s. Ratios compare measurements of the same round.\n"
     )
 
@@ -187,13 +188,14 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--baseline", type=Path, help="directory or archive with another version of the package")
     parser.add_argument("--semanode", type=Path, help="binary of the node (default: built from this checkout)")
     parser.add_argument("--data-dir", type=Path, help="directory on the disk to use (default: the temporary directory)")
-    parser.add_argument("--rounds", type=int, default=6, help="number of rounds (default: %(default)s)")
-    parser.add_argument("--seconds", type=float, default=2, help="length of a measurement (default: %(default)s)")
+    parser.add_argument("--rounds", type=int, default=4, help="number of rounds (default: %(default)s)")
+    parser.add_argument("--seconds", type=float, default=1.5, help="length of a measurement (default: %(default)s)")
+    parser.add_argument("--processes", type=int, default=16, help="number of processes (default: %(default)s)")
     parser.add_argument("--threads", type=int, default=64, help="number of threads (default: %(default)s)")
     parser.add_argument("--tasks", type=int, default=1000, help="number of asyncio tasks (default: %(default)s)")
     arguments = parser.parse_args()
-    if min(arguments.rounds, arguments.threads, arguments.tasks) < 1:
-        parser.error("--rounds, --threads and --tasks must be at least 1")
+    if min(arguments.rounds, arguments.processes, arguments.threads, arguments.tasks) < 1:
+        parser.error("--rounds, --processes, --threads and --tasks must be at least 1")
     if not shutil.which("redis-server"):
         parser.error("redis-server is not installed")
     return arguments
@@ -216,7 +218,7 @@ def main() -> None:
             contenders = [current, Contender("redis-py", "redis", redis_port)]
             if baseline:
                 contenders.insert(1, Contender("baseline", "sema", sema_port, baseline))
-            loads = workloads(arguments.threads, arguments.tasks)
+            loads = workloads(arguments.processes, arguments.threads, arguments.tasks)
             results = run_rounds(contenders, loads, arguments.rounds, arguments.seconds)
     print(setup, *table(results, current), sep="\n")
 

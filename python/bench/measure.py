@@ -1,11 +1,13 @@
-"""Usage: measure.py {sema,redis} PORT {threads,tasks} WORKERS SECONDS
+"""Usage: measure.py {sema,redis} PORT {threads,tasks,processes} WORKERS SECONDS
 
-Takes one measurement for compare.py and prints it as JSON. All workers share one client. Each acquires and releases
-a lock of its own in a loop, after one untimed cycle that opens the connections.
+Takes one measurement for compare.py and prints it as JSON. Threads and tasks share one client, and each process has
+its own. Each worker acquires and releases a lock of its own in a loop, after one untimed cycle that opens the
+connections.
 """
 
 import asyncio
 import json
+import multiprocessing
 import sys
 import threading
 import time
@@ -73,6 +75,35 @@ def run_threads(lock: LockFactory, names: list[str], seconds: float) -> dict[str
         return stopwatch.result(sum(pool.map(work, names)))
 
 
+def run_processes(lock: LockFactory, names: list[str], seconds: float) -> dict[str, float]:
+    context = multiprocessing.get_context("fork")
+    warmed_up, results = context.Barrier(len(names)), context.SimpleQueue()
+
+    def work(name: str) -> None:
+        try:
+            with lock(name):
+                pass
+        finally:
+            warmed_up.wait()
+        stopwatch, cycles = Stopwatch(seconds), 0
+        while not cycles or not stopwatch.expired():
+            with lock(name):
+                cycles += 1
+        results.put(stopwatch.result(cycles))
+
+    processes = [context.Process(target=work, args=(name,)) for name in names]
+    for process in processes:
+        process.start()
+    for process in processes:
+        process.join()
+    if any(process.exitcode for process in processes):
+        sys.exit("a worker process failed")
+    samples = [results.get() for _ in processes]
+    rate = sum(sample["cycles_per_second"] for sample in samples)
+    cpu = sum(sample["cpu_per_cycle"] * sample["cycles_per_second"] for sample in samples)
+    return {"cycles_per_second": rate, "cpu_per_cycle": cpu / rate}
+
+
 async def run_tasks(lock: LockFactory, names: list[str], seconds: float) -> dict[str, float]:
     async def work(name: str, stopwatch: Stopwatch) -> int:
         cycles = 0
@@ -94,6 +125,8 @@ def main(service: str, port: str, model: str, workers: str, seconds: str) -> Non
     names = [f"{prefix}/{i}" for i in range(int(workers))]
     if model == "tasks":
         result = asyncio.run(run_tasks(lock, names, float(seconds)))
+    elif model == "processes":
+        result = run_processes(lock, names, float(seconds))
     else:
         result = run_threads(lock, names, float(seconds))
     print(json.dumps(result))

@@ -21,24 +21,41 @@ class _Sequence:
     """The numbers that still await a response, in ascending order."""
 
     def lowest_open(self) -> int:
-        return next(iter(self.open), self.next)
+        while True:
+            try:
+                return next(iter(self.open), self.next)
+            except RuntimeError:  # another thread has just ended an attempt
+                continue
 
 
 class Attempts:
-    """The attempts of one client in one process. Two callers that shared them could both hold one lock."""
+    """The attempts of one client in one process. Two callers that shared them could both hold one lock.
+
+    Any thread or signal handler may use it: `begin` removes a sequence from the list while it takes a number from it.
+    """
 
     def __init__(self) -> None:
         self._sequences: dict[str, _Sequence] = {}
+        self._available: list[_Sequence] = []
 
     def begin(self) -> Attempt:
-        sequence = next((s for s in self._sequences.values() if s.next - s.lowest_open() < MAX_OPEN), None)
-        if sequence is None:  # long waits keep the windows of all client IDs from advancing
-            sequence = _Sequence()
-            self._sequences[sequence.client] = sequence
+        taken = [sequence := self._take()]
+        while sequence.next - sequence.lowest_open() >= MAX_OPEN:  # long waits keep a window from advancing
+            taken.append(sequence := self._take())
         number = sequence.next
         sequence.next += 1
         sequence.open[number] = None
-        return Attempt(sequence.client, number, sequence.lowest_open())
+        attempt = Attempt(sequence.client, number, sequence.lowest_open())
+        self._available.extend(reversed(taken))
+        return attempt
+
+    def _take(self) -> _Sequence:
+        try:
+            return self._available.pop()
+        except IndexError:
+            sequence = _Sequence()
+            self._sequences[sequence.client] = sequence
+            return sequence
 
     def end(self, attempt: Attempt) -> None:
         self._sequences[attempt.client].open.pop(attempt.number, None)

@@ -74,6 +74,31 @@ class Outcome:
     deadlock: Deadlock | None = field(default=None, compare=False)
 
 
+class FastPath(Protocol):
+    """Single tries on the caller's thread. Each sets `tried.maybe_applied` even if it is interrupted."""
+
+    def ready(self) -> bool:
+        """Report whether the calling thread should make a try."""
+
+    def try_acquire(self, request: Request, attempt: Attempt, tried: Tried) -> Outcome | None:
+        """Return the response to an acquire that does not wait, or None if `Backend.acquire` must send it."""
+
+    def try_release(self, name: str, token: int, tried: Tried) -> bool:
+        """Report whether the lock was released. Otherwise `Backend.release` must send the request."""
+
+
+@dataclass(slots=True)
+class Tried:
+    """What a try on the caller's thread hands to the I/O thread."""
+
+    maybe_applied: bool = False
+    attempt: Attempt | None = None
+    """The attempt of an acquire, until the I/O thread has taken it over or its grant is in use."""
+    since: float = 0.0
+    """A time of `_clock.now` before the attempt was sent."""
+    outcome: Outcome | None = None
+
+
 class Backend(Protocol):
     """The operations of a cluster. Only the I/O thread calls them.
 
@@ -110,11 +135,11 @@ class Backend(Protocol):
     async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
         """Restart the TTL of a lock. Raises `NotHeld` if it has ended, and `RenewalRejected` after its cutoff."""
 
-    async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
+    async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:
         """Release a lock. Raises `NotHeld` if the lock had ended before the call.
 
         Returns True if the cluster confirmed the release. Returns False if a retry found the lock gone, which does not
-        show whether an earlier try released it or it had been lost.
+        show whether an earlier try released it or it had been lost. With `retry`, an earlier call may have released it.
         """
 
     async def force_release(self, name: str, token: int) -> Hold:

@@ -25,7 +25,7 @@ from semanode._errors import (
     Unavailable,
     Upgrading,
 )
-from semanode._response import MAX_BODY, REFUSED, HTTPError, Response
+from semanode._response import MAX_BODY, REFUSED, Head, HTTPError, Response
 
 T = TypeVar("T")
 
@@ -35,6 +35,7 @@ STREAM_SILENCE = 40.0
 """A watch has failed if it is silent for this long. Nodes send a comment every 15 seconds."""
 
 _encode = json.JSONEncoder(ensure_ascii=False).encode
+_decode = json.JSONDecoder().decode
 
 
 @dataclass(slots=True)
@@ -164,10 +165,15 @@ _NEWER_PATHS = {
 }
 
 
-def read_response(response: Response, text: bytes, call: Call[T]) -> T:
+def headers_with(token: str | None) -> dict[str, str]:
+    """Return the headers that every request has."""
+    return {"User-Agent": "semanode-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
+
+
+def read_response(response: Head, text: bytes, call: Call[T]) -> T:
     """Interpret a response. Only a node's response counts, because a proxy cannot know the outcome."""
     try:
-        body = json.loads(text)
+        body = _decode(text.decode())
         if response.status == 200 or response.status == 409 and "error" not in body:
             call.date = response.headers.get("date", "")
             return _wire.read(body, call.read)

@@ -10,7 +10,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, get_args
 
-from semanode import _arguments, _decorator, _names, _process, _settings
+from semanode import _arguments, _caller, _decorator, _names, _process, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._closing import Closing
@@ -81,8 +81,10 @@ class Client:
         """Return the session of this process. Those of ancestors are kept so that they are never finalized here."""
         process = _process.current()
         if process not in self._sessions:
-            backend = Cluster(self._target) if isinstance(self._target, _settings.Settings) else self._target
-            self._sessions.setdefault(process, Session(backend))
+            if isinstance(self._target, _settings.Settings):
+                self._sessions.setdefault(process, Session(cluster := Cluster(self._target), cluster))
+            else:
+                self._sessions.setdefault(process, Session(self._target))
         return self._sessions[process]
 
     def lock(
@@ -276,7 +278,8 @@ class Client:
         This is optional. It stops no work and releases no lock, and the client reconnects if it is used again. It does
         not wait for a block that encloses the call, or for one whose thread is blocked in `result()`.
         """
-        return Closing(self._session(), _arguments.wait("wait", wait))
+        enclosing = {entry.lease for entry in _caller.in_context()}
+        return Closing(self._session(), _arguments.wait("wait", wait), enclosing, lambda: _caller.Caller.current()[:2])
 
 
 async def _list(backend: Backend, prefix: str, line: int) -> AsyncGenerator[Semaphore, None]:

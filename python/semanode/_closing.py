@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Container
 
-from semanode import _caller
 from semanode._results import Answer
 from semanode._session import Deadline, Session
 
@@ -14,15 +14,18 @@ POLL_INTERVAL = 0.01
 class Closing(Answer[None]):
     """The result of `Client.close`. It skips the blocks that cannot end while its caller waits."""
 
-    def __init__(self, session: Session, wait: float | None) -> None:
+    def __init__(
+        self, session: Session, wait: float | None, enclosing: Container[object], runner: Callable[[], object]
+    ) -> None:
+        """`enclosing` has the leases of the caller's blocks. `runner` returns the current thread and greenlet."""
         self._session, self._deadline = session, Deadline.after(wait)
-        self._enclosing = {entry.lease for entry in _caller.in_context()}
+        self._enclosing, self._runner = enclosing, runner
         self._blocked: object = None
         """The thread and greenlet that wait in `result`, for example in a signal handler."""
         super().__init__(self._close)
 
     def result(self) -> None:
-        self._blocked = _caller.Caller.current()[:2]
+        self._blocked = self._runner()
         super().result()
 
     async def _close(self) -> None:

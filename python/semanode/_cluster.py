@@ -7,9 +7,10 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
+from typing import TypeVar
 
 from semanode import _clock, _wire
-from semanode._backend import CALL_TIME, Attempt, Outcome, Request
+from semanode._backend import CALL_TIME, Attempt, Outcome, Request, Tried
 from semanode._call import SHORT_WAIT, Call
 from semanode._errors import NotHeld
 from semanode._failover import Failover
@@ -18,9 +19,11 @@ from semanode._limits import Limits
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Semaphore, Status
 from semanode._settings import Settings
 
+T = TypeVar("T")
+
 
 class Cluster:
-    """Apart from the constructor, which connects to nothing, it belongs to one event loop."""
+    """Apart from the constructor, which connects to nothing, and the methods of `FastPath`, it belongs to one event loop."""
 
     short_wait = SHORT_WAIT
 
@@ -37,7 +40,27 @@ class Cluster:
     def clock(self) -> float:
         return _clock.now()
 
+    def ready(self) -> bool:
+        return self._failover.direct.ready()
+
+    def try_acquire(self, request: Request, attempt: Attempt, tried: Tried) -> Outcome | None:
+        outcome = self._try(call := self._acquire_call(request, attempt, 0, CALL_TIME), tried)
+        return outcome and _complete(outcome, request, call)
+
+    def try_release(self, name: str, token: int, tried: Tried) -> bool:
+        return self._try(Call("POST", "/v1/release", _hold(name, token), len, name), tried) is not None
+
+    def _try(self, call: Call[T], tried: Tried) -> T | None:
+        try:
+            return self._failover.direct.send(call)
+        finally:
+            tried.maybe_applied = call.maybe_applied
+
     async def acquire(self, request: Request, attempt: Attempt, wait: float = 0, within: float = CALL_TIME) -> Outcome:
+        call = self._acquire_call(request, attempt, wait, within)
+        return _complete(await self._send(call), request, call)
+
+    def _acquire_call(self, request: Request, attempt: Attempt, wait: float, within: float) -> Call[Outcome]:
         name, terms = request.name, request.terms
         fields = _attempt(name, attempt) | _wire.from_terms(terms)
         fields.update(owner=request.owner, timeout=_wire.duration(request.ttl))
@@ -46,10 +69,7 @@ class Cluster:
         call.maybe_applied, call.exempt = attempt.retry, attempt.queued
         if wait and request.under:
             call.headers = {"Sema-Under": _wire.from_under(request.under)}
-        outcome = await self._send(call)
-        if outcome.status is not Status.ACQUIRED or not outcome.hold:
-            return replace(outcome, nodes=tuple(call.nodes()))
-        return outcome if outcome.hold.terms == terms else replace(outcome, hold=replace(outcome.hold, terms=terms))
+        return call
 
     async def undo(self, name: str, attempt: Attempt, within: float = CALL_TIME) -> None:
         call = Call("POST", "/v1/release", _attempt(name, attempt), len, name, self.limits.undos, within, urgent=True)
@@ -61,8 +81,9 @@ class Cluster:
         call = Call("POST", "/v1/touch", fields, _wire.to_own_hold, name, slots, within, urgent=True, exempt=True)
         return await self._send(call)
 
-    async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
+    async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:
         call = Call("POST", "/v1/release", _hold(name, token), len, name, self.limits.releases, within, urgent=True)
+        call.maybe_applied = retry
         try:
             await self._send(call)
         except NotHeld:
@@ -126,6 +147,14 @@ class Cluster:
 
     async def close(self) -> None:
         await self._failover.close()
+
+
+def _complete(outcome: Outcome, request: Request, call: Call[Outcome]) -> Outcome:
+    """Add what a response omits: the nodes that were tried to a refusal, and the lock options to a grant."""
+    if outcome.status is not Status.ACQUIRED or not outcome.hold:
+        return replace(outcome, nodes=tuple(call.nodes()))
+    terms = request.terms
+    return outcome if outcome.hold.terms == terms else replace(outcome, hold=replace(outcome.hold, terms=terms))
 
 
 def _attempt(name: str, attempt: Attempt) -> dict[str, object]:

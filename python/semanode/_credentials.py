@@ -70,11 +70,17 @@ def token_source(token: str | Callable[[], str] | None, token_file: str | None) 
         return _from_file(token_file)
     if callable(token):
         return _TokenFunction(token).get
+    return StoredToken(lambda: str(token)) if token else None
 
-    async def constant(urgent: bool) -> str:
-        return str(token)
 
-    return constant if token else None
+class StoredToken:
+    """A token in memory or in a file, which any thread may read."""
+
+    def __init__(self, read: Callable[[], str]) -> None:
+        self.read = read
+
+    async def __call__(self, urgent: bool) -> str:
+        return self.read()
 
 
 def _from_file(path: str) -> TokenSource:
@@ -87,13 +93,13 @@ def _from_file(path: str) -> TokenSource:
     except (OSError, ValueError) as err:
         raise InvalidRequest(f"cannot read the token file: {_without_path(err)}") from None
 
-    async def token(urgent: bool) -> str:
+    def token() -> str:
         try:
             return watched()
         except (OSError, ValueError) as err:
             raise Unauthenticated(f"cannot read the token file: {_without_path(err)}") from None
 
-    return token
+    return StoredToken(token)
 
 
 def _decode(data: bytes) -> str:

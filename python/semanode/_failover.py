@@ -13,7 +13,8 @@ from typing import Any, TypeVar
 
 from semanode import _clock, _credentials, _limits, _log
 from semanode._backend import CALL_TIME
-from semanode._call import Call, Failed, read_events, read_response
+from semanode._call import Call, Failed, headers_with, read_events, read_response
+from semanode._direct import Direct
 from semanode._errors import Denied, InvalidRequest, LimitReached, NotHeld, OutcomeUnknown, SemaError, Unauthenticated
 from semanode._model import Change
 from semanode._nodes import Node, Nodes
@@ -47,12 +48,14 @@ class Failover:
         self._token = _credentials.token_source(settings.token, settings.token_file)
         self._may_read = True
         self._budget = Budget()
+        self.direct = Direct(self._nodes, self._token, lambda: self.limits)
 
     @cached_property
     def limits(self) -> _limits.Limits:
         return _limits.shared(self._endpoints)
 
     async def close(self) -> None:
+        self.direct.close()
         self._nodes.close()
         await asyncio.sleep(0)  # the loop closes the sockets in its next iteration
 
@@ -146,10 +149,7 @@ class Failover:
             await self._budget.sleep(pause, deadline)
 
     async def _headers(self, urgent: bool) -> dict[str, str]:
-        headers = {"User-Agent": "semanode-python"}
-        if self._token:
-            headers["Authorization"] = f"Bearer {await self._token(urgent)}"
-        return headers
+        return headers_with(await self._token(urgent) if self._token else None)
 
     async def _pick(self, call: Call[Any], tries: _Round) -> Node | None:
         node = await self._nodes.pick(tries.failed, self.limits)

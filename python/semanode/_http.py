@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
-from semanode import _native, _process
+from semanode import _clock, _native, _process
 from semanode._endpoint import Endpoint
 from semanode._limits import Limits
 from semanode._response import MAX_HEAD, HTTPError, Response, Silence, as_http_error, buffered, describe
@@ -95,11 +95,7 @@ class Origin:
         asks for. `body` is called once there is a connection, so that it can account for that time. If the head is
         late, `on_late` may still get the complete response.
         """
-        lines = [f"{method} {self._path}{target} HTTP/1.1", f"Host: {self._host}"]
-        lines += (f"{name}: {value}" for name, value in headers.items())
-        head = "\r\n".join(lines).encode("latin-1")
-        if head.count(b"\n") != len(lines) - 1:
-            raise ValueError("a header has more than one line")
+        head = self.head(method, target, headers)
         try:
             connection = self._take() or await self._connect(connect)
         except Silence:
@@ -137,6 +133,35 @@ class Origin:
                 connection.close()
         if not keep:
             await asyncio.sleep(0)  # the loop closes the socket in its next iteration
+
+    def head(self, method: str, target: str, headers: Mapping[str, str]) -> bytes:
+        """Encode a request line and headers, without the last line break. Any thread may call this."""
+        lines = [f"{method} {self._path}{target} HTTP/1.1", f"Host: {self._host}"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        head = "\r\n".join(lines).encode("latin-1")
+        if head.count(b"\n") != len(lines) - 1:
+            raise ValueError("a header has more than one line")
+        return head
+
+    def connect_blocking(self, within: float) -> socket.socket:
+        """Connect on the calling thread, and return a non-blocking socket that is not part of the pool."""
+        deadline, sock = _clock.monotonic() + within, self._socket()
+        try:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            sock.settimeout(within)
+            sock.connect(self._socket_address())
+            if self._tls:
+                sock.settimeout(max(0.001, deadline - _clock.monotonic()))
+                sock = self._tls().wrap_socket(sock, server_hostname=self._server_name)
+                _native.sockets.add(sock)
+            sock.setblocking(False)
+        except BaseException as err:
+            sock.close()
+            # An earlier TimeoutError comes from a signal handler.
+            if isinstance(err, ValueError) or isinstance(err, TimeoutError) and _clock.monotonic() >= deadline - 0.001:
+                raise HTTPError(describe(err), sent=False) from err
+            raise
+        return sock
 
     def close(self) -> None:
         """Close all connections. Requests in progress fail."""
@@ -184,13 +209,10 @@ class Origin:
     async def _connect(self, within: float) -> _Connection:
         try:
             tls = self._tls() if self._tls else None
-            address, _, zone = self._address.partition("%")
-            scope = (0, int(zone) if zone.isdecimal() else socket.if_nametoindex(zone)) if zone else ()
-            family = socket.AF_INET6 if ":" in address else socket.AF_INET
-            sock = _native.Socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+            address, sock = self._socket_address(), self._socket()
             async with asyncio.timeout(within):
                 try:
-                    await asyncio.get_running_loop().sock_connect(sock, (address, self._port, *scope))
+                    await asyncio.get_running_loop().sock_connect(sock, address)
                 except BaseException:
                     # The loop unregisters the socket in a callback, by a number that must not be reused before that.
                     asyncio.get_running_loop().call_soon(sock.close)
@@ -204,6 +226,15 @@ class Origin:
             raise Silence("connection timed out", sent=False) from err
         except (OSError, ValueError) as err:
             raise HTTPError(describe(err), sent=False) from err
+
+    def _socket(self) -> socket.socket:
+        family = socket.AF_INET6 if ":" in self._address else socket.AF_INET
+        return _native.Socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+
+    def _socket_address(self) -> tuple[str | int, ...]:
+        address, _, zone = self._address.partition("%")
+        scope = (0, int(zone) if zone.isdecimal() else socket.if_nametoindex(zone)) if zone else ()
+        return address, self._port, *scope
 
     def _take(self) -> _Connection | None:
         now = asyncio.get_running_loop().time()

@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
-from semanode import _clock, _log, _process, _queue, _runtime
-from semanode._backend import Request
+from semanode import _clock, _log, _native, _process, _queue, _runtime
+from semanode._backend import Request, Tried
 from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
 from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
 from semanode._promise import DONE, Promise
@@ -22,6 +22,10 @@ RELEASE_PATIENCE = 5.0
 LAPSED_PATIENCE, OUTAGE_PATIENCE = 1.0, 0.25
 """The same for a lapsed lease, which the release may still confirm, and for one whose renewal has failed."""
 MAX_RELEASE_TIME = 60.0
+MIN_DIRECT_TTL = 10 * _runtime.SWEEP_INTERVAL
+"""A lock with a shorter TTL is acquired on the I/O thread, because its renewal cannot be deferred."""
+MAX_DIRECT_TIME = 0.5
+"""The I/O thread takes over a lock from the caller's thread after this time, or after a tenth of its TTL."""
 
 renewing: set[Lease] = set()
 """The leases that are being renewed. Only the I/O thread uses it."""
@@ -42,7 +46,9 @@ class Lease:
         *,
         wind_down: float = 0,
         renew: bool = True,
+        tried: Tried | None = None,
     ) -> None:
+        """With `tried`, which `acquire` must pass to the session, `acquire_blocking` may use the caller's thread."""
         self.session = session
         self.request = request
         self.grant: Grant | None = None
@@ -59,7 +65,9 @@ class Lease:
         self._maximum = math.inf
         """The time of `_clock.now` at which the maximum hold time ends."""
         self._released = False
-        self._release_sent = False
+        self._releasing = _native.allocate_lock()
+        """The first call of `release` takes it. Two threads may end their entries at once."""
+        self._tried = tried
         self._confirmed = False
         self._cause: Exception | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -121,13 +129,43 @@ class Lease:
         error.__cause__ = self._cause
         return error
 
-    def release(self) -> Promise[bool]:
-        """Stop renewal and release the lock. `was_intact` is valid once the promise is done."""
+    def acquire_blocking(self) -> None:
+        """Block until `acquired` is done."""
+        tried = self._tried
+        if tried and self._ttl >= MIN_DIRECT_TTL and (grant := self.session.try_directly(self.request, tried)):
+            self.grant, tried.attempt = grant, None
+            _runtime.loop().defer(self._start_renewal, min(self._ttl / 10, MAX_DIRECT_TIME))
+            self.acquired.skip(None)
+        else:
+            self.acquired.start().wait()
+
+    def release(self, *, blocking: bool = False) -> Promise[bool]:
+        """Stop renewal and release the lock. `was_intact` is valid once the promise is done.
+
+        With `blocking`, the first try may be made on the caller's thread.
+        """
         patience = RELEASE_PATIENCE
         if self.lapsed:
             self._lost, patience = True, OUTAGE_PATIENCE if self._cause else LAPSED_PATIENCE
         self._released = True
-        released = DONE if self.inherited else _runtime.clean_up(self._release, patience)
+        if self.inherited or not self._releasing.acquire(False):
+            return DONE
+        tried, fast_path = Tried(), self.session.fast_path
+        try:
+            pending = self._tried and _runtime.loop().withdraw(self._start_renewal)
+            if pending and blocking and not self._lost and fast_path and fast_path.ready():
+                self._confirmed = fast_path.try_release(self.request.name, self.hold.token, tried)
+        except BaseException:  # such as KeyboardInterrupt
+            self._release_in_background(tried, patience)
+            raise
+        if not self._confirmed:
+            return self._release_in_background(tried, patience)
+        self.session.blocks.pop(self, None)
+        self.ended.resolve(False)
+        return DONE
+
+    def _release_in_background(self, tried: Tried, patience: float) -> Promise[bool]:
+        released = _runtime.clean_up(partial(self._release, tried.maybe_applied), patience)
 
         def finish() -> None:
             self.session.blocks.pop(self, None)
@@ -168,8 +206,11 @@ class Lease:
         self.grant = await acquire()
         self.note_cutoff(self.hold.cutoff)
         if renew:
-            renewing.add(self)
-            self._tick()
+            self._start_renewal()
+
+    def _start_renewal(self) -> None:
+        renewing.add(self)
+        self._tick()
 
     def _tick(self) -> None:
         """Report a loss, start a renewal after a third of the TTL, and schedule the next tick."""
@@ -229,14 +270,13 @@ class Lease:
         if self.grant:
             _queue.release(self.session.backend, self.request, self.grant.attempt)
 
-    async def _release(self) -> None:
+    async def _release(self, retry: bool) -> None:
         self._stop()
-        if isinstance(self._cause, NotHeld) or self._release_sent:  # two threads may end their entries at once
+        if isinstance(self._cause, NotHeld):
             return
-        self._release_sent = True
         name, within = self.request.name, min(max(self._ttl, RELEASE_PATIENCE), MAX_RELEASE_TIME)
         try:
-            self._confirmed = await self.session.backend.release(name, self.hold.token, within)
+            self._confirmed = await self.session.backend.release(name, self.hold.token, within, retry)
         except NotHeld as error:
             self.lose(error)
         except Exception as error:
@@ -250,3 +290,5 @@ class Lease:
         if self.grant:
             await self.session.undo(self.request, self.grant.attempt)
             self._free_permits()
+        elif self._tried and self._tried.attempt:
+            await self.session.undo(self.request, self._tried.attempt)

@@ -34,13 +34,16 @@ class Limits:
         """For all other short requests."""
         self.polls = asyncio.Semaphore(share(32))
         """The part of `calls` that waiters without a connection may use."""
+        self.max_direct = share(32)
+        self.direct: weakref.WeakSet[object] = weakref.WeakSet()
+        """The connections that the program's own threads use. They count as idle."""
         self._max_idle = share(128)
         self._idle: OrderedDict[Callable[[], None], None] = OrderedDict()
 
     def add_idle(self, close: Callable[[], None]) -> None:
         """Count an idle connection, and close the oldest one if there are too many."""
         self._idle[close] = None
-        if len(self._idle) > self._max_idle:
+        while self._idle and len(self._idle) + len(self.direct) > self._max_idle:
             self._idle.popitem(last=False)[0]()
 
     def remove_idle(self, close: Callable[[], None]) -> None:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime
 from semanode._arguments import Seconds
-from semanode._backend import Request
+from semanode._backend import Request, Tried
 from semanode._caller import Caller, Entry, Scope
 from semanode._deadlock import Enclosing
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
@@ -260,7 +260,7 @@ class Lock:
         entry = self._new_entry(wait, frame, blocking=True)
         try:
             if not entry.lease.acquired.done:
-                entry.lease.acquired.start().wait()
+                entry.lease.acquire_blocking()
             return self._activate(entry)
         except BaseException:  # including KeyboardInterrupt and the exceptions that stop a greenlet
             self._abandon(entry).wait()
@@ -290,16 +290,21 @@ class Lock:
         if not request.owner:
             request = Request(request.name, f"{socket.gethostname()}:{os.getpid()}", request.ttl, request.terms)
         commands, deadline = _nesting.enclosing_commands(), Deadline.after(wait)
-        enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking)
         held = _caller.runs_under(caller, blocking=blocking)
+        nested = commands or held or blocking and caller.task
+        enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking) if nested else []
+        tried = Tried() if blocking and session.fast_path and not commands and not enclosing else None
 
         async def acquire() -> Grant:
             declared = request
             if wait != 0 and (commands or held):
                 declared = await _deadlock.declare(session, request, deadline, commands, held)
+            if tried:
+                return await session.acquire(declared, deadline, tried)
             return await self._acquire(session, declared, deadline, enclosing)
 
-        return Entry(self, Lease(session, request, acquire, wind_down=self._options.wind_down), caller, frame, set())
+        lease = Lease(session, request, acquire, wind_down=self._options.wind_down, tried=tried)
+        return Entry(self, lease, caller, frame, set())
 
     def _can_reenter(self, outer: Lock) -> bool:
         if not outer._options.reentrant or outer.name != self.name:
@@ -341,8 +346,8 @@ class Lock:
     # Leaving. `kind` is the type of the exception that ends the work, which takes precedence over LockLost.
 
     def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None:
-        released = self._leave(entry)
-        if not released.done and _runtime.can_wait():
+        released = self._leave(entry, blocking=(blocking := _runtime.can_wait()))
+        if not released.done and blocking:
             released.wait()
         if kind is None and not entry.lease.was_intact:
             raise entry.lease.loss()
@@ -358,12 +363,12 @@ class Lock:
         if kind is None and not entry.lease.was_intact:
             raise entry.lease.loss()
 
-    def _leave(self, entry: Entry) -> Promise[bool]:
+    def _leave(self, entry: Entry, *, blocking: bool = False) -> Promise[bool]:
         try:
             del self._entries[entry]
         except KeyError:
             raise NotHeld("another thread has released the lock", name=self.name) from None
-        return entry.lease.release() if entry.close() else DONE
+        return entry.lease.release(blocking=blocking) if entry.close() else DONE
 
     # Finding the caller's entry.
 

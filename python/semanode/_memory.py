@@ -193,7 +193,7 @@ class Memory:
         held.renew(now)
         return held.describe(name, now, own=True)
 
-    async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
+    async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:
         held = self._find(name, token)
         if held is None:
             raise _not_held(name)

@@ -37,12 +37,14 @@ def _private_copy(name: str, **imports: ModuleType) -> ModuleType:
 
 if TYPE_CHECKING:
     import _thread as thread
+    import select as select
     import selectors as selectors
     from socket import socket as _Socket
     from threading import local as local
 else:
     thread = _private_copy("_thread")
-    selectors = _private_copy("selectors", select=_private_copy("select"))
+    select = _private_copy("select")
+    selectors = _private_copy("selectors", select=select)
     _Socket = _socket.socket
     local = thread._local
 
@@ -52,7 +54,7 @@ start_hidden_thread = thread.start_new_thread
 """Starts a daemon thread that `threading.enumerate` does not list."""
 getaddrinfo = _socket.getaddrinfo
 
-_sockets: weakref.WeakSet[Socket] = weakref.WeakSet()
+sockets: weakref.WeakSet[_Socket] = weakref.WeakSet()
 
 
 class Socket(_Socket):
@@ -61,12 +63,12 @@ class Socket(_Socket):
     def __init__(self, family: int = -1, kind: int = -1, proto: int = -1, fileno: int | None = None) -> None:
         super().__init__(family, kind, proto, fileno)
         self.setblocking(False)
-        _sockets.add(self)
+        sockets.add(self)
 
 
 def close_sockets() -> None:
     """Close the sockets that a forked child inherited, so that nodes notice when the parent exits."""
-    for socket in list(_sockets):
+    for socket in list(sockets):
         socket.close()
 
 

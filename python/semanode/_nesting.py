@@ -32,6 +32,8 @@ def enclosing_commands() -> list[Command]:
     entries = [[unquote(part) for part in entry.split("/")] for entry in os.environ.get("SEMA_HOLDS", "").split()]
     if name := os.environ.get("SEMA_NAME"):
         entries.append([name, os.environ.get("SEMA_TOKEN", ""), os.environ.get("SEMA_OWNER", "")])
+    if not entries:
+        return []
     valid = (entry for entry in entries if len(entry) == 3 and entry[1].isdecimal())
     return list(dict.fromkeys(Command(name, int(token), owner) for name, token, owner in valid))
 

@@ -41,7 +41,7 @@ class Nodes:
         self._server_name = settings.server_name
         self._addresses = {endpoint: Addresses(endpoint.host) for endpoint in settings.endpoints}
         self._nodes: dict[tuple[Endpoint, str], Node] = {}
-        self._preferred: Node | None = None
+        self.preferred: Node | None = None
         self._updated = float("-inf")
 
     def __len__(self) -> int:
@@ -53,8 +53,8 @@ class Nodes:
     async def pick(self, failed: Collection[Node], limits: Limits) -> Node | None:
         """Return the preferred node or the next one that has not failed. Return None if no name has an address."""
         now = asyncio.get_running_loop().time()
-        if self._preferred and not failed and now - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE:
-            return self._preferred
+        if self.preferred and not failed and now - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE:
+            return self.preferred
         await self._update(MAX_ADDRESS_AGE_AFTER_FAILURE if failed or not self._nodes else MAX_ADDRESS_AGE, limits)
         self._updated = now
         nodes = self._in_order()
@@ -64,7 +64,7 @@ class Nodes:
         return all(node in failed for node in self._nodes.values())
 
     def prefer(self, node: Node) -> None:
-        self._preferred = node
+        self.preferred = node
 
     def avoid(self, node: Node) -> None:
         """Make later calls try this node last."""
@@ -72,7 +72,7 @@ class Nodes:
             addresses.refresh(MAX_ADDRESS_AGE_AFTER_FAILURE)
         nodes = self._in_order()
         if nodes and nodes[0] is node:
-            self._preferred = nodes[1 % len(nodes)]
+            self.preferred = nodes[1 % len(nodes)]
 
     def close(self) -> None:
         for node in self._nodes.values():
@@ -80,7 +80,7 @@ class Nodes:
 
     def _in_order(self) -> list[Node]:
         nodes = list(self._nodes.values())
-        first = nodes.index(self._preferred) if self._preferred in nodes else 0
+        first = nodes.index(self.preferred) if self.preferred in nodes else 0
         return nodes[first:] + nodes[:first]
 
     async def _update(self, max_age: float, limits: Limits) -> None:
@@ -91,8 +91,8 @@ class Nodes:
             await asyncio.wait(lookups, timeout=LOOKUP_PATIENCE)
         keys = [(endpoint, address) for endpoint, addresses in self._addresses.items() for address in addresses.known]
         self._nodes = {key: self._nodes.get(key) or self._new_node(*key, limits) for key in keys}
-        if self._preferred not in self._nodes.values():
-            self._preferred = None
+        if self.preferred not in self._nodes.values():
+            self.preferred = None
 
     def _new_node(self, endpoint: Endpoint, address: str, limits: Limits) -> Node:
         secure = self._has_tls_files if endpoint.tls is None else endpoint.tls

@@ -251,5 +251,10 @@ def release(backend: Backend, request: Request, attempt: Attempt) -> None:
             del _queues[key]
 
 
+def has_waiters(backend: Backend, request: Request) -> bool:
+    """Report whether a request would overtake waiters of this process. Any thread may call this."""
+    return bool(_queues and (queue := _queues.get(_key(backend, request))) and queue.size)
+
+
 def _key(backend: Backend, request: Request) -> Hashable:
     return backend.limits, backend.identity, request.names

@@ -7,8 +7,9 @@ import errno
 import os
 import re
 import ssl
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
+from functools import lru_cache
 
 MAX_HEAD = 64 << 10
 """The size limit for the status line and headers of a response, in bytes."""
@@ -33,23 +34,41 @@ class Silence(HTTPError):
     """The server did not respond in time."""
 
 
-class _Malformed(Exception):
+class Malformed(Exception):
     """The data is not HTTP/1.1."""
 
 
-class Response:
+class Head:
+    """The status line and headers of a response."""
+
+    headers: Mapping[str, str]
+    """The names are in lower case."""
+    keep_alive: bool
+    """Another request may follow on the connection."""
+    length: int | None
+    """The size of the body, or None if the headers do not give it."""
+
+    def __init__(self, head: bytes) -> None:
+        self.status, self.headers, self.keep_alive, self.length = _parse_head(head)
+
+
+@lru_cache(maxsize=16)  # the heads of one node differ only in their date and length
+def _parse_head(head: bytes) -> tuple[int, Mapping[str, str], bool, int | None]:
+    line, *fields = head.decode("latin-1").removesuffix("\r\n\r\n").split("\r\n")
+    version, _, rest = line.partition(" ")
+    if version not in ("HTTP/1.1", "HTTP/1.0") or not re.match(r"[1-5][0-9][0-9]\b", rest):
+        raise Malformed(f"{line[:40]!r}")
+    headers = _read_headers(fields)
+    keep_alive = version == "HTTP/1.1" and "close" not in headers.get("connection", "").lower()
+    length = None if "transfer-encoding" in headers else headers.get("content-length")
+    return int(rest[:3]), headers, keep_alive, None if length is None else _read_size(length, 10)
+
+
+class Response(Head):
     """A response whose body has not been read yet."""
 
     def __init__(self, reader: asyncio.StreamReader, method: str, head: bytes) -> None:
-        line, *fields = head.decode("latin-1").removesuffix("\r\n\r\n").split("\r\n")
-        version, _, rest = line.partition(" ")
-        if version not in ("HTTP/1.1", "HTTP/1.0") or not re.match(r"[1-5][0-9][0-9]\b", rest):
-            raise _Malformed(f"{line[:40]!r}")
-        self.status = int(rest[:3])
-        self.headers = _read_headers(fields)
-        """The names are in lower case."""
-        self.keep_alive = version == "HTTP/1.1" and "close" not in self.headers.get("connection", "").lower()
-        """Another request may follow on the connection."""
+        super().__init__(head)
         self.ended = method == "HEAD" or self.status in (204, 304)
         """The whole body has been read."""
         self.body = b""
@@ -60,12 +79,9 @@ class Response:
         """The unread size of the body or of its current chunk. None if the body ends with the connection."""
         if self.ended or self._chunked:
             return
-        length = self.headers.get("content-length")
-        if length is None:
-            self.keep_alive, self._left = False, None
-        else:
-            self._left = _read_size(length, 10)
-            self.ended = self._left == 0
+        self._left = self.length
+        self.keep_alive &= self._left is not None
+        self.ended = self._left == 0
 
     async def read_some(self, within: float) -> bytes:
         """Return the next piece of the body as soon as it arrives, or b"" at the end."""
@@ -85,7 +101,7 @@ class Response:
                 while piece := await self._read_some():
                     size += len(piece)
                     if size > MAX_BODY:
-                        raise _Malformed(f"the body has more than {MAX_BODY} bytes")
+                        raise Malformed(f"the body has more than {MAX_BODY} bytes")
                     pieces.append(piece)
         self.body = b"".join(pieces)
         return self.body
@@ -109,7 +125,7 @@ class Response:
         if self._left == 0 and not self._chunked:
             self.ended = True
         elif self._left == 0 and await self._read_line():
-            raise _Malformed("a chunk is longer than its declared size")
+            raise Malformed("a chunk is longer than its declared size")
         return piece
 
     async def _read_line(self) -> str:
@@ -126,7 +142,7 @@ def _read_headers(lines: list[str]) -> dict[str, str]:
     for line in lines:
         name, colon, value = line.partition(":")
         if not colon:
-            raise _Malformed(f"invalid header {line[:40]!r}")
+            raise Malformed(f"invalid header {line[:40]!r}")
         name, value = name.strip().lower(), value.strip()
         headers[name] = f"{headers[name]}, {value}" if name in headers else value
     return headers
@@ -134,7 +150,7 @@ def _read_headers(lines: list[str]) -> dict[str, str]:
 
 def _read_size(text: str, base: int) -> int:
     if not re.fullmatch("[0-9]{1,15}" if base == 10 else "[0-9A-Fa-f]{1,15}", text.strip()):
-        raise _Malformed(f"invalid length {text[:40]!r}")
+        raise Malformed(f"invalid length {text[:40]!r}")
     return int(text, base)
 
 
@@ -148,7 +164,7 @@ def as_http_error(*, begun: bool = False, stale: bool = False) -> Iterator[None]
     except (OSError, EOFError) as err:
         why = "connection closed before the end of the response" if isinstance(err, EOFError) else describe(err)
         raise HTTPError(why, sent=True, stale=stale) from err
-    except (_Malformed, asyncio.LimitOverrunError) as err:
+    except (Malformed, asyncio.LimitOverrunError) as err:
         raise HTTPError(f"invalid HTTP/1.1 response: {err}", sent=True) from err
 
 

@@ -76,15 +76,15 @@ class Latency:
     """The slowest recent response of one node. A frozen node sends none, so its time limits stay short."""
 
     def __init__(self) -> None:
-        self._peak, self._at = 0.0, -math.inf
+        self.peak, self._at = 0.0, -math.inf
 
     def record(self, elapsed: float) -> None:
         now = asyncio.get_running_loop().time()
-        if elapsed >= self._peak or now - self._at > PEAK_TIME:
-            self._peak, self._at = elapsed, now
+        if elapsed >= self.peak or now - self._at > PEAK_TIME:
+            self.peak, self._at = elapsed, now
 
     def extend(self, limit: float) -> float:
         """Return a time limit, raised if the node has been too slow for it."""
         if asyncio.get_running_loop().time() - self._at > LATENCY_LIFETIME:
             return limit
-        return max(limit, min(2 * self._peak, MAX_TRY_TIME))
+        return max(limit, min(2 * self.peak, MAX_TRY_TIME))

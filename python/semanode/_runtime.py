@@ -22,6 +22,8 @@ T = TypeVar("T")
 
 EXIT_PATIENCE = 2.0
 """How long an exiting process waits for releases that are still in progress, in seconds."""
+SWEEP_INTERVAL = 0.1
+"""How late a deferred function may run."""
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -34,6 +36,8 @@ class _Loop(asyncio.SelectorEventLoop):
         self.thread_id = 0
         self.jobs: set[Job[Any]] = set()  # asyncio keeps only weak references to tasks
         self.cleanups: set[Job[None]] = set()
+        self._deferred: dict[Callable[[], object], float] = {}
+        self._sweeping = False
 
     def time(self) -> float:
         return _clock.monotonic()
@@ -50,6 +54,29 @@ class _Loop(asyncio.SelectorEventLoop):
     def submit(self, function: Callable[[], object]) -> None:
         """Run a function on the I/O thread, without the caller's context variables."""
         self.call_soon_threadsafe(function, context=contextvars.Context())
+
+    def defer(self, function: Callable[[], object], delay: float) -> None:
+        """Run a function on the I/O thread after a delay. A series of calls wakes the thread once per sweep."""
+        self._deferred[function] = self.time() + delay
+        if not self._sweeping:
+            self.submit(self._schedule_sweep)
+
+    def withdraw(self, function: Callable[[], object]) -> bool:
+        """Cancel a deferred function. Report whether it was still pending, in which case it never runs."""
+        return self._deferred.pop(function, None) is not None
+
+    def _schedule_sweep(self) -> None:
+        if not self._sweeping:
+            self._sweeping = True
+            self.call_later(SWEEP_INTERVAL, self._sweep)
+
+    def _sweep(self) -> None:
+        self._sweeping, now = False, self.time()  # cleared first, so that a concurrent `defer` is never missed
+        for function, due in self._deferred.copy().items():
+            if due <= now and self.withdraw(function):
+                self.call_soon(function)
+        if self._deferred:
+            self._schedule_sweep()
 
     def run(self) -> None:
         self.thread_id = _native.get_ident()
@@ -94,6 +121,11 @@ class Job(Promise[T]):
     def start(self) -> Job[T]:
         self._loop.submit(self._start)
         return self
+
+    def skip(self, result: T) -> None:
+        """Finish a job that was not started."""
+        del self._work
+        self.resolve(result)
 
     def cancel(self) -> None:
         """Cancel the work. The job is done when the work has finished unwinding."""

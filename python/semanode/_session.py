@@ -12,7 +12,7 @@ from functools import partial
 
 from semanode import _clock, _log, _queue, _runtime
 from semanode._attempts import Attempts
-from semanode._backend import CALL_TIME, Attempt, Backend, Outcome, Request
+from semanode._backend import CALL_TIME, Attempt, Backend, FastPath, Outcome, Request, Tried
 from semanode._errors import (
     LimitReached,
     LockHeld,
@@ -43,6 +43,8 @@ UNDO_PATIENCE = 1.0
 MAX_UNDO_TIME = 600.0
 MAX_EXPIRED_GRANTS = 3
 """An acquire fails if this many of its grants expire before the client can renew them."""
+BUSY_TIME = 1.0
+"""After a refusal, acquires of the name skip the try on the caller's thread for this long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,30 +92,58 @@ class _Acquire:
     """The current attempt may have a queue position or the lock."""
     expired_grants: int = 0
     nested: NestedWait | None = None
+    tried: Tried | None = None
 
 
 class Session:
-    """The acquires of one client in one process. Only the I/O thread uses it.
+    """The acquires of one client in one process. Apart from `try_directly`, only the I/O thread uses it.
 
     A method that fails or is cancelled leaves neither a lock nor a queue position behind.
     """
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: Backend, fast_path: FastPath | None = None) -> None:
         self.backend = backend
+        self.fast_path = fast_path
         self.nesting = Nesting(backend)
         self.blocks: dict[object, tuple[object, object]] = {}
         """The leases of running or releasing blocks, each with its thread and greenlet. Any thread may use this."""
         self._attempts = Attempts()
+        self._busy = "", 0.0
+        """The name that was refused last, and until when it counts as busy."""
 
-    async def acquire(self, request: Request, deadline: Deadline) -> Grant:
+    def try_directly(self, request: Request, tried: Tried) -> Grant | None:
+        """Try once on the caller's thread, and return a fresh grant that has no cutoff.
+
+        After None the caller must pass `tried` to `acquire`, and after an exception it must undo `tried.attempt`.
+        """
+        busy, until = self._busy
+        if request.name == busy and _clock.monotonic() < until or not self.fast_path or not self.fast_path.ready():
+            return None
+        if _queue.has_waiters(self.backend, request):
+            return None
+        tried.since = _clock.now()
+        tried.attempt = attempt = self._attempts.begin()
+        tried.outcome = outcome = self.fast_path.try_acquire(request, attempt, tried)
+        if outcome and outcome.status is Status.OWNED_BY_SOMEONE_ELSE:
+            self._busy = request.name, _clock.monotonic() + BUSY_TIME
+        if not outcome or outcome.status is not Status.ACQUIRED or not outcome.hold or outcome.hold.cutoff:
+            return None
+        if _clock.now() - tried.since > request.ttl.total_seconds() / 10:
+            return None
+        self._attempts.end(attempt)
+        return Grant(outcome.hold, tried.since, attempt)
+
+    async def acquire(self, request: Request, deadline: Deadline, tried: Tried | None = None) -> Grant:
         """Acquire a lock, or raise `LockHeld` at the deadline. After the deadline it only tries, without queueing.
 
         The caller must call `_queue.release` when the grant has ended.
         """
-        acquire = _Acquire(request, deadline)
+        acquire, result = _Acquire(request, deadline, tried=tried), None
         if deadline.passed():
             result = await self._try(acquire)
-        else:
+        elif tried and tried.attempt:  # it may hold the lock, so it must not wait behind other requests
+            result = await self._try_before_waiting(acquire)
+        if not result:
             nested = self.nesting.waiting(request) if request.under else nullcontext()
             with _queue.enter(self.backend, request) as ticket, nested as acquire.nested:
                 if isinstance(result := await self._wait(acquire, ticket), Grant):
@@ -214,11 +244,18 @@ class Session:
         self, acquire: _Acquire, send: Callable[[_Acquire, Attempt], Awaitable[Outcome]]
     ) -> Grant | Outcome:
         """Make one attempt. If it has ended before its response arrived, the status is RELEASED_IN_THE_MEAN_TIME."""
-        attempt, since = self._attempts.begin(), _clock.now()
-        acquire.needs_undo = False
+        tried, acquire.tried = acquire.tried, None
+        if tried and tried.attempt:
+            attempt, since, known = replace(tried.attempt, retry=tried.maybe_applied), tried.since, tried.outcome
+            tried.attempt = None
+        else:
+            attempt, since, known = self._attempts.begin(), _clock.now(), None
+        acquire.needs_undo = attempt.retry
         result: Grant | Outcome
         try:
-            result = outcome = await send(acquire, attempt)
+            result = outcome = known or await send(acquire, attempt)
+            if attempt.retry:  # the response has settled the earlier try
+                acquire.needs_undo = False
             if outcome.status is Status.ACQUIRED and outcome.hold:
                 acquire.needs_undo = True
                 result = await self._refresh(acquire, Grant(outcome.hold, since, attempt))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from functools import lru_cache
 from typing import Any, TypeVar
 from urllib.parse import quote
 
@@ -34,6 +35,8 @@ T = TypeVar("T")
 
 MAX_UNDER, MAX_UNDER_BYTES = 32, 4096
 
+_TERMS_FIELDS = frozenset(("permits", "weight", "shared", "atLeast", "atMost", "also"))
+_EXCLUSIVE = Terms()
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
 
@@ -56,6 +59,7 @@ def duration(of: timedelta) -> str:
     return f"{microseconds}us" if microseconds % 1000 else f"{microseconds // 1000}ms"
 
 
+@lru_cache(maxsize=64)
 def to_duration(text: str) -> timedelta:
     """Read a duration such as 1h0m0.5s."""
     parts = _PART.findall(text)
@@ -94,6 +98,8 @@ def _to_mode(of: dict[str, Any]) -> tuple[int, int, bool]:
 
 
 def _to_terms(of: dict[str, Any]) -> Terms:
+    if _TERMS_FIELDS.isdisjoint(of):
+        return _EXCLUSIVE
     return Terms(
         *_to_mode(of),
         at_least=to_duration(of["atLeast"]) if "atLeast" in of else timedelta(),

@@ -9,11 +9,13 @@
                 write_report(fake.client())
 
 It needs no network, files or startup time, and passes the same contract tests as real nodes. It never fails over: to
-test failures, start real nodes with `semanode dev`.
+test failures, start real nodes with `semanode dev`. `redirect` points an existing client at either.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import Enum
 
 from semanode import _arguments
@@ -26,7 +28,7 @@ from semanode._model import Hold
 from semanode._results import Answer
 from semanode._service import SemaphoreService, SemaphoreStatusEnu
 
-__all__ = ["FakeCluster"]
+__all__ = ["FakeCluster", "redirect"]
 
 
 class FakeCluster:
@@ -99,3 +101,20 @@ class FakeCluster:
 
     def _leases(self) -> dict[int, Lease]:
         return {lease.hold.token: lease for lease in renewing if lease.session.backend is self._memory}
+
+
+@contextmanager
+def redirect(client: Client, to: FakeCluster | Client) -> Iterator[None]:
+    """Send the requests of an existing client to a fake cluster, or to the cluster of another client, for a block.
+
+    This applies to all threads and tasks, and to the lock objects and decorated functions that the client has already
+    created. A lock that is held when the block begins or ends stays with the cluster that granted it. For a
+    `SemaphoreService`, pass its `client`.
+    """
+    target = to._memory if isinstance(to, FakeCluster) else to._target
+    original = client._target, client._sessions
+    client._target, client._sessions = target, {}
+    try:
+        yield
+    finally:
+        client._target, client._sessions = original

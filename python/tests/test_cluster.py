@@ -88,7 +88,7 @@ async def test_lock_lifecycle_through_backend_calls(caller: Caller, name: str) -
     refused = await caller.acquire(name)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold
     assert (refused.hold.owner, refused.hold.token, refused.hold.timeout) == ("tester", hold.token, LONG)
-    assert refused.nodes == (backend._failover._nodes._preferred.name,)
+    assert refused.nodes == (backend._failover._nodes.preferred.name,)
 
     waiting = asyncio.create_task(caller.acquire(name, wait=LONG))
     async with asyncio.timeout(30):
@@ -214,7 +214,7 @@ async def test_unavailable_lists_every_node_tried(cluster: Nodes, name: str) -> 
 async def test_watch_fails_over_to_another_node(caller: Caller, cluster: Nodes, name: str) -> None:
     hold = await caller.hold(name)
     node = next(
-        id for id, address in cluster.addresses.items() if caller.backend._failover._nodes._preferred.name == address
+        id for id, address in cluster.addresses.items() if caller.backend._failover._nodes.preferred.name == address
     )
     async with asyncio.timeout(60), aclosing(caller.backend.watch(name)) as changes:
         first = await anext(changes)

@@ -27,7 +27,7 @@ EXPECTED_OUTPUT = {
     "Servers": "200 {'closed under': ",
     "Inspecting locks": "the leader is n",
     "History": "ran for",
-    "Testing your code": "1 passed",
+    "Testing your code": "2 passed",
     "The specification's interface": "done alone",
     "README": "writing under token",
 }

@@ -90,6 +90,15 @@ async def test_concurrent_requests_use_separate_connections() -> None:
         assert server.connections == 3
 
 
+async def test_timeout_discards_the_idle_connections() -> None:
+    async with serving(responding(LENGTH)) as (origin, server):  # each connection is silent after one response
+        await asyncio.gather(*(fetch(origin) for _ in range(5)))
+        with pytest.raises(Silence):
+            await fetch(origin, respond=0.01)
+        assert await fetch(origin) == (200, b"hello")
+        assert server.connections == 6
+
+
 async def test_closed_idle_connection_is_replaced() -> None:
     async with serving(responding(LENGTH, then_close=True)) as (origin, server):
         await fetch(origin)

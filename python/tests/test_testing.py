@@ -6,9 +6,10 @@ import asyncio
 from datetime import timedelta
 
 import pytest
+from nodes import Nodes
 
 import semanode
-from semanode.testing import FakeCluster
+from semanode.testing import FakeCluster, redirect
 
 
 @pytest.fixture
@@ -65,3 +66,36 @@ def test_lose_and_advance_reject_invalid_arguments(fake: FakeCluster) -> None:
         fake.lose("a")
     with pytest.raises(semanode.InvalidRequest, match="back"):
         fake.advance(-1)
+
+
+async def test_redirect_applies_to_existing_locks_and_decorators(fake: FakeCluster) -> None:
+    real = FakeCluster()
+    client = real.client()
+    lock = client.lock("a")
+
+    def holders() -> tuple[bool, bool]:
+        return real.client().lock("a").locked(), fake.client().lock("a").locked()
+
+    async def holders_async() -> tuple[bool, bool]:
+        return holders()
+
+    plain, computed, coroutine = lock(holders), client.synchronized("a")(holders), lock(holders_async)
+    with pytest.raises(KeyError), redirect(client, fake):
+        assert plain() == computed() == await coroutine() == await asyncio.to_thread(plain) == (False, True)
+        raise KeyError
+    assert plain() == computed() == await coroutine() == (True, False)
+
+
+def test_lock_stays_with_the_cluster_that_granted_it(fake: FakeCluster) -> None:
+    client = FakeCluster().client()
+    (lock := client.lock("a")).acquire()
+    with redirect(client, fake):
+        assert not lock.locked()
+        lock.release()
+    assert not lock.locked()
+
+
+def test_redirect_to_real_nodes(fake: FakeCluster, cluster: Nodes, name: str) -> None:
+    client = fake.client()
+    with semanode.Client(cluster.endpoints) as real, redirect(client, real), client, client.lock(name):
+        assert real.lock(name).locked() and not fake.client().lock(name).locked()

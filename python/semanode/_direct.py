@@ -1,0 +1,178 @@
+"""Sends one try of a call on the caller's thread, which saves the two thread switches of the I/O thread.
+
+It never retries or fails over. Without a response, the caller hands the call to `Failover`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+
+from semanode import _clock, _credentials, _green, _native, _process, _runtime
+from semanode._call import Call, Failed, headers_with, read_response
+from semanode._errors import SemaError
+from semanode._limits import Limits
+from semanode._nodes import Node, Nodes
+from semanode._response import MAX_HEAD, Head, HTTPError, Malformed
+
+T = TypeVar("T")
+
+TRY_TIME = 0.25
+"""The time limit for connecting and for the response. Even the shortest wait then has time left to fail over."""
+PAUSE, UNSUPPORTED_PAUSE = 1.0, 60.0
+"""How long all calls use the I/O thread after a failure, and after a response whose framing only that thread reads."""
+ROUTE_LIFETIME = 30.0
+"""After this time the connections are closed, and the I/O thread checks the node's address again."""
+
+
+class _Connection:
+    """A connection that one thread uses at a time. It is closed when its last reference is dropped."""
+
+    def __init__(self, sock: Any) -> None:
+        self._socket = sock
+        self._poll = _native.select.poll()
+        self._poll.register(sock, _native.select.POLLIN)
+        self._last = b"", b""
+
+    def close(self) -> None:
+        self._socket.close()
+
+    __del__ = close
+
+    def usable(self) -> bool:
+        """Report whether the peer has neither closed the connection nor sent data that no request asked for."""
+        return not self._poll.poll(0)
+
+    def exchange(self, request: bytes, deadline: float) -> tuple[Head, bytes]:
+        """Send a request and return its response, which must be all that arrives."""
+        if self._socket.send(request) != len(request):
+            raise HTTPError("the request does not fit into the send buffer", sent=True)
+        data = self._receive(deadline)
+        while not (found := data.partition(b"\r\n\r\n"))[1] and len(data) < MAX_HEAD:
+            data += self._receive(deadline)
+        head, body = Head(found[0]), found[2]
+        if head.length is None or head.length > MAX_HEAD:
+            raise Malformed("the body has no length, or is too long")
+        while len(body) < head.length:
+            body += self._receive(deadline)
+        (last_request, last_body), self._last = self._last, (request, body)
+        if len(body) > head.length or head.status == 200 and body == last_body and request != last_request:
+            raise HTTPError("a response arrived twice", sent=True)  # a second copy of a grant must never be used
+        return head, body
+
+    def _receive(self, deadline: float) -> bytes:
+        while self._poll.poll(max(0.0, deadline - _clock.monotonic()) * 1000):
+            try:
+                data: bytes = self._socket.recv(16384)  # the largest TLS record, so that TLS buffers nothing
+            except (BlockingIOError, ssl.SSLWantReadError):
+                if _clock.monotonic() < deadline:
+                    continue
+                break
+            if not data:
+                raise HTTPError("connection closed", sent=True)
+            return data
+        raise HTTPError("no response in time", sent=True)
+
+
+@dataclass(slots=True)
+class _Route:
+    node: Node
+    limits: Limits
+    idle: list[_Connection] = field(default_factory=list)
+    heads: dict[tuple[str, str | None], bytes] = field(default_factory=dict, repr=False)
+    """The encoded start of a request, by path and access token."""
+
+
+class Direct:
+    """Any thread may use it. It has no mutex, so a signal handler may use it too."""
+
+    def __init__(self, nodes: Nodes, token: _credentials.TokenSource | None, limits: Callable[[], Limits]) -> None:
+        self._nodes, self._limits = nodes, limits
+        self._token = token if isinstance(token, _credentials.StoredToken) else None
+        self._supported = self._token is token and hasattr(_native.select, "poll")  # a token function may block
+        self._route: _Route | None = None
+        self._expiry: asyncio.TimerHandle | None = None
+        self._paused_until = 0.0
+
+    def ready(self) -> bool:
+        """Report whether the calling thread may block on a socket, and a responsive node is known."""
+        if not self._supported or _clock.monotonic() < self._paused_until:
+            return False
+        if _green.library() or _process.is_uwsgi_master():
+            return False
+        if not (route := self._route) or route.node is not self._nodes.preferred:
+            if not _runtime.can_wait() or not _runtime.Job(self._choose_route).start().wait(TRY_TIME):
+                return False
+            route = self._route
+        return route is not None and route.node.origin.latency.peak < TRY_TIME / 2
+
+    def send(self, call: Call[T]) -> T | None:
+        """Return the result of a call, or None. Then, and after any exception, `call.maybe_applied` is valid."""
+        route, connection, keep = self._route, None, False
+        deadline = _clock.monotonic() + TRY_TIME
+        try:
+            if not route or not (connection := self._take(route) or self._connect(route)):
+                return None
+            keep = deadline - _clock.monotonic() < TRY_TIME / 2
+            if keep:  # connecting was slow, so the response would probably be late
+                return None
+            body, token = call.body(0), self._token.read() if self._token else None
+            if not (start := route.heads.get(key := (call.path, token))):
+                start = route.heads[key] = route.node.origin.head(call.method, call.path, headers_with(token))
+            request = b"%s\r\nContent-Length: %d\r\n\r\n%s" % (start, len(body), body)
+            call.node, call.maybe_applied = route.node.name, True
+            head, text = connection.exchange(request, deadline)
+            try:
+                result = read_response(head, text, call)
+            except SemaError:  # a node has rejected the request
+                call.maybe_applied = False
+                raise
+            keep = head.keep_alive
+            return result
+        except (Failed, HTTPError, Malformed, SemaError, OSError, UnicodeError) as error:
+            if isinstance(error, OSError) and error.errno is None:  # such as the TimeoutError of a signal handler
+                raise
+            self._paused_until = _clock.monotonic() + (UNSUPPORTED_PAUSE if isinstance(error, Malformed) else PAUSE)
+            self.close()  # the other connections are as old, and go to the same address
+            return None
+        finally:
+            if route and connection and keep:
+                route.idle.append(connection)
+            elif connection:
+                connection.close()
+
+    def close(self) -> None:
+        """Close the idle connections now, and the others after their responses."""
+        route, self._route = self._route, None
+        if route:
+            route.idle.clear()
+
+    def _take(self, route: _Route) -> _Connection | None:
+        with suppress(IndexError):
+            while not (connection := route.idle.pop()).usable():
+                connection.close()
+            return connection
+        return None
+
+    def _connect(self, route: _Route) -> _Connection | None:
+        if len(route.limits.direct) >= route.limits.max_direct:
+            return None
+        connection = _Connection(route.node.origin.connect_blocking(TRY_TIME))
+        route.limits.direct.add(connection)
+        return connection
+
+    async def _choose_route(self) -> None:
+        node = await self._nodes.pick((), limits := self._limits())
+        if not node or self._token and not node.confidential:
+            self._paused_until = _clock.monotonic() + PAUSE
+            self.close()
+        elif not (route := self._route) or route.node is not node:
+            self._nodes.prefer(node)
+            self._route = _Route(node, limits)
+            if self._expiry:
+                self._expiry.cancel()
+            self._expiry = asyncio.get_running_loop().call_later(ROUTE_LIFETIME, self.close)
