@@ -153,7 +153,7 @@ class Lease:
         tried, fast_path = Tried(), self.session.fast_path
         try:
             pending = self._tried and _runtime.loop().withdraw(self._start_renewal)
-            if pending and blocking and not self._lost and fast_path and fast_path.ready():
+            if pending and blocking and not self._lost and _runtime.can_wait() and fast_path and fast_path.ready():
                 self._confirmed = fast_path.try_release(self.request.name, self.hold.token, tried)
         except BaseException:  # such as KeyboardInterrupt
             self._release_in_background(tried, patience)

@@ -346,8 +346,8 @@ class Lock:
     # Leaving. `kind` is the type of the exception that ends the work, which takes precedence over LockLost.
 
     def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None:
-        released = self._leave(entry, blocking=(blocking := _runtime.can_wait()))
-        if not released.done and blocking:
+        released = self._leave(entry, blocking=True)
+        if not released.done and _runtime.can_wait():
             released.wait()
         if kind is None and not entry.lease.was_intact:
             raise entry.lease.loss()
