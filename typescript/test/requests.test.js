@@ -147,6 +147,18 @@ describe("acquire", options, () => {
     assert.equal(keyOf(node.bodies("release")[0]), keyOf(node.bodies("acquire")[0]));
   });
 
+  test("does not race an earlier waiter for the one permit that this process does not hold", async (t) => {
+    const node = await mockNode(t, { acquire: (body) => (body.owner === "waiter" ? hang() : grant(body)) });
+    const client = node.client();
+    for (let i = 0; i < 9; i++) await client.lock("a", { permits: 10 });
+    for (let i = 0; i < 6; i++) client.lock("a", { permits: 10, owner: "waiter" }).catch(() => {});
+    const waiters = () =>
+      new Set(node.bodies("acquire").flatMap((body) => (body.owner === "waiter" ? keyOf(body) : [])));
+    await node.until(() => waiters().size > 0);
+    await client.withLock("b", () => {});
+    assert.equal(waiters().size, 1);
+  });
+
   test("declares the enclosing locks of the same cluster", async (t) => {
     const [node, other] = [await mockNode(t), await mockNode(t)];
     await node.client().withLock("env/é", () => Promise.all([node.client().lock("b"), other.client().lock("b")]));

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
-import { tmpdir } from "node:os";
+import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
@@ -217,6 +217,21 @@ describe("a client with a stream", { concurrency: true, timeout }, () => {
     await client.withLock("reopened", () => {});
     proxy.onStream = {};
     await awaitStream(t, proxy, client);
+  });
+
+  it("accepts an address that is not valid in a URL", async (t) => {
+    const server = createServer((near) => {
+      const far = connect(Number(node.endpoints[0].split(":")[1]), "127.0.0.1");
+      near.pipe(far).pipe(near);
+      for (const socket of [near, far]) socket.on("error", () => {}).unref();
+    });
+    const zone = Object.entries(networkInterfaces()).find(([, all]) =>
+      all.some(({ address }) => address === "::1"),
+    )?.[0];
+    if (!zone) return t.skip("the machine has no IPv6 loopback address");
+    await once(server.listen(0, "::1").unref(), "listening");
+    const client = node.client({ endpoints: `[::1%${zone}]:${server.address().port}` });
+    for (let i = 0; i < 20; i++) await client.withLock("zone", { wait: 0 }, () => {});
   });
 
   it("does not try HTTP/2 for every call behind an HTTP/1.1 proxy", async (t) => {

@@ -250,6 +250,7 @@ export class Cluster {
     }
     if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
     const limit = (time: number) => this.#limit(node, call, time);
+    const noteSuccess = this.streams.noteRequest(node, fields.client);
     const exchange = this.transport.open(node, {
       method,
       target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
@@ -276,7 +277,7 @@ export class Cluster {
       if (!response.complete) exchange.limit(method === "GET" ? Math.max(left, MIN_TRY_TIME) : limit(left - wait));
       const text = await exchange.read(response);
       const body = interpret(response.statusCode ?? 0, response.headers["retry-after"], text, call);
-      this.streams.noteResponse(node, fields.client as string | undefined, response.headers["sema-client-id"]);
+      noteSuccess(response.headers["sema-client-id"]);
       return body;
     } catch (error) {
       // After an invalid response, the connection may be out of step with its requests.

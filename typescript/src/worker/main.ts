@@ -87,7 +87,9 @@ async function hold(id: number, session: Session, request: AcquireRequest, scope
   if (buffer !== postedSlab) post(["slab", buffer as SharedArrayBuffer]);
   postedSlab = buffer;
   post(["granted", { token, parts, key: acquired.key, offset: byteOffset } satisfies Grant, id]);
+  session.queues.count(request.fields, 1);
   await renewal.run(scope, () => post(["cutoff", "", id]));
+  session.queues.count(request.fields, -1);
   if (!scope.canceled) post(["done", renewal.failure, id]);
 }
 

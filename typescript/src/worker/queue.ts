@@ -4,7 +4,8 @@
 // that follow each other join concurrently, since they are granted together.
 //
 // Free permits need no order. While none of a queue's waiters has a position in the cluster, those at its front that fit
-// into the permit limit try concurrently without waiting. One that is refused keeps its place, and joins in its turn.
+// into the permit limit beside this process's holders try concurrently without waiting. One that is refused keeps its
+// local position, and joins in its turn.
 //
 // Multi-locks share a local queue only if they list the same names in the same order. The cluster serves such requests
 // in order too, so the local queue adds no dependency. If a multi-lock shared the queue of its first name, it could keep
@@ -56,21 +57,27 @@ class Queue {
 
 export class Queues {
   readonly #queues = new Map<string, Queue>();
+  /** The fraction of the permits that this process holds, for each queue key. */
+  readonly #held = new Map<string, number>();
   #connected = 0;
 
   enter(fields: AcquireFields): Ticket {
-    const parts = [fields, ...(fields.also ?? [])];
-    const key = JSON.stringify(parts.map(({ name }) => name));
+    const { key, shared, fraction } = describe(fields);
     const queue = this.#queues.get(key) ?? new Queue(key);
     this.#queues.set(key, queue);
-    const shared = parts.every(({ shared }) => shared);
-    const fraction = Math.max(
-      ...parts.map(({ permits = 1, weight = 1, shared }) => (shared ? MIN_FRACTION : weight / permits)),
-    );
     const ticket = { queue, shared, fraction, connected: false, trying: false };
     queue.local.add(ticket);
     this.#admit(queue);
     return ticket;
+  }
+
+  /** Counts the permits of a lock as held (1) or no longer held (-1). */
+  count(fields: AcquireFields, sign: 1 | -1): void {
+    if (!fields.permits) return;
+    const { key, fraction } = describe(fields);
+    const held = (this.#held.get(key) ?? 0) + sign * fraction;
+    if (held > MIN_FRACTION / 2) this.#held.set(key, held);
+    else this.#held.delete(key);
   }
 
   /** Reserves a connection if one is available, and reports whether the waiter has one. */
@@ -118,19 +125,23 @@ export class Queues {
       this.connect(ticket);
       ticket.wake?.();
     }
-    if (queue.tries > 0 && local.size > 0 && admitted.size === joining.size) startTries(queue);
+    if (local.size === 0 || admitted.size > joining.size) return;
+    let [used, count] = [this.#held.get(queue.key) ?? 0, 0];
+    for (const { fraction } of admitted) used += fraction;
+    for (const ticket of local) {
+      used += ticket.fraction;
+      if (used > 1 + MIN_FRACTION / 2 || ++count > MAX_TRYING || queue.tries === 0) return;
+      if (ticket.trying) continue;
+      queue.tries--;
+      ticket.trying = true;
+      ticket.wake?.();
+    }
   }
 }
 
-function startTries(queue: Queue): void {
-  let [used, count] = [0, 0];
-  for (const { fraction } of queue.admitted) used += fraction;
-  for (const ticket of queue.local) {
-    used += ticket.fraction;
-    if (used > 1 + MIN_FRACTION / 2 || ++count > MAX_TRYING || queue.tries === 0) return;
-    if (ticket.trying) continue;
-    queue.tries--;
-    ticket.trying = true;
-    ticket.wake?.();
-  }
+function describe(fields: AcquireFields): { key: string; shared: boolean; fraction: number } {
+  const parts = [fields, ...(fields.also ?? [])];
+  const fractions = parts.map(({ permits = 1, weight = 1, shared }) => (shared ? MIN_FRACTION : weight / permits));
+  const key = JSON.stringify(parts.map(({ name }) => name));
+  return { key, shared: parts.every(({ shared }) => shared), fraction: Math.max(...fractions) };
 }

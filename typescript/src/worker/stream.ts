@@ -60,8 +60,8 @@ export class Stream {
     this.node = node;
     this.#socket = socket;
     this.#onEnd = onEnd;
-    this.#timer = setTimeout(() => this.#fail(TIMED_OUT), LATE_TIME);
-    this.#session = http2.connect(`${node.endpoint.tls ? "https" : "http"}://${node.authority}`, {
+    // The URL provides only the scheme, because it could not express every address, such as one with an IPv6 zone.
+    this.#session = http2.connect(node.endpoint.tls ? "https://node" : "http://node", {
       createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: WINDOW },
     });
@@ -70,6 +70,7 @@ export class Stream {
     this.#session.on("goaway", () => this.end(true));
     this.#stream = this.#session.request({
       ...headers,
+      ":authority": node.authority,
       ":method": "POST",
       ":path": "/sema.v1.Sema/Exchange",
       "content-type": "application/grpc",
@@ -79,6 +80,7 @@ export class Stream {
     this.#stream.on("end", () => this.#fail("the node ended the stream"));
     this.#stream.on("close", () => this.#fail("the stream was closed"));
     this.#stream.on("data", (chunk: Buffer) => this.#receive(chunk));
+    this.#timer = setTimeout(() => this.#fail(TIMED_OUT), LATE_TIME);
     this.#out.end(this.#begin(++lastId)); // a node rejects an empty call at once, and does not count it as an error
   }
 

@@ -29,7 +29,7 @@ export class Streams {
   readonly #streams = new Map<Node, Stream>();
   readonly #pauses = new WeakMap<Node, { length: number; until: number }>();
   /** The gRPC client ID for each `client` of the HTTP API. It depends on the caller's identity. */
-  readonly #clientIds = new Map<string, string>();
+  #clientIds = new Map<unknown, string>();
   /** A node has reported a client ID. Older nodes do not, and get only HTTP requests. */
   #supported = false;
   #token: unknown;
@@ -42,25 +42,27 @@ export class Streams {
 
   /** Returns the route for a POST request, or undefined if it must use the HTTP API. */
   route(path: string, request: Request, waits: boolean): Route | undefined {
-    this.#checkCredentials();
+    const clientIds = this.#currentIds();
     const node = this.#streams.size > 0 ? this.#nodes.first() : undefined;
     const stream = node && this.#streams.get(node);
     const kind = stream?.ready && kindOf(path, request, waits);
     if (!kind) return undefined;
     const acquires = kind === ACQUIRE || kind === WAIT;
-    const clientId = acquires ? this.#clientIds.get(request.client ?? "") : "";
+    const clientId = acquires ? clientIds.get(request.client) : "";
     if (clientId === undefined || stream.load >= (acquires ? MAX_LOAD_FOR_ACQUIRES : MAX_LOAD)) return undefined;
     return { stream, kind, clientId };
   }
 
-  /** Records a successful HTTP request. `clientId` is the response's Sema-Client-Id header. */
-  noteResponse(node: Node, client: string | undefined, clientId: unknown): void {
-    this.#checkCredentials();
-    if (client && typeof clientId === "string" && /^[0-9a-f]{32}$/.test(clientId)) {
-      this.#clientIds.set(client, clientId);
-      this.#supported = true;
-    }
-    if (this.#supported) this.#open(node);
+  /** Returns a function that records the success of an HTTP request, given the response's Sema-Client-Id header. */
+  noteRequest(node: Node, client: unknown): (clientId: unknown) => void {
+    const clientIds = this.#currentIds(); // a later identity must not get the ID of this one
+    return (clientId) => {
+      if (typeof clientId === "string" && /^[0-9a-f]{32}$/.test(clientId)) {
+        clientIds.set(client, clientId);
+        this.#supported = true;
+      }
+      if (this.#supported) this.#open(node);
+    };
   }
 
   /** Returns the node with this address if it is one of the endpoints and its stream is ready. */
@@ -74,13 +76,14 @@ export class Streams {
     for (const stream of this.#streams.values()) stream.end(false);
   }
 
-  /** A stream keeps the identity with which it was opened. */
-  #checkCredentials(): void {
+  /** Returns the client IDs. If the credentials have changed, it discards them and the streams first. */
+  #currentIds(): Map<unknown, string> {
     const { token, context } = this.#transport.credentials;
-    if (token === this.#token && context === this.#context) return;
-    [this.#token, this.#context] = [token, context];
-    this.#clientIds.clear();
-    this.close();
+    if (token !== this.#token || context !== this.#context) {
+      [this.#token, this.#context, this.#clientIds] = [token, context, new Map()];
+      this.close();
+    }
+    return this.#clientIds;
   }
 
   #open(node: Node): Stream | undefined {
