@@ -106,6 +106,7 @@ export class Client implements AsyncDisposable {
       await lock.end();
       return result;
     } finally {
+      entry.finished = true;
       this.#working.delete(lock);
       this.#wakeClosers();
     }

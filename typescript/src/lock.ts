@@ -61,10 +61,6 @@ export class HeldLock implements Lock {
     return this.#controller.signal;
   }
 
-  get released(): boolean {
-    return this.#released !== undefined;
-  }
-
   get held(): boolean {
     return !this.#released && !this.#error;
   }

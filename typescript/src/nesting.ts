@@ -15,17 +15,19 @@ export interface Enclosing {
   readonly lock: HeldLock;
   readonly fields: AcquireFields;
   warned?: boolean;
+  /** The `withLock` call has ended. */
+  finished?: boolean;
 }
 
 const storage = new AsyncLocalStorage<Enclosing[]>();
 
-/** Returns the unreleased locks of the `withLock` calls that the caller runs in, outermost first. */
+/** Returns the locks of the `withLock` calls that the caller runs in, outermost first. Some may have ended. */
 export function enclosing(): Enclosing[] {
-  return storage.getStore()?.filter(({ lock }) => !lock.released) ?? [];
+  return storage.getStore() ?? [];
 }
 
 export function runUnder<T>(entry: Enclosing, work: (lock: HeldLock) => T): T {
-  return storage.run([...enclosing(), entry], work, entry.lock);
+  return storage.run([...enclosing().filter(({ finished }) => !finished), entry], work, entry.lock);
 }
 
 /** Returns the Sema-Under header. If the locks exceed its limits, the innermost are kept. */

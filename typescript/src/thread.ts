@@ -17,7 +17,6 @@ interface Thread {
   readonly worker: Worker;
   readonly commands: CommandWriter;
   settings?: string;
-  roots?: readonly string[] | undefined;
   /** The memory of the leases in the following grants. */
   slab?: SharedArrayBuffer;
   /** A cleanup is running in the background. */
@@ -29,6 +28,8 @@ interface Thread {
 
 const receivers = new Map<number, Receiver>();
 let current: Thread | undefined;
+/** The default CAs of the program. A release after `close` may need them in a new thread. */
+let roots: readonly string[] | undefined;
 let clients = 0;
 let lastId = 0;
 
@@ -38,12 +39,11 @@ export function newId(): number {
 
 /** Keeps the worker thread until `detach`. With `tls`, the thread adopts the default CAs of the program. */
 export function attach(tls: boolean): void {
+  const before = roots;
+  if (tls) roots = defaultRoots();
+  if (roots !== before) current?.commands.write({ roots });
   current ??= spawn();
   clients++;
-  const roots = tls ? defaultRoots() : undefined;
-  if (!roots || roots === current.roots) return;
-  current.roots = roots;
-  current.commands.write({ roots });
 }
 
 export function detach(): void {
@@ -99,6 +99,7 @@ function spawn(): Thread {
     throw new UnavailableError(`cannot start the client's worker thread: ${messageOf(cause)}`, { cause });
   }
   const commands = new CommandWriter((message) => worker.postMessage(message));
+  if (roots) commands.write({ roots });
   const thread: Thread = { worker, commands, referenced: true, idle: 0 };
   let failure = "it was terminated";
   worker.on("message", (messages: Message[]) => {

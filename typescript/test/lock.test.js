@@ -181,6 +181,14 @@ describe("a lock", { concurrency: true, timeout }, () => {
     await awaitState(t, client, lock.name, 0, 0);
   });
 
+  it("does not block a close from its own work after an early release", async () => {
+    const own = node.client();
+    await own.withLock("close/early", long, async ({ release }) => {
+      await release();
+      await own.close(forever);
+    });
+  });
+
   it("does not block a close from its own work, even beside other such calls", async () => {
     const own = node.client();
     async function work({ signal }) {

@@ -18,6 +18,7 @@ const MAX_TEXT = 512;
 const MAX_COUNT = 10_000;
 
 const STATUSES = [undefined, "ACQUIRED", "RELEASED_IN_THE_MEAN_TIME", "OWNED_BY_SOMEONE_ELSE", "FORCED_RELEASED"];
+const CUTOFFS = [undefined, "maximum", "revoked"];
 /** The errors that have the same meaning in both APIs. */
 const ERROR_CODES: Record<number, string> = { 2: "NOT_HELD", 4: "NOT_LEADER", 5: "OVERLOADED", 6: "OUTCOME_UNKNOWN" };
 /** INVALID, DENIED, UNAUTHENTICATED, LIMIT and UPGRADING, which mean that the request had no effect. */
@@ -57,23 +58,17 @@ export function writeRequest(out: Writer, kind: number, request: Request, client
 }
 
 /** Writes the TTL in the innermost message that has options, so that a node cannot ignore them. */
-function writeOptions(out: Writer, { timeout, permits = 0, weight = 0, shared, atLeast, atMost }: Request): void {
+function writeOptions(out: Writer, { timeout, permits = 0, weight = 0, shared, atLeast, atMost }: Request): Writer {
   const milliseconds = (text = "0") => Number.parseInt(text, 10);
-  if (!(permits || weight || shared || atLeast || atMost)) {
-    out.duration(3, milliseconds(timeout));
-    return;
-  }
+  if (!(permits || weight || shared || atLeast || atMost)) return out.duration(3, milliseconds(timeout));
   const terms = out.begin(6);
-  out
-    .uint(2, permits)
-    .uint(3, weight)
-    .uint(4, Number(shared === true))
-    .duration(5, milliseconds(atLeast));
+  out.uint(2, permits).uint(3, weight);
+  out.uint(4, shared ? 1 : 0).duration(5, milliseconds(atLeast));
   if (atMost) {
     const extra = out.begin(6);
     out.duration(1, milliseconds(timeout)).duration(2, milliseconds(atMost)).end(extra);
   } else out.duration(1, milliseconds(timeout));
-  out.end(terms);
+  return out.end(terms);
 }
 
 /** What the HTTP API would have responded. Without a body, the request must be repeated there. */
@@ -109,13 +104,9 @@ function translateError(status: Message | undefined): Translation {
   const detail = any?.message(2);
   const code = ERROR_CODES[detail?.number(1) ?? 0];
   if (!status || !detail || !code) return { status: 500, rejected: REJECTIONS.includes(detail?.number(1) ?? 0) };
-  const reason = detail.number(6) ? cutoffReason(detail.number(6)) : undefined;
+  const reason = detail.number(6) ? (CUTOFFS[detail.number(6)] ?? "revoked") : undefined;
   const message = code === "NOT_HELD" ? NOT_HELD : status.text(2);
   return { status: code === "NOT_HELD" ? 409 : 503, body: { error: { code, message, reason } } };
-}
-
-function cutoffReason(value: number): string {
-  return value === 1 ? "maximum" : "revoked";
 }
 
 function hold(info: Message, name: string): Fields {
@@ -128,7 +119,7 @@ function hold(info: Message, name: string): Fields {
     token,
     slots: sharing?.message(1)?.number(4) ? [] : (sharing?.text(4) || "0").split(",").map(Number),
     fence: sharing?.text(5) || String(token),
-    cutoff: cutoff && { reason: cutoffReason(cutoff.number(1)), renewableFor: cutoff.time(3) },
+    cutoff: cutoff && { reason: CUTOFFS[cutoff.number(1)] ?? "revoked", renewableFor: cutoff.time(3) },
   };
 }
 

@@ -96,19 +96,16 @@ export class Transport {
     return tls.connect({ ...options, ...this.#tlsOptions(node), ALPNProtocols: ["h2"] });
   }
 
-  /** Closes the idle connections to a node. Behind a load balancer, they may be dead although new ones work. */
-  discardIdle({ address, endpoint }: Node): void {
-    const prefix = `${address}:${endpoint.port}:`;
-    for (const [name, sockets] of Object.entries((endpoint.tls ? this.#secure : this.#plain).freeSockets)) {
-      if (name.startsWith(prefix)) for (const socket of [...(sockets ?? [])]) socket.destroy();
-    }
+  /** Closes the idle connections to a node, or to all. Behind a load balancer, they may be dead while new ones work. */
+  discardIdle(node?: Node): void {
+    const prefix = node ? `${node.address}:${node.endpoint.port}:` : "";
+    const pools = [this.#plain, this.#secure].flatMap(({ freeSockets }) => Object.entries(freeSockets));
+    for (const socket of pools.flatMap(([name, pool = []]) => (name.startsWith(prefix) ? pool : []))) socket.destroy();
   }
 
   closeIdle(): void {
     for (const exchange of this.#overdue) exchange.abort("canceled");
-    for (const { freeSockets } of [this.#plain, this.#secure]) {
-      for (const socket of Object.values(freeSockets).flat()) socket?.destroy();
-    }
+    this.discardIdle();
   }
 
   #tlsOptions({ endpoint: { host } }: Node): tls.ConnectionOptions {
