@@ -39,7 +39,7 @@ var scenarios = []scenario{
 	{name: "SlewedClock", run: slewedClock, requires: features{protocol.FeatureSlew}},
 	{name: "PartitionedHolder", run: partitionedHolder},
 	{name: "PausedHolder", run: pausedHolder},
-	{name: "PausedHolderSignal", run: pausedHolderSignal},
+	{name: "PausedHolderSignal", run: pausedHolderSignal, requires: features{protocol.FeatureBlocks}},
 	{name: "ReleaseRetriedAfterLoss", run: releaseRetriedAfterLoss},
 	{name: "ForcedRelease", run: forcedRelease},
 
@@ -71,8 +71,8 @@ var scenarios = []scenario{
 	{name: "WaitExpiresAtRandom", run: waitExpiresAtRandom},
 	{name: "CloseWatchDuringRead", run: closeWatchDuringRead, requires: features{protocol.FeatureWatch}},
 
-	{name: "ReleaseStopsWork", run: releaseStopsWork},
-	{name: "Shutdown", run: shutdown},
+	{name: "ReleaseStopsWork", run: releaseStopsWork, requires: features{protocol.FeatureBlocks}},
+	{name: "Shutdown", run: shutdown, requires: features{protocol.FeatureBlocks}},
 
 	{name: "Mutex", run: contention(1)},
 	{name: "Semaphore", run: contention(3)},
@@ -80,7 +80,7 @@ var scenarios = []scenario{
 	{name: "FIFO", run: fifo},
 	{name: "FreePermits", run: freePermits},
 	{name: "SemaphoreFIFO", run: semaphoreFIFO},
-	{name: "LockWithinItself", run: lockWithinItself},
+	{name: "LockWithinItself", run: lockWithinItself, requires: features{protocol.FeatureBlocks}},
 	{name: "MinimumHold", run: minimumHold},
 	{name: "CopiedClient", run: copiedClient, requires: features{protocol.FeatureCopy}},
 	{name: "SharedLockObject", run: sharedLockObject, requires: features{protocol.FeatureShare}},

@@ -144,5 +144,6 @@ const (
 	FeatureWatch      Feature = "watch"       // a watch can be closed while the program continues
 	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
 	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
+	FeatureBlocks     Feature = "blocks"      // the block variants and the shutdown command
 	FeaturePromptLoss Feature = "prompt-loss" // after a loss, a block's result does not wait for a slow release
 )

@@ -21,7 +21,7 @@ func main() {
 	server := protocol.Server{
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
-			protocol.FeatureBurst, protocol.FeatureWatch,
+			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks,
 		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			c, err := client.New(client.Config{Endpoints: endpoints})

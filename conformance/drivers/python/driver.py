@@ -15,7 +15,7 @@ from protocol import Acquisition, Command, commands, emit
 class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
-    features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "watch")
+    features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
     if hasattr(semanode, "Part"):  # earlier packages lack both features
         features += ("cutoff", "multi")
 

@@ -32,6 +32,7 @@ const FEATURES = [
   "burst",
   "ordered",
   "prompt-loss",
+  "blocks",
   "watch",
 ];
 /** Milliseconds between two checks of a held lock. */
