@@ -278,7 +278,13 @@ class Client:
         This is optional. It stops no work and releases no lock, and the client reconnects if it is used again. It does
         not wait for a block that encloses the call, or for one whose thread is blocked in `result()`.
         """
-        enclosing = {entry.lease for entry in _caller.in_context()}
+        caller = _caller.Caller.current()  # a callback or task inherits the entries of another task, which can continue
+        entries = [
+            entry
+            for entry in _caller.in_context()
+            if entry.caller.task in (None, caller.task) or entry.caller.thread is not caller.thread
+        ]
+        enclosing = {entry.lease for entry in entries}
         return Closing(self._session(), _arguments.wait("wait", wait), enclosing, lambda: _caller.Caller.current()[:2])
 
 

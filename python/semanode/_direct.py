@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+import sys
+import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -78,6 +80,17 @@ class _Connection:
         raise HTTPError("no response in time", sent=True)
 
 
+class _Reservation:
+    """Counts as a connection while a thread connects."""
+
+
+def _from_signal_handler(error: BaseException) -> bool:
+    """Report whether an error has passed through code of the program, which runs here only in a signal handler."""
+    modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
+    packages = {name.partition(".")[0] for name in modules if not name.startswith(f"{__package__}.")}
+    return not packages <= sys.stdlib_module_names
+
+
 @dataclass(slots=True)
 class _Route:
     node: Node
@@ -128,13 +141,13 @@ class Direct:
             head, text = connection.exchange(request, deadline)
             try:
                 result = read_response(head, text, call)
-            except SemaError:  # a node has rejected the request
-                call.maybe_applied = False
+            except SemaError as error:  # usually, a node has rejected the request
+                call.maybe_applied = _from_signal_handler(error)
                 raise
             keep = head.keep_alive
             return result
         except (Failed, HTTPError, Malformed, SemaError, OSError, UnicodeError) as error:
-            if isinstance(error, OSError) and error.errno is None:  # such as the TimeoutError of a signal handler
+            if not isinstance(error, (Failed, HTTPError, Malformed)) and _from_signal_handler(error):
                 raise
             self._paused_until = _clock.monotonic() + (UNSUPPORTED_PAUSE if isinstance(error, Malformed) else PAUSE)
             self.close()  # the other connections are as old, and go to the same address
@@ -159,10 +172,12 @@ class Direct:
         return None
 
     def _connect(self, route: _Route) -> _Connection | None:
-        if len(route.limits.direct) >= route.limits.max_direct:
+        route.limits.direct.add(reservation := _Reservation())  # first, because other threads connect concurrently
+        if len(route.limits.direct) > route.limits.max_direct:
             return None
         connection = _Connection(route.node.origin.connect_blocking(TRY_TIME))
         route.limits.direct.add(connection)
+        route.limits.direct.discard(reservation)
         return connection
 
     async def _choose_route(self) -> None:

@@ -368,7 +368,11 @@ class Lock:
             del self._entries[entry]
         except KeyError:
             raise NotHeld("another thread has released the lock", name=self.name) from None
-        return entry.lease.release(blocking=blocking) if entry.close() else DONE
+        if entry.close():
+            return entry.lease.release(blocking=blocking)
+        if not any(sibling.frame for sibling in list(entry.siblings)):
+            entry.lease.session.blocks.pop(entry.lease, None)
+        return DONE
 
     # Finding the caller's entry.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import signal
 import sys
@@ -241,7 +242,16 @@ async def test_release_reports_a_forced_release() -> None:
             await asyncio.to_thread(cycle, client)
 
 
-@pytest.mark.parametrize("exception", [KeyboardInterrupt, TimeoutError])
+class AlarmError(TimeoutError):
+    errno = errno.ETIMEDOUT
+
+
+class WatchdogError(semanode.SemaError):
+    def __init__(self) -> None:
+        super().__init__("raised by a signal handler")
+
+
+@pytest.mark.parametrize("exception", [KeyboardInterrupt, TimeoutError, AlarmError, WatchdogError])
 @pytest.mark.parametrize(("before", "field"), [([], "attempt"), ([granted()], "token")], ids=["acquire", "release"])
 def test_interrupted_request_leaves_nothing_locked(exception: type[BaseException], before: Any, field: str) -> None:
     def interrupt() -> bytes:

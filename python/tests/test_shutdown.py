@@ -49,6 +49,25 @@ async def test_close_does_not_wait_for_an_enclosing_block_or_an_explicit_acquire
         explicit.release()
 
 
+async def test_close_waits_for_the_block_whose_context_its_task_has_inherited(client: semanode.Client) -> None:
+    async def shut_down() -> None:
+        await client.close(wait=None)
+
+    async with client.lock("a"):
+        closed = asyncio.create_task(shut_down())
+        assert not (await asyncio.wait([closed], timeout=0.1))[0]
+    await asyncio.wait_for(closed, PATIENCE)
+
+
+def test_close_does_not_wait_for_a_block_that_has_left_a_reentrant_lock(client: semanode.Client) -> None:
+    lock = client.lock("a", reentrant=True)
+    lock.acquire()
+    with lock:
+        assert client._session().blocks
+    assert not client._session().blocks
+    lock.release()
+
+
 @pytest.mark.parametrize("main", ["in_thread()", "asyncio.run(in_task())"])
 def test_close_in_a_signal_handler_does_not_wait_for_the_interrupted_thread(main: str) -> None:
     script = f"""

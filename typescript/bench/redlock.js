@@ -147,7 +147,7 @@ function quantile(values, q) {
 
 const systems = [await startSema(), await startRedlock()];
 const cases = taskCounts.flatMap((tasks) => systems.map((system) => ({ ...system, tasks, results: [] })));
-for (const { cycle, tasks } of cases) await measure(cycle, tasks, duration / 2); // warm up
+for (const { cycle, tasks } of cases) await measure(cycle, tasks, duration * 2); // warm up the JIT compiler
 for (let round = 0; round < rounds; round++) {
   for (const { cycle, tasks, results } of cases) results.push(await measure(cycle, tasks, duration));
 }
