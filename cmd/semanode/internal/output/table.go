@@ -94,7 +94,7 @@ func (t *Table) widths() (widths []int) {
 }
 
 // minCellWidth is the width that the first column must leave for another: enough for a timestamp.
-const minCellWidth = len("2026-01-02T03:04:05Z")
+const minCellWidth = len("2026-01-02 03:04:05 +0545")
 
 // maxFirstWidth returns the maximum width of the first column on a terminal, so that one long name
 // cannot crowd out the other columns. It is the space that they leave, if that is at least a third of

@@ -48,8 +48,16 @@ func Clip(text string) string {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
-// Time formats t in UTC, as RFC 3339.
+// Time formats t in UTC, as RFC 3339. Use [Printer.Time] if the destination is known.
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// Time formats t for p.W: on a terminal as local time with its zone, and elsewhere like [Time], which scripts parse.
+func (p Printer) Time(t time.Time) string {
+	if p.JSON || !IsTerminal(p.W) {
+		return Time(t)
+	}
+	return t.Local().Format("2006-01-02 15:04:05 MST")
+}
 
 // DocsLink starts the last paragraph of a help text. Append the path of a page in the repository.
 const DocsLink = "\n\nDocumentation:\nhttps://github.com/semanode/sema/blob/main/"
