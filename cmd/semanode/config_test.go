@@ -44,7 +44,7 @@ func TestConfigCheckAndServeReportSameErrors(t *testing.T) {
 		want           []string
 	}{
 		{"limit", "election-timeout: 1s", "election-timeout: 1ms", []string{`semanode.yaml:10: invalid election-timeout "1ms": want 10ms or more`}},
-		{"value", "election-timeout: 1s", "election-timeout: 1", []string{`semanode.yaml:10: invalid election-timeout "1": `, "must be a duration"}},
+		{"value", "election-timeout: 1s", "election-timeout: 1", []string{`semanode.yaml:10: invalid election-timeout "1": `, "want a duration with units"}},
 		{"choice", "log-format: json", "log-format: xml", []string{`semanode.yaml:11: invalid log-format "xml": want text or json`}},
 		{"missing", "id: n1\n", "", []string{`invalid id ""`}},
 		{"two limits", "election-timeout: 1s", "election-timeout: 1ms\nprocessors: -1", []string{`semanode.yaml:10: invalid election-timeout`, `semanode.yaml:11: invalid processors "-1"`}},

@@ -1,23 +1,30 @@
 package httpapi
 
 import (
+	"errors"
 	"math"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/semanode/sema/internal/text/days"
 )
 
-// duration is encoded in Go's syntax, such as "1m30s". It is also decoded from ISO 8601, such as "PT1M30S".
+// duration is encoded in Go's syntax, such as "1m30s". It is also decoded with days, such as "1d12h", and from
+// ISO 8601, such as "PT1M30S".
 type duration time.Duration
 
 func (d duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
 func (d *duration) UnmarshalText(data []byte) error {
-	text, parse := string(data), time.ParseDuration
+	text, parse := string(data), days.ParseDuration
 	if unsigned := strings.TrimLeft(text, "+-"); strings.HasPrefix(unsigned, "P") || strings.HasPrefix(unsigned, "p") {
 		parse = parseISODuration
 	}
 	parsed, err := parse(text)
+	if errors.Is(err, days.ErrRange) {
+		return errISORange
+	}
 	*d = duration(parsed)
 	return err
 }

@@ -32,6 +32,19 @@ func TestISODurations(t *testing.T) {
 	}
 }
 
+func TestDurationsWithDays(t *testing.T) {
+	t.Parallel()
+	var got duration
+	if err := got.UnmarshalText([]byte("1d12h")); err != nil || time.Duration(got) != 36*time.Hour {
+		t.Errorf("got %v, %v, want 36h", time.Duration(got), err)
+	}
+	for text, want := range map[string]string{"213504d": "292 years", "1day": "a quoted duration"} {
+		if _, err := decode[acquireRequest](`{"timeout":"`+text+`"}`, ""); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("timeout %s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
 func TestInvalidISODurations(t *testing.T) {
 	t.Parallel()
 	for want, texts := range map[isoDurationError][]string{

@@ -28,6 +28,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	ctx, stop := exit.WithInterrupt(ctx)
 	defer stop()
 	root := NewRoot(args[0])
+	settings.AcceptDays(root)
 	wrapFlagHelp(root, output.TerminalWidth(stdout, env))
 	root.SetArgs(args[1:])
 	root.SetIn(stdin)

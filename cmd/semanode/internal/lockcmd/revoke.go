@@ -61,7 +61,7 @@ func NewRevoke() *cobra.Command {
 	}
 	r := revokeCmd{}
 	cmd.Flags().Uint64Var(&r.token, "token", 0, "revoke only the holder with this token `number`")
-	cmd.Flags().DurationVar(&r.grace, "grace", 0, "how long the holder may keep renewing while it stops, at most 168h")
+	cmd.Flags().DurationVar(&r.grace, "grace", 0, "how long the holder may keep renewing while it stops, at most 7d")
 	cmd.Flags().DurationVar(&r.wait, "wait", 0, "how long to wait for the lock to end; 0 does not wait (default no limit)")
 	cmd.Flags().BoolVarP(&r.quiet, "quiet", "q", false, "do not report progress")
 	r.conn = connect.AddFlags(cmd)

@@ -19,7 +19,7 @@ const (
 
 // AddTTL adds --ttl and --timeout to cmd. After [Load], *ttl holds the value of whichever was given.
 func AddTTL(cmd *cobra.Command, ttl *time.Duration) {
-	cmd.Flags().Duration(ttlFlag, sema.DefaultTimeout, "time until the lock expires unless it is renewed, 100ms to 168h")
+	cmd.Flags().Duration(ttlFlag, sema.DefaultTimeout, "time until the lock expires unless it is renewed, 100ms to 7d")
 	cmd.Flags().DurationVar(ttl, timeoutFlag, sema.DefaultTimeout, "same as --ttl; if both are set, they must be equal")
 }
 
