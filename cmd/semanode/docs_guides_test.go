@@ -127,7 +127,7 @@ func TestPendingRunRecipeSkipsThirdCaller(t *testing.T) {
 	r := newRecipe(t)
 	first := r.startRunning("deploy.sh")
 	second := r.startQueued("deploy.sh", "deploy")
-	r.wantResult(r.start("deploy.sh"), exitNotAcquired, "")
+	r.wantResult(r.start("deploy.sh"), exitOK, "")
 	r.finishJobs()
 	r.wantResult(first, 0, "started \n")
 	r.wantResult(second, 0, "started \n")

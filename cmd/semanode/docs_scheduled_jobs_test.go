@@ -52,7 +52,7 @@ func TestDocumentedScheduledJobs(t *testing.T) {
 		return got
 	}
 	jobs := regexp.MustCompile(`(?m)^ *[0-9*/]+ [0-9*]+ \* \* \*  (.*)$`).FindAllStringSubmatch(page, -1)
-	want := []string{"ran0 75 75 ", "ran0 3 3 ", "ran0 ran0 ran0 "}
+	want := []string{"ran0 0 0 ", "ran0 0 0 ", "ran0 ran0 ran0 "}
 	if len(jobs) != len(want) {
 		t.Fatalf("the page has %d lines for crontabs, want %d", len(jobs), len(want))
 	}
@@ -63,16 +63,17 @@ func TestDocumentedScheduledJobs(t *testing.T) {
 		}
 	}
 	units := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindAllStringSubmatch(page, -1)
-	want = []string{"ran0 75 75 "}
-	if len(units) != len(want) {
-		t.Fatalf("the page has %d units, want %d", len(units), len(want))
+	if len(units) != 1 {
+		t.Fatalf("the page has %d units, want 1", len(units))
 	}
 	run("semanode release --force report")
-	for i, unit := range units {
-		line := strings.ReplaceAll(unit[1], "/usr/local/bin/", "")
-		if got := thrice(line); got != want[i] {
-			t.Errorf("%s\noutput and exit codes are %q, want %q", line, got, want[i])
-		}
+	unit := strings.ReplaceAll(units[0][1], "/usr/local/bin/", "")
+	wantUnit := regexp.MustCompile(`^ran0 (semanode: not acquired: [^(]*\(minimum hold time\)0 ){2}$`)
+	if got := thrice(unit); !wantUnit.MatchString(got) {
+		t.Errorf("%s\noutput and exit codes are %q, want a match for %q", unit, got, wantUnit)
+	}
+	if accepts75 := regexp.MustCompile(`(SuccessExitStatus=.*|-eq )75`).FindString(page); accepts75 != "" {
+		t.Errorf("%q treats an unreachable cluster as success", accepts75)
 	}
 	l.acquire("sync")
 	if out, code := run("semanode lock sync --wait 0 -q -- sync.sh"); out != "" || code != exitNotAcquired {

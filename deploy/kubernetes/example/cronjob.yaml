@@ -19,9 +19,9 @@ spec:
           containers:
             - name: backup
               image: nightly-backup
-              # Waits up to ten minutes for the lock. If the lock is lost, the command is stopped before
-              # another client can acquire it.
-              command: [semanode, lock, nightly-backup, --wait, 10m, --, /backup.sh]
+              # Waits up to ten minutes for the lock, and skips this run if it is still busy. An unreachable cluster
+              # fails the job. If the lock is lost, the command is stopped before another client can acquire it.
+              command: [semanode, lock, nightly-backup, --wait, 10m, --conflict-exit-code, "0", --, /backup.sh]
               env:
                 - name: SEMANODE_ENDPOINTS
                   value: semanode.sema.svc:7362

@@ -205,7 +205,8 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if end := authority.Cert.NotAfter; r.To.After(end) {
-		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n", output.Time(end))
+		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n",
+			output.Printer{W: cmd.ErrOrStderr()}.Time(end))
 	}
 	return nil
 }

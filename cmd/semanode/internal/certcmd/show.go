@@ -132,8 +132,8 @@ func printCertificates(p output.Printer, certs []*x509.Certificate) error {
 		t.Row("serial:", c.Serial)
 		t.Row("names:", strings.Join(c.Names, ", "))
 		t.Row("usage:", strings.Join(c.Usage, ", "))
-		t.Row("valid from:", output.Time(c.NotBefore))
-		t.Row("valid to:", output.Time(c.NotAfter))
+		t.Row("valid from:", p.Time(c.NotBefore))
+		t.Row("valid to:", p.Time(c.NotAfter))
 		t.Row("SHA-256:", c.Fingerprint)
 		t.Row("a node's:", node)
 		if err := t.Flush(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -38,7 +39,9 @@ With --also, acquire gets all names or none. Renew or release them together
 with any one name and the token. A refusal describes the name that is busy.
 
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
-enclosing "semanode lock", 1 failure, 2 usage error.` + output.DocsLink + "docs/cli.md"
+enclosing "semanode lock", 1 failure, 2 usage error. --conflict-exit-code
+replaces 3 for OWNED_BY_SOMEONE_ELSE. If you set it to 0, the exit code no
+longer shows whether you hold the lock: check the status.` + output.DocsLink + "docs/cli.md"
 
 func NewAcquire() *cobra.Command {
 	cmd := &cobra.Command{
@@ -58,6 +61,7 @@ func NewAcquire() *cobra.Command {
 	cmd.Flags().StringVar(&a.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
 	settings.AddTTL(cmd, &a.ttl)
 	cmd.Flags().DurationVar(&a.wait, "wait", 0, "how long to wait in the queue; 0 tries once")
+	a.conflict.addFlag(cmd, exit.Rejected)
 	a.terms = settings.AddTerms(cmd)
 	a.conn = connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -68,8 +72,11 @@ func NewAcquire() *cobra.Command {
 		if a.wait < 0 {
 			return settings.Invalid("wait", a.wait, "0 (do not wait) or more")
 		}
-		if err := errors.Join(sema.Validate(args[0], a.owner, a.ttl), a.terms.Validate(args[0])); err != nil {
+		if err := errors.Join(sema.Validate(args[0], a.owner, a.ttl), a.terms.Validate(args[0]), a.conflict.load(cmd)); err != nil {
 			return err
+		}
+		if a.conflict.given { // the try after the wait gets a full --rpc-timeout
+			a.conn.Timeout = max(a.conn.Timeout, a.wait+a.conn.Timeout)
 		}
 		if a.wait > 0 {
 			a.conn.Timeout = max(a.conn.Timeout, a.wait+time.Second)
@@ -84,6 +91,7 @@ type acquireCmd struct {
 	owner     string
 	ttl, wait time.Duration
 	terms     *settings.TermsFlags
+	conflict  conflictCode
 }
 
 func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) error {
@@ -92,7 +100,8 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 	var err error
 	if a.wait > 0 {
 		info, err = a.acquireWait(ctx, cmd, c, service.(sema.Waiter), name)
-	} else {
+	}
+	if a.wait == 0 || a.conflict.given && err == nil && info.Status != sema.Acquired { // see conflictCode
 		info, err = a.tryOnce(ctx, service, name)
 	}
 	if errors.Is(err, sema.ErrOutcomeUnknown) {
@@ -105,10 +114,13 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 	if err := printDescription(a.conn.Printer(), description{info: info, detailed: a.terms.Given()}); err != nil {
 		return a.undoUnprinted(ctx, service, info, err)
 	}
-	if info.Status != sema.Acquired {
-		return &exit.Error{Code: exit.Rejected}
+	switch {
+	case info.Status == sema.Acquired:
+		return nil
+	case info.Status == sema.OwnedBySomeoneElse && a.conflict.given:
+		return &exit.Error{Code: a.conflict.code}
 	}
-	return nil
+	return &exit.Error{Code: exit.Rejected}
 }
 
 // tryOnce acquires without waiting. If the response does not arrive, it undoes the acquire, because the caller
@@ -164,11 +176,14 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	reportDeadlock := deadlockReporter(report)
 	info, err := service.AcquireWait(enclosing.declare(ctx), name, a.owner, a.ttl, func(p sema.Place) {
 		if last.Position == 0 || p.Holder.Name != last.Holder.Name {
-			report(queueMessage(p))
+			report(queueMessage(cmd.ErrOrStderr(), p))
 		}
 		reportDeadlock(p.Deadlock)
 		last = p
 	})
+	if last.Deadlock != nil { // see conflictCode
+		a.conflict.given = false
+	}
 	if err != nil && last.Position != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) &&
 		!errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown) {
 		held := last.Holder // the wait ran out
@@ -181,7 +196,7 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	return info, err
 }
 
-// queueMessage describes the holder and the waiter's queue position.
-func queueMessage(p sema.Place) string {
-	return fmt.Sprintf("%s; waiting in the queue at position %d", heldBy(p.Holder), p.Position)
+// queueMessage describes the holder and the waiter's queue position, in a message for w.
+func queueMessage(w io.Writer, p sema.Place) string {
+	return fmt.Sprintf("%s; waiting in the queue at position %d", heldBy(output.Printer{W: w}, p.Holder), p.Position)
 }

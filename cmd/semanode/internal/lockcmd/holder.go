@@ -25,7 +25,7 @@ func onlyHolder(ctx context.Context, c *client.Client, p output.Printer, name, v
 	case got.Info.Token == 0:
 		return 0, reject(p, name, onlyReservedText(got.Info))
 	case got.Info.Sharing().Holders > 1:
-		return 0, reject(p, name, chooseHolderText(got, verb))
+		return 0, reject(p, name, chooseHolderText(p, got, verb))
 	}
 	return got.Info.Token, nil
 }
@@ -50,12 +50,12 @@ func onlyReservedText(info sema.Info) string {
 
 // chooseHolderText returns a message that lists the holders and asks the user to choose one by its
 // token.
-func chooseHolderText(got transport.GetResult, verb string) string {
+func chooseHolderText(p output.Printer, got transport.GetResult, verb string) string {
 	all := got.Info.Sharing().Holders
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d clients hold %q: use --token to choose which one to %s", all, got.Info.Name, verb)
 	for _, h := range got.Holders {
-		fmt.Fprintf(&text, "\n%d (%s)", h.Token, describeHolder(h))
+		fmt.Fprintf(&text, "\n%d (%s)", h.Token, describeHolder(p, h))
 	}
 	if more := all - len(got.Holders); more > 0 {
 		fmt.Fprintf(&text, "\nand %s; list them with \"semanode get --holders N\"", output.Count(more, "other"))

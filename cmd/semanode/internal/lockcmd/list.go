@@ -24,7 +24,10 @@ func NewList() *cobra.Command {
 PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
 several holders, the oldest comes first. The column USED shows the permits in
 use. STATE shows reservations, the other names of a multi-lock, when renewals
-end, and locks that have expired but were not reclaimed yet.
+end, and locks that have expired but were not reclaimed yet. It also marks
+suspected deadlocks, except with --stale; "semanode deadlocks" explains them.
+HELD SINCE, shown on a terminal or with --wide, is when the holder was granted
+the lock. Renewals do not change it.
 
 List reads one page at a time, so it may miss a lock that is acquired or
 released while it runs. --rpc-timeout applies to each page.` + output.DocsLink + "docs/cli.md",
@@ -35,6 +38,7 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 	}
 	var req transport.ListRequest
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
+	wide := cmd.Flags().Bool("wide", false, "show the column HELD SINCE even if the output is not a terminal")
 	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -42,13 +46,48 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 			req.Prefix = args[0]
 		}
 		req.Line, req.Holders = *line, *holders
-		all, err := listAll(r, cmd, req)
+		c, err := r.Open()
 		if err != nil {
 			return err
 		}
-		return printList(r.Printer(), describeAll(all, *holders > 0, cmd.Flags().Changed(holdersFlag)))
+		defer c.Close()
+		list, err := listAll(r, cmd, c, req)
+		if err != nil {
+			return err
+		}
+		all := describeAll(list, *holders > 0, cmd.Flags().Changed(holdersFlag))
+		if !req.Stale && len(all) > 0 { // only the leader detects deadlocks, and --stale must work without one
+			markDeadlocks(r, cmd, c, req.Prefix, all)
+		}
+		// In a pipe, another column would break scripts that read the last field or the rest of the line.
+		return printList(r.Printer(), all, *wide || output.IsTerminal(cmd.OutOrStdout()))
 	}
 	return cmd
+}
+
+// markDeadlocks marks the locks that are part of a suspected deadlock. The list is useful without the marks, so a
+// failure is only a warning, and only if a lock has waiters.
+func markDeadlocks(r *connect.Flags, cmd *cobra.Command, c *connect.Conn, prefix string, all []description) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), r.Timeout)
+	defer cancel()
+	deadlocks, err := c.Deadlocks(ctx, prefix)
+	if err != nil && slices.ContainsFunc(all, func(s description) bool { return s.info.Waiting > 0 }) {
+		cmd.PrintErrln("semanode: cannot check for deadlocks, so none are marked: " + output.OneLine(err))
+	}
+	involved := map[string]bool{}
+	for _, d := range deadlocks {
+		for _, w := range d.Waiters {
+			for _, name := range append(slices.Clip(w.Holds), w.WaitingFor) {
+				involved[name] = true
+			}
+		}
+	}
+	for i := range all {
+		all[i].deadlocked = involved[all[i].info.Name]
+	}
+	if len(deadlocks) > 0 {
+		cmd.PrintErrf("semanode: %s; run \"semanode deadlocks\" for details\n", output.Count(len(deadlocks), "suspected deadlock"))
+	}
 }
 
 // describeAll converts a list result for printing. Where an enclosing lock command is among the
@@ -71,14 +110,9 @@ func describeAll(list transport.ListResult, holders, detailed bool) []descriptio
 }
 
 // listAll reads all pages. --rpc-timeout applies to each.
-func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (transport.ListResult, error) {
+func listAll(r *connect.Flags, cmd *cobra.Command, c *connect.Conn, req transport.ListRequest) (transport.ListResult, error) {
 	all := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{},
 		Reservations: map[string][]sema.Reservation{}}
-	c, err := r.Open()
-	if err != nil {
-		return all, err
-	}
-	defer c.Close()
 	req.Limit = transport.MaxPageSize
 	for {
 		var next transport.ListResult

@@ -51,7 +51,7 @@ killed. If CMD never starts, the lock is freed at once, even with --at-least.
 
 Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 
-  75     not acquired within --wait: the lock is busy, or there is no leader
+  75     not acquired within --wait: no leader, or the lock is busy (see -E)
   76     the lock was lost, revoked or reached --at-most while CMD ran
   77     deadlock: an enclosing "semanode lock" holds the same lock
   126    CMD cannot be executed
@@ -72,7 +72,7 @@ func NewLock() *cobra.Command {
   semanode lock catalog --shared -- ./read.sh
   semanode lock env/prod --also runners --permits 8 --at-most 1h -- ./deploy.sh
   # a cron job on one of many hosts
-  semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
+  semanode lock report --wait 0 --at-least 30s --conflict-exit-code 0 -- ./report.sh`,
 	}
 	l := lockCmd{}
 	settings.AddTTL(cmd, &l.ttl)
@@ -81,6 +81,7 @@ func NewLock() *cobra.Command {
 		"time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
 	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
 	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
+	l.conflict.addFlag(cmd, exit.NotAcquired)
 	l.terms = settings.AddTerms(cmd)
 	r := connect.Flags{Timeout: singleTryTimeout}
 	r.AddEndpoints(cmd)
@@ -94,6 +95,9 @@ func NewLock() *cobra.Command {
 		l.waitForever = !cmd.Flags().Changed("wait")
 		if !cmd.Flags().Changed("wind-down") {
 			l.windDown = l.ttl / 3
+		}
+		if err := l.conflict.load(cmd); err != nil {
+			return err
 		}
 		return l.run(cmd.Context(), &r)
 	}
@@ -109,6 +113,7 @@ type lockCmd struct {
 	windDown    time.Duration
 	terms       *settings.TermsFlags
 	quiet       bool
+	conflict    conflictCode
 	args        []string // the command to run and its arguments
 	stderr      io.Writer
 	messages    output.Notifier // writes to stderr
@@ -239,6 +244,10 @@ func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.Cance
 		l.undo(ctx, hold)
 		err = cause
 	}
+	code := exit.NotAcquired
+	if held := (*sema.HeldError)(nil); errors.As(err, &held) && held.Cause == nil { // a refusal, not a wait that ran out
+		code = l.conflict.code
+	}
 	var by child.Interruption
 	switch {
 	case err == nil:
@@ -250,9 +259,9 @@ func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.Cance
 	case errors.Is(err, errSelfDeadlock):
 		return nil, &exit.Error{Code: exit.SelfDeadlock, Err: err}
 	case errors.Is(err, sema.ErrHeld) && !errors.Is(err, sema.ErrNoLeader) && l.quiet:
-		return nil, &exit.Error{Code: exit.NotAcquired} // with --quiet, a busy lock is an expected result and prints nothing
+		return nil, &exit.Error{Code: code} // with --quiet, a busy lock is an expected result and prints nothing
 	case errors.Is(err, sema.ErrHeld), errors.Is(err, sema.ErrNoLeader), errors.Is(err, context.DeadlineExceeded):
-		return nil, &exit.Error{Code: exit.NotAcquired, Err: l.notAcquired(err)}
+		return nil, &exit.Error{Code: code, Err: l.notAcquired(err)}
 	}
 	return nil, err
 }
@@ -271,6 +280,9 @@ func (l *lockCmd) interrupted(by child.Interruption) error {
 func (l *lockCmd) notAcquired(err error) error {
 	if held := (*sema.HeldError)(nil); errors.As(err, &held) {
 		err = &sema.HeldError{Info: held.Info, Deadlock: held.Deadlock} // drop its text about the deadline, which is added below
+		if output.IsTerminal(l.stderr) {                                // its times are in UTC, and a deadlock has already been reported
+			err = errors.New(heldBy(output.Printer{W: l.stderr}, held.Info))
+		}
 	}
 	if l.wait == 0 {
 		return fmt.Errorf("not acquired: %w", err)
@@ -288,12 +300,20 @@ func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c
 	if err := l.checkSelfDeadlock(ctx, c, terms, !once); err != nil {
 		return nil, err
 	}
-	if once {
-		timer := time.AfterFunc(singleTryTimeout,
-			func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
-		defer timer.Stop()
-		return c.TryLock(ctx, l.name, opts)
+	if !once {
+		hold, err := l.waitInQueue(ctx, c, opts)
+		if held := (*sema.HeldError)(nil); !l.conflict.given || !errors.As(err, &held) || held.Deadlock != nil {
+			return hold, err
+		}
+		// Confirm that the lock is still busy. See conflictCode.
 	}
+	timer := time.AfterFunc(singleTryTimeout,
+		func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
+	defer timer.Stop()
+	return c.TryLock(ctx, l.name, opts)
+}
+
+func (l *lockCmd) waitInQueue(ctx context.Context, c *client.Client, opts client.LockOptions) (*client.Lock, error) {
 	opts.Wait = l.wait
 	enclosing := enclosingHolds(os.Getenv)
 	if !l.quiet || len(enclosing) > 0 {

@@ -47,6 +47,10 @@ type infoJSON struct {
 	Reserved     int               `json:"reserved,omitempty"`     // number of reservations; not in a list
 	Reservations []reservationJSON `json:"reservations,omitempty"` // the oldest ones
 	Deadlocks    []deadlockJSON    `json:"deadlocks,omitempty"`
+
+	// Only in a list.
+	HeldSince         time.Time `json:"heldSince,omitzero"` // unlike createdAt, omitted for a name that is only reserved
+	SuspectedDeadlock bool      `json:"suspectedDeadlock,omitempty"`
 }
 
 type deadlockJSON struct {
@@ -103,6 +107,7 @@ type description struct {
 	reservations []sema.Reservation
 	reserved     int
 	deadlocks    []sema.Deadlock
+	deadlocked   bool // a list has this instead of deadlocks
 	// nextAfter is the token for --holders-after if more holders may follow, and otherwise 0.
 	nextAfter uint64
 	// detailed includes permits, slots and holders even for an exclusive lock. By default they are
@@ -230,16 +235,16 @@ func printDescription(p output.Printer, s description) error {
 		}
 	}
 	if !info.ExpiresAt.IsZero() || wire.NeverExpires(info) {
-		t.Row("expires:", expiry(info))
+		t.Row("expires:", expiry(p, info))
 	}
-	if cutoff := describeCutoff(info); cutoff != "" {
+	if cutoff := describeCutoff(p, info); cutoff != "" {
 		t.Row("cutoff:", cutoff)
 	}
 	if !info.CreatedAt.IsZero() {
-		t.Row("created:", output.Time(info.CreatedAt))
+		t.Row("created:", p.Time(info.CreatedAt))
 	}
 	if !info.UpdatedAt.IsZero() {
-		t.Row("updated:", output.Time(info.UpdatedAt))
+		t.Row("updated:", p.Time(info.UpdatedAt))
 	}
 	if info.Expired && s.holding() > 0 {
 		t.Row("state:", "expired, not yet reclaimed")
@@ -250,21 +255,21 @@ func printDescription(p output.Printer, s description) error {
 	if full && (s.detailed || s.holding() > 1) {
 		t.Row("holding:", strconv.Itoa(s.holding()))
 		for _, h := range s.holders {
-			t.Row("  "+strconv.FormatUint(h.Token, 10), describeHolder(h))
+			t.Row("  "+strconv.FormatUint(h.Token, 10), describeHolder(p, h))
 		}
 		if s.nextAfter != 0 {
 			t.Row("  more:", fmt.Sprintf("--holders-after %d", s.nextAfter))
 		}
 	}
-	s.addWaiters(t)
-	s.addDeadlocks(t)
+	s.addWaiters(p, t)
+	s.addDeadlocks(p, t)
 	return t.Flush()
 }
 
 // addDeadlocks adds rows for the suspected deadlocks.
-func (s description) addDeadlocks(t *output.Table) {
+func (s description) addDeadlocks(p output.Printer, t *output.Table) {
 	for _, d := range s.deadlocks {
-		t.Row("deadlock:", "suspected since "+output.Time(d.Since))
+		t.Row("deadlock:", "suspected since "+p.Time(d.Since))
 		for i, w := range d.Waiters {
 			text := escape.Field(w.Owner)
 			if len(w.Holds) > 0 {
@@ -277,18 +282,18 @@ func (s description) addDeadlocks(t *output.Table) {
 }
 
 // addWaiters adds rows for the reservations and the queue.
-func (s description) addWaiters(t *output.Table) {
+func (s description) addWaiters(p output.Printer, t *output.Table) {
 	if s.reserved > 0 {
 		t.Row("reserved:", strconv.Itoa(s.reserved))
 	}
 	for _, r := range s.reservations {
-		t.Row("  "+output.Terms(r.Terms), reservedFor(r.Owner, r.WaitingFor)+", since "+output.Time(r.Since))
+		t.Row("  "+output.Terms(r.Terms), reservedFor(r.Owner, r.WaitingFor)+", since "+p.Time(r.Since))
 	}
 	if s.info.Waiting > 0 {
 		t.Row("waiting:", strconv.Itoa(s.info.Waiting))
 	}
 	for _, ticket := range s.line {
-		text := escape.Field(ticket.Owner) + ", since " + output.Time(ticket.Since)
+		text := escape.Field(ticket.Owner) + ", since " + p.Time(ticket.Since)
 		if s.full() {
 			text += ", " + output.Terms(ticket.Terms)
 		}
@@ -300,32 +305,37 @@ func (s description) addWaiters(t *output.Table) {
 }
 
 // describeHolder returns a holder's owner, permits, deadline, cutoff and other names.
-func describeHolder(h sema.Info) string {
-	deadline := "until " + expiry(h)
+func describeHolder(p output.Printer, h sema.Info) string {
+	deadline := "until " + expiry(p, h)
 	switch {
 	case wire.NeverExpires(h):
 		deadline = "no TTL"
 	case h.Expired:
-		deadline = "expired at " + output.Time(h.ExpiresAt)
+		deadline = "expired at " + p.Time(h.ExpiresAt)
 	case h.Sharing().Finished:
-		deadline = expiry(h)
+		deadline = expiry(p, h)
 	}
 	phrases := []string{escape.Field(h.Owner), output.Terms(h.Sharing().Terms) + describeSlots(h.Slots()), deadline}
-	return strings.Join(append(phrases, holderNotes(h)...), ", ")
+	return strings.Join(append(phrases, holderNotes(p, h)...), ", ")
 }
 
-// printList prints one row for each lock, followed by rows for its other holders, reservations and waiters.
-func printList(p output.Printer, semaphores []description) error {
+// printList prints one row for each lock, followed by rows for its other holders, reservations and waiters. wide
+// adds the column HELD SINCE.
+func printList(p output.Printer, semaphores []description, wide bool) error {
 	if p.JSON {
 		all := make([]infoJSON, len(semaphores)) // encodes as [] rather than null when empty
 		for i, s := range semaphores {
 			all[i] = s.toJSON()
+			all[i].SuspectedDeadlock = s.deadlocked
+			if s.holding() > 0 {
+				all[i].HeldSince = s.info.CreatedAt.UTC()
+			}
 		}
 		return p.Encode(map[string]any{"semaphores": all})
 	}
 	var rows []listRow
 	for _, s := range semaphores {
-		rows = append(rows, s.listRows()...)
+		rows = append(rows, s.listRows(p)...)
 	}
 	// The optional columns come last, and only if some row needs them, so that the others keep their positions.
 	full := slices.ContainsFunc(semaphores, description.full)
@@ -343,24 +353,27 @@ func printList(p output.Printer, semaphores []description) error {
 		if states {
 			cells = append(cells, r.state)
 		}
+		if wide {
+			cells = append(cells, r.since)
+		}
 		t.Row(cells...)
 	}
-	add(listRow{"NAME", "OWNER", "TOKEN", "TIMEOUT", "EXPIRES", "WAITING", "TERMS", "SLOTS", "USED", "STATE"})
+	add(listRow{"NAME", "OWNER", "TOKEN", "TIMEOUT", "EXPIRES", "WAITING", "TERMS", "SLOTS", "USED", "STATE", "HELD SINCE"})
 	for _, r := range rows {
 		add(r)
 	}
 	return t.Flush()
 }
 
-type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots, used, state string }
+type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots, used, state, since string }
 
-func (s description) listRows() (rows []listRow) {
+func (s description) listRows(p output.Printer) (rows []listRow) {
 	if s.info.Token != 0 {
-		rows = append(rows, holderRow(s.info))
+		rows = append(rows, holderRow(p, s.info))
 	}
 	for _, h := range s.holders {
 		if h.Token != s.info.Token {
-			rows = append(rows, holderRow(h))
+			rows = append(rows, holderRow(p, h))
 		}
 	}
 	if more := s.holding() - len(rows); more > 0 {
@@ -373,20 +386,27 @@ func (s description) listRows() (rows []listRow) {
 		rows = append(rows, listRow{owner: s.info.Owner, state: reservedFor(s.info.Owner, s.info.WaitingFor())})
 	}
 	rows[0].name, rows[0].waiting, rows[0].used = s.info.Name, strconv.Itoa(s.info.Waiting), s.permitUsage()
+	if s.deadlocked {
+		rows[0].state = strings.TrimSuffix("suspected deadlock; "+rows[0].state, "; ")
+	}
 	for _, ticket := range s.line {
 		rows = append(rows, listRow{name: fmt.Sprintf("  %d.", ticket.Position), owner: ticket.Owner,
-			waiting: "since " + output.Time(ticket.Since), terms: output.Terms(ticket.Terms), state: waiterNote(ticket)})
+			waiting: "since " + p.Time(ticket.Since), terms: output.Terms(ticket.Terms), state: waiterNote(ticket)})
 	}
 	return rows
 }
 
-func holderRow(h sema.Info) listRow {
-	notes := holderNotes(h)
+func holderRow(p output.Printer, h sema.Info) listRow {
+	notes := holderNotes(p, h)
 	if h.Expired {
 		notes = slices.Insert(notes, 0, "expired")
 	}
-	return listRow{name: "  and", owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: ttl(h),
-		expires: expiry(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h), state: strings.Join(notes, "; ")}
+	row := listRow{name: "  and", owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: ttl(h),
+		expires: expiry(p, h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h), state: strings.Join(notes, "; ")}
+	if !h.CreatedAt.IsZero() {
+		row.since = p.Time(h.CreatedAt)
+	}
+	return row
 }
 
 // ttl describes a lock's TTL.
@@ -398,31 +418,31 @@ func ttl(info sema.Info) string {
 }
 
 // expiry describes when a lock expires unless it is renewed.
-func expiry(info sema.Info) string {
+func expiry(p output.Printer, info sema.Info) string {
 	if wire.NeverExpires(info) {
 		return "never"
 	}
 	if info.Sharing().Finished {
-		return "finished, kept until " + output.Time(info.ExpiresAt)
+		return "finished, kept until " + p.Time(info.ExpiresAt)
 	}
-	return output.Time(info.ExpiresAt)
+	return p.Time(info.ExpiresAt)
 }
 
 // heldBy describes the holder of a lock, and how many others there are. Without a holder, it describes the
 // reservation.
-func heldBy(info sema.Info) string {
+func heldBy(p output.Printer, info sema.Info) string {
 	s := info.Sharing()
 	switch {
 	case info.WaitingFor() != "":
 		return fmt.Sprintf("%q is %s", info.Name, reservedFor(info.Owner, info.WaitingFor()))
 	case s.Finished:
 		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s",
-			info.Name, escape.Field(info.Owner), output.Time(info.ExpiresAt))
+			info.Name, escape.Field(info.Owner), p.Time(info.ExpiresAt))
 	case wire.NeverExpires(info):
-		return fmt.Sprintf("%q is held by %s since %s, with no TTL", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt))
+		return fmt.Sprintf("%q is held by %s since %s, with no TTL", info.Name, escape.Field(info.Owner), p.Time(info.CreatedAt))
 	case s.Holders > 1:
 		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name,
-			escape.Field(info.Owner), output.Time(info.CreatedAt), s.Holders-1)
+			escape.Field(info.Owner), p.Time(info.CreatedAt), s.Holders-1)
 	}
-	return fmt.Sprintf("%q is held by %s since %s", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt))
+	return fmt.Sprintf("%q is held by %s since %s", info.Name, escape.Field(info.Owner), p.Time(info.CreatedAt))
 }

@@ -28,7 +28,7 @@ func cutoffToJSON(info sema.Info) *cutoffJSON {
 }
 
 // describeCutoff returns why and when renewals end, or "" if they do not.
-func describeCutoff(info sema.Info) string {
+func describeCutoff(p output.Printer, info sema.Info) string {
 	c := info.Cutoff()
 	if c.Reason == 0 {
 		return ""
@@ -38,9 +38,9 @@ func describeCutoff(info sema.Info) string {
 		why = "maximum hold time"
 	}
 	if c.In == 0 {
-		return why + ", renewals ended at " + output.Time(c.At)
+		return why + ", renewals ended at " + p.Time(c.At)
 	}
-	return why + ", renewals end at " + output.Time(c.At)
+	return why + ", renewals end at " + p.Time(c.At)
 }
 
 // partJSON is the JSON form of a further name of a multi-lock.
@@ -90,8 +90,8 @@ func quoteParts(parts []sema.HeldPart) string {
 }
 
 // holderNotes returns phrases for a holder's cutoff and its other names, where it has them.
-func holderNotes(h sema.Info) (notes []string) {
-	if cutoff := describeCutoff(h); cutoff != "" {
+func holderNotes(p output.Printer, h sema.Info) (notes []string) {
+	if cutoff := describeCutoff(p, h); cutoff != "" {
 		notes = append(notes, cutoff)
 	}
 	if also := h.Parts()[1:]; len(also) > 0 {

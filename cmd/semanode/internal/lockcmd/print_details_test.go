@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
 func TestWatchDescribesCutoffsAndReservations(t *testing.T) {
@@ -39,7 +40,7 @@ func TestWatchDescribesCutoffsAndReservations(t *testing.T) {
 		{reserved("b"), queued, "no longer reserved for ann; ann is waiting at position 1, multi-lock of 3 names"},
 		{free, sema.Semaphore{Reserved: 200}, "has 200 reservations"},
 	} {
-		if got := strings.Join(diffEvents(tc.before, tc.after, nil, true), "; "); got != tc.want {
+		if got := strings.Join(diffEvents(output.Printer{}, tc.before, tc.after, nil, true), "; "); got != tc.want {
 			t.Errorf("got %q, want %q", got, tc.want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
 func TestOutputMarksLockWithoutTTL(t *testing.T) {
@@ -15,14 +16,14 @@ func TestOutputMarksLockWithoutTTL(t *testing.T) {
 	brief := forever
 	brief.Timeout, brief.ExpiresAt = time.Millisecond, at
 	events := func(before []sema.Info, after sema.Info) string {
-		return strings.Join(holderEvents(before, []sema.Info{after}, nil, true), "; ")
+		return strings.Join(holderEvents(output.Printer{}, before, []sema.Info{after}, nil, true), "; ")
 	}
-	row := holderRow(forever)
+	row := holderRow(output.Printer{}, forever)
 	for _, tc := range []struct{ got, want string }{
 		{row.timeout + " " + row.expires, "none never"},
-		{holderRow(brief).timeout, "1ms"},
-		{describeHolder(forever), "ann, exclusive, slot 0, no TTL"},
-		{heldBy(forever), `"a" is held by ann since 2026-01-02T03:04:05Z, with no TTL`},
+		{holderRow(output.Printer{}, brief).timeout, "1ms"},
+		{describeHolder(output.Printer{}, forever), "ann, exclusive, slot 0, no TTL"},
+		{heldBy(output.Printer{}, forever), `"a" is held by ann since 2026-01-02T03:04:05Z, with no TTL`},
 		{events(nil, forever), "acquired by ann, no TTL"},
 		{events([]sema.Info{forever}, brief), "held by ann, TTL changed to 1ms"},
 		{events([]sema.Info{forever}, forever), ""},

@@ -19,7 +19,7 @@ func TestListAlignsWideAndLongNames(t *testing.T) {
 	}
 	for _, width := range []int{0, 60, 80, 200} {
 		var b strings.Builder
-		must(t, printList(output.Printer{W: &b, Width: width}, holds))
+		must(t, printList(output.Printer{W: &b, Width: width}, holds, false))
 		// Replace each character with as many ASCII characters as it takes columns on a terminal.
 		text := strings.NewReplacer("夜間バックアップ", "xxxxxxxxxxxxxxxx", "アリス", "xxxxxx", "\u0301", "", "…", ".").Replace(b.String())
 		for part := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
@@ -43,7 +43,7 @@ func TestListTruncatesLongName(t *testing.T) {
 	holds := []description{{info: sema.Info{Name: strings.Repeat("long/", 50), Owner: "jobs@host:1234", Token: 1, ExpiresAt: at}}, {info: sema.Info{Name: "short", Owner: "jobs@host:1234", Token: 2, ExpiresAt: at}}}
 	for width, parts := range map[int]int{40: 4, 80: 2, 100: 1, 200: 1} {
 		var b strings.Builder
-		must(t, printList(output.Printer{W: &b, Width: width}, holds))
+		must(t, printList(output.Printer{W: &b, Width: width}, holds, false))
 		if got := strings.Count(b.String(), "short"); got != parts || !strings.Contains(b.String(), "2026-01-02T03:04:05Z") {
 			t.Errorf("with %d columns there are %d tables, want %d:\n%s", width, got, parts, b.String())
 		}

@@ -54,7 +54,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 			"list with waiters",
 			func(p output.Printer) error {
 				return printList(p, []description{{info: sema.Info{Status: sema.OwnedBySomeoneElse, Name: "a", Owner: "x", Timeout: time.Second, Token: 7, Waiting: 1, ExpiresAt: at},
-					line: []sema.Ticket{{Position: 1, Owner: "bob", Since: at}}}})
+					line: []sema.Ticket{{Position: 1, Owner: "bob", Since: at}}}}, false)
 			},
 			"NAME  OWNER  TOKEN  TIMEOUT  EXPIRES               WAITING\n" +
 				"a     x      7      1s       2026-01-02T03:04:05Z  1\n" +
@@ -78,7 +78,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 		{
 			"list with several holders",
 			func(p output.Printer) error {
-				return printList(p, []description{{info: sema.Info{Name: "b", Owner: "x", Timeout: time.Second, Token: 9, ExpiresAt: at}}, {info: ann, holders: []sema.Info{ann}}})
+				return printList(p, []description{{info: sema.Info{Name: "b", Owner: "x", Timeout: time.Second, Token: 9, ExpiresAt: at}}, {info: ann, holders: []sema.Info{ann}}}, false)
 			},
 			"NAME   OWNER    TOKEN  TIMEOUT  EXPIRES               WAITING  TERMS           SLOTS\n" +
 				"b      x        9      1s       2026-01-02T03:04:05Z  0        exclusive       0\n" +
@@ -112,7 +112,7 @@ func TestPrintReturnsWriteError(t *testing.T) {
 		p := output.Printer{W: failingWriter{}, JSON: json}
 		for name, print := range map[string]func() error{
 			"info":     func() error { return printInfo(p, info) },
-			"list":     func() error { return printList(p, []description{{info: info}}) },
+			"list":     func() error { return printList(p, []description{{info: info}}, false) },
 			"released": func() error { return printReleased(p, "a", 1, true) },
 		} {
 			if err := print(); err == nil {

@@ -118,7 +118,7 @@ func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
 func awaitFree(r *connect.Flags, cmd *cobra.Command, name string, wait time.Duration) error {
 	holder, free, err := checkFree(r, cmd, name)
 	if err == nil && !free {
-		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %s; waiting until it is free\n", heldBy(holder))
+		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %s; waiting until it is free\n", heldBy(output.Printer{W: cmd.ErrOrStderr()}, holder))
 		err = waitFree(r, cmd, name, wait)
 		if free = err == nil; errors.Is(err, context.DeadlineExceeded) {
 			_, free, err = checkFree(r, cmd, name)

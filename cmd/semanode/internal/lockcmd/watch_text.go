@@ -53,13 +53,13 @@ func (t *changeText) print(change sema.Change) error {
 	}
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		for _, event := range diffEvents(before[name], t.view.Get(name), t.ended[name], t.printedInitial) {
-			fmt.Fprintf(&b, "%s  %q %s\n", output.Time(time.Now()), name, event)
+		for _, event := range diffEvents(t.Printer, before[name], t.view.Get(name), t.ended[name], t.printedInitial) {
+			fmt.Fprintf(&b, "%s  %q %s\n", t.Time(time.Now()), name, event)
 		}
 		delete(t.ended, name)
 	}
 	if !t.printedInitial && b.Len() == 0 {
-		fmt.Fprintf(&b, "%s  no locks are held\n", output.Time(time.Now()))
+		fmt.Fprintf(&b, "%s  no locks are held\n", t.Time(time.Now()))
 	}
 	t.printedInitial = true
 	return t.Printf("%s", b.String())
@@ -72,20 +72,20 @@ func hasToken(holders []sema.Info, token uint64) bool {
 // diffEvents describes the events that lead from before to after. ended lists the holders that expired
 // or were force-released. If isChange is false, after is the initial state, and holders are described
 // rather than announced.
-func diffEvents(before, after sema.Semaphore, ended []sema.EndedHold, isChange bool) (events []string) {
+func diffEvents(p output.Printer, before, after sema.Semaphore, ended []sema.EndedHold, isChange bool) (events []string) {
 	for _, e := range ended {
 		event := "expired: was held by " + output.Quote(e.Owner)
 		if e.Forced {
 			event = "force-released: was held by " + output.Quote(e.Owner)
 		}
-		events = append(events, strings.Join(append([]string{event}, holderNotes(e.Info)...), ", "))
+		events = append(events, strings.Join(append([]string{event}, holderNotes(p, e.Info)...), ", "))
 	}
 	if before.Holding > len(before.Holders) || after.Holding > len(after.Holders) { // the list of holders is truncated
 		if before.Holding != after.Holding {
 			events = append(events, fmt.Sprintf("held by %d clients", after.Holding))
 		}
 	} else {
-		events = append(events, holderEvents(before.Holders, after.Holders, ended, isChange)...)
+		events = append(events, holderEvents(p, before.Holders, after.Holders, ended, isChange)...)
 	}
 	events = append(events, reservationEvents(before, after)...)
 	if before.Waiting > len(before.Line) || after.Waiting > len(after.Line) {
@@ -98,17 +98,17 @@ func diffEvents(before, after sema.Semaphore, ended []sema.EndedHold, isChange b
 }
 
 // holderEvents describes the releases, revocations and acquires.
-func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bool) (events []string) {
+func holderEvents(p output.Printer, before, after []sema.Info, ended []sema.EndedHold, isChange bool) (events []string) {
 	for _, h := range before {
 		now := slices.IndexFunc(after, func(a sema.Info) bool { return a.Token == h.Token })
 		switch {
 		case h.Sharing().Finished: // already reported as released
 		case now >= 0 && after[now].Sharing().Finished:
-			events = append(events, "released by "+output.Quote(h.Owner)+", minimum hold time until "+output.Time(h.ExpiresAt))
+			events = append(events, "released by "+output.Quote(h.Owner)+", minimum hold time until "+p.Time(h.ExpiresAt))
 		case now < 0 && !slices.ContainsFunc(ended, func(e sema.EndedHold) bool { return e.Token == h.Token }):
 			events = append(events, "released by "+output.Quote(h.Owner))
 		case now >= 0 && newlyRevoked(h.Cutoff(), after[now].Cutoff()):
-			events = append(events, "held by "+output.Quote(h.Owner)+", "+describeCutoff(after[now]))
+			events = append(events, "held by "+output.Quote(h.Owner)+", "+describeCutoff(p, after[now]))
 		case now >= 0 && wire.NeverExpires(h) != wire.NeverExpires(after[now]):
 			events = append(events, "held by "+output.Quote(h.Owner)+", TTL changed to "+ttl(after[now]))
 		}
@@ -119,7 +119,7 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bo
 		}
 		event := "acquired by " + output.Quote(h.Owner)
 		if !isChange {
-			event = "held by " + output.Quote(h.Owner) + " since " + output.Time(h.CreatedAt)
+			event = "held by " + output.Quote(h.Owner) + " since " + p.Time(h.CreatedAt)
 		}
 		if terms := h.Sharing().Terms; terms != (sema.Terms{}) {
 			event += ", " + output.Terms(terms)
@@ -130,7 +130,7 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bo
 		if wire.NeverExpires(h) {
 			event += ", no TTL"
 		}
-		events = append(events, strings.Join(append([]string{event}, holderNotes(h)...), ", "))
+		events = append(events, strings.Join(append([]string{event}, holderNotes(p, h)...), ", "))
 	}
 	return events
 }

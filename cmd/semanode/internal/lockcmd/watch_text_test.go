@@ -60,11 +60,11 @@ func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 		{free, sema.Semaphore{Holders: []sema.Info{a}, Holding: 200, Line: []sema.Ticket{ticket(1, "b")}, Waiting: 300}, nil, "held by 200 clients; 300 waiting"},
 		{held(nil, a), held(nil, a), nil, ""},
 	} {
-		if got := strings.Join(diffEvents(tc.before, tc.after, tc.ended, true), "; "); got != tc.want {
+		if got := strings.Join(diffEvents(output.Printer{}, tc.before, tc.after, tc.ended, true), "; "); got != tc.want {
 			t.Errorf("from %+v to %+v: got %q, want %q", tc.before, tc.after, got, tc.want)
 		}
 	}
-	if got := diffEvents(free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
+	if got := diffEvents(output.Printer{}, free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
 		t.Errorf("initial state: got %q, want the holder and the time", got)
 	}
 }
