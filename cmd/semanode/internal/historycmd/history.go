@@ -2,20 +2,22 @@
 package historycmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"time"
+	_ "time/tzdata" // for zone names, here and in the web UI, on hosts without a zone database
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/text/period"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -26,8 +28,8 @@ locks that have a name with that prefix. With --top, it ranks names instead.
 A TIME is 02:14 (the most recent one), "yesterday 02:14", "2026-12-24 02:14",
 RFC 3339, Unix seconds, or an age such as "2h ago" or 2d. It is local time
 unless it ends with a zone such as UTC, +01:00 or Europe/Berlin. A time without
-seconds means that whole minute, and a date means that whole day. Set $TZ to
-print times in another zone.
+seconds means that whole minute, and a date means that whole day. Quote a TIME
+that has spaces. Set $TZ to print times in another zone.
 
 Very frequent locks are summarized, and a node may have gaps in its history.
 Both are always reported. If the leader does not respond within half of
@@ -36,16 +38,26 @@ Both are always reported. If the leader does not respond within half of
 const (
 	defaultLimit    = 100
 	defaultTopLimit = 20
-	// maxClockSkew is how far the cluster's clocks may be ahead before a time is rejected as being in the future.
-	maxClockSkew = time.Minute
 )
 
 // options holds the flags of the command.
 type options struct {
-	filter           sema.HistoryQuery
-	at, since, until string
-	top              bool
-	by               settings.Choice
+	filter     sema.HistoryQuery
+	timeBefore map[int]*pflag.Flag // by the index of an argument, the last time flag since the previous argument
+	top        bool
+	by         settings.Choice
+}
+
+// notifyingValue is a flag value that calls onSet when the flag is parsed.
+type notifyingValue struct {
+	pflag.Value
+	onSet func()
+}
+
+// Set implements [pflag.Value].
+func (v *notifyingValue) Set(text string) error {
+	v.onSet()
+	return v.Value.Set(text)
 }
 
 // New returns the history command.
@@ -59,10 +71,11 @@ func New() *cobra.Command {
   semanode history --token 4711
   semanode history jobs/ --since yesterday --owner host-a
   semanode history --top --by expired --since 24h`,
-		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	o := addFlags(cmd)
+	cmd.Args = cobra.MatchAll(func(cmd *cobra.Command, args []string) error { return o.checkQuotes(cmd, args, time.Now()) },
+		cobra.MaximumNArgs(1))
 	conn := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q, err := o.query(cmd, args, time.Now())
@@ -84,9 +97,14 @@ func New() *cobra.Command {
 func addFlags(cmd *cobra.Command) *options {
 	o := &options{by: settings.Choice{Value: "waited", Words: []string{"waited", "held", "expired"}}}
 	f := cmd.Flags()
-	f.StringVar(&o.at, "at", "", "show the locks that were held at this `TIME`")
-	f.StringVar(&o.since, "since", "", "show the locks that were held at or after this `TIME`")
-	f.StringVar(&o.until, "until", "", "show the locks that were held at or before this `TIME`")
+	f.String("at", "", "show the locks that were held at this `TIME`")
+	f.String("since", "", "show the locks that were held at or after this `TIME`")
+	f.String("until", "", "show the locks that were held at or before this `TIME`")
+	o.timeBefore = map[int]*pflag.Flag{}
+	for _, name := range []string{"at", "since", "until"} {
+		flag := f.Lookup(name)
+		flag.Value = &notifyingValue{flag.Value, func() { o.timeBefore[f.NArg()] = flag }}
+	}
 	f.Uint64Var(&o.filter.Token, "token", 0, "show the lock with this token `number`")
 	f.StringVar(&o.filter.Owner, "owner", "", "show the locks whose owner contains this `TEXT`")
 	f.BoolVar(&o.filter.Exact, "exact", false, "PREFIX is the whole name")
@@ -95,6 +113,29 @@ func addFlags(cmd *cobra.Command) *options {
 	f.IntVar(&o.filter.Limit, "limit", 0, "maximum `number` of results; 0 is no limit (default 100, or 20 with --top)")
 	f.BoolVar(&o.filter.Stale, "stale", false, "read one node's own history, which works without a leader")
 	return o
+}
+
+// checkQuotes returns an error if an argument looks like the rest of the time before it, as in --at today 02:14. It
+// would otherwise become the prefix, and match nothing.
+func (o *options) checkQuotes(cmd *cobra.Command, args []string, now time.Time) error {
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+		args = args[:dash]
+	}
+	for i, arg := range args {
+		flag, ok := o.timeBefore[i]
+		if !ok {
+			continue
+		}
+		text := flag.Value.String()
+		for j := i; j < len(args) && period.Continues(text, args[j], now); j++ {
+			text += " " + args[j]
+		}
+		if text != flag.Value.String() {
+			return exit.Usagef("%q looks like part of the time: quote it, as in --%s %q, or put it before the flags if it is the prefix",
+				output.Clip(arg), flag.Name, output.Clip(text))
+		}
+	}
+	return nil
 }
 
 // A query is what the user requested. Its Limit applies to all pages together, and 0 is no limit.
@@ -120,25 +161,12 @@ func (o *options) query(cmd *cobra.Command, args []string, now time.Time) (query
 		}
 	}
 	var errs []error
-	parse := func(flag, text string) period {
-		if !given(flag) {
-			return period{}
-		}
-		p, err := parsePeriod(text, now)
-		if err == nil && flag != "until" && p.from.After(now.Add(maxClockSkew)) {
-			err = errors.New("a time in the past, but this is " + q.formatTime(p.from))
-		}
-		if err != nil {
-			errs = append(errs, settings.Invalid(flag, output.Clip(text), "%v", err))
-			return period{}
-		}
-		if p.note != "" {
-			q.notes = append(q.notes, p.note)
-		}
-		return p
-	}
-	at := parse("at", o.at)
-	q.Since, q.Until = cmp.Or(at.from, parse("since", o.since).from), cmp.Or(at.to, parse("until", o.until).to)
+	texts := map[string]string{}
+	cmd.Flags().Visit(func(f *pflag.Flag) { texts[f.Name] = f.Value.String() })
+	times := period.Resolve(texts, now, func(flag string, want error) {
+		errs = append(errs, settings.Invalid(flag, output.Clip(texts[flag]), "%v", want))
+	})
+	q.Since, q.Until, q.notes = times.From, times.To, times.Notes
 	if given("at") && (given("since") || given("until")) {
 		errs = append(errs, exit.Usagef("--at cannot be combined with --since or --until"))
 	}

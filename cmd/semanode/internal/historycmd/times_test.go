@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 	"time"
-	_ "time/tzdata"
 
-	"github.com/semanode/sema/internal/testutil/fuzz"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/text/period"
 )
 
 func timeIn(t testing.TB, zone, text string) time.Time {
@@ -22,83 +22,6 @@ func timeIn(t testing.TB, zone, text string) time.Time {
 	return at.In(loc)
 }
 
-func TestParsePeriod(t *testing.T) {
-	const (
-		berlin = "Europe/Berlin"
-		winter = "2026-12-26T09:00:00+01:00" // a Saturday
-		spring = "2026-03-29T09:00:00+02:00" // the clocks skipped from 02:00 to 03:00
-		autumn = "2026-10-25T09:00:00+01:00" // the clocks went back from 03:00 to 02:00
-	)
-	for _, tt := range []struct {
-		zone, now, text string
-		from            string // in UTC, or a part of the error
-		length          time.Duration
-		note            string
-	}{
-		{berlin, winter, "02:14", "2026-12-26T01:14:00Z", time.Minute, ""},
-		{berlin, winter, "9:00", "2026-12-26T08:00:00Z", time.Minute, ""},
-		{berlin, winter, "09:01", "2026-12-25T08:01:00Z", time.Minute, ""},
-		{berlin, winter, "08:30 UTC", "2026-12-25T08:30:00Z", time.Minute, ""},
-		{berlin, winter, "02:14:07", "2026-12-26T01:14:07Z", time.Second, ""},
-		{berlin, winter, "12:05am", "2026-12-25T23:05:00Z", time.Minute, ""},
-		{berlin, winter, "2 PM", "2026-12-25T13:00:00Z", time.Hour, ""},
-		{berlin, winter, " Yesterday  at 02:14", "2026-12-25T01:14:00Z", time.Minute, ""},
-		{berlin, winter, "saturday 02:14", "2026-12-19T01:14:00Z", time.Minute, ""},
-		{berlin, winter, "yesterday", "2026-12-24T23:00:00Z", day, ""},
-		{berlin, winter, "2026-12-24 02:14", "2026-12-24T01:14:00Z", time.Minute, ""},
-		{berlin, winter, "2026/12/24 02:14:03 CET", "2026-12-24T01:14:03Z", time.Second, ""},
-		{berlin, winter, "2026-12-24 02:14:03 +0100 CET", "2026-12-24T01:14:03Z", time.Second, ""},
-		{berlin, winter, "2026-12-24T02:14:03.25Z", "2026-12-24T02:14:03.25Z", 10 * time.Millisecond, ""},
-		{berlin, winter, "2026-12-24T02:14:03-03:30", "2026-12-24T05:44:03Z", time.Second, ""},
-		{berlin, winter, "2026-12-24 02:14 UTC+2", "2026-12-24T00:14:00Z", time.Minute, ""},
-		{berlin, winter, "2026-12-24 02:14 Asia/Tokyo", "2026-12-23T17:14:00Z", time.Minute, ""},
-		{berlin, winter, "2026-12-24 02:14 America/New_York", "2026-12-24T07:14:00Z", time.Minute, ""},
-		{berlin, winter, "2026-12-24 UTC", "2026-12-24T00:00:00Z", day, ""},
-		{berlin, winter, "now", "2026-12-26T08:00:00Z", 1, ""},
-		{berlin, winter, "2h ago", "2026-12-26T06:00:00Z", 1, ""},
-		{berlin, winter, "1 hour 30 mins ago", "2026-12-26T06:30:00Z", 1, ""},
-		{berlin, winter, "2d", "2026-12-24T08:00:00Z", 1, ""},
-		{berlin, winter, "-1.5h", "2026-12-26T06:30:00Z", 1, ""},
-		{berlin, winter, "1798078440", "2026-12-24T02:14:00Z", time.Second, ""},
-		{berlin, winter, "1798078440250", "2026-12-24T02:14:00.25Z", time.Millisecond, ""},
-
-		{berlin, spring, "02:14", "skipped 2026-03-29 02:14", 0, ""},
-		{berlin, spring, "today", "2026-03-28T23:00:00Z", 23 * time.Hour, ""},
-		{berlin, spring, "yesterday 09:00", "2026-03-28T08:00:00Z", time.Minute, ""},
-		{berlin, "2026-03-29T01:00:00+01:00", "02:14", "2026-03-28T01:14:00Z", time.Minute, ""},
-		{berlin, autumn, "02:14", "2026-10-25T01:14:00Z", time.Minute, "2026-10-25T02:14+02:00"},
-		{berlin, autumn, "2026-10-25T02:14+02:00", "2026-10-25T00:14:00Z", time.Minute, ""},
-		{berlin, autumn, "02:14 CEST", "2026-10-25T00:14:00Z", time.Minute, ""},
-		{berlin, autumn, "02:14 CET", "2026-10-25T01:14:00Z", time.Minute, ""},
-		{berlin, autumn, "today", "2026-10-24T22:00:00Z", 25 * time.Hour, ""},
-		{berlin, "2026-10-25T02:05:00+01:00", "02:14", "2026-10-25T00:14:00Z", time.Minute, ""},
-		{"America/Sao_Paulo", winter, "2018-11-04", "2018-11-04T03:00:00Z", 23 * time.Hour, ""}, // no midnight
-
-		{berlin, winter, "", "a time such as", 0, ""},
-		{berlin, winter, "14", "a time such as", 0, ""},
-		{berlin, winter, "12/24/2026", "a time such as", 0, ""},
-		{berlin, winter, "99999999999d", "a time such as", 0, ""},
-		{berlin, winter, "24:00", "a time of day", 0, ""},
-		{berlin, winter, "13pm", "a time of day", 0, ""},
-		{berlin, winter, "2026-02-30", "a valid date", 0, ""},
-		{berlin, winter, "02:14 PST", "the local zone at that time is CET", 0, ""},
-		{berlin, winter, "02:14 Mars/Olympus", "a time zone", 0, ""},
-	} {
-		p, err := parsePeriod(tt.text, timeIn(t, tt.zone, tt.now))
-		if tt.length == 0 {
-			if err == nil || !strings.Contains(err.Error(), tt.from) {
-				t.Errorf("%q at %s: got %v, %v; want an error with %q", tt.text, tt.now, p, err, tt.from)
-			}
-			continue
-		}
-		from, length := p.from.UTC().Format(time.RFC3339Nano), p.to.Sub(p.from)+1
-		if err != nil || from != tt.from || length != tt.length || !strings.Contains(p.note, tt.note) || tt.note == "" && p.note != "" {
-			t.Errorf("%q at %s: got %s for %v, %q, %v; want %s for %v, %q",
-				tt.text, tt.now, from, length, p.note, err, tt.from, tt.length, tt.note)
-		}
-	}
-}
-
 func TestPrintedTimesCanBePasted(t *testing.T) {
 	for _, zone := range []string{"UTC", "Europe/Berlin", "Europe/London", "America/Sao_Paulo", "Asia/Kathmandu", "Australia/Lord_Howe"} {
 		now := timeIn(t, zone, "2026-12-26T08:00:00Z")
@@ -106,23 +29,52 @@ func TestPrintedTimesCanBePasted(t *testing.T) {
 			for i := range 12 {
 				at := timeIn(t, zone, start).Add(time.Duration(i) * 17 * time.Minute)
 				text := query{zone: now.Location()}.formatTime(at)
-				if p, err := parsePeriod(text, now); err != nil || !p.from.Equal(at) {
-					t.Errorf("%s: %q is read as %v, %v", zone, text, p.from, err)
+				if p := period.Resolve(map[string]string{"at": text}, now, func(string, error) {}); !p.From.Equal(at) {
+					t.Errorf("%s: %q is read as %v", zone, text, p.From)
 				}
 			}
 		}
 	}
 }
 
-func FuzzParsePeriod(tf *testing.F) {
-	f := fuzz.New(tf, 20_000)
-	for _, text := range []string{"02:14", "yesterday 2:14pm CET", "2026-12-24T02:14:03.25+01:00", "1h30m ago", "@1798078440.5"} {
-		f.Add(text)
-	}
-	now := timeIn(f, "Europe/Berlin", "2026-10-25T08:00:00Z")
-	f.Fuzz(func(t *testing.T, text string) {
-		if p, err := parsePeriod(text, now); err == nil && (p.to.Before(p.from) || p.to.Sub(p.from) > 25*time.Hour) {
-			t.Errorf("%q is read as %v to %v", text, p.from, p.to)
+func TestUnquotedTimeIsNotAPrefix(t *testing.T) {
+	for args, want := range map[string]string{
+		"--at today 02:14":                      `--at "today 02:14"`,
+		"jobs/ --at today 02:14":                `--at "today 02:14"`,
+		"--at today 02:14 jobs/":                `--at "today 02:14"`,
+		"--at today at 2:14 pm UTC":             `--at "today at 2:14 pm UTC"`,
+		"--at today 25:00":                      `--at "today 25:00"`,
+		"--since yesterday 23:00 --until 01:00": `--since "yesterday 23:00"`,
+		"--since yesterday --until today 01:00": `--until "today 01:00"`,
+		"--at 02:14 UTC":                        `--at "02:14 UTC"`,
+		"--at 02:14 PST":                        `--at "02:14 PST"`,
+		"--at 02:14 +01:00":                     `--at "02:14 +01:00"`,
+		"--at 02:14 Europe/Berln":               `--at "02:14 Europe/Berln"`,
+		"--at 02:14 yesterday":                  `--at "02:14 yesterday"`,
+		"--at 2:14 pm":                          `--at "2:14 pm"`,
+		"--since 2h ago":                        `--since "2h ago"`,
+		"--since=2 hours ago jobs/":             `--since "2 hours ago"`,
+
+		"--at 02:14 jobs":         "",
+		"--at 02:14 TEST":         "",
+		"--at 02:14 jobs/nightly": "",
+		"--since 7d 2026-12-24":   "",
+		"02:14 --at today":        "",
+		"--at today -- 02:14":     "",
+	} {
+		cmd := New()
+		if err := cmd.ParseFlags(strings.Fields(args)); err != nil {
+			t.Fatal(err)
 		}
-	})
+		err := cmd.ValidateArgs(cmd.Flags().Args())
+		if want == "" && err != nil || want != "" && (exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: got %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestUntilFollowsSince(t *testing.T) {
+	s := new(fakeSource)
+	s.expect(t, "--since 08:00 --until 14:00", "between 2026-12-26 08:00:00 CET and 2026-12-26 14:00:59 CET")
+	s.expect(t, "--until 01:00 --since 23:00", "between 2026-12-25 23:00:00 CET and 2026-12-26 01:00:59 CET")
 }

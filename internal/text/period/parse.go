@@ -1,4 +1,4 @@
-package historycmd
+package period
 
 import (
 	"cmp"
@@ -14,10 +14,11 @@ import (
 const day = 24 * time.Hour
 
 // A period is the meaning of a time that a user typed. It is as long as the smallest unit in the text: 02:14 is a
-// whole minute. Both ends are inclusive.
+// whole minute.
 type period struct {
-	from, to time.Time
-	note     string // explains a choice that the user may not expect
+	from, to time.Time // both inclusive
+	note     string    // explains a choice that the user may not expect
+	pinned   string    // a calendar time with its date and zone
 }
 
 func periodOf(from time.Time, length time.Duration) period {
@@ -26,8 +27,9 @@ func periodOf(from time.Time, length time.Duration) period {
 
 var errSyntax = errors.New(`a time such as 02:14, "yesterday 02:14", "2026-12-24 02:14 UTC" or "2h ago"`)
 
-// parsePeriod interprets text in the time zone of now, unless text names another. Its errors describe what is expected.
-func parsePeriod(text string, now time.Time) (period, error) {
+// parse interprets text in the time zone of now, unless text names another. Its errors describe what is expected.
+// If text ends a range, start is the start of that range.
+func parse(text string, now, start time.Time) (period, error) {
 	text = strings.Join(strings.Fields(text), " ")
 	if strings.EqualFold(text, "now") {
 		return periodOf(now, 1), nil
@@ -38,7 +40,7 @@ func parsePeriod(text string, now time.Time) (period, error) {
 	if age, ok := parseAge(text); ok {
 		return periodOf(now.Add(-age), 1), nil
 	}
-	return parseCalendar(text, now)
+	return parseCalendar(text, now, start)
 }
 
 var unixPattern = regexp.MustCompile(`^@?(\d{9,10})(?:\.(\d{1,9})|(\d{3}))?$`)
@@ -98,10 +100,11 @@ func parseAge(text string) (age time.Duration, ok bool) {
 var calendarPattern = regexp.MustCompile(`(?i)^(\d{4}[-/]\d\d?[-/]\d\d?|[a-z]+day)?(?:(?:^|T|,? (?:at )?)` +
 	`(\d\d?)(?::(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)?(?: ?([ap]m)\b)?)? ?([a-z+-].*)?$`)
 
-// parseCalendar parses a date, a time of day or both. A time without a date is its most recent occurrence.
+// parseCalendar parses a date, a time of day or both. A time without a date is its most recent occurrence, or the
+// next one if that would end before start.
 //
 // Until it is resolved, a wall-clock time is represented as a time in UTC with the same date and time of day.
-func parseCalendar(text string, now time.Time) (period, error) {
+func parseCalendar(text string, now, start time.Time) (period, error) {
 	m := calendarPattern.FindStringSubmatch(text)
 	if m == nil || m[1] == "" && m[2] == "" {
 		return period{}, errSyntax
@@ -117,7 +120,11 @@ func parseCalendar(text string, now time.Time) (period, error) {
 	}
 	if m[2] == "" {
 		from := z.startOfDay(date)
-		return periodOf(from, z.startOfDay(date.Add(day)).Sub(from)), z.check(from)
+		p := periodOf(from, z.startOfDay(date.Add(day)).Sub(from))
+		if p.pinned = date.Format("2006-01-02 ") + z.String(); !strings.Contains(z.String(), "/") {
+			p.pinned = from.Format("2006-01-02 -07:00") // only a name conveys a day of 23 or 25 hours
+		}
+		return p, z.check(from)
 	}
 	clock, unit, err := parseClock(m[2], m[3], m[4], m[5], m[6])
 	if err != nil {
@@ -128,8 +135,12 @@ func parseCalendar(text string, now time.Time) (period, error) {
 		wall = wall.Add(-day)
 	}
 	from, note, err := z.resolve(wall, now)
+	if m[1] == "" && wall.Before(wallClock(start.In(z.Location))) && !from.Add(unit).After(start) {
+		from, note, err = z.resolve(wall.Add(day), now)
+	}
 	p := periodOf(from, unit)
-	p.note = note
+	layout := map[time.Duration]string{time.Hour: "3pm ", time.Minute: "15:04", time.Second: "15:04:05"}[unit]
+	p.note, p.pinned = note, from.Format("2006-01-02 "+cmp.Or(layout, "15:04:05."+strings.Repeat("0", len(m[5])))+"-07:00")
 	return p, err
 }
 
