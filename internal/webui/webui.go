@@ -39,6 +39,10 @@ func Handler() http.Handler {
 	served["/"] = served["/page/index.html"]
 	delete(served, "/page/index.html") // its links are relative to /
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/page/period" {
+			servePeriod(w, r, time.Now())
+			return
+		}
 		f, ok := served[r.URL.Path]
 		if !ok {
 			http.NotFound(w, r)

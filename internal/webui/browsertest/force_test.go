@@ -11,9 +11,9 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// "semanode ui" works with a cluster that requires tokens. Force-releasing a lock requires the force
-// permission.
-func TestForceReleaseRequiresPermission(t *testing.T) {
+// "semanode ui" works with a cluster that requires tokens. Revoking or force-releasing a lock requires the
+// force permission.
+func TestEndingLockRequiresPermission(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	operator, reader := access.NewToken(), access.NewToken()
@@ -40,24 +40,32 @@ rules:
 	if text, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
-	askToRelease := func(token access.Token) tab {
+	end := func(token access.Token, button string) tab {
 		p := open(t, startUI(t, semanode, c.all[0].GRPCAddr(), token))
 		p.press("#semaphores button")
-		p.press("#semaphores .details button")
+		p.press("#semaphores .details " + button)
 		p.press("#release-confirm")
 		return p
 	}
-	p = askToRelease(reader)
+	p = end(reader, ".primary")
+	p.shows("#release-error", "You do not have permission to revoke this lock", "reader")
+	p = end(reader, ".danger")
 	p.shows("#release-error", "You do not have permission to force-release this lock", "reader")
 	p.press("#release-cancel")
 	p.shows("#semaphores", "nightly", "alice")
 
-	p = askToRelease(operator)
+	revoking := end(operator, ".primary")
+	revoking.shows("#release-progress", "Revoked. Waiting for the holder")
+	p = end(operator, ".danger")
+	revoking.shows("#release-progress", "Done.")
 	p.shows("#ended", "nightly", "force-released", "alice")
 	p.shows("#count", "No locks are held.")
 	p.shows("#deadlocks-state", "No suspected deadlocks.")
 	p.press("#ended a")
 	p.shows("#records", "nightly", "alice", "force-released")
+	p.search("since", "1h")
+	p.shows("#period", "Locks held since")
+	p.shows("#records", "nightly")
 }
 
 // startUI starts "semanode ui" and returns the address that it prints.

@@ -3,6 +3,7 @@ package browsertest_test
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"sync"
 	"testing"
 	"time"
@@ -116,7 +117,7 @@ func TestHistoryPages(t *testing.T) {
 	c.holdMany(by, 150, func(i int) string { return fmt.Sprintf("job/%03d", i) })
 	p := open(t, c.url(0)+"?view=history")
 	p.shows("#query-status", "100 locks,", "There are more")
-	p.shows("#timeline-figure", "shows 20 of 100 names", "not loaded yet")
+	p.shows("#timeline-figure", "20 of 100 names", "Locks that have ended are not loaded yet")
 	p.do(chromedp.Focus("#older"))
 	p.types(kb.Enter)
 	p.shows("#query-status", "151 locks,")
@@ -130,7 +131,7 @@ func TestHistoryPages(t *testing.T) {
 	p.do(slash)
 	p.focused("query-prefix")
 	p.search("at", "teatime")
-	p.shows("#query-status", "“teatime” is not a time.")
+	p.shows("#query-status", "Cannot search for “teatime”. Enter a time such as")
 	p.until(`document.getElementById('history').hidden`)
 }
 
@@ -155,30 +156,65 @@ func TestGapsAndSummaries(t *testing.T) {
 	p.shows("#query-status", "lower bounds")
 }
 
-func TestParseTime(t *testing.T) {
+// "Held at" searches a whole minute, and the URL keeps its meaning in another zone.
+func TestHeldAtMinute(t *testing.T) {
 	t.Parallel()
-	p := open(t, incident().serve(t), timeZone("Europe/Berlin"))
-	p.do(chromedp.Evaluate[chromedp.Void](`void import('./page/time.js').then((module) => { window.time = module })`))
-	p.until(`Boolean(window.time)`)
-	for text, want := range map[string]string{
-		"01:14":                     "2026-03-29T00:14:00.000Z", // summer time begins later on this day
-		"9:30":                      "2026-03-29T07:30:00.000Z",
-		"23:00:05":                  "2026-03-28T22:00:05.000Z",
-		"11:00 UTC":                 "2026-03-28T11:00:00.000Z",
-		"Yesterday 02:14":           "2026-03-28T01:14:00.000Z",
-		"2026-01-31":                "2026-01-30T23:00:00.000Z",
-		"2026-01-31T02:14:00-05:00": "2026-01-31T07:14:00.000Z",
-		"1d2h ago":                  "2026-03-28T08:00:00.000Z",
-		"2026-02-30 02:14":          "",
-		"25:00":                     "",
-		"99999999999d":              "",
-		"14":                        "",
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	info, err := by.Acquire(t.Context(), "nightly", "alice", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.release(by, "nightly", info.Token)
+	p := open(t, c.url(0)+"?view=history", timeZone("Asia/Tokyo"))
+	p.shows("#period", "Locks held at any time.")
+	p.search("at", info.CreatedAt.In(time.FixedZone("", 9*3600)).Format("3:04pm"))
+	p.shows("#period", "between")
+	p.shows("#records", "nightly", "alice")
+	shared := open(t, p.location(), timeZone("UTC"))
+	minute := info.CreatedAt.UTC().Format("2006-01-02 15:04")
+	shared.shows("#period", "between "+minute+":00 and "+minute+":59 UTC.")
+	shared.shows("#records", "nightly", "alice")
+}
+
+// Both query views display the period that they search.
+func TestSearchedPeriod(t *testing.T) {
+	t.Parallel()
+	address := incident().serve(t)
+	p := open(t, address, timeZone("Europe/Berlin"))
+	for _, tt := range []struct{ view, field, text, want string }{
+		{"history", "at", "2025-01-31", "between 2025-01-31 00:00:00 and 2025-01-31 23:59:59 Europe/Berlin (UTC+01:00)."},
+		{"history", "at", "2025-10-26 02:14", "The clocks showed 02:14 twice."},
+		{"history", "at", "2025-07-01 02:14:00+00:00", "at 2025-07-01 04:14:00 Europe/Berlin (UTC+02:00)."}, // as in older links
+		{"contention", "until", "2025-01-31 2:14am Asia/Tokyo", "until 2025-01-30 18:14:59"},
 	} {
-		got, err := chromedp.Run(p.ctx, chromedp.Evaluate[string](fmt.Sprintf(
-			`time.setClock(null); Date.now = () => Date.parse('2026-03-29T10:00Z'); new Date(time.parseTime(%q)).toJSON() ?? ''`, text)))
-		if err != nil || got != want {
-			t.Errorf("parseTime(%q) = %q, %v; want %q", text, got, err, want)
+		p.do(chromedp.Navigate(address + "?" + url.Values{"view": {tt.view}, tt.field: {tt.text}}.Encode()))
+		p.shows("#period", tt.want)
+	}
+}
+
+// A lock that has been held for days does not squeeze the other locks into the right edge of the timeline.
+func TestTimelineFitsLoadedLocks(t *testing.T) {
+	t.Parallel()
+	record := func(token int, granted, held time.Duration, end string) object {
+		return object{"parts": []object{{"name": end}}, "token": fmt.Sprint(token), "owner": "worker",
+			"grantedAt": ago(granted), "waited": "0s", "duration": held.String(), "end": end}
+	}
+	for _, tt := range []struct {
+		query   string
+		records int
+		next    string
+	}{{"", 100, "more"}, {"&since=7d", 100, "more"}, {"", 10, ""}} {
+		records := []object{record(1, 72*time.Hour, 72*time.Hour, "held")}
+		for i := range tt.records {
+			records = append(records, record(i+2, time.Duration(i+1)*time.Minute, 30*time.Second, "released"))
 		}
+		s := incident()
+		s.history = object{"records": records, "summaries": []object{}, "next": tt.next,
+			"coverage": object{"gaps": []object{}, "rules": []string{}}}
+		p := open(t, s.serve(t)+"?view=history"+tt.query)
+		p.until(`parseFloat(document.querySelector('#timeline .span.released')?.style.left) < 10`)
+		p.shows("#legend", "granted earlier")
 	}
 }
 

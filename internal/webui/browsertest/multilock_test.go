@@ -47,7 +47,7 @@ func TestMultiLock(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.press(details("runners") + " button")
+	p.press(details("runners") + " .danger")
 	p.shows("#release", "Also releases", "env", "<b>schema")
 	p.press("#release-confirm")
 	p.shows("#count", "No locks are held.")

@@ -23,8 +23,10 @@ func TestLockWithoutTTL(t *testing.T) {
 	p := open(t, c.url(0))
 	p.shows(row("job"), "alice", "no TTL")
 	p.press(row("job") + " button")
-	p.shows(details("job"), "no TTL")
+	p.shows(details("job"), "no TTL, so it cannot be revoked", "Force release")
+	p.until(`document.querySelector('.details .primary').hidden`)
 
 	swap(wire.SwapStep{Name: "job", Token: token, Action: wire.SwapSetTTL, TTL: 30*24*time.Hour + 90*time.Minute})
 	p.shows(row("job"), "30 d 1 h")
+	p.shows(details("job"), "Revoke")
 }

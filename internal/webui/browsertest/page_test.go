@@ -87,7 +87,7 @@ func TestHostileNames(t *testing.T) {
 	p := open(t, c.url(0)+"?prefix=%3Cimg%20src=x%20onerror=%22window.harm=1%22%3E")
 	p.shows("#semaphores", name, owner)
 	p.press("#semaphores button")
-	p.press("#semaphores .details button")
+	p.press("#semaphores .details .danger")
 	p.shows("#release", name, owner)
 	p.press("#release-confirm")
 	p.shows("#ended", name, owner)
@@ -231,7 +231,7 @@ func TestKeyboard(t *testing.T) {
 	p.types(strings.Repeat(kb.Tab, 6)) // past the search field and the column headers
 	p.types(kb.Enter)
 	p.shows("#semaphores .details", "bob")
-	p.types(kb.Tab)
+	p.types(kb.Tab + kb.Tab) // past Revoke
 	p.types(kb.Enter)
 	p.focused("release-cancel")
 	p.types(kb.Escape)
@@ -268,6 +268,7 @@ func TestAccessibilityTree(t *testing.T) {
 		for _, want := range []string{
 			"heading: Sema", "heading: Nodes", "heading: n1", "searchbox: Filter by prefix", "table: Locks",
 			"columnheader: Held by", "rowheader: nightly", "button: nightly", "button: Force-release nightly, held by alice", "status: ",
+			"button: Revoke nightly, held by alice",
 		} {
 			if !strings.Contains(found, "\n"+want) {
 				t.Errorf("%s: no %q in %s", name, want, found)

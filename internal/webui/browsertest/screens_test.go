@@ -188,6 +188,7 @@ func TestScreens(t *testing.T) {
 		"no-leader": {status: object{"nodes": []object{node("n1", "follower", 182734), node("n2", "candidate", 170000), gone}, "warnings": []string{"n1 and n2 have different access files: use the same file on every node"}}, semaphores: busy},
 		"denied":    {denied: true},
 		"ask":       {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .danger').click(), 300)`},
+		"revoke":    {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .primary').click(), 300)`},
 		"refused":   {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -30,7 +30,7 @@ const endings = new Map([
 export function showHistory(from, signal) {
   byID('history').hidden = true;
   return run(signal, () => {
-    const results = new Results(parameters(from), signal);
+    const results = new Results(parameters(from), Boolean(from.at), signal);
     byID('older').onclick = () => results.loading || run(signal, () => results.loadMore());
     return results.loadMore();
   });
@@ -49,11 +49,13 @@ class Results {
   #waiting = 0;
   #allWaiters = true;
   #params;
+  #heldAt;
   #signal;
 
-  /** @param {Record<string, string>} params @param {AbortSignal} signal */
-  constructor(params, signal) {
+  /** @param {Record<string, string>} params @param {boolean} heldAt whether “Held at” set the period @param {AbortSignal} signal */
+  constructor(params, heldAt, signal) {
     this.#params = params;
+    this.#heldAt = heldAt;
     this.#signal = signal;
   }
 
@@ -98,7 +100,7 @@ class Results {
 
   /** Adds the requests that are still waiting, which the history does not have yet. */
   async #addWaiters() {
-    const { prefix, exact, owner, token, at, until, stale } = this.#params;
+    const { prefix, exact, owner, token, until, stale } = this.#params;
     if (token || stale) {
       return;
     }
@@ -106,8 +108,9 @@ class Results {
       const line = '10';
       /** @type {Page} */
       const page = exact ? { semaphores: [(await get('v1/get', { name: prefix, line }, this.#signal)).body] } : (await get('v1/list', { prefix, line }, this.#signal)).body;
-      const end = Date.parse(at ?? until) || Infinity;
-      const spans = page.semaphores.flatMap((s) => (s.line ?? []).filter((w) => w.owner.includes(owner) && Date.parse(w.since) <= end).map((w) => waiterSpan(s, w)));
+      const end = Date.parse(until) || Infinity;
+      const asOf = this.#spans.find(({ kind }) => kind === 'held')?.ended ?? now(); // so that no wait outlasts its holder in the timeline
+      const spans = page.semaphores.flatMap((s) => (s.line ?? []).filter((w) => w.owner.includes(owner) && Date.parse(w.since) <= end).map((w) => waiterSpan(s, w, asOf)));
       this.#spans.push(...spans);
       this.#waiting = spans.length;
       this.#allWaiters = !page.next && page.semaphores.every((s) => s.waiting === (s.line?.length ?? 0));
@@ -120,7 +123,7 @@ class Results {
     /** @param {Span} span */
     const rank = (span) => (span.kind === 'waiting' ? 0 : span.kind === 'held' ? 1 : 2);
     const spans = this.#spans.toSorted((a, b) => rank(a) - rank(b) || (rank(a) === 2 ? b.ended - a.ended : 0));
-    const { at, since, until, pageToken } = this.#params;
+    const { since, until, pageToken } = this.#params;
     const older = byID('older');
     const focused = document.activeElement === older;
     byID('history').hidden = spans.length === 0 && !pageToken;
@@ -129,7 +132,7 @@ class Results {
     if (focused && older.hidden) {
       spans.at(-1)?.row.focus();
     }
-    drawTimeline(spans, [...this.#gaps.values()], { at: Date.parse(at), since: Date.parse(since), until: Date.parse(until), more: Boolean(pageToken) });
+    drawTimeline(spans, [...this.#gaps.values()], { heldAt: this.#heldAt, since: Date.parse(since), until: Date.parse(until), more: Boolean(pageToken) });
   }
 
   #status() {
@@ -139,11 +142,11 @@ class Results {
       this.#summarized > 0 ? plural(this.#summarized, 'summarized lock') : '',
       this.#waiting > 0 ? plural(this.#waiting, 'waiter') : '',
     ].filter(Boolean);
-    const { at, since, until, owner, token } = this.#params;
+    const { since, until, owner, token } = this.#params;
     const none = more ? 'No matching locks so far.' : 'No matching locks were recorded.';
     return [
       counts.length > 0 ? `${counts.join(', ')}, as of ${timestamp(now())}.` : none,
-      this.#summarized > 0 && (at || since || until || owner || token) ? 'Summaries may also count locks that do not match.' : '',
+      this.#summarized > 0 && (since || until || owner || token) ? 'Summaries may also count locks that do not match.' : '',
       more ? 'There are more: held locks come first, then the newest. Narrow the search, or load more below.' : '',
       this.#allWaiters ? '' : 'Some current waiters may be missing.',
     ].filter(Boolean).join(' ');
@@ -197,10 +200,10 @@ function summarySpan(summary) {
   return { lanes: [summary.name + (summary.prefix ? '…' : '')], kind: 'summary', label, title: `Summary of ${label}`, requested: granted, granted, ended, row };
 }
 
-/** @param {Semaphore} semaphore @param {Waiter} waiter @returns {Span} */
-function waiterSpan({ name }, { owner, since, position }) {
+/** @param {Semaphore} semaphore @param {Waiter} waiter @param {number} asOf @returns {Span} */
+function waiterSpan({ name }, { owner, since, position }, asOf) {
   const requested = Date.parse(since);
-  const ended = Math.max(now(), requested);
+  const ended = Math.max(asOf, requested);
   const row = createRow([nameLink(name)], [isolated(owner)], preciseDuration(ended - requested), '', '',
     [element('span', 'outcome waiting', 'still waiting'), element('small', '', `position ${position}`)]);
   return { lanes: [name], kind: 'waiting', label: owner, title: `${readable(owner)}: waiting since ${timestamp(requested)}`, requested, granted: ended, ended, row };

@@ -5,7 +5,7 @@ import { followDeadlocks } from './deadlocks.js';
 import { byID, element, readable, setText, syncChildren } from './dom.js';
 import { showHistory } from './history.js';
 import { drawNodes, Nodes } from './nodes.js';
-import { fillForm } from './query.js';
+import { fillForm, resolveTimes } from './query.js';
 import { amend, nameLink, route, urlOf } from './route.js';
 import { Semaphores, sortKeys } from './semaphores.js';
 import { drawSemaphores } from './table.js';
@@ -102,7 +102,7 @@ function problems() {
 let query = new AbortController();
 
 /** Displays the view that the URL selects. */
-function showView() {
+async function showView() {
   const at = route();
   const view = titles.has(at.view) ? at.view : 'locks';
   document.title = `${titles.get(view)} · Sema`;
@@ -111,8 +111,7 @@ function showView() {
   }
   byID('locks-view').hidden = view !== 'locks';
   byID('query-view').hidden = view === 'locks';
-  byID('ranking-table').hidden = view !== 'contention';
-  byID('history').hidden = byID('coverage').hidden = true;
+  byID('ranking-table').hidden = byID('history').hidden = byID('coverage').hidden = true;
   semaphores.visible = view === 'locks';
   query.abort();
   query = new AbortController();
@@ -124,7 +123,13 @@ function showView() {
     setText(byID('query-title'), view === 'history' ? 'History' : 'Most contended locks');
     fillForm(at);
     updateTabs();
-    (view === 'history' ? showHistory : showContention)(at, query.signal);
+    const { signal } = query;
+    const resolved = await resolveTimes(at, signal);
+    if (resolved) {
+      updateTabs();
+      byID('ranking-table').hidden = view !== 'contention';
+      (view === 'history' ? showHistory : showContention)(resolved, signal);
+    }
   }
 }
 

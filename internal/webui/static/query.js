@@ -3,8 +3,8 @@
 
 import { get, Refusal } from './api.js';
 import { byID, element, setText } from './dom.js';
-import { navigate, route, urlOf } from './route.js';
-import { parseTime, shareableTime, timestamp, zone } from './time.js';
+import { amend, navigate, route, urlOf } from './route.js';
+import { now, timestamp, zone, zoneName } from './time.js';
 
 /** @import { Coverage, Gap } from './api.js' */
 /** @import { Route } from './route.js' */
@@ -19,7 +19,7 @@ form.addEventListener('submit', (/** @type {Event} */ event) => {
   /** @type {Route} */
   const to = { view, by };
   for (const [name, value] of new FormData(form)) {
-    to[name] = timeFields.includes(name) ? shareableTime(String(value)) : String(value);
+    to[name] = timeFields.includes(name) ? String(value).trim() : String(value);
   }
   navigate(urlOf(to));
 });
@@ -33,24 +33,51 @@ export function fillForm(from) {
   setText(byID('zone'), zone());
 }
 
-/** Converts a route to the parameters of a request. It throws if a filter is invalid. @param {Route} from */
+/**
+ * Has the server interpret the times of a route with the CLI's parser, and displays the period. It rewrites the URL so
+ * that it means the same on any day and in any zone. It returns the route plus the period as from and to, or null if
+ * it has failed.
+ * @param {Route} typed @param {AbortSignal} signal @returns {Promise<Route | null>}
+ */
+export async function resolveTimes(typed, signal) {
+  let resolved = null;
+  setText(byID('period'), '');
+  await run(signal, async () => {
+    const { at = '', since = '', until = '' } = typed;
+    if (at && (since || until)) {
+      throw new Refusal('INVALID', 'Fill in either “Held at”, or “Since” and “Until”.');
+    }
+    const params = { at, since, until, zone: zoneName ?? '', offset: String(-new Date(now()).getTimezoneOffset()) };
+    const { from = '', to = '', notes = [], pinned = {}, error = '' } = at || since || until ? (await get('page/period', params, signal)).body : {};
+    signal.throwIfAborted();
+    if (error) {
+      throw new Refusal('INVALID', error);
+    }
+    amend(pinned);
+    setText(byID('period'), [`Locks held ${periodText(Date.parse(from), Date.parse(to))}.`, ...notes].join(' '));
+    resolved = { ...typed, ...pinned, from, to };
+    return 'Loading…';
+  });
+  return resolved;
+}
+
+/** @param {number} from @param {number} to either is NaN if the period is open at that end */
+function periodText(from, to) {
+  const [first, last] = [from, to].map((time) => (Number.isNaN(time) ? '' : timestamp(time)));
+  const times = !last ? `since ${first}` : !first ? `until ${last}` : to - from < 1000 ? `at ${first}` : `between ${first} and ${last}`;
+  return first || last ? `${times} ${zone(to || from)}` : 'at any time';
+}
+
+/**
+ * Converts a route from resolveTimes to the parameters of a request. It throws if a filter is invalid.
+ * @param {Route} from @returns {Record<string, string>}
+ */
 export function parameters(from) {
-  /** @type {Record<string, string>} */
   const params = { prefix: from.prefix ?? '', exact: from.exact && from.prefix ? 'true' : '', owner: from.owner ?? '', token: from.token?.trim() ?? '' };
   if (!/^\d*$/.test(params.token)) {
     throw new Refusal('INVALID', 'The token must be a number, such as 4711.');
   }
-  for (const name of timeFields.filter((name) => from[name])) {
-    const time = parseTime(from[name]);
-    if (Number.isNaN(time)) {
-      throw new Refusal('INVALID', `“${from[name]}” is not a time. Use 02:14, yesterday 02:14, 2026-01-31 02:14 UTC, or 2h for two hours ago.`);
-    }
-    params[name] = new Date(time).toISOString();
-  }
-  if (params.at && (params.since || params.until)) {
-    throw new Refusal('INVALID', 'Fill in either “Held at”, or “Since” and “Until”.');
-  }
-  return params;
+  return { ...params, since: from.from, until: from.to };
 }
 
 /**

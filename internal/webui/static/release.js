@@ -1,45 +1,82 @@
 // @ts-check
-// The confirmation dialog for a forced release.
+// The dialog that confirms a revocation or a forced release, and follows a revocation until the lock has ended.
 
-import { post, Refusal } from './api.js';
+import { get, post, Refusal } from './api.js';
 import { byID, readable, setText } from './dom.js';
+import { clock, lastLeaseEnd } from './time.js';
 
-/** @import { Holder } from './api.js' */
+/** @import { Holder, Semaphore } from './api.js' */
 
 const dialog = byID('release');
 const confirm = byID('release-confirm');
+const progress = byID('release-progress');
 
-/** @type {{name: string, token: string} | null} */
-let asked = null;
+let shown = new AbortController(); // keeps late responses out of the dialog for another lock
 
-/** @param {string} name @param {Holder} holder */
-export function askToRelease(name, holder) {
-  asked = { name, token: holder.holderToken };
+/** Acts only on this holder's token, even if the lock changes hands meanwhile. @param {string} name @param {Holder} holder @param {boolean} force */
+export function askToEnd(name, holder, force) {
+  shown.abort();
+  shown = new AbortController();
+  const { signal } = shown;
+  setText(byID('release-title'), force ? 'Force-release this lock?' : 'Revoke this lock?');
   setText(byID('release-name'), readable(name));
   setText(byID('release-owner'), readable(holder.owner));
+  setText(byID('release-token'), holder.holderToken);
+  setText(byID('release-also-title'), force ? 'Also releases' : 'Also revokes');
   setText(byID('release-also'), (holder.also ?? []).map((part) => readable(part.name)).join('\n'));
   byID('release-also').hidden = byID('release-also-title').hidden = !holder.also;
-  byID('release-error').hidden = true;
-  byID('release-warning').hidden = false;
-  confirm.hidden = confirm.disabled = false;
+  byID('release-error').hidden = byID(force ? 'release-safe' : 'release-warning').hidden = true;
+  confirm.hidden = byID(force ? 'release-warning' : 'release-safe').hidden = false;
+  confirm.className = force ? 'danger' : 'primary';
+  confirm.onclick = () => end(name, holder.holderToken, force, signal);
+  confirm.form.reset();
+  setText(confirm, force ? 'Force release' : 'Revoke');
+  setText(progress, '');
   setText(byID('release-cancel'), 'Cancel');
   dialog.showModal();
 }
 
-confirm.addEventListener('click', async () => {
-  confirm.disabled = true;
+/** @param {string} name @param {string} token @param {boolean} force @param {AbortSignal} signal */
+async function end(name, token, force, signal) {
+  setText(byID('release-cancel'), 'Close');
+  byID('release-cancel').focus();
+  confirm.hidden = byID('release-safe').hidden = byID('release-warning').hidden = true;
+  setText(byID('release-title'), force ? 'Forced release' : 'Revocation');
+  setText(progress, 'Requested. Waiting for the cluster…');
   try {
-    await post('v1/force-release', asked ?? {});
-    dialog.close();
+    await (force ? post('v1/force-release', { name, token }) : post('v1/revoke', { name, token, grace: confirm.form.grace.value }));
+    signal.throwIfAborted();
+    await (force ? dialog.close() : follow(name, token, signal));
   } catch (error) {
-    setText(byID('release-error'), explain(error));
-    byID('release-error').hidden = false;
-    byID('release-warning').hidden = true;
-    confirm.hidden = true;
-    setText(byID('release-cancel'), 'Close');
-    byID('release-cancel').focus();
+    if (!signal.aborted) {
+      setText(progress, '');
+      setText(byID('release-error'), explain(error, force));
+      byID('release-error').hidden = false;
+    }
   }
-});
+}
+
+/** Displays the state of a revoked lock until it has ended or the dialog is closed. @param {string} name @param {string} token @param {AbortSignal} signal */
+async function follow(name, token, signal) {
+  for (let done = false; !done && dialog.open; await new Promise((resolve) => setTimeout(resolve, 1000))) {
+    let text = '';
+    try {
+      const { holders } = /** @type {Semaphore} */ ((await get('v1/get', { name }, signal)).body);
+      const holder = holders.find((h) => h.holderToken === token); // the oldest are listed, so a holder cannot drop out
+      if (!holder) {
+        [done, text] = [true, 'Done. This holder no longer holds the lock.'];
+      } else if (holder.finished) {
+        text = `The holder has released the lock. Its minimum hold time lasts until ${clock(holder.expiresAt ?? 0)}.`;
+      } else {
+        text = `Revoked. Waiting for the holder to release the lock, or for its TTL to expire by ${clock(lastLeaseEnd(holder, holder.expiresAt ?? ''))}. It stays revoked if you close this dialog.`;
+      }
+    } catch (error) {
+      text = `Revoked, but the lock may still be held. Retrying the check, which failed: ${/** @type {Error} */ (error).message}`;
+    }
+    signal.throwIfAborted();
+    setText(progress, text);
+  }
+}
 
 dialog.addEventListener('close', () => {
   if (document.activeElement === document.body) { // the focused button was removed with its lock
@@ -47,17 +84,17 @@ dialog.addEventListener('close', () => {
   }
 });
 
-/** @param {unknown} error */
-function explain(error) {
+/** @param {unknown} error @param {boolean} force */
+function explain(error, force) {
   const { code, message } = error instanceof Refusal ? error : new Refusal('', String(error));
   switch (code) {
     case 'DENIED':
-      return `You do not have permission to force-release this lock: ${message}`;
+      return `You do not have permission to ${force ? 'force-release' : 'revoke'} this lock: ${message}`;
     case 'NOT_HELD':
     case 'NOT_FOUND':
       return 'This holder no longer holds the lock.';
     case 'UNREACHABLE':
-      return 'The server did not respond. The lock may or may not have been released.';
+      return `The server did not respond. The lock may or may not have been ${force ? 'released' : 'revoked'}. It is safe to try again.`;
     default:
       return message;
   }

@@ -2,9 +2,9 @@
 // The table of semaphores.
 
 import { byID, cell, element, markSorted, plural, readable, setText, syncChildren, tableRow } from './dom.js';
-import { askToRelease } from './release.js';
+import { askToEnd } from './release.js';
 import { historyOf, link } from './route.js';
-import { between, clock, duration, now, parseDuration } from './time.js';
+import { between, clock, duration, lastLeaseEnd, now } from './time.js';
 
 /** @import { Holder, Part, Reservation, Semaphore, Waiter } from './api.js' */
 /** @import { Semaphores } from './semaphores.js' */
@@ -152,15 +152,6 @@ export function mode(part) {
   return part.permits ? ` (${part.weight ?? 1} of ${part.permits} permits)` : '';
 }
 
-/**
- * Returns when a lease ends at the latest. A renewal just before the cutoff gives a full TTL.
- * @param {Holder} holder @param {string} expiresAt
- */
-function lastLeaseEnd({ cutoff, timeout }, expiresAt) {
-  const current = Date.parse(expiresAt);
-  return !cutoff || cutoff.renewableFor === '0s' ? current : Math.max(current, Date.parse(cutoff.at) + parseDuration(timeout));
-}
-
 /** @param {Holder} holder */
 const isOverdue = (holder) => Boolean(holder.expired) && !holder.finished;
 
@@ -199,17 +190,20 @@ function updateDetails(row, s) {
 
 /** @param {string} name @param {Holder} holder */
 function createHolder(name, holder) {
-  const release = element('button', 'danger', 'Release…');
-  release.type = 'button';
-  release.setAttribute('aria-label', `Force-release ${readable(name)}, held by ${readable(holder.owner)}`);
-  release.addEventListener('click', () => askToRelease(name, holder));
-  return element('li', '', element('div', '', element('bdi', '', readable(holder.owner)), element('small'), element('div', 'notes')), release);
+  const buttons = [false, true].map((force) => {
+    const button = element('button', force ? 'danger' : 'primary', force ? 'Force release…' : 'Revoke…');
+    button.type = 'button';
+    button.ariaLabel = `${force ? 'Force-release' : 'Revoke'} ${readable(name)}, held by ${readable(holder.owner)}`;
+    button.addEventListener('click', () => askToEnd(name, holder, force));
+    return button;
+  });
+  return element('li', '', element('div', '', element('bdi', '', readable(holder.owner)), element('small'), element('div', 'notes')), element('div', 'actions', ...buttons));
 }
 
 /** @param {HTMLLIElement} item @param {Holder} holder */
 function updateHolder(item, holder) {
   const until = holder.finished ? 'released, minimum hold time until' : isOverdue(holder) ? 'expired at' : 'until';
-  const facts = [`since ${clock(holder.createdAt)}`, holder.expiresAt ? `${until} ${clock(holder.expiresAt)}` : 'no TTL'];
+  const facts = [`since ${clock(holder.createdAt)}`, holder.expiresAt ? `${until} ${clock(holder.expiresAt)}` : 'no TTL, so it cannot be revoked'];
   if (holder.slots?.length && (holder.permits ?? 1) > 1) {
     facts.push(`${holder.slots.length > 1 ? 'slots' : 'slot'} ${holder.slots.join(', ')}`);
   }
@@ -217,6 +211,7 @@ function updateHolder(item, holder) {
     facts.push('shared');
   }
   facts.push(`token ${holder.holderToken}`);
+  item.children[1].children[0].toggleAttribute('hidden', !holder.expiresAt || Boolean(holder.finished)); // a revocation would not end it
   setText(item.children[0].children[1], facts.join(' · '));
   drawNotes(item.children[0].children[2], holderNotes(holder, Infinity));
 }

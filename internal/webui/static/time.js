@@ -1,5 +1,5 @@
 // @ts-check
-// Parses and formats times and durations, using the server's clock.
+// Formats times and durations, using the server's clock.
 
 let ahead = 0; // how far the server's clock is ahead of this one, in ms
 
@@ -50,6 +50,15 @@ const goUnits = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1, µs: 0
 /** Converts a duration from the API, such as "1m30s", to ms. @param {string} text */
 export const parseDuration = (text) => [...text.matchAll(/([\d.]+)([^\d.]+)/g)].reduce((sum, [, n, unit]) => sum + Number(n) * (goUnits[unit] ?? 0), 0);
 
+/**
+ * Returns when a lease ends at the latest. A renewal just before the cutoff gives a full TTL.
+ * @param {import('./api.js').Holder} holder @param {string} expiresAt
+ */
+export function lastLeaseEnd({ cutoff, timeout }, expiresAt) {
+  const current = Date.parse(expiresAt);
+  return !cutoff || cutoff.renewableFor === '0s' ? current : Math.max(current, Date.parse(cutoff.at) + parseDuration(timeout));
+}
+
 const sameDay = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' });
 const anyDay = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 
@@ -68,51 +77,10 @@ function offset(time) {
   return `${minutes < 0 ? '-' : '+'}${pad(Math.floor(Math.abs(minutes) / 60))}:${pad(Math.abs(minutes) % 60)}`;
 }
 
+export const zoneName = sameDay.resolvedOptions().timeZone;
+
 /** Names the browser's time zone, in which all times are displayed. */
-export function zone() {
-  const name = sameDay.resolvedOptions().timeZone;
-  return name === 'UTC' ? name : `${name} (UTC${offset(now())})`;
-}
+export const zone = (time = now()) => (zoneName === 'UTC' ? zoneName : `${zoneName} (UTC${offset(time)})`);
 
 /** Formats a time as "2006-01-02 15:04:05" in the browser's time zone. @param {number} time */
 export const timestamp = (time) => new Date(time - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace('T', ' ');
-
-const relative = /^((?:\d+(?:\.\d+)?[dhms])+)(?: ago)?$/;
-const absolute = /^(\d{4}-\d\d-\d\d|today|yesterday)?[ t]?(?:(\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?))? ?(z|utc|[+-]\d\d:\d\d)?$/;
-
-/**
- * Parses "2h", "02:14", "yesterday 02:14" or "2006-01-02 02:14:05". "UTC" or an offset may follow the time. A time
- * without a date is its latest occurrence. It returns NaN for any other text.
- * @param {string} text
- */
-export function parseTime(text) {
-  const input = text.trim().toLowerCase();
-  const ago = relative.exec(input);
-  if (ago) {
-    return new Date(now() - parseDuration(ago[1])).getTime(); // NaN if out of range
-  }
-  const [, day, hour, rest, suffix] = absolute.exec(input) ?? [];
-  if (!day && !hour) {
-    return Number.NaN;
-  }
-  const givenZone = suffix === 'z' || suffix === 'utc' ? '+00:00' : (suffix ?? '');
-  /** @param {string} date */
-  const on = (date) => Date.parse(`${date}T${(hour ?? '0').padStart(2, '0')}${rest ?? ':00'}${givenZone}`);
-  /** Returns the date some days from today. @param {number} days */
-  const dateIn = (days) => new Date(Date.parse(timestamp(now()).slice(0, 10)) + days * goUnits.d).toISOString().slice(0, 10);
-  if (!day) { // another zone may have another date
-    return [1, 0, -1, -2].map((days) => on(dateIn(days))).find((time) => time <= now()) ?? Number.NaN;
-  }
-  const date = day === 'today' ? dateIn(0) : day === 'yesterday' ? dateIn(-1) : day;
-  return new Date(date).getUTCDate() === Number(date.slice(8)) ? on(date) : Number.NaN; // Date accepts February 30
-}
-
-/** Rewrites a valid time so that it means the same on any day and in any zone. "2h" stays relative. @param {string} text */
-export function shareableTime(text) {
-  const time = parseTime(text);
-  if (Number.isNaN(time) || relative.test(text.trim().toLowerCase())) {
-    return text.trim();
-  }
-  const fraction = time % 1000 > 0 ? `.${String(time % 1000).padStart(3, '0')}` : '';
-  return timestamp(time) + fraction + offset(time);
-}
