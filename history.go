@@ -51,6 +51,10 @@ type HistoryRecord struct {
 	// StillHeld.
 	Duration time.Duration
 	End      EndCause
+	// BlockedUntil is set if the lock kept its permits after it ended, so that an acquire could still be
+	// refused. It is the end of the minimum hold time of a released lock, unless a forced release cut that short.
+	// For an expired lock it is an upper bound: a TTL does not run while the cluster has no leader.
+	BlockedUntil time.Time
 }
 
 // EndCause is how a lock ended.
@@ -81,16 +85,19 @@ type Usage struct {
 	// Name is the name of the locks or, if Prefix is set, a prefix of their different names.
 	Name    string
 	Prefix  bool
-	Locks   uint64 // the number of grants
-	Expired uint64 // how many of them expired
-	Waited  time.Duration
+	Locks   uint64        // the number of grants
+	Expired uint64        // how many of them expired
+	Waited  time.Duration // in a ranking, it includes FailedWaits and Waiting
 	Held    time.Duration
+	// FailedWaits is the number of waits that timed out or were canceled, and Waiting the number of those
+	// still in progress. Only a [Ranking] has them.
+	FailedWaits, Waiting uint64
 }
 
 // HistorySummary replaces the records of locks that were too frequent to keep one by one.
 type HistorySummary struct {
 	Usage
-	From, To              time.Time // the first grant and the last end
+	From, To              time.Time // the first grant, and the last end or BlockedUntil
 	FirstToken, LastToken uint64    // the lowest and the highest token; others in between may belong to other names
 	Owners                []string  // the first few different owners
 	MoreOwners            bool      // there were others
@@ -111,8 +118,11 @@ type HistoryGap struct {
 	From, To time.Time // From is zero if the gap extends to the start of the cluster
 	// Reason is "retention" (deleted for age or size), "snapshot" (the node did not apply those entries),
 	// "overflow" (the node could not keep up), "disk" (too little space, or a write failed), "damaged"
-	// (a file is unreadable), "disabled" (history was off) or "crash". Later versions may add others.
+	// (a file is unreadable), "disabled" (history was off), "crash" or "restore" (the cluster was restored
+	// from a backup at To). Later versions may add others.
 	Reason string
+	// RecordedBy is the ID of another node that has the records of this period, if the leader found one.
+	RecordedBy string
 }
 
 // RankBy selects the total by which names are ranked.

@@ -1,17 +1,14 @@
 package cluster
 
 import (
-	"context"
 	"math"
 	"path/filepath"
 	"time"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/history"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host/files"
-	"github.com/semanode/sema/internal/wire"
 )
 
 // historyFlushTimeout is how long a snapshot waits for the history to be written.
@@ -23,17 +20,15 @@ func (n *Node) openHistory(record datadir.Founding) error {
 	if err != nil {
 		return err
 	}
-	cfg := history.Config{Node: n.cfg.ID, Machine: n.machine, Dir: n.historyDir(), FromBackup: record.Restored != "",
+	cfg := history.Config{Node: n.cfg.ID, Machine: n.machine, Dir: n.historyDir(), Disk: record.Incarnation.String(),
 		MaxBytes: int64(min(n.cfg.HistorySize, math.MaxInt64)), MaxAge: n.cfg.HistoryAge,
 		Spare: n.space.Spare, Now: n.cfg.Host.Clock.Wall, Log: n.log}
 	if len(snapshots) > 0 {
 		cfg.SnapshotIndex = snapshots[0].Index
 	}
 	n.history = history.Open(cfg)
-	n.machine.Observe(func(after fsm.Progress, ended []fsm.Lock) {
-		if cfg.Dir != nil {
-			n.history.Observe(after, ended)
-		}
+	n.machine.ObserveWaits(func(after fsm.Progress, ended []fsm.Lock) {
+		n.history.Observe(after, ended)
 		if n.leader.Load() != nil {
 			n.expiries.logEnded(ended)
 		}
@@ -63,33 +58,4 @@ func (n *Node) closeHistory() {
 	default:
 		n.history.Close(true)
 	}
-}
-
-// History implements [wire.Historian].
-func (b backend) History(ctx context.Context, req wire.HistoryRequest) (sema.History, error) {
-	if err := req.Validate(); err != nil {
-		return sema.History{}, err
-	}
-	if err := b.barrierUnlessStale(ctx, req.Stale); err != nil {
-		return sema.History{}, err
-	}
-	return b.history.History(ctx, req.HistoryQuery, req.Within)
-}
-
-// Rank implements [wire.Historian].
-func (b backend) Rank(ctx context.Context, req wire.RankRequest) (sema.Ranking, error) {
-	if err := req.Validate(); err != nil {
-		return sema.Ranking{}, err
-	}
-	if err := b.barrierUnlessStale(ctx, req.Stale); err != nil {
-		return sema.Ranking{}, err
-	}
-	return b.history.Rank(ctx, req.HistoryQuery, req.Within, req.By)
-}
-
-func (b backend) barrierUnlessStale(ctx context.Context, stale bool) (err error) {
-	if !stale {
-		_, err = b.barrier(ctx)
-	}
-	return err
 }

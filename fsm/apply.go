@@ -366,6 +366,7 @@ func (st *state) releaseAttempt(c *Command) Result {
 
 // removeWaiter removes a ticket from its queue, and grants to any waiters that it was blocking.
 func (st *state) removeWaiter(t *ticket) (r Result) {
+	st.observeFailedWait(t)
 	if t.multi() != nil {
 		st.removeMultiWaiter(t)
 		return r

@@ -167,7 +167,7 @@ func (m *Machine) Restore(snapshot io.ReadCloser) error {
 		restored.watch.markLost()
 	}
 	if o := m.state.observation; o != nil {
-		restored.observe(o.notify)
+		restored.observe(o.notify, o.failedWaits)
 	}
 	m.state = restored
 	m.applied.index, m.applied.term = 0, 0

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/semanode/sema"
@@ -16,10 +17,14 @@ type Progress struct {
 	Index     uint64 // of the entry; 0 after New or Restore
 	Wall      int64  // wall-clock time, in Unix nanoseconds
 	LastToken uint64
-	Active    int // holds that have not ended; with the same LastToken, it changes only if a lock ends
+	Active    int    // holds that have not ended; with the same LastToken, it changes only if a lock ends
+	Waits     uint64 // waits that have ended, with or without a grant
 }
 
 // Lock describes one grant. A multi-lock is one Lock.
+//
+// [Machine.ObserveWaits] and [Machine.Waits] also use it for a wait without a grant. Token is then 0, Part names
+// the queue, and Granted is the start of the wait.
 type Lock struct {
 	Part            sema.Part   // the name on which the lock was found
 	Multi           []sema.Part // all names of a multi-lock, or nil; must not be modified
@@ -28,7 +33,8 @@ type Lock struct {
 	// Granted and Ended are wall-clock times in Unix nanoseconds. An expired lock ends one TTL after its last
 	// renewal. For a lock that is still held, Ended is the time of the last entry.
 	Granted, Ended int64
-	Clock          Time // the cluster time of the last entry
+	BlockedUntil   int64 // 0, or later than Ended; see [sema.HistoryRecord]
+	Clock          Time  // the cluster time of the last entry
 	Deadline       Time
 	Waited         time.Duration // time in the queue
 	WaitUnknown    bool          // the observer did not see the grant
@@ -42,6 +48,7 @@ const maxWaits = 1 << 17
 // observation is what a state keeps for its [Observer].
 type observation struct {
 	notify       Observer
+	failedWaits  bool                     // notify also receives the waits that end without a grant
 	ended        []Lock                   // by the current entry
 	waits        map[uint64]time.Duration // of the held locks that were granted from a queue, by token
 	forced       uint64                   // the token of the last forced release
@@ -52,11 +59,18 @@ type observation struct {
 func (m *Machine) Observe(o Observer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state.observe(o)
+	m.state.observe(o, false)
 }
 
-func (st *state) observe(o Observer) {
-	st.observation = &observation{notify: o, waits: map[uint64]time.Duration{}, unknownUntil: st.lastToken}
+// ObserveWaits is like [Machine.Observe], but o also receives the waits that end without a grant.
+func (m *Machine) ObserveWaits(o Observer) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state.observe(o, true)
+}
+
+func (st *state) observe(o Observer, failedWaits bool) {
+	st.observation = &observation{notify: o, failedWaits: failedWaits, waits: map[uint64]time.Duration{}, unknownUntil: st.lastToken}
 }
 
 // Progress describes the current state.
@@ -67,7 +81,8 @@ func (m *Machine) Progress() Progress {
 }
 
 func (st *state) progress(index uint64) Progress {
-	return Progress{Index: index, Wall: st.wall(st.clock), LastToken: st.lastToken, Active: st.held - st.finished}
+	return Progress{Index: index, Wall: st.wall(st.clock), LastToken: st.lastToken, Active: st.held - st.finished,
+		Waits: st.tickets.last - uint64(len(st.tickets.byAttempt))}
 }
 
 func (st *state) observeEntry(index uint64) {
@@ -87,10 +102,30 @@ func (st *state) observeWait(token uint64, waited time.Duration) {
 	}
 }
 
+// observeFailedWait reports a ticket that is about to be removed without a grant.
+func (st *state) observeFailedWait(t *ticket) {
+	if o := st.observation; o != nil && o.failedWaits {
+		o.ended = append(o.ended, st.describeWait(t, sema.EndReleased))
+	}
+}
+
+func (st *state) describeWait(t *ticket, end sema.EndCause) Lock {
+	waited := st.since(t.since)
+	return Lock{Part: sema.Part{Name: t.name}, Owner: t.owner, Granted: t.since, Ended: t.since + int64(waited), Waited: waited, End: end}
+}
+
 // observeForce marks the end of a hold, which must follow, as forced.
 func (st *state) observeForce(token uint64) {
 	if o := st.observation; o != nil {
 		o.forced = token
+	}
+}
+
+// observeFinish reports a hold that is about to be released before the end of its minimum hold time.
+func (st *state) observeFinish(s *semaphore, m *member) {
+	if o := st.observation; o != nil {
+		st.observeEnd(s, m.token)
+		o.ended[len(o.ended)-1].BlockedUntil = st.wall(m.until)
 	}
 }
 
@@ -122,7 +157,7 @@ func (st *state) describeLock(l *Lock, s *semaphore, h *hold, m *member, cause s
 	l.Part, l.Multi = sema.Part{Name: s.name}, nil
 	l.Token, l.Owner, l.Identity = h.token, h.owner, h.account.name()
 	l.Granted, l.Ended, l.Clock, l.Deadline = h.created, st.wall(st.clock), st.clock, h.deadline
-	l.Waited, l.WaitUnknown, l.End, l.Expired = 0, true, cause, h.expired(st.clock)
+	l.BlockedUntil, l.Waited, l.WaitUnknown, l.End, l.Expired = 0, 0, true, cause, h.expired(st.clock)
 	var atLeast time.Duration
 	if m != nil {
 		l.Part.Permits, l.Part.Weight, l.Part.Shared, atLeast = m.terms.Permits, m.terms.Weight, m.terms.Shared, m.terms.AtLeast
@@ -133,6 +168,9 @@ func (st *state) describeLock(l *Lock, s *semaphore, h *hold, m *member, cause s
 	if l.Expired {
 		// Converting the deadline would move it by every later period without a leader.
 		l.End, l.Ended = sema.EndExpired, min(l.Ended, max(h.updated+int64(h.timeout), h.created+int64(atLeast)))
+		if deadline := st.wall(h.deadline); deadline > max(l.Ended, l.Granted)+int64(time.Second) { // more than clock drift
+			l.BlockedUntil = deadline
+		}
 	}
 	l.Ended = max(l.Ended, l.Granted) // the wall clock may have been set back
 	if l.End == sema.EndReleased || l.End == sema.EndExpired {
@@ -173,4 +211,37 @@ func (m *Machine) Locks(ctx context.Context, prefix string, exact bool, token ui
 		})
 		return more && !past
 	})
+}
+
+// Waits is like [Machine.Locks], but visits all waits in progress.
+func (m *Machine) Waits(ctx context.Context, visit func(*Lock)) error {
+	var l Lock
+	var next uint64
+	return inBatches(ctx, func() bool {
+		m.mu.RLock()
+		defer m.mu.RUnlock()
+		left := locksPerPage
+		m.state.tickets.byNumber.Ascend(entry[uint64, *ticket]{key: next}, func(e entry[uint64, *ticket]) bool {
+			l, next, left = m.state.describeWait(e.value, sema.StillHeld), e.key+1, left-1
+			visit(&l)
+			return left > 0
+		})
+		return left == 0
+	})
+}
+
+// BlockedUntil returns the wall-clock time at which the last minimum hold time of a released lock ends, or 0.
+// Unlike [Machine.Locks], it delays entries for as long as it runs.
+func (m *Machine) BlockedUntil() (latest int64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if st := m.state; st.finished > 0 {
+		st.visit("", position{}, math.MaxInt, func(_ *semaphore, _ *hold, mem *member) bool {
+			if mem != nil && mem.finished {
+				latest = max(latest, st.wall(mem.until))
+			}
+			return true
+		})
+	}
+	return latest
 }

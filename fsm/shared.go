@@ -141,7 +141,7 @@ func (st *state) finish(s *semaphore, m *member) Result {
 	if m.finished {
 		return Result{Finished: true, Deadline: until}
 	}
-	st.observeEnd(s, m.token)
+	st.observeFinish(s, m)
 	if failpoint.On(failpoint.LongLeast) {
 		until = until.Add(time.Hour)
 	}

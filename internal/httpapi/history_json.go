@@ -29,19 +29,20 @@ func HistoryToJSON(h sema.History) HistoryJSON {
 }
 
 type recordJSON struct {
-	Parts     []partJSON `json:"parts"`
-	Token     token      `json:"token"`
-	Owner     string     `json:"owner"`
-	Identity  string     `json:"identity,omitempty"`
-	Waited    *duration  `json:"waited,omitempty"` // omitted if unknown
-	GrantedAt time.Time  `json:"grantedAt"`
-	Duration  duration   `json:"duration"`
-	End       string     `json:"end"`
+	Parts        []partJSON `json:"parts"`
+	Token        token      `json:"token"`
+	Owner        string     `json:"owner"`
+	Identity     string     `json:"identity,omitempty"`
+	Waited       *duration  `json:"waited,omitempty"` // omitted if unknown
+	GrantedAt    time.Time  `json:"grantedAt"`
+	Duration     duration   `json:"duration"`
+	End          string     `json:"end"`
+	BlockedUntil time.Time  `json:"blockedUntil,omitzero"`
 }
 
 func recordToJSON(r sema.HistoryRecord) recordJSON {
 	out := recordJSON{Token: token(r.Token), Owner: r.Owner, Identity: r.Identity, GrantedAt: r.GrantedAt.UTC(),
-		Duration: duration(r.Duration), End: r.End.String()}
+		Duration: duration(r.Duration), End: r.End.String(), BlockedUntil: r.BlockedUntil.UTC()}
 	out.Parts = allToJSON(r.Parts, func(p sema.Part) partJSON {
 		mode := p.Terms()
 		return partJSON{Name: p.Name, Permits: mode.Permits, Weight: mode.Weight, Shared: mode.Shared}
@@ -87,26 +88,34 @@ type coverageJSON struct {
 }
 
 type gapJSON struct {
-	From   time.Time `json:"from,omitzero"`
-	To     time.Time `json:"to"`
-	Reason string    `json:"reason"`
+	From       time.Time `json:"from,omitzero"`
+	To         time.Time `json:"to"`
+	Reason     string    `json:"reason"`
+	RecordedBy string    `json:"recordedBy,omitempty"`
 }
 
 func coverageToJSON(c sema.HistoryCoverage) coverageJSON {
-	gaps := allToJSON(c.Gaps, func(g sema.HistoryGap) gapJSON { return gapJSON{g.From.UTC(), g.To.UTC(), g.Reason} })
+	gaps := allToJSON(c.Gaps, func(g sema.HistoryGap) gapJSON { return gapJSON{g.From.UTC(), g.To.UTC(), g.Reason, g.RecordedBy} })
 	return coverageJSON{c.Node, gaps, append([]string{}, c.Rules...)}
 }
 
 // RankingJSON is the JSON form of [sema.Ranking].
 type RankingJSON struct {
-	Names       []usageJSON  `json:"names"`
+	Names       []rankedJSON `json:"names"`
 	Approximate bool         `json:"approximate,omitempty"`
 	Coverage    coverageJSON `json:"coverage"`
 }
 
+type rankedJSON struct {
+	usageJSON
+	FailedWaits uint64 `json:"failedWaits,omitempty"`
+	Waiting     uint64 `json:"waiting,omitempty"`
+}
+
 // RankingToJSON converts a ranking to its JSON form.
 func RankingToJSON(r sema.Ranking) RankingJSON {
-	return RankingJSON{allToJSON(r.Names, usageToJSON), r.Approximate, coverageToJSON(r.Coverage)}
+	names := allToJSON(r.Names, func(u sema.Usage) rankedJSON { return rankedJSON{usageToJSON(u), u.FailedWaits, u.Waiting} })
+	return RankingJSON{names, r.Approximate, coverageToJSON(r.Coverage)}
 }
 
 type deadlockJSON struct {

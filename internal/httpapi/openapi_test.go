@@ -197,7 +197,7 @@ func TestDocumentHasTheResponseFields(t *testing.T) {
 		"Status": statusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
 		"Revoked": revokedJSON{}, "Cutoff": cutoffJSON{}, "Part": partJSON{}, "Reservation": reservationJSON{},
 		"History": HistoryJSON{}, "HistoryRecord": recordJSON{}, "HistorySummary": summaryJSON{}, "HistoryCoverage": coverageJSON{},
-		"HistoryGap": gapJSON{}, "Ranking": RankingJSON{}, "Usage": usageJSON{},
+		"HistoryGap": gapJSON{}, "Ranking": RankingJSON{}, "Usage": rankedJSON{},
 		"Deadlocks": deadlocksJSON{}, "Deadlock": deadlockJSON{}, "DeadlockWaiter": deadlockWaiterJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))

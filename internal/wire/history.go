@@ -27,6 +27,9 @@ type HistoryRequest struct {
 	sema.HistoryQuery
 	// Within is as in [ListRequest]. A lock matches only by a name that is within these prefixes.
 	Within []string
+	// MinIndex, if not 0, reads the node's own history once it has applied this log entry. A leader sets it
+	// instead of Stale, so that a version that cannot wait for the entry rejects the request.
+	MinIndex uint64
 }
 
 // maxHistoryPageToken is the maximum length of [sema.HistoryQuery].After.

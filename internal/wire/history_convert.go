@@ -29,32 +29,34 @@ func filterToWire(r HistoryRequest) *semav1.HistoryFilter {
 		Token: r.Token, Owner: r.Owner, Within: r.Within}
 }
 
-func filterFromWire(m *semav1.HistoryFilter, limit uint32, stale bool) HistoryRequest {
-	return HistoryRequest{Within: m.GetWithin(), HistoryQuery: sema.HistoryQuery{Prefix: m.GetPrefix(), Exact: m.GetExact(),
+func filterFromWire(m *semav1.HistoryFilter, limit uint32, stale bool, minIndex uint64) HistoryRequest {
+	return HistoryRequest{Within: m.GetWithin(), MinIndex: minIndex, HistoryQuery: sema.HistoryQuery{Prefix: m.GetPrefix(), Exact: m.GetExact(),
 		Since: timeFromWire(m.GetSince()), Until: timeFromWire(m.GetUntil()), Token: m.GetToken(), Owner: m.GetOwner(),
 		Limit: countFromWire(uint64(limit)), Stale: stale}}
 }
 
 // HistoryRequestToWire converts a request to its protobuf message.
 func HistoryRequestToWire(r HistoryRequest) *semav1.HistoryRequest {
-	return &semav1.HistoryRequest{Filter: filterToWire(r), PageSize: uint32(r.Limit), PageToken: r.After, Stale: r.Stale}
+	return &semav1.HistoryRequest{Filter: filterToWire(r), PageSize: uint32(r.Limit), PageToken: r.After, Stale: r.Stale,
+		MinIndex: r.MinIndex}
 }
 
 // HistoryRequestFromWire is the inverse of [HistoryRequestToWire].
 func HistoryRequestFromWire(m *semav1.HistoryRequest) HistoryRequest {
-	r := filterFromWire(m.GetFilter(), m.GetPageSize(), m.GetStale())
+	r := filterFromWire(m.GetFilter(), m.GetPageSize(), m.GetStale(), m.GetMinIndex())
 	r.After = m.GetPageToken()
 	return r
 }
 
 // RankRequestToWire converts a request to its protobuf message.
 func RankRequestToWire(r RankRequest) *semav1.RankRequest {
-	return &semav1.RankRequest{Filter: filterToWire(r.HistoryRequest), By: semav1.RankBy(r.By), Limit: uint32(r.Limit), Stale: r.Stale}
+	return &semav1.RankRequest{Filter: filterToWire(r.HistoryRequest), By: semav1.RankBy(r.By), Limit: uint32(r.Limit), Stale: r.Stale,
+		MinIndex: r.MinIndex}
 }
 
 // RankRequestFromWire is the inverse of [RankRequestToWire].
 func RankRequestFromWire(m *semav1.RankRequest) RankRequest {
-	return RankRequest{filterFromWire(m.GetFilter(), m.GetLimit(), m.GetStale()), enumFromWire[sema.RankBy](m.GetBy())}
+	return RankRequest{filterFromWire(m.GetFilter(), m.GetLimit(), m.GetStale(), m.GetMinIndex()), enumFromWire[sema.RankBy](m.GetBy())}
 }
 
 // HistoryToWire converts a page of the history to its protobuf message.
@@ -82,7 +84,8 @@ func RankingFromWire(m *semav1.RankResponse) sema.Ranking {
 
 func recordToWire(r sema.HistoryRecord) *semav1.HistoryRecord {
 	m := &semav1.HistoryRecord{Parts: convertAll(r.Parts, partToWire), Token: r.Token, Owner: r.Owner, Identity: r.Identity,
-		GrantedAt: timeToWire(r.GrantedAt), Duration: optionalDuration(r.Duration), End: semav1.EndCause(r.End)}
+		GrantedAt: timeToWire(r.GrantedAt), Duration: optionalDuration(r.Duration), End: semav1.EndCause(r.End),
+		BlockedUntil: timeToWire(r.BlockedUntil)}
 	if !r.WaitUnknown {
 		m.Waited = durationpb.New(r.Waited)
 	}
@@ -92,17 +95,18 @@ func recordToWire(r sema.HistoryRecord) *semav1.HistoryRecord {
 func recordFromWire(m *semav1.HistoryRecord) sema.HistoryRecord {
 	return sema.HistoryRecord{Parts: convertAll(m.GetParts(), partFromWire), Token: m.GetToken(), Owner: m.GetOwner(),
 		Identity: m.GetIdentity(), Waited: m.GetWaited().AsDuration(), WaitUnknown: m.GetWaited() == nil,
-		GrantedAt: timeFromWire(m.GetGrantedAt()), Duration: m.GetDuration().AsDuration(), End: enumFromWire[sema.EndCause](m.GetEnd())}
+		GrantedAt: timeFromWire(m.GetGrantedAt()), Duration: m.GetDuration().AsDuration(), End: enumFromWire[sema.EndCause](m.GetEnd()),
+		BlockedUntil: timeFromWire(m.GetBlockedUntil())}
 }
 
 func usageToWire(u sema.Usage) *semav1.Usage {
 	return &semav1.Usage{Name: u.Name, Prefix: u.Prefix, Locks: u.Locks, Expired: u.Expired,
-		Waited: optionalDuration(u.Waited), Held: optionalDuration(u.Held)}
+		Waited: optionalDuration(u.Waited), Held: optionalDuration(u.Held), FailedWaits: u.FailedWaits, Waiting: u.Waiting}
 }
 
 func usageFromWire(m *semav1.Usage) sema.Usage {
 	return sema.Usage{Name: m.GetName(), Prefix: m.GetPrefix(), Locks: m.GetLocks(), Expired: m.GetExpired(),
-		Waited: m.GetWaited().AsDuration(), Held: m.GetHeld().AsDuration()}
+		Waited: m.GetWaited().AsDuration(), Held: m.GetHeld().AsDuration(), FailedWaits: m.GetFailedWaits(), Waiting: m.GetWaiting()}
 }
 
 func summaryToWire(s sema.HistorySummary) *semav1.HistorySummary {
@@ -117,14 +121,15 @@ func summaryFromWire(m *semav1.HistorySummary) sema.HistorySummary {
 
 func coverageToWire(c sema.HistoryCoverage) *semav1.HistoryCoverage {
 	return &semav1.HistoryCoverage{Node: c.Node, Rules: c.Rules, Gaps: convertAll(c.Gaps, func(g sema.HistoryGap) *semav1.HistoryGap {
-		return &semav1.HistoryGap{From: timeToWire(g.From), To: timeToWire(g.To), Reason: g.Reason}
+		return &semav1.HistoryGap{From: timeToWire(g.From), To: timeToWire(g.To), Reason: g.Reason, RecordedBy: g.RecordedBy}
 	})}
 }
 
 func coverageFromWire(m *semav1.HistoryCoverage) sema.HistoryCoverage {
 	return sema.HistoryCoverage{Node: m.GetNode(), Rules: m.GetRules(),
 		Gaps: convertAll(m.GetGaps(), func(g *semav1.HistoryGap) sema.HistoryGap {
-			return sema.HistoryGap{From: timeFromWire(g.GetFrom()), To: timeFromWire(g.GetTo()), Reason: g.GetReason()}
+			return sema.HistoryGap{From: timeFromWire(g.GetFrom()), To: timeFromWire(g.GetTo()), Reason: g.GetReason(),
+				RecordedBy: g.GetRecordedBy()}
 		})}
 }
 

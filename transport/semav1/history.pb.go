@@ -240,7 +240,9 @@ type HistoryRequest struct {
 	PageSize  uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Read this node's history, which works without a leader.
-	Stale         bool `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
+	Stale bool `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
+	// Set by a leader that has gaps: read this node's history once it has applied this log entry.
+	MinIndex      uint64 `protobuf:"varint,5,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +303,13 @@ func (x *HistoryRequest) GetStale() bool {
 		return x.Stale
 	}
 	return false
+}
+
+func (x *HistoryRequest) GetMinIndex() uint64 {
+	if x != nil {
+		return x.MinIndex
+	}
+	return 0
 }
 
 type HistoryResponse struct {
@@ -378,8 +387,10 @@ type RankRequest struct {
 	Filter *HistoryFilter         `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	By     RankBy                 `protobuf:"varint,2,opt,name=by,proto3,enum=sema.v1.RankBy" json:"by,omitempty"`
 	// The number of names. The default is 100 and the maximum is 1,000.
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	Stale         bool   `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Stale bool   `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
+	// As in HistoryRequest.
+	MinIndex      uint64 `protobuf:"varint,5,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -440,6 +451,13 @@ func (x *RankRequest) GetStale() bool {
 		return x.Stale
 	}
 	return false
+}
+
+func (x *RankRequest) GetMinIndex() uint64 {
+	if x != nil {
+		return x.MinIndex
+	}
+	return 0
 }
 
 type RankResponse struct {
@@ -615,8 +633,11 @@ type HistoryRecord struct {
 	Waited    *durationpb.Duration   `protobuf:"bytes,5,opt,name=waited,proto3" json:"waited,omitempty"`
 	GrantedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=granted_at,json=grantedAt,proto3" json:"granted_at,omitempty"`
 	// Until the lock was released or expired, or until now if it is still held.
-	Duration      *durationpb.Duration `protobuf:"bytes,7,opt,name=duration,proto3" json:"duration,omitempty"`
-	End           EndCause             `protobuf:"varint,8,opt,name=end,proto3,enum=sema.v1.EndCause" json:"end,omitempty"`
+	Duration *durationpb.Duration `protobuf:"bytes,7,opt,name=duration,proto3" json:"duration,omitempty"`
+	End      EndCause             `protobuf:"varint,8,opt,name=end,proto3,enum=sema.v1.EndCause" json:"end,omitempty"`
+	// Present if the lock kept its permits after it ended: the end of its minimum hold time or, if it expired,
+	// an upper bound that includes the periods without a leader.
+	BlockedUntil  *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=blocked_until,json=blockedUntil,proto3" json:"blocked_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -707,16 +728,26 @@ func (x *HistoryRecord) GetEnd() EndCause {
 	return EndCause_END_CAUSE_UNSPECIFIED
 }
 
+func (x *HistoryRecord) GetBlockedUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BlockedUntil
+	}
+	return nil
+}
+
 // Usage holds the totals of a set of locks.
 type Usage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the locks or, with prefix, a prefix of their different names.
-	Name          string               `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Prefix        bool                 `protobuf:"varint,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	Locks         uint64               `protobuf:"varint,3,opt,name=locks,proto3" json:"locks,omitempty"`
-	Expired       uint64               `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
-	Waited        *durationpb.Duration `protobuf:"bytes,5,opt,name=waited,proto3" json:"waited,omitempty"`
-	Held          *durationpb.Duration `protobuf:"bytes,6,opt,name=held,proto3" json:"held,omitempty"`
+	Name    string               `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Prefix  bool                 `protobuf:"varint,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Locks   uint64               `protobuf:"varint,3,opt,name=locks,proto3" json:"locks,omitempty"`
+	Expired uint64               `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
+	Waited  *durationpb.Duration `protobuf:"bytes,5,opt,name=waited,proto3" json:"waited,omitempty"`
+	Held    *durationpb.Duration `protobuf:"bytes,6,opt,name=held,proto3" json:"held,omitempty"`
+	// In a ranking: the waits that ended without a grant, and those still in progress. waited includes both.
+	FailedWaits   uint64 `protobuf:"varint,7,opt,name=failed_waits,json=failedWaits,proto3" json:"failed_waits,omitempty"`
+	Waiting       uint64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -793,11 +824,25 @@ func (x *Usage) GetHeld() *durationpb.Duration {
 	return nil
 }
 
+func (x *Usage) GetFailedWaits() uint64 {
+	if x != nil {
+		return x.FailedWaits
+	}
+	return 0
+}
+
+func (x *Usage) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
 // HistorySummary replaces the records of locks that were too frequent to keep one by one.
 type HistorySummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Usage *Usage                 `protobuf:"bytes,1,opt,name=usage,proto3" json:"usage,omitempty"`
-	// The first grant and the last end.
+	// The first grant, and the last end or blocked_until.
 	From       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	To         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
 	FirstToken uint64                 `protobuf:"varint,4,opt,name=first_token,json=firstToken,proto3" json:"first_token,omitempty"`
@@ -957,9 +1002,11 @@ type HistoryGap struct {
 	// Absent if the gap extends to the start of the cluster.
 	From *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// "retention", "snapshot", "overflow", "disk", "damaged", "disabled" or "crash". Later versions may add
-	// others.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// "retention", "snapshot", "overflow", "disk", "damaged", "disabled", "crash" or "restore". Later versions
+	// may add others.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The ID of another node that has the records of this period, if the leader found one.
+	RecordedBy    string `protobuf:"bytes,4,opt,name=recorded_by,json=recordedBy,proto3" json:"recorded_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1015,6 +1062,13 @@ func (x *HistoryGap) GetReason() string {
 	return ""
 }
 
+func (x *HistoryGap) GetRecordedBy() string {
+	if x != nil {
+		return x.RecordedBy
+	}
+	return ""
+}
+
 var File_sema_v1_history_proto protoreflect.FileDescriptor
 
 const file_sema_v1_history_proto_rawDesc = "" +
@@ -1027,23 +1081,25 @@ const file_sema_v1_history_proto_rawDesc = "" +
 	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x16\n" +
-	"\x06within\x18\a \x03(\tR\x06within\"\x92\x01\n" +
+	"\x06within\x18\a \x03(\tR\x06within\"\xaf\x01\n" +
 	"\x0eHistoryRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.sema.v1.HistoryFilterR\x06filter\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05stale\x18\x04 \x01(\bR\x05stale\"\xd8\x01\n" +
+	"\x05stale\x18\x04 \x01(\bR\x05stale\x12\x1b\n" +
+	"\tmin_index\x18\x05 \x01(\x04R\bminIndex\"\xd8\x01\n" +
 	"\x0fHistoryResponse\x120\n" +
 	"\arecords\x18\x01 \x03(\v2\x16.sema.v1.HistoryRecordR\arecords\x125\n" +
 	"\tsummaries\x18\x02 \x03(\v2\x17.sema.v1.HistorySummaryR\tsummaries\x124\n" +
 	"\bcoverage\x18\x03 \x01(\v2\x18.sema.v1.HistoryCoverageR\bcoverage\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x8a\x01\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xa7\x01\n" +
 	"\vRankRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.sema.v1.HistoryFilterR\x06filter\x12\x1f\n" +
 	"\x02by\x18\x02 \x01(\x0e2\x0f.sema.v1.RankByR\x02by\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05stale\x18\x04 \x01(\bR\x05stale\"\x8c\x01\n" +
+	"\x05stale\x18\x04 \x01(\bR\x05stale\x12\x1b\n" +
+	"\tmin_index\x18\x05 \x01(\x04R\bminIndex\"\x8c\x01\n" +
 	"\fRankResponse\x12$\n" +
 	"\x05names\x18\x01 \x03(\v2\x0e.sema.v1.UsageR\x05names\x12 \n" +
 	"\vapproximate\x18\x02 \x01(\bR\vapproximate\x124\n" +
@@ -1052,7 +1108,7 @@ const file_sema_v1_history_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x16\n" +
 	"\x06within\x18\x02 \x03(\tR\x06within\"D\n" +
 	"\x11DeadlocksResponse\x12/\n" +
-	"\tdeadlocks\x18\x01 \x03(\v2\x11.sema.v1.DeadlockR\tdeadlocks\"\xc6\x02\n" +
+	"\tdeadlocks\x18\x01 \x03(\v2\x11.sema.v1.DeadlockR\tdeadlocks\"\x87\x03\n" +
 	"\rHistoryRecord\x12#\n" +
 	"\x05parts\x18\x01 \x03(\v2\r.sema.v1.PartR\x05parts\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x14\n" +
@@ -1062,14 +1118,17 @@ const file_sema_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"granted_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tgrantedAt\x125\n" +
 	"\bduration\x18\a \x01(\v2\x19.google.protobuf.DurationR\bduration\x12#\n" +
-	"\x03end\x18\b \x01(\x0e2\x11.sema.v1.EndCauseR\x03end\"\xc5\x01\n" +
+	"\x03end\x18\b \x01(\x0e2\x11.sema.v1.EndCauseR\x03end\x12?\n" +
+	"\rblocked_until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\fblockedUntil\"\x82\x02\n" +
 	"\x05Usage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\bR\x06prefix\x12\x14\n" +
 	"\x05locks\x18\x03 \x01(\x04R\x05locks\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\x04R\aexpired\x121\n" +
 	"\x06waited\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12-\n" +
-	"\x04held\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04held\"\x8b\x02\n" +
+	"\x04held\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04held\x12!\n" +
+	"\ffailed_waits\x18\a \x01(\x04R\vfailedWaits\x12\x18\n" +
+	"\awaiting\x18\b \x01(\x04R\awaiting\"\x8b\x02\n" +
 	"\x0eHistorySummary\x12$\n" +
 	"\x05usage\x18\x01 \x01(\v2\x0e.sema.v1.UsageR\x05usage\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
@@ -1084,12 +1143,14 @@ const file_sema_v1_history_proto_rawDesc = "" +
 	"\x0fHistoryCoverage\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12'\n" +
 	"\x04gaps\x18\x02 \x03(\v2\x13.sema.v1.HistoryGapR\x04gaps\x12\x14\n" +
-	"\x05rules\x18\x03 \x03(\tR\x05rules\"\x80\x01\n" +
+	"\x05rules\x18\x03 \x03(\tR\x05rules\"\xa1\x01\n" +
 	"\n" +
 	"HistoryGap\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason*H\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1f\n" +
+	"\vrecorded_by\x18\x04 \x01(\tR\n" +
+	"recordedBy*H\n" +
 	"\x06RankBy\x12\x17\n" +
 	"\x13RANK_BY_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fRANK_BY_HELD\x10\x01\x12\x13\n" +
@@ -1157,25 +1218,26 @@ var file_sema_v1_history_proto_depIdxs = []int32{
 	14, // 13: sema.v1.HistoryRecord.granted_at:type_name -> google.protobuf.Timestamp
 	17, // 14: sema.v1.HistoryRecord.duration:type_name -> google.protobuf.Duration
 	1,  // 15: sema.v1.HistoryRecord.end:type_name -> sema.v1.EndCause
-	17, // 16: sema.v1.Usage.waited:type_name -> google.protobuf.Duration
-	17, // 17: sema.v1.Usage.held:type_name -> google.protobuf.Duration
-	10, // 18: sema.v1.HistorySummary.usage:type_name -> sema.v1.Usage
-	14, // 19: sema.v1.HistorySummary.from:type_name -> google.protobuf.Timestamp
-	14, // 20: sema.v1.HistorySummary.to:type_name -> google.protobuf.Timestamp
-	13, // 21: sema.v1.HistoryCoverage.gaps:type_name -> sema.v1.HistoryGap
-	14, // 22: sema.v1.HistoryGap.from:type_name -> google.protobuf.Timestamp
-	14, // 23: sema.v1.HistoryGap.to:type_name -> google.protobuf.Timestamp
-	3,  // 24: sema.v1.Historian.History:input_type -> sema.v1.HistoryRequest
-	5,  // 25: sema.v1.Historian.Rank:input_type -> sema.v1.RankRequest
-	7,  // 26: sema.v1.Historian.Deadlocks:input_type -> sema.v1.DeadlocksRequest
-	4,  // 27: sema.v1.Historian.History:output_type -> sema.v1.HistoryResponse
-	6,  // 28: sema.v1.Historian.Rank:output_type -> sema.v1.RankResponse
-	8,  // 29: sema.v1.Historian.Deadlocks:output_type -> sema.v1.DeadlocksResponse
-	27, // [27:30] is the sub-list for method output_type
-	24, // [24:27] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	14, // 16: sema.v1.HistoryRecord.blocked_until:type_name -> google.protobuf.Timestamp
+	17, // 17: sema.v1.Usage.waited:type_name -> google.protobuf.Duration
+	17, // 18: sema.v1.Usage.held:type_name -> google.protobuf.Duration
+	10, // 19: sema.v1.HistorySummary.usage:type_name -> sema.v1.Usage
+	14, // 20: sema.v1.HistorySummary.from:type_name -> google.protobuf.Timestamp
+	14, // 21: sema.v1.HistorySummary.to:type_name -> google.protobuf.Timestamp
+	13, // 22: sema.v1.HistoryCoverage.gaps:type_name -> sema.v1.HistoryGap
+	14, // 23: sema.v1.HistoryGap.from:type_name -> google.protobuf.Timestamp
+	14, // 24: sema.v1.HistoryGap.to:type_name -> google.protobuf.Timestamp
+	3,  // 25: sema.v1.Historian.History:input_type -> sema.v1.HistoryRequest
+	5,  // 26: sema.v1.Historian.Rank:input_type -> sema.v1.RankRequest
+	7,  // 27: sema.v1.Historian.Deadlocks:input_type -> sema.v1.DeadlocksRequest
+	4,  // 28: sema.v1.Historian.History:output_type -> sema.v1.HistoryResponse
+	6,  // 29: sema.v1.Historian.Rank:output_type -> sema.v1.RankResponse
+	8,  // 30: sema.v1.Historian.Deadlocks:output_type -> sema.v1.DeadlocksResponse
+	28, // [28:31] is the sub-list for method output_type
+	25, // [25:28] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_history_proto_init() }

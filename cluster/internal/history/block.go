@@ -42,7 +42,8 @@ func versionError(version uint32) error {
 	return fmt.Errorf("format version %d is not supported by this build, which uses version %d", version, formatVersion)
 }
 
-// bounds are the ranges of the times and tokens of some locks. Times are Unix nanoseconds.
+// bounds are the ranges of the times and tokens of some locks. Times are Unix nanoseconds. lastEnd includes the
+// time for which a lock blocked its name after it ended.
 type bounds struct {
 	firstGrant, firstEnd, lastEnd int64
 	firstToken, lastToken         uint64
@@ -50,7 +51,16 @@ type bounds struct {
 
 var noBounds = bounds{firstGrant: math.MaxInt64, firstEnd: math.MaxInt64, lastEnd: math.MinInt64, firstToken: math.MaxUint64}
 
-func boundsOf(l *fsm.Lock) bounds { return bounds{l.Granted, l.Ended, l.Ended, l.Token, l.Token} }
+func boundsOf(l *fsm.Lock) bounds {
+	b := bounds{l.Granted, l.Ended, max(l.Ended, l.BlockedUntil), l.Token, l.Token}
+	if isWait(l) {
+		b.firstToken, b.lastToken = noBounds.firstToken, noBounds.lastToken
+	}
+	return b
+}
+
+// isWait reports whether l describes a wait without a grant.
+func isWait(l *fsm.Lock) bool { return l.Token == 0 }
 
 func (b *bounds) include(o bounds) {
 	b.firstGrant, b.firstEnd, b.lastEnd = min(b.firstGrant, o.firstGrant), min(b.firstEnd, o.firstEnd), max(b.lastEnd, o.lastEnd)
@@ -110,6 +120,8 @@ const (
 	kindMultiRecord          // of a multi-lock
 	kindSummary              // of one name
 	kindPrefixSummary        // of the names with a prefix
+	kindWaits                // a summary of the failed waits for one name
+	kindPrefixWaits          // the same for the names with a prefix
 )
 
 func appendText(data []byte, s string) []byte {
@@ -142,13 +154,18 @@ func appendRecord(data []byte, l *fsm.Lock, parts []sema.Part) []byte {
 	}
 	data = le.AppendUint64(data, uint64(l.Granted))
 	data = appendNumbers(data, l.Token, uint64(l.Ended-l.Granted), uint64(l.Waited), uint64(l.End)<<1|bit(l.WaitUnknown))
-	return appendText(appendText(data, l.Owner), l.Identity)
+	data = appendText(appendText(data, l.Owner), l.Identity)
+	if l.BlockedUntil > l.Ended {
+		data = appendNumbers(data, uint64(l.BlockedUntil-l.Ended))
+	}
+	return data
 }
 
 // maxOwners is the number of owners that a summary lists.
 const maxOwners = 4
 
-// A summary holds the totals of the locks of a name or prefix that have no record.
+// A summary holds the totals of the locks of a name or prefix that have no record, or else those of its failed
+// waits.
 type summary struct {
 	sema.Usage
 	bounds
@@ -159,8 +176,8 @@ type summary struct {
 }
 
 func (s *summary) append(data []byte) []byte {
-	data = appendText(append(data, byte(kindSummary+bit(s.Prefix))), s.Name)
-	data = appendNumbers(data, s.Locks, s.Expired, uint64(s.Waited), uint64(s.Held), uint64(s.firstGrant), uint64(s.lastEnd-s.firstGrant),
+	data = appendText(append(data, byte(kindSummary+2*bit(s.FailedWaits > 0)+bit(s.Prefix))), s.Name)
+	data = appendNumbers(data, s.Locks+s.FailedWaits, s.Expired, uint64(s.Waited), uint64(s.Held), uint64(s.firstGrant), uint64(s.lastEnd-s.firstGrant),
 		s.firstToken, s.lastToken-s.firstToken, uint64(s.key.end-s.firstGrant), s.key.token-s.firstToken, s.key.part, bit(s.moreOwners))
 	for _, owner := range s.owners {
 		data = appendText(data, owner)
@@ -205,6 +222,7 @@ type record struct {
 	parts           []part
 	token           uint64
 	granted, ended  int64
+	blockedUntil    int64
 	waited          time.Duration
 	waitUnknown     bool
 	end             sema.EndCause
@@ -232,13 +250,16 @@ func (d *decoder) record(r *record, name []byte) {
 	r.token, r.ended, r.waited = d.number(), r.granted+int64(d.number()), time.Duration(d.number())
 	flags := d.number()
 	r.end, r.waitUnknown = sema.EndCause(flags>>1), flags&1 != 0
-	r.owner, r.identity = d.bytes(), d.bytes()
+	r.owner, r.identity, r.blockedUntil = d.bytes(), d.bytes(), 0
+	if len(d.data) > 0 {
+		r.blockedUntil = r.ended + int64(d.number())
+	}
 }
 
 // lock returns a copy of the record that does not refer to the payload.
 func (r *record) lock() fsm.Lock {
 	l := fsm.Lock{Token: r.token, Owner: string(r.owner), Identity: string(r.identity), Granted: r.granted, Ended: r.ended,
-		Waited: r.waited, WaitUnknown: r.waitUnknown, End: r.end}
+		BlockedUntil: r.blockedUntil, Waited: r.waited, WaitUnknown: r.waitUnknown, End: r.end}
 	for _, p := range r.parts {
 		l.Multi = append(l.Multi, sema.Part{Name: string(p.name), Permits: int(p.permits),
 			Weight: int(p.mode >> 2), Shared: p.mode&2 != 0})
@@ -247,9 +268,12 @@ func (r *record) lock() fsm.Lock {
 }
 
 // summary decodes the rest of a summary after its name.
-func (d *decoder) summary(name []byte, prefix bool) *summary {
-	s := &summary{Usage: sema.Usage{Name: string(name), Prefix: prefix, Locks: d.number(), Expired: d.number(),
-		Waited: time.Duration(d.number()), Held: time.Duration(d.number())}}
+func (d *decoder) summary(name []byte, kind uint64) *summary {
+	s := &summary{Usage: sema.Usage{Name: string(name), Prefix: kind == kindPrefixSummary || kind == kindPrefixWaits,
+		Locks: d.number(), Expired: d.number(), Waited: time.Duration(d.number()), Held: time.Duration(d.number())}}
+	if kind >= kindWaits {
+		s.Locks, s.FailedWaits = 0, s.Locks
+	}
 	s.firstGrant = int64(d.number())
 	s.lastEnd, s.firstToken = s.firstGrant+int64(d.number()), d.number()
 	s.lastToken = s.firstToken + d.number()
@@ -268,15 +292,15 @@ func decodeItems(payload []byte, wanted func(name []byte) bool, onRecord func(*r
 	for items := (decoder{data: payload}); len(items.data) > 0; {
 		d := decoder{data: items.bytes()}
 		switch kind, name := d.number(), d.bytes(); {
-		case d.failed || kind > kindPrefixSummary:
+		case d.failed || kind > kindPrefixWaits:
 			return errMalformed
-		case (kind == kindRecord || kind == kindSummary) && !wanted(name):
+		case (kind == kindRecord || kind == kindSummary || kind == kindWaits) && !wanted(name):
 		case kind <= kindMultiRecord:
 			if d.record(&r, name); !d.failed {
 				onRecord(&r)
 			}
 		default:
-			if s := d.summary(name, kind == kindPrefixSummary); !d.failed {
+			if s := d.summary(name, kind); !d.failed {
 				onSummary(s)
 			}
 		}

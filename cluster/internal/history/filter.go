@@ -67,7 +67,7 @@ func (f *filter) overlaps(b bounds) bool {
 }
 
 func (f *filter) matchesRecord(r *record) bool {
-	return f.overlaps(bounds{r.granted, r.ended, r.ended, r.token, r.token}) && bytes.Contains(r.owner, f.ownerBytes) &&
+	return f.overlaps(bounds{r.granted, r.ended, max(r.ended, r.blockedUntil), r.token, r.token}) && bytes.Contains(r.owner, f.ownerBytes) &&
 		slices.ContainsFunc(r.parts, func(p part) bool { return matchesName(f, p.name) })
 }
 
@@ -86,17 +86,21 @@ func (f *filter) matchesSummary(s *summary) bool {
 // eachLive calls visit for each matching name of the matching locks in the machine.
 func (f *filter) eachLive(ctx context.Context, m *fsm.Machine, now int64, visit func(*fsm.Lock)) error {
 	for _, prefix := range f.prefixes {
-		err := m.Locks(ctx, prefix, f.exact, f.token, func(l *fsm.Lock) {
-			if l.End == sema.StillHeld {
-				l.Ended = max(l.Ended, now) // the last entry of an idle cluster is not recent
-			}
-			if f.overlaps(boundsOf(l)) && strings.Contains(l.Owner, f.owner) {
-				visit(l)
-			}
-		})
-		if err != nil {
+		if m.Locks(ctx, prefix, f.exact, f.token, f.ifMatches(now, visit)) != nil {
 			return context.Cause(ctx)
 		}
 	}
 	return nil
+}
+
+// ifMatches returns a function that passes the matching locks and waits of the machine to visit.
+func (f *filter) ifMatches(now int64, visit func(*fsm.Lock)) func(*fsm.Lock) {
+	return func(l *fsm.Lock) {
+		if l.End == sema.StillHeld {
+			l.Ended = max(l.Ended, now) // the last entry of an idle cluster is not recent
+		}
+		if f.overlaps(boundsOf(l)) && strings.Contains(l.Owner, f.owner) && matchesName(f, l.Part.Name) {
+			visit(l)
+		}
+	}
 }

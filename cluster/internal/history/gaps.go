@@ -15,6 +15,7 @@ const (
 	reasonDamaged   = "damaged"
 	reasonDisabled  = "disabled"
 	reasonCrash     = "crash"
+	reasonRestore   = "restore"
 )
 
 // A gap is a period in which locks may have ended without a record. From is 0 for the start of the cluster.
@@ -22,6 +23,8 @@ type gap struct {
 	From   int64  `json:"from"`
 	To     int64  `json:"to"`
 	Reason string `json:"reason"`
+	// BlockedUntil, if later than To, is when the last minimum hold time of those locks ends.
+	BlockedUntil int64 `json:"blockedUntil,omitempty"`
 }
 
 // maxGaps limits a list of gaps. It exceeds the number of reasons, so two gaps can always be merged.
@@ -46,6 +49,7 @@ func withGap(gaps []gap, g gap) []gap {
 			return gaps
 		}
 		gaps[first].To = max(gaps[first].To, gaps[second].To)
+		gaps[first].BlockedUntil = max(gaps[first].BlockedUntil, gaps[second].BlockedUntil)
 		gaps = slices.Delete(gaps, second, second+1)
 	}
 }

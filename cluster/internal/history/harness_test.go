@@ -60,7 +60,7 @@ func (n *node) start() {
 	m := fsm.New()
 	n.config.Machine = m
 	if n.Recorder = Open(n.config); n.config.Dir != nil {
-		m.Observe(n.Observe)
+		m.ObserveWaits(n.Observe)
 	}
 	if n.snapshot != nil {
 		n.restore(n.snapshot, n.config.SnapshotIndex)
@@ -100,7 +100,12 @@ func (n *node) stamp() fsm.Stamp {
 
 func (n *node) apply(c fsm.Command) fsm.Result {
 	n.t.Helper()
-	data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: n.stamp(), Commands: []fsm.Command{c}})
+	return n.applyAt(n.stamp(), c)
+}
+
+func (n *node) applyAt(s fsm.Stamp, c fsm.Command) fsm.Result {
+	n.t.Helper()
+	data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: s, Commands: []fsm.Command{c}})
 	n.check(err)
 	n.log = append(n.log, &raft.Log{Index: uint64(len(n.log) + 1), Term: 1, Data: data})
 	return n.config.Machine.Apply(n.log[len(n.log)-1]).([]fsm.Result)[0]

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host/files"
 )
 
@@ -16,6 +17,7 @@ const (
 
 // A manifest lists the files and gaps that together cover the log up to a position.
 type manifest struct {
+	Disk     string           `json:"disk,omitempty"` // Config.Disk
 	Position position         `json:"position"`
 	Closed   bool             `json:"closed"` // the node shut down gracefully
 	Gaps     []gap            `json:"gaps"`
@@ -28,6 +30,12 @@ type position struct {
 	Wall      int64  `json:"time"`
 	LastToken uint64 `json:"lastToken"`
 	Active    int    `json:"active"`
+	Waits     uint64 `json:"waits"`
+}
+
+// startsGeneration reports whether p is in a cluster that was restored from a backup and has granted no lock since.
+func (p position) startsGeneration() bool {
+	return p.LastToken != 0 && p.LastToken%(1<<fsm.TokenShift) == 0
 }
 
 // A file is a part of a stream.

@@ -16,15 +16,21 @@ const maxSummaries = 2048
 
 // pending holds the items that are not in a block yet.
 type pending struct {
-	payloads        [streams][]byte
-	bounds          [streams]bounds
-	summaries       []*summary
-	names, prefixes map[string]*summary
-	scratch         []byte
+	payloads  [streams][]byte
+	bounds    [streams]bounds
+	summaries []*summary
+	bySubject map[subject]*summary
+	scratch   []byte
+}
+
+// A subject identifies a pending summary.
+type subject struct {
+	name          string
+	prefix, waits bool
 }
 
 func newPending() pending {
-	return pending{bounds: [streams]bounds{noBounds, noBounds}, names: map[string]*summary{}, prefixes: map[string]*summary{}}
+	return pending{bounds: [streams]bounds{noBounds, noBounds}, bySubject: map[subject]*summary{}}
 }
 
 func (p *pending) size() int { return len(p.payloads[quiet]) + len(p.payloads[busy]) }
@@ -39,32 +45,30 @@ func (p *pending) record(stream int, l *fsm.Lock, parts []sema.Part) {
 	p.bounds[stream].include(boundsOf(l))
 }
 
-// summarize adds a lock to the summary for its name with the given index.
+// summarize adds a lock or a failed wait to the summary for its name with the given index.
 func (p *pending) summarize(l *fsm.Lock, index int, name string, v verdict) {
-	table := p.prefixes
 	switch v {
-	case summarizeName:
-		table = p.names
 	case summarizeFamily:
 		name, _ = familyOf(name)
-	default:
+	case summarizeRest:
 		name = ""
 	}
-	s := table[name]
+	of := subject{name, v != summarizeName, isWait(l)}
+	s := p.bySubject[of]
 	switch {
 	case s == nil && v != summarizeRest && len(p.summaries) >= maxSummaries*int(1+v-summarizeName):
 		p.summarize(l, index, name, v+1)
 		return
 	case s == nil:
-		s = &summary{Usage: sema.Usage{Name: name, Prefix: v != summarizeName}, bounds: noBounds,
+		s = &summary{Usage: sema.Usage{Name: name, Prefix: of.prefix}, bounds: noBounds,
 			key: key{l.Ended, l.Token, uint64(index)}}
-		table[name], p.summaries = s, append(p.summaries, s)
-	case s.added == l.Token: // a multi-lock with several names under the prefix
+		p.bySubject[of], p.summaries = s, append(p.summaries, s)
+	case s.added == l.Token && !of.waits: // a multi-lock with several names under the prefix
 		return
 	}
 	s.added = l.Token
 	s.include(boundsOf(l))
-	addUsage(&s.Usage, usageOf(l.End, l.Waited, l.Ended-l.Granted))
+	addUsage(&s.Usage, usageOf(l))
 	if !s.moreOwners && !slices.Contains(s.owners, l.Owner) {
 		if s.moreOwners = len(s.owners) == maxOwners; !s.moreOwners {
 			s.owners = append(s.owners, l.Owner)
@@ -72,13 +76,17 @@ func (p *pending) summarize(l *fsm.Lock, index int, name string, v verdict) {
 	}
 }
 
-func usageOf(end sema.EndCause, waited time.Duration, held int64) sema.Usage {
-	return sema.Usage{Locks: 1, Expired: bit(end == sema.EndExpired), Waited: waited, Held: time.Duration(held)}
+func usageOf(l *fsm.Lock) sema.Usage {
+	if isWait(l) {
+		return sema.Usage{Waiting: bit(l.End == sema.StillHeld), FailedWaits: bit(l.End != sema.StillHeld), Waited: time.Duration(l.Ended - l.Granted)}
+	}
+	return sema.Usage{Locks: 1, Expired: bit(l.End == sema.EndExpired), Waited: l.Waited, Held: time.Duration(l.Ended - l.Granted)}
 }
 
 // addUsage adds totals. Durations saturate: 10,000 holders reach the 292 years of a Duration in 11 days.
 func addUsage(to *sema.Usage, u sema.Usage) {
 	to.Locks, to.Expired = to.Locks+u.Locks, to.Expired+u.Expired
+	to.FailedWaits, to.Waiting = to.FailedWaits+u.FailedWaits, to.Waiting+u.Waiting
 	to.Waited += min(u.Waited, math.MaxInt64-to.Waited)
 	to.Held += min(u.Held, math.MaxInt64-to.Held)
 }

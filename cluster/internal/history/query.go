@@ -120,7 +120,7 @@ func (r *Recorder) History(ctx context.Context, q sema.HistoryQuery, within []st
 		}
 	}
 	onSummary := func(s *summary) {
-		if f.matchesSummary(s) {
+		if s.FailedWaits == 0 && f.matchesSummary(s) {
 			if it := top.add(s.key); it != nil {
 				*it = item{summary: s}
 			}
@@ -185,7 +185,7 @@ func (n *newest) page(f *filter) (page sema.History) {
 		size += len(l.Owner) + len(l.Identity)
 		page.Records = append(page.Records, sema.HistoryRecord{Parts: parts, Token: l.Token, Owner: l.Owner, Identity: l.Identity,
 			Waited: l.Waited, WaitUnknown: l.WaitUnknown, GrantedAt: timeOf(l.Granted),
-			Duration: time.Duration(l.Ended - l.Granted), End: l.End})
+			Duration: time.Duration(l.Ended - l.Granted), End: l.End, BlockedUntil: optionalTime(l.BlockedUntil)})
 	}
 	return page
 }

@@ -63,7 +63,8 @@ func (r *ranking) prune(table map[string]*sema.Usage) {
 }
 
 // Rank returns the names with the highest totals among the locks that match q. A multi-lock counts for each of
-// its names, and a summary counts in full if its period overlaps that of q. within is as for History.
+// its names, but a wait without a grant counts only for the name that blocked it. A summary counts in full if its
+// period overlaps that of q. within is as for History.
 func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []string, by sema.RankBy) (sema.Ranking, error) {
 	rd, err := r.startQuery(ctx)
 	if err != nil {
@@ -73,19 +74,18 @@ func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []strin
 	f := newFilter(q, within)
 	totals := &ranking{by: by, names: map[string]*sema.Usage{}, prefixes: map[string]*sema.Usage{}}
 	blocks := rd.selectBlocks(f) // before the machine is read, so that no lock counts twice
-	err = f.eachLive(ctx, r.cfg.Machine, r.cfg.Now().UnixNano(), func(l *fsm.Lock) {
-		addTotal(totals, totals.names, l.Part.Name, usageOf(l.End, l.Waited, l.Ended-l.Granted))
-	})
-	if err != nil {
-		return sema.Ranking{}, err
+	now, addLive := r.cfg.Now().UnixNano(), func(l *fsm.Lock) { addTotal(totals, totals.names, l.Part.Name, usageOf(l)) }
+	if f.eachLive(ctx, r.cfg.Machine, now, addLive) != nil || r.cfg.Machine.Waits(ctx, f.ifMatches(now, addLive)) != nil {
+		return sema.Ranking{}, context.Cause(ctx)
 	}
 	onRecord := func(rec *record) {
 		if !f.matchesRecord(rec) {
 			return
 		}
+		usage := usageOf(&fsm.Lock{Token: rec.token, Granted: rec.granted, Ended: rec.ended, Waited: rec.waited, End: rec.end})
 		for _, p := range rec.parts {
 			if matchesName(f, p.name) {
-				addTotal(totals, totals.names, p.name, usageOf(rec.end, rec.waited, rec.ended-rec.granted))
+				addTotal(totals, totals.names, p.name, usage)
 			}
 		}
 	}

@@ -49,11 +49,14 @@ func (rd *reader) close() {
 func (rd *reader) selectBlocks(f *filter) []*block {
 	r := rd.Recorder
 	r.mu.Lock()
-	r.drain()
+	atBackup := r.drain()
 	stored, writing, pending := r.blocks, r.writing, r.pending.blocks(0)
 	rd.found = r.gaps
 	for _, g := range r.newGaps {
 		rd.found = withGap(rd.found, g)
+	}
+	if atBackup {
+		rd.found = withGap(rd.found, gap{To: r.cfg.Now().UnixNano(), Reason: reasonRestore})
 	}
 	if r.pending.size() >= blockSize {
 		signal(r.wake)
@@ -79,7 +82,7 @@ func (rd *reader) read(b *block, wanted func([]byte) bool, onRecord func(*record
 	if errors.Is(err, fs.ErrNotExist) { // deleted since the query began
 		reason = reasonRetention
 	}
-	rd.found = withGap(rd.found, gap{b.firstEnd, b.lastEnd, reason})
+	rd.found = withGap(rd.found, gap{From: b.firstEnd, To: b.lastEnd, Reason: reason})
 }
 
 // payload returns the verified payload of a block. It is valid until the next call.
@@ -114,11 +117,8 @@ func (rd *reader) coverage(f *filter) sema.HistoryCoverage {
 		return c
 	}
 	for _, g := range rd.found {
-		if g.To >= f.since {
-			c.Gaps = append(c.Gaps, sema.HistoryGap{To: timeOf(g.To), Reason: g.Reason})
-			if g.From != 0 {
-				c.Gaps[len(c.Gaps)-1].From = timeOf(g.From)
-			}
+		if max(g.To, g.BlockedUntil) >= f.since {
+			c.Gaps = append(c.Gaps, sema.HistoryGap{From: optionalTime(g.From), To: timeOf(g.To), Reason: g.Reason})
 		}
 	}
 	age := rd.cfg.MaxAge.String()
@@ -131,3 +131,11 @@ func (rd *reader) coverage(f *filter) sema.HistoryCoverage {
 }
 
 func timeOf(wall int64) time.Time { return time.Unix(0, wall).UTC() }
+
+// optionalTime is like timeOf, but converts 0 to the zero time.
+func optionalTime(wall int64) time.Time {
+	if wall == 0 {
+		return time.Time{}
+	}
+	return timeOf(wall)
+}

@@ -40,8 +40,9 @@ type Config struct {
 	MaxAge   time.Duration
 	// SnapshotIndex is the index of the snapshot from which the node starts, or 0.
 	SnapshotIndex uint64
-	// FromBackup is true if the cluster was restored from a backup.
-	FromBackup bool
+	// Disk identifies the node's data directory. Files from another one are not used, because their log indexes may
+	// be those of another cluster.
+	Disk string
 	// Spare returns the number of bytes that history may add to the disk or, if negative, must free.
 	Spare func() int64
 	Now   func() time.Time
@@ -68,6 +69,9 @@ type Recorder struct {
 		locks    []fsm.Lock
 		gaps     []gap
 		position position // of the newest entry that is recorded, in locks or in gaps
+		// atBackup is true until the first entry of a cluster that was restored from a backup. The old cluster
+		// may have granted locks until then.
+		atBackup bool
 	}
 	startReason string // the reason for a gap before the snapshot from which the node starts
 
@@ -97,13 +101,17 @@ func Open(cfg Config) *Recorder {
 		policy: policy{seed: maphash.MakeSeed()}, pending: newPending(),
 		wake: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1),
 		flushes: make(chan chan struct{}), stop: make(chan bool), done: make(chan struct{})}
-	if cfg.Dir == nil {
+	r.store = store{cfg: cfg, warn: r.warn}
+	if cfg.Dir != nil {
+		var ok bool
+		if r.startReason, ok = r.store.load(); !ok {
+			cfg.Log.Error("history is off because its files belong to another data directory; move them away and restart")
+			r.cfg.Dir = nil
+		}
+	}
+	if r.cfg.Dir == nil {
 		close(r.done)
 		return r
-	}
-	r.store = store{cfg: cfg, warn: r.warn}
-	if r.startReason = r.store.load(); cfg.FromBackup && r.store.Position.Index == 0 {
-		r.startReason = reasonSnapshot
 	}
 	r.position, r.inbox.position = r.store.Position, r.store.Position
 	r.flush(false)
@@ -138,8 +146,11 @@ func (r *Recorder) Close(flush bool) {
 	}
 }
 
-// Observe is an [fsm.Observer]. It only copies the locks to the inbox.
+// Observe is an observer for [fsm.Machine.ObserveWaits]. It only copies the locks to the inbox.
 func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
+	if r.cfg.Dir == nil {
+		return
+	}
 	in := &r.inbox
 	in.Lock()
 	defer in.Unlock()
@@ -147,6 +158,10 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 		return // replayed
 	}
 	in.position = position(after)
+	if in.atBackup {
+		in.gaps, in.atBackup = withGap(in.gaps, gap{To: after.Wall, Reason: reasonRestore}), false
+		signal(r.wake)
+	}
 	if failpoint.On(failpoint.HistoryDrops) && after.Index%20 == 0 {
 		return
 	}
@@ -163,10 +178,11 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 func (r *Recorder) drop(gaps []gap, locks []fsm.Lock) []gap {
 	for i := range locks {
 		if len(gaps) == 0 || gaps[len(gaps)-1].Reason != reasonOverflow {
-			gaps = append(gaps, gap{math.MaxInt64, math.MinInt64, reasonOverflow})
+			gaps = append(gaps, gap{From: math.MaxInt64, To: math.MinInt64, Reason: reasonOverflow})
 		}
 		g := &gaps[len(gaps)-1]
 		g.From, g.To = min(g.From, locks[i].Ended), max(g.To, locks[i].Ended)
+		g.BlockedUntil = max(g.BlockedUntil, locks[i].BlockedUntil)
 	}
 	r.Stats.Dropped.Add(uint64(len(locks)))
 	return gaps
@@ -188,21 +204,25 @@ func (r *Recorder) EarliestEnd() int64 {
 
 // Restored records that the machine has skipped to the snapshot with the given index.
 func (r *Recorder) Restored(index uint64, earliestEnd int64) {
-	now := position(r.cfg.Machine.Progress())
+	now, blockedUntil := position(r.cfg.Machine.Progress()), r.cfg.Machine.BlockedUntil()
 	now.Index = index
 	in := &r.inbox
 	in.Lock()
 	defer in.Unlock()
-	if r.cfg.Dir == nil || index <= in.position.Index {
+	if r.cfg.Dir == nil || index < in.position.Index {
 		return
 	}
-	if now.LastToken != in.position.LastToken || now.Active != in.position.Active {
-		reason := reasonSnapshot
-		if index == r.cfg.SnapshotIndex {
-			reason = r.startReason
-		}
-		in.gaps = withGap(in.gaps, gap{min(in.position.Wall, earliestEnd), now.Wall, reason})
+	g := gap{From: min(in.position.Wall, earliestEnd), To: now.Wall, Reason: reasonSnapshot, BlockedUntil: blockedUntil}
+	if index == r.cfg.SnapshotIndex {
+		g.Reason = r.startReason
 	}
+	if in.atBackup || now.startsGeneration() {
+		g.From, g.Reason = 0, reasonRestore
+	}
+	if before := in.position; index > before.Index && (now.LastToken != before.LastToken || now.Active != before.Active || now.Waits != before.Waits || in.atBackup) {
+		in.gaps = withGap(in.gaps, g)
+	}
+	in.atBackup = now.startsGeneration()
 	in.position = now
 	signal(r.wake)
 }
@@ -266,22 +286,29 @@ func (r *Recorder) run() {
 	}
 }
 
-// drain moves the inbox to pending. The caller must hold r.mu.
-func (r *Recorder) drain() {
+// drain moves the inbox to pending, and returns the inbox's atBackup. The caller must hold r.mu.
+func (r *Recorder) drain() (atBackup bool) {
 	in := &r.inbox
 	in.Lock()
-	locks, gaps := in.locks, in.gaps
+	locks, gaps, atBackup := in.locks, in.gaps, in.atBackup
 	in.locks, in.gaps, r.position = r.drained[:0], nil, in.position
 	in.Unlock()
 	if r.pending.size() >= maxPending {
 		gaps = r.drop(gaps, locks)
 	} else {
-		var recorded uint64
+		var recorded, summarized uint64
 		for i := range locks {
-			recorded += bit(r.add(&locks[i]))
+			switch l := &locks[i]; {
+			case isWait(l):
+				r.pending.summarize(l, 0, l.Part.Name, summarizeName)
+			case r.add(l):
+				recorded++
+			default:
+				summarized++
+			}
 		}
 		r.Stats.Recorded.Add(recorded)
-		r.Stats.Summarized.Add(uint64(len(locks)) - recorded)
+		r.Stats.Summarized.Add(summarized)
 	}
 	for _, g := range gaps {
 		r.newGaps = withGap(r.newGaps, g)
@@ -289,6 +316,7 @@ func (r *Recorder) drain() {
 	if r.drained = locks; cap(locks) > 8*wakeAt && len(locks) < cap(locks)/8 {
 		r.drained = nil // the burst is over
 	}
+	return atBackup
 }
 
 // add records or summarizes a lock, and reports whether it got a record.
@@ -326,7 +354,7 @@ func (r *Recorder) flush(always bool) {
 	r.drain()
 	sealed, count := r.pending.blocks(r.position.Index), r.count
 	for _, g := range r.newGaps {
-		s.addGap(g.From, g.To, g.Reason)
+		s.Gaps, s.changed = withGap(s.Gaps, g), true
 	}
 	s.Position, s.changed = r.position, s.changed || always
 	r.pending, r.count, r.newGaps, r.gaps = newPending(), [streams]uint64{}, nil, s.Gaps

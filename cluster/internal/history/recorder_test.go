@@ -38,8 +38,6 @@ func TestRestart(t *testing.T) {
 			n.compact()
 			n.config.Dir = dir
 		}, 5, []string{reasonDisabled}},
-		"backup": {func(n *node) { n.compact(); n.config.Dir, n.config.FromBackup = new(files.Memory), true },
-			0, []string{reasonSnapshot}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, func(c *Config) { c.Dir = files.Dir(t.TempDir() + "/history") })
@@ -188,7 +186,7 @@ func TestHangingDiskBlocksNeitherApplyNorQueries(t *testing.T) {
 func TestGapListIsBounded(t *testing.T) {
 	var gaps []gap
 	for i := range int64(2 * maxGaps) {
-		gaps = withGap(gaps, gap{10 * i, 10*i + 1, reasonDisk})
+		gaps = withGap(gaps, gap{From: 10 * i, To: 10*i + 1, Reason: reasonDisk})
 	}
 	if len(gaps) != maxGaps || gaps[0].From != 0 || gaps[maxGaps-1].To != 20*maxGaps-9 {
 		t.Errorf("got %v", gaps)

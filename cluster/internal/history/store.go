@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
@@ -55,7 +56,7 @@ type store struct {
 }
 
 func (s *store) addGap(from, to int64, reason string) {
-	s.Gaps, s.changed = withGap(s.Gaps, gap{from, to, reason}), true
+	s.Gaps, s.changed = withGap(s.Gaps, gap{From: from, To: to, Reason: reason}), true
 }
 
 // limit returns a stream's share of the size limit.
@@ -74,14 +75,17 @@ func (s *store) size(stream int) (size int64) {
 }
 
 // load reads the manifest and the block headers. It returns the reason for a gap between them and the node's
-// snapshot, if there turns out to be one.
-func (s *store) load() (reason string) {
+// snapshot, if there turns out to be one. It changes nothing and returns false if the files describe another log.
+func (s *store) load() (reason string, ok bool) {
 	sizes, err := s.cfg.Dir.List()
 	if err != nil {
 		s.warn.Warn("cannot list the history files", "error", err)
 	}
 	names := slices.Sorted(maps.Keys(sizes))
 	s.manifest, err = readManifest(s.cfg.Dir, sizes[manifestName])
+	if s.Disk != "" && s.Disk != s.cfg.Disk && s.Position.Index > 0 {
+		return "", false
+	}
 	rebuild := err != nil && len(sizes) > 0
 	switch {
 	case rebuild:
@@ -110,7 +114,7 @@ func (s *store) load() (reason string) {
 			s.lastNumber = max(s.lastNumber, fileNumber(stream, f.Name))
 			if err := s.loadFile(stream, f, sizes[f.Name]); err != nil {
 				s.warn.Warn("skipping damaged history file", "file", f.Name, "error", err)
-				damage, f.damaged = append(damage, gap{f.From, f.To, reasonDamaged}), true
+				damage, f.damaged = append(damage, gap{From: f.From, To: f.To, Reason: reasonDamaged}), true
 				if last := lastPosition(s.blocks[stream]); last.Index < intact.Index {
 					intact = last
 				}
@@ -118,18 +122,19 @@ func (s *store) load() (reason string) {
 		}
 	}
 	if rebuild {
-		intact, damage = position{Active: -1}, []gap{{0, s.rebuild(), reasonDamaged}}
+		until := s.rebuild()
+		intact, damage = position{Active: -1}, []gap{{To: until, Reason: reasonDamaged, BlockedUntil: until + int64(sema.MaxTimeout)}}
 	}
 	replayable := len(damage) > 0 && intact.Index >= s.cfg.SnapshotIndex // the log has everything that was lost
 	if replayable {
 		s.Position, damage = intact, nil
 	}
 	for _, g := range damage {
-		s.addGap(g.From, g.To, g.Reason)
+		s.Gaps = withGap(s.Gaps, g)
 	}
 	s.discardUncommitted(sizes, replayable)
-	s.Closed, s.changed = false, true
-	return reason
+	s.Disk, s.Closed, s.changed = s.cfg.Disk, false, true
+	return reason, true
 }
 
 // lastPosition returns the position of the last block. Its Active matches no state.
@@ -138,7 +143,7 @@ func lastPosition(blocks []*block) position {
 		return position{Active: -1}
 	}
 	b := blocks[len(blocks)-1]
-	return position{Index: b.index, Wall: b.lastEnd, Active: -1}
+	return position{Index: b.index, Wall: b.firstEnd, Active: -1}
 }
 
 // loadFile adds the readable blocks of a file to its stream.

@@ -115,7 +115,7 @@ func (c *checker) checkRecords() map[uint64]bool {
 			want.Waited, want.WaitUnknown = 0, true
 		}
 		if !l.endedBy(c.node.Index) && got.End != sema.EndReleased && got.End != sema.EndForced { // held, or not reclaimed yet
-			want.End, want.Duration = got.End, got.Duration
+			want.End, want.Duration, want.BlockedUntil = got.End, got.Duration, got.BlockedUntil
 		}
 		if !equal(got, want) {
 			c.errorf("the record of token %d is %+v, want %+v", got.Token, got, want)
@@ -126,7 +126,7 @@ func (c *checker) checkRecords() map[uint64]bool {
 
 func equal(a, b sema.HistoryRecord) bool {
 	return a.Owner == b.Owner && a.End == b.End && a.GrantedAt.Equal(b.GrantedAt) && a.Duration == b.Duration &&
-		a.Waited == b.Waited && a.WaitUnknown == b.WaitUnknown &&
+		a.Waited == b.Waited && a.WaitUnknown == b.WaitUnknown && (b.BlockedUntil.IsZero() || a.BlockedUntil.Equal(b.BlockedUntil)) &&
 		slices.EqualFunc(a.Parts, b.Parts, func(p, q sema.Part) bool { return p.Name == q.Name && p.Terms() == q.Terms() })
 }
 

@@ -87,6 +87,7 @@ func (log *Log) addCommand(c fsm.Command, r fsm.Result) {
 	case c.Kind == fsm.ForceRelease:
 		log.end(c.Token, sema.EndForced)
 	case c.Kind == fsm.Release && r.Finished: // it keeps its permits for its minimum hold time
+		l.BlockedUntil = log.wall.Add(time.Duration(r.Deadline - log.clock))
 		log.end(c.Token, sema.EndReleased)
 	}
 	effects := append([]fsm.Effect{{Ended: r.Ended, Granted: r.Granted}}, r.More.All()...)

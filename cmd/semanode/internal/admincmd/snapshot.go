@@ -131,7 +131,7 @@ func printBackup(p output.Printer, b backupJSON) error {
 	t.Row("file:", fmt.Sprintf("%s, %d bytes", output.Quote(b.File), b.Bytes))
 	t.Row("sha256:", b.SHA256)
 	t.Row("cluster:", strings.TrimSpace(b.ClusterID+" "+output.Quote(b.ClusterName)))
-	t.Row("taken:", output.Time(b.Taken)+", from "+output.Quote(b.NodeID)+" ("+b.Source+")")
+	t.Row("taken:", p.Time(b.Taken)+", from "+output.Quote(b.NodeID)+" ("+b.Source+")")
 	t.Row("index:", fmt.Sprintf("%d, term %d", b.Index, b.Term))
 	t.Row("cluster time:", b.ClusterTime)
 	t.Row("holds:", strconv.Itoa(b.Holds))

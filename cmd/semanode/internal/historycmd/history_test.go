@@ -17,9 +17,10 @@ import (
 
 // fakeSource returns its history in pages of at most two records.
 type fakeSource struct {
-	history  sema.History
-	ranking  sema.Ranking
-	noLeader bool
+	history   sema.History
+	ranking   sema.Ranking
+	noLeader  bool
+	laterNode string // if set, it serves all pages but the first
 
 	queries []sema.HistoryQuery
 	by      sema.RankBy
@@ -38,6 +39,9 @@ func (s *fakeSource) History(ctx context.Context, q sema.HistoryQuery) (sema.His
 	page := s.history
 	start, _ := strconv.Atoi(q.After)
 	page.Records = page.Records[start:]
+	if start > 0 && s.laterNode != "" {
+		page.Coverage.Node = s.laterNode
+	}
 	if n := min(2, q.Limit); len(page.Records) > n {
 		page.Records, page.Summaries, page.Next = page.Records[:n], nil, strconv.Itoa(start+n)
 	}
@@ -210,4 +214,25 @@ func TestInvalidFlagsAreUsageErrors(t *testing.T) {
 			t.Errorf("%s: got %v, want a usage error with %q", args, err, want)
 		}
 	}
+}
+
+func TestTextExplainsBlockingAndFailedWaits(t *testing.T) {
+	s := sample()
+	s.expect(t, "", "!BLOCKED-UNTIL", "!minimum hold time")
+	s.expect(t, "--top", "!FAILED-WAITS")
+	s.history.Records[2].End, s.history.Records[2].BlockedUntil = sema.EndReleased, night.Add(time.Hour)
+	s.history.Coverage.Gaps[1].RecordedBy = "n3"
+	s.ranking.Names[0].FailedWaits = 5
+	s.expect(t, "", "BLOCKED-UNTIL", "released    2026-12-26 03:10:00 CET\n", "minimum hold time", "!no leader", "node n3 has the records")
+	s.expect(t, "--json", `"blockedUntil":"2026-12-26T02:10:00Z"`, `"recordedBy":"n3"`)
+	s.expect(t, "--top", "FAILED-WAITS  WAITING\n", "5             0\n")
+}
+
+func TestPagesFromDifferentNodesAreNotComplete(t *testing.T) {
+	s := sample()
+	s.history.Coverage.Gaps = nil
+	s.expect(t, "--json", `"complete":true`)
+	s.laterNode = "n2"
+	s.expect(t, "--json", `"complete":false`)
+	s.expect(t, "", "Several nodes supplied this result")
 }

@@ -17,13 +17,14 @@ import (
 type report struct {
 	query
 	leaderless bool
+	mixed      bool // the pages came from different nodes, whose summaries need not fit together
 	coverage   sema.HistoryCoverage
 }
 
 func (r report) stale() bool { return r.Stale || r.leaderless }
 
 // complete reports whether every matching lock has a record or is counted in a summary.
-func (r report) complete() bool { return !r.stale() && len(r.coverage.Gaps) == 0 }
+func (r report) complete() bool { return !r.stale() && !r.mixed && len(r.coverage.Gaps) == 0 }
 
 // reportJSON holds the fields that the command adds to those of the HTTP API.
 type reportJSON struct {
@@ -96,7 +97,8 @@ func (r report) printHistory(p output.Printer, h sema.History) error {
 	}
 	d := document{p: p}
 	d.paragraph(r.heading("Locks")...)
-	d.table("NAME TOKEN OWNER IDENTITY MODE WAITED GRANTED DURATION END", r.recordRows(h.Records))
+	d.table("NAME TOKEN OWNER IDENTITY MODE WAITED GRANTED DURATION END BLOCKED-UNTIL", r.recordRows(h.Records))
+	d.paragraph(explainBlocking(h.Records)...)
 	if len(h.Summaries) > 0 {
 		d.paragraph("These locks were too frequent to record one by one. Some of them may match:")
 		d.table("NAME LOCKS EXPIRED WAITED HELD FROM TO TOKENS OWNERS", r.summaryRows(h.Summaries))
@@ -124,10 +126,19 @@ func (r report) printRanking(p output.Printer, ranking sema.Ranking) error {
 	total := map[string]string{"waited": "total wait time", "held": "total hold time", "expired": "expiries"}[r.by]
 	d.paragraph(r.heading("Names by " + total + ", for locks")...)
 	var rows [][]string
+	unserved := slices.ContainsFunc(ranking.Names, func(u sema.Usage) bool { return u.FailedWaits+u.Waiting > 0 })
 	for _, u := range ranking.Names {
-		rows = append(rows, usageCells(u))
+		row := usageCells(u)
+		if unserved {
+			row = append(row, fmt.Sprint(u.FailedWaits), fmt.Sprint(u.Waiting))
+		}
+		rows = append(rows, row)
 	}
-	d.table("NAME LOCKS EXPIRED WAITED HELD", rows)
+	header := "NAME LOCKS EXPIRED WAITED HELD"
+	if unserved {
+		header += " FAILED-WAITS WAITING"
+	}
+	d.table(header, rows)
 	switch {
 	case ranking.Approximate:
 		d.paragraph("Not every lock could be counted, so the totals are lower bounds and names may be missing.")
@@ -136,6 +147,20 @@ func (r report) printRanking(p output.Printer, ranking sema.Ranking) error {
 	}
 	r.printCoverage(&d, slices.ContainsFunc(ranking.Names, func(u sema.Usage) bool { return u.Prefix }))
 	return d.err
+}
+
+// explainBlocking returns the reasons for the column BLOCKED-UNTIL.
+func explainBlocking(records []sema.HistoryRecord) (lines []string) {
+	for _, record := range records {
+		line := "A lock that is released before its minimum hold time has passed blocks others until then, unless it is released by force."
+		if record.End == sema.EndExpired {
+			line = "A TTL does not run while the cluster has no leader, so an expired lock may have blocked others for longer."
+		}
+		if !record.BlockedUntil.IsZero() && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 // heading restates the query, so that the user can see how it was interpreted.
@@ -197,6 +222,7 @@ var gapReasons = map[string]string{
 	"damaged":   "a history file is damaged",
 	"disabled":  "history was turned off",
 	"crash":     "the node crashed before it saved the records",
+	"restore":   "the cluster was restored from a backup, which has no history",
 }
 
 // printCoverage prints where the result came from and what it may lack. It prints the node's rules if they affected
@@ -208,6 +234,9 @@ func (r report) printCoverage(d *document, summarized bool) {
 	} else if r.Stale {
 		d.paragraph("This is the history of node " + node + ", which may lack recent locks.")
 	}
+	if r.mixed {
+		d.paragraph("Several nodes supplied this result, so frequent locks may be missing. Repeat the query.")
+	}
 	if len(r.coverage.Gaps) > 0 {
 		lines := []string{"Gaps: node " + node + " may have no record of locks that ended"}
 		for _, g := range r.coverage.Gaps {
@@ -215,9 +244,15 @@ func (r report) printCoverage(d *document, summarized bool) {
 			if g.From.IsZero() {
 				when = "before " + r.formatTime(g.To)
 			}
-			lines = append(lines, "  "+when+": "+cmp.Or(gapReasons[g.Reason], escape.Field(g.Reason)))
+			line := "  " + when + ": " + cmp.Or(gapReasons[g.Reason], escape.Field(g.Reason))
+			if g.RecordedBy != "" {
+				line += "; node " + escape.Field(g.RecordedBy) + " has the records"
+			}
+			lines = append(lines, line)
 		}
-		if slices.ContainsFunc(r.coverage.Gaps, func(g sema.HistoryGap) bool { return g.Reason != "retention" }) {
+		if slices.ContainsFunc(r.coverage.Gaps, func(g sema.HistoryGap) bool {
+			return g.RecordedBy != "" || g.Reason != "retention" && g.Reason != "restore"
+		}) {
 			lines = append(lines, "Another node may have these records: use --stale with its address as --endpoints.")
 		}
 		d.paragraph(lines...)
@@ -242,7 +277,10 @@ func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
 				modes = append(modes, output.Terms(p.Terms()))
 			}
 		}
-		waited, end := formatDuration(record.Waited), record.End.String()
+		waited, end, blocked := formatDuration(record.Waited), record.End.String(), ""
+		if !record.BlockedUntil.IsZero() {
+			blocked = r.formatTime(record.BlockedUntil)
+		}
 		if record.WaitUnknown {
 			waited = "unknown"
 		}
@@ -253,7 +291,7 @@ func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
 			end = "maximum reached"
 		}
 		rows = append(rows, []string{strings.Join(names, " + "), fmt.Sprint(record.Token), record.Owner, record.Identity,
-			strings.Join(modes, " + "), waited, r.formatTime(record.GrantedAt), formatDuration(record.Duration), end})
+			strings.Join(modes, " + "), waited, r.formatTime(record.GrantedAt), formatDuration(record.Duration), end, blocked})
 	}
 	return rows
 }

@@ -24,6 +24,7 @@ type reader struct {
 	leaderWait time.Duration                           // how long to wait for the leader before reading any node
 
 	leaderless bool // the leader did not respond, so the result is stale
+	mixed      bool // the pages came from different nodes
 }
 
 // run reads the result of a query and prints it.
@@ -33,7 +34,7 @@ func (r *reader) run(q query, p output.Printer) error {
 		if err != nil {
 			return err
 		}
-		return report{q, r.leaderless, h.Coverage}.printHistory(p, h)
+		return report{q, r.leaderless, r.mixed, h.Coverage}.printHistory(p, h)
 	}
 	by, err := wire.ParseRankBy(q.by)
 	if err != nil {
@@ -45,7 +46,7 @@ func (r *reader) run(q query, p output.Printer) error {
 	if err != nil {
 		return err
 	}
-	return report{q, r.leaderless, ranking.Coverage}.printRanking(p, ranking)
+	return report{q, r.leaderless, false, ranking.Coverage}.printRanking(p, ranking)
 }
 
 // history reads pages up to the query's limit, and joins them.
@@ -56,6 +57,7 @@ func (r *reader) history(q query) (all sema.History, err error) {
 			return all, err
 		}
 		all.Records, all.Summaries = append(all.Records, page.Records...), append(all.Summaries, page.Summaries...)
+		r.mixed = r.mixed || q.After != "" && page.Coverage.Node != all.Coverage.Node
 		all.Coverage.Node, all.Coverage.Rules, all.Next = page.Coverage.Node, page.Coverage.Rules, page.Next
 		for _, gap := range page.Coverage.Gaps { // a later page may find a damaged file
 			all.Coverage.Gaps = addGap(all.Coverage.Gaps, gap)

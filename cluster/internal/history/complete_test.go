@@ -1,0 +1,271 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/testutil"
+)
+
+// A blockage is a period in which a name was not available.
+type blockage struct {
+	name     string
+	token    uint64
+	from, to time.Time
+}
+
+// A lifetime subjects a node to random faults, and keeps its own account of the locks.
+type lifetime struct {
+	*node
+	rand   *rand.Rand
+	locks  []blockage
+	steps  []string
+	backup []byte
+}
+
+// Whatever happened to a node, a query for a time at which a name was not available returns the lock, a summary that
+// includes it, or a gap.
+func TestEveryLockIsInRecordSummaryOrGap(t *testing.T) {
+	t.Parallel()
+	found := map[string]int{}
+	for seed := range testutil.Scale[uint64](40, 500) {
+		l := &lifetime{rand: rand.New(rand.NewPCG(seed, 0))}
+		l.node = newNode(t, func(c *Config) { c.MaxBytes = []int64{128e6, 40e3}[seed%2] })
+		for range 30 {
+			l.step()
+			for _, b := range l.locks[max(0, len(l.locks)-8):] {
+				found[l.find(b, seed)]++
+			}
+		}
+		for _, b := range l.locks {
+			found[l.find(b, seed)]++
+		}
+	}
+	for _, where := range []string{"record", "summary", reasonRestore, reasonSnapshot, reasonDamaged, reasonCrash, reasonDisabled, reasonRetention} {
+		if found[where] == 0 {
+			t.Errorf("no lock was found in a %s: %v", where, found)
+		}
+	}
+}
+
+// find returns where the history has a lock, when queried for the last moment at which it blocked its name.
+func (l *lifetime) find(b blockage, seed uint64) string {
+	at := b.to.Add(-time.Nanosecond)
+	h := l.query(sema.HistoryQuery{Prefix: b.name, Exact: true, Since: at, Until: at})
+	switch {
+	case slices.Contains(tokensOf(h), b.token):
+		return "record"
+	case slices.ContainsFunc(h.Summaries, func(s sema.HistorySummary) bool { return s.FirstToken <= b.token && b.token <= s.LastToken }):
+		return "summary"
+	}
+	for _, g := range h.Coverage.Gaps {
+		if !g.To.Before(b.from) {
+			return g.Reason
+		}
+	}
+	l.t.Fatalf("seed %d: %+v is in no record, summary or gap (%v) after: %s", seed, b, h.Coverage.Gaps, strings.Join(l.steps, ", "))
+	return ""
+}
+
+func (l *lifetime) step() {
+	steps := map[string]func(){
+		"lock": l.lock, "lock again": l.lock, "lock once more": l.lock,
+		"burst": func() {
+			name := fmt.Sprint("busy", len(l.locks))
+			for range 105 {
+				l.hold(name, time.Millisecond, 0)
+			}
+			l.locks = slices.Delete(l.locks, len(l.locks)-104, len(l.locks)-1) // one record and one summarized lock suffice
+		},
+		"flush":              l.sync,
+		"snapshot":           func() { l.sync(); l.compact() },
+		"restart":            func() { l.Close(true); l.start() },
+		"crash":              func() { l.Close(false); l.start() },
+		"crash before flush": func() { l.compact(); l.Close(false); l.start() },
+		"damage":             func() { l.Close(l.rand.IntN(2) == 0); l.damage(); l.start() },
+		"turn off":           func() { l.without(l.lock); l.start() },
+		"fall behind": func() {
+			before, index := l.snapshot, l.config.SnapshotIndex
+			known := len(l.log)
+			l.without(l.lock)
+			log, snapshot := l.log, l.snapshot
+			l.log, l.snapshot, l.config.SnapshotIndex = log[:known], before, index
+			l.start()
+			l.restore(snapshot, uint64(len(log)))
+			l.log, l.snapshot, l.config.SnapshotIndex = log, snapshot, uint64(len(log))
+		},
+		"back up": func() { l.sync(); l.compact(); l.backup = l.snapshot },
+		"restore": l.restoreBackup,
+	}
+	name := slices.Sorted(maps.Keys(steps))[l.rand.IntN(len(steps))]
+	l.steps = append(l.steps, name)
+	l.apply(fsm.Command{Kind: fsm.Query})
+	steps[name]()
+	l.pass(time.Second)
+}
+
+func (l *lifetime) lock() {
+	l.hold(fmt.Sprint("job/", len(l.locks)), 2*time.Second, []time.Duration{0, 10 * time.Second}[l.rand.IntN(2)])
+}
+
+func (l *lifetime) hold(name string, d, atLeast time.Duration) {
+	b := blockage{name: name, from: l.now(), to: l.now().Add(max(d, atLeast))}
+	b.token = l.acquire(name, &sema.Terms{AtLeast: atLeast})
+	l.pass(d)
+	l.release(name, b.token)
+	l.locks = append(l.locks, b)
+}
+
+// without runs work with history turned off, and takes a snapshot. It leaves the node stopped.
+func (l *lifetime) without(work func()) {
+	l.Close(true)
+	dir := l.config.Dir
+	l.config.Dir = nil
+	l.start()
+	work()
+	l.compact()
+	l.config.Dir = dir
+}
+
+func (l *lifetime) damage() {
+	sizes, err := l.config.Dir.List()
+	l.check(err)
+	name := slices.Sorted(maps.Keys(sizes))[l.rand.IntN(len(sizes))]
+	data := l.readFile(name)
+	switch at := l.rand.IntN(max(len(data), 1)); l.rand.IntN(3) {
+	case 0:
+		l.check(l.config.Dir.Remove(name))
+	case 1:
+		l.check(l.config.Dir.Truncate(name, int64(at)))
+	default:
+		data[at] ^= 0x10
+		l.check(l.config.Dir.Replace(name, data))
+	}
+}
+
+// restoreBackup replaces the node by one of a new cluster, which has applied no entry yet.
+func (l *lifetime) restoreBackup() {
+	if l.backup == nil {
+		return
+	}
+	for i, b := range l.locks {
+		if b.to.After(l.now()) { // The new cluster may not have the rest of its minimum hold time.
+			l.locks[i].to = l.now()
+		}
+	}
+	generation := fsm.NextGeneration(l.config.Machine.Progress().LastToken)
+	l.Close(false)
+	l.config.Dir, l.snapshot, l.log, l.config.SnapshotIndex = nil, l.backup, l.log[:1], 1
+	l.start()
+	l.check(l.config.Machine.Succeed(fsm.Succession{Generation: generation}))
+	l.compact()
+	l.config.Dir = new(files.Memory)
+	for range 1 + l.rand.IntN(2) { // It may restart before its first entry.
+		l.Close(true)
+		l.pass(time.Second)
+		l.start()
+	}
+}
+
+func TestRestoreGapEndsAtFirstEntry(t *testing.T) {
+	l := &lifetime{node: newNode(t), rand: rand.New(rand.NewPCG(1, 0))}
+	l.lock()
+	l.compact()
+	l.backup = l.snapshot
+	l.pass(time.Hour)
+	l.restoreBackup()
+	l.pass(time.Hour)
+	started := l.now()
+	for _, step := range []func(){func() {}, l.lock, l.sync, func() { l.Close(false); l.start() }} {
+		step()
+		want := []sema.HistoryGap{{To: started, Reason: reasonRestore}}
+		if got := l.query(sema.HistoryQuery{}).Coverage.Gaps; !slices.Equal(got, want) {
+			t.Fatalf("got gaps %v, want %v", got, want)
+		}
+	}
+}
+
+func TestFilesOfAnotherDataDirectoryAreLeftAlone(t *testing.T) {
+	old := newNode(t, func(c *Config) { c.Disk = "old" })
+	old.cycles("a", 3)
+	old.Close(true)
+	n := newNode(t, func(c *Config) { c.Disk, c.Dir = "new", old.config.Dir })
+	n.cycles("b", 1) // Its entries have indexes that the files already cover.
+	n.expect(0, reasonDisabled)
+	n.Close(true)
+	old.start()
+	old.expect(3)
+}
+
+func TestLockBlocksItsNameAfterItEnds(t *testing.T) {
+	n := newNode(t)
+	token := n.acquire("cron", &sema.Terms{AtLeast: time.Hour})
+	n.pass(time.Second)
+	n.release("cron", token)
+	n.acquire("outage", nil)
+	// The cluster has no leader for ten minutes, during which only the wall clock advances.
+	stamp := n.stamp()
+	stamp.Clock, stamp.Wall = stamp.Clock.Add(time.Minute), stamp.Wall+int64(11*time.Minute)
+	n.applyAt(stamp, fsm.Command{Kind: fsm.ForceRelease, Name: "outage", Token: token + 1})
+	for range 2 { // pending, then read from a file
+		for name, until := range map[string]time.Time{"cron": epoch.Add(time.Hour), "outage": epoch.Add(11*time.Minute + time.Second)} {
+			if got := n.query(sema.HistoryQuery{Prefix: name, Since: until, Until: until}).Records; len(got) != 1 ||
+				!got[0].BlockedUntil.Equal(until) || got[0].Duration > time.Minute {
+				t.Errorf("%s: got %+v, want a short lock that blocks until %v", name, got, until)
+			}
+			if got := n.query(sema.HistoryQuery{Prefix: name, Since: until.Add(1)}).Records; len(got) > 0 {
+				t.Errorf("%s: got %+v after %v", name, got, until)
+			}
+		}
+		n.Close(true)
+		n.start()
+	}
+}
+
+func TestRankCountsWaitsWithoutGrant(t *testing.T) {
+	n := newNode(t)
+	n.acquire("stuck", nil)
+	wait := func(seq uint64, name string, terms *sema.Terms) sema.Attempt {
+		a := sema.Attempt{Client: sema.ClientID{1}, Seq: seq, LowestOpen: 1}
+		n.check(n.apply(fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "waiter", Timeout: time.Minute, Wait: true, Attempt: a, Terms: terms}).Err)
+		return a
+	}
+	timesOut, disconnects := wait(1, "stuck", nil), wait(2, "free", &sema.Terms{Also: sema.NewParts(sema.Part{Name: "stuck"})})
+	n.pass(3 * time.Second)
+	n.apply(fsm.Command{Kind: fsm.Release, Name: "stuck", Attempt: timesOut})
+	n.apply(fsm.Command{Kind: fsm.Cancel, Name: "free", Attempt: disconnects})
+	wait(3, "stuck", nil)
+	n.pass(10 * time.Second)
+	rank := func(q sema.HistoryQuery, within ...string) []sema.Usage {
+		r, err := n.Rank(context.Background(), q, within, sema.ByWaited)
+		n.check(err)
+		return r.Names
+	}
+	for range 2 { // pending, then read from a file
+		want := []sema.Usage{{Name: "stuck", Locks: 1, Held: 13 * time.Second, Waited: 16 * time.Second, FailedWaits: 2, Waiting: 1}}
+		if got := rank(sema.HistoryQuery{}); !slices.Equal(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		want[0].Waited, want[0].FailedWaits = 10*time.Second, 0
+		if got := rank(sema.HistoryQuery{Since: n.now()}); !slices.Equal(got, want) {
+			t.Errorf("since now: got %+v, want %+v", got, want)
+		}
+		if got := rank(sema.HistoryQuery{}, "other/"); len(got) > 0 {
+			t.Errorf("without the permission: got %+v", got)
+		}
+		if h := n.expect(1); len(h.Summaries) > 0 {
+			t.Errorf("the history lists waits as locks: %+v", h.Summaries)
+		}
+		n.Close(true)
+		n.start()
+	}
+}
