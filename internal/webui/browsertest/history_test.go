@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The UI answers an operator's questions after a leader has been killed and all nodes have been restarted.
@@ -175,6 +176,36 @@ func TestHeldAtMinute(t *testing.T) {
 	minute := info.CreatedAt.UTC().Format("2006-01-02 15:04")
 	shared.shows("#period", "between "+minute+":00 and "+minute+":59 UTC.")
 	shared.shows("#records", "nightly", "alice")
+}
+
+// The history shows why a job was skipped, and the ranking shows the waits that timed out.
+func TestMinimumHoldTimeAndFailedWaits(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 1, "")
+	by := c.client(0)
+	lock, err := by.Lock(t.Context(), "nightly", client.LockOptions{AtLeast: time.Hour})
+	if err == nil {
+		err = lock.Unlock(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	released := time.Now()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if _, err := by.AcquireWait(ctx, "nightly", "late", time.Minute, func(sema.Place) { cancel() }); err == nil {
+		t.Fatal("acquired the lock during its minimum hold time")
+	}
+	testutil.Until(t, "the waiter has left", func() bool {
+		r, err := by.Rank(t.Context(), sema.HistoryQuery{}, sema.ByWaited)
+		return err == nil && r.Names[0].FailedWaits == 1
+	})
+	p := open(t, c.url(0)+"?view=contention")
+	p.shows("#ranking", "nightly", "1 failed wait")
+	p.press("#to-history")
+	p.search("at", released.Add(time.Second).UTC().Format(time.RFC3339))
+	p.shows("#records", "nightly", "released", "minimum hold time until")
+	p.until(`document.querySelector('#timeline .blocked') !== null`)
 }
 
 // Both query views display the period that they search.

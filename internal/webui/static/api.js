@@ -19,11 +19,12 @@
  *   appliedIndex: number, error?: string, room?: Room}} Node
  * @typedef {{nodes: Node[], warnings?: string[]}} Status
  * @typedef {{parts: Part[], token: string, owner: string, identity?: string, waited?: string, grantedAt: string,
- *   duration: string, end: string}} HistoryRecord
- * @typedef {{name: string, prefix?: boolean, locks: number, expired: number, waited: string, held: string}} Usage
+ *   duration: string, end: string, blockedUntil?: string}} HistoryRecord
+ * @typedef {{name: string, prefix?: boolean, locks: number, expired: number, waited: string, held: string,
+ *   failedWaits?: number, waiting?: number}} Usage
  * @typedef {Usage & {from: string, to: string, firstToken: string, lastToken: string, owners: string[],
  *   moreOwners?: boolean}} Summary
- * @typedef {{from?: string, to: string, reason: string}} Gap
+ * @typedef {{from?: string, to: string, reason: string, recordedBy?: string}} Gap
  * @typedef {{node: string, gaps: Gap[], rules: string[]}} Coverage
  * @typedef {{records: HistoryRecord[], summaries: Summary[], coverage: Coverage, next?: string}} HistoryPage
  * @typedef {{names: Usage[], approximate?: boolean, coverage: Coverage}} Ranking

@@ -44,9 +44,10 @@ export function showContention(from, signal) {
 function createRow(usage, share, filters) {
   const bar = element('div', 'share');
   bar.style.width = `${100 * share}%`;
+  const unserved = [usage.failedWaits && plural(usage.failedWaits, 'failed wait'), usage.waiting && `${usage.waiting.toLocaleString()} waiting`];
   return tableRow(
     [usageLink(usage, filters), bar],
-    cell('time', 'Total wait', preciseDuration(parseDuration(usage.waited))),
+    cell('time', 'Total wait', preciseDuration(parseDuration(usage.waited)), element('small', '', unserved.filter(Boolean).join(', '))),
     cell('time', 'Total hold time', preciseDuration(parseDuration(usage.held))),
     cell('time', 'Expiries', usage.expired.toLocaleString()),
     cell('time', 'Grants', usage.locks.toLocaleString()),

@@ -165,23 +165,25 @@ function createRow(names, owner, waited, granted, held, end) {
 }
 
 /** @param {HistoryRecord} record @param {Record<string, string>} params @returns {Span} */
-function recordSpan({ parts, token, owner, identity, waited, grantedAt, duration, end }, { prefix, exact }) {
+function recordSpan({ parts, token, owner, identity, waited, grantedAt, duration, end, blockedUntil }, { prefix, exact }) {
   const granted = Date.parse(grantedAt);
   const held = parseDuration(duration);
   const wait = parseDuration(waited ?? '');
   const kind = endings.has(end) ? end : 'released';
   const ending = endings.get(end) ?? end;
+  const blocked = Date.parse(blockedUntil ?? '');
+  const blocking = blocked ? `${end === 'expired' ? 'may have blocked others' : 'minimum hold time'} until ${timestamp(blocked)}` : '';
   const row = createRow(
     parts.map((part) => element('div', '', nameLink(part.name), element('small', '', mode(part)))),
     [isolated(owner), element('small', '', `token ${token}`, ...(identity ? [' · identity ', isolated(identity)] : []))],
     waited === undefined ? 'unknown' : preciseDuration(wait),
     timestamp(granted),
     preciseDuration(held),
-    [element('span', `outcome ${kind}`, ending), element('small', '', end === 'held' ? '' : timestamp(granted + held))],
+    [element('span', `outcome ${kind}`, ending), element('small', '', end === 'held' ? '' : timestamp(granted + held)), element('small', '', blocking)],
   );
   const lanes = parts.map(({ name }) => name).filter((name) => (exact ? name === prefix : name.startsWith(prefix) && name !== '(hidden)'));
-  const title = `${readable(owner)}, token ${token}: granted ${timestamp(granted)}, held for ${preciseDuration(held)}, ${ending}`;
-  return { lanes, kind, label: owner, title, requested: granted - wait, granted, ended: granted + held, row };
+  const title = `${readable(owner)}, token ${token}: granted ${timestamp(granted)}, held for ${preciseDuration(held)}, ${ending}${blocking && `, ${blocking}`}`;
+  return { lanes, kind, label: owner, title, requested: granted - wait, granted, ended: granted + held, blocked, row };
 }
 
 /** @param {Summary} summary @returns {Span} */

@@ -123,12 +123,13 @@ const gapReasons = new Map([
   ['damaged', 'a history file is damaged'],
   ['disabled', 'history was off'],
   ['crash', 'the node crashed'],
+  ['restore', 'the cluster was restored from a backup'],
 ]);
 
 /** @param {Gap} gap */
-export function gapText({ from, to, reason }) {
+export function gapText({ from, to, reason, recordedBy }) {
   const end = timestamp(Date.parse(to));
-  return `Gap ${from ? `from ${timestamp(Date.parse(from))} to` : 'before'} ${end}: ${gapReasons.get(reason) ?? reason}.`;
+  return `Gap ${from ? `from ${timestamp(Date.parse(from))} to` : 'before'} ${end}: ${gapReasons.get(reason) ?? reason}.${recordedBy ? ` Node ${recordedBy} has the records.` : ''}`;
 }
 
 /** Displays what the history lacks. @param {Coverage} coverage @param {boolean} stale */

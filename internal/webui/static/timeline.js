@@ -8,9 +8,10 @@ import { now, timestamp } from './time.js';
 /** @import { Gap } from './api.js' */
 
 /**
- * A lock, a summary or a waiter. It waits from requested to granted, and holds from granted to ended.
+ * A lock, a summary or a waiter. It waits from requested to granted, holds from granted to ended, and may
+ * block others for longer.
  * @typedef {{lanes: string[], kind: string, label: string, title: string, requested: number, granted: number,
- *   ended: number, row: HTMLElement}} Span
+ *   ended: number, blocked?: number, row: HTMLElement}} Span
  * @typedef {{from: number, to: number}} Period
  * @typedef {{heldAt: boolean, since: number, until: number, more: boolean}} Scope the times are NaN if they are not set
  */
@@ -111,13 +112,16 @@ function createTracks(spans, period) {
       tracks.push(free);
     }
     free ??= tracks.reduce((a, b) => (b.busyUntil < a.busyUntil ? b : a));
-    free.busyUntil = Math.max(free.busyUntil, span.ended);
+    free.busyUntil = Math.max(free.busyUntil, span.blocked || span.ended);
     const bars = [];
     if (span.kind === 'waiting' || span.granted > Math.max(span.requested, period.from)) {
       bars.push(place(element('div', 'wait', span.kind === 'waiting' ? isolated(span.label) : ''), span.title, span.requested, span.granted, period));
     }
     if (span.kind !== 'waiting') {
       bars.push(place(element('div', `span ${span.kind}`, isolated(span.label)), span.title, span.granted, span.ended, period));
+    }
+    if (span.blocked) {
+      bars.push(place(element('div', 'wait blocked'), span.title, span.ended, span.blocked, period));
     }
     for (const bar of bars) {
       bar.addEventListener('click', () => span.row.focus());

@@ -31,7 +31,7 @@ func NewUI() *cobra.Command {
 		Short:      "Open the web UI in a browser",
 		SuggestFor: strings.Fields("web gui browser page dashboard console open"),
 		Long: `Open a web UI that shows nodes, holders and waiters live, and lets you
-force-release a lock. It runs until you press Ctrl-C.
+revoke or force-release a lock. It runs until you press Ctrl-C.
 
 The web UI has your permissions: this process sends its requests to the cluster
 with your certificate or access token, which the browser never receives. The UI
