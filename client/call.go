@@ -165,11 +165,6 @@ func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport
 	return wire.ListResultFromWire(resp), err
 }
 
-func (c *caller) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
-	resp, _, err := unary(ctx, c, readCall, &semav1.StatusRequest{NodeOnly: req.NodeOnly}, semav1.SemaClient.Status)
-	return transport.StatusFromWire(resp), err
-}
-
 // A tryFunc sends a request to one node, once. maybeApplied is true if an earlier try may have been
 // applied. It returns the leader's address if n forwarded the request, and whether the request may have
 // left this process.

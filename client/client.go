@@ -206,7 +206,9 @@ func (c *Client) List(ctx context.Context, req transport.ListRequest) (transport
 	return page, err
 }
 
-// Status returns the cluster's status as seen by any working node. It works without a leader.
+// Status queries all endpoints concurrently and combines their views of the cluster. The result's Warnings name each
+// endpoint that disagrees or did not respond within [Config.TryTimeout]. Status works without a leader, and returns an
+// error only if no node reports a status.
 func (c *Client) Status(ctx context.Context) (transport.ClusterStatus, error) {
 	return c.caller.Status(ctx, transport.StatusRequest{})
 }

@@ -34,7 +34,11 @@ func (e *NoLeaderError) Error() string {
 	if errors.Is(e.Cause, errTooLarge) { // a leader may well have responded
 		return secret.Hide(fmt.Sprintf("%v; %s", e.Cause, describeEndpoints(e.Endpoints)))
 	}
-	return secret.Hide(fmt.Sprintf("no leader found: %v; %s", e.Cause, describeEndpoints(e.Endpoints)))
+	what := "no leader found"
+	if errors.Is(e.Cause, errNoStatus) {
+		what = errNoStatus.Error()
+	}
+	return secret.Hide(fmt.Sprintf("%s: %v; %s", what, e.Cause, describeEndpoints(e.Endpoints)))
 }
 
 // Unwrap returns [sema.ErrNoLeader] and the cause. It omits the errors from individual nodes: for

@@ -77,7 +77,11 @@ func TestUnreachableClusterReturnsNoLeaderError(t *testing.T) {
 						t.Errorf("%s: %q does not name %s", what, err, addr)
 					}
 				}
-				if text := err.Error(); !strings.HasPrefix(text, "no leader found: context deadline exceeded; tried ") ||
+				claim := "no leader found"
+				if what == "status" {
+					claim = "cannot query any node, so the state of the cluster is unknown"
+				}
+				if text := err.Error(); !strings.HasPrefix(text, claim+": context deadline exceeded; tried ") ||
 					!strings.Contains(text, "connection refused") {
 					t.Errorf("%s: %q lacks the cause or the connection error", what, text)
 				}

@@ -131,8 +131,8 @@ type Config struct {
 	// docs/metrics.md. Each node in a process needs its own registry, or one wrapped with a
 	// distinguishing label. If nil, no metrics are collected.
 	Metrics prometheus.Registerer `json:"-"`
-	// Version is the version reported in the metric sema_build_info. The default is this module's
-	// version.
+	// Version is the version reported in the node's status and in the metric sema_build_info. The
+	// default is this module's version.
 	Version string
 	// TracerProvider, if set, records spans in this node and its log for requests that the caller
 	// traces. If nil, tracing is off and has no overhead.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/cluster/internal/metrics"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -70,6 +72,10 @@ func (b backend) Status(ctx context.Context, req transport.StatusRequest) (trans
 }
 
 func (b backend) nodeStatus() transport.NodeStatus {
+	level := 0
+	if b.Leader().ID != "" { // until then, a restarted node has not applied its log
+		level = b.machine.Level()
+	}
 	return transport.NodeStatus{
 		ID:           b.cfg.ID,
 		RaftAddr:     string(b.trans.LocalAddr()),
@@ -81,8 +87,13 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		AppliedIndex: b.raft.AppliedIndex(),
 		Room:         b.ownCapacity(),
 		Access:       b.ownAccess(),
+		Version:      cmp.Or(b.cfg.Version, moduleVersion()),
+		Level:        level,
+		MaxLevel:     b.ownLevel(),
 	}
 }
+
+var moduleVersion = sync.OnceValue(metrics.BuildVersion)
 
 // recoveryTimeout is how long a status request waits for a failed connection to recover, so that a node that has just
 // come back is not reported as unreachable.
@@ -100,6 +111,11 @@ func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.Nod
 			GRPCAddr: n.clientAddrs.get(id), State: "unreachable", Err: err.Error()}
 	}
 	n.clientAddrs.set(st.ID, st.GRPCAddr)
+	if st.MaxLevel == 0 { // older versions report it only through discovery
+		if i, err := n.fetchIdentity(ctx, string(server.Address)); err == nil && i.ID == id {
+			st.MaxLevel = max(1, i.Level)
+		}
+	}
 	return st
 }
 

@@ -273,13 +273,18 @@ func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveReque
 // StatusRequest requests the status of the cluster. If NodeOnly is true, the node reports only itself.
 type StatusRequest = wire.StatusRequest
 
-// ClusterStatus is the status of the cluster as seen by one node:
+// ClusterStatus is the status of the cluster as seen by one node, or combined by a client from several:
 //
 //   - ClusterID string
 //   - Nodes []NodeStatus: sorted by ID
 //   - Access map[string]string: the last known Access of each member, by ID; set only with NodeOnly
+//   - Queried []string: the endpoints that reported a status
+//   - Disagreements []string: describes each endpoint that failed, or whose view differs from this one
+//   - OtherCluster bool: an endpoint belongs to a different cluster
 //
-// AccessWarnings returns human-readable warnings if the nodes' access control settings differ.
+// Only a client sets the last three. HasLeader reports whether a node is serving as leader, and FeatureLevel returns
+// the cluster's feature level, or 0 if it is unknown. AccessWarnings returns human-readable warnings if the nodes'
+// access control settings differ. Warnings adds the disagreements, and the nodes that hold up an upgrade.
 type ClusterStatus = wire.ClusterStatus
 
 // NodeStatus is the status of one node:
@@ -294,8 +299,10 @@ type ClusterStatus = wire.ClusterStatus
 //   - Room [Room]: the node's capacity
 //   - Access string: [AccessOpen], [AccessCertificate], [AccessNone] or the first 16 hex digits of the SHA-256 of
 //     the active access file
+//   - Version string: the version of the node's program
+//   - Level, MaxLevel int: the feature level of the log that the node has applied, and the highest that it supports
 //
-// Room and Access are zero if the node's version does not report them.
+// Room, Access, Version and the levels are zero if the node does not report them.
 type NodeStatus = wire.NodeStatus
 
 // AccessControl describes how access control differs between the nodes of a cluster. Each node checks only the

@@ -275,15 +275,16 @@ func testStatus(t *testing.T, sh shell) {
 	var response map[string]any
 	testutil.Until(t, "all nodes respond and one is the leader", func() bool {
 		r := sh.run("status", "-o", "json")
-		return r.code == exitOK && !strings.Contains(r.stdout, `"error"`) && json.Unmarshal([]byte(r.stdout), &response) == nil
+		return r.code == exitOK && !strings.Contains(r.stdout, `"error"`) && !strings.Contains(r.stdout, `"warnings"`) &&
+			strings.Contains(r.stdout, `"deadlocks":[]`) && json.Unmarshal([]byte(r.stdout), &response) == nil
 	})
-	if keys := slices.Sorted(maps.Keys(response)); !slices.Equal(keys, []string{"clusterId", "commitIndex", "nodes", "term"}) {
+	if keys := slices.Sorted(maps.Keys(response)); !slices.Equal(keys, []string{"clusterId", "commitIndex", "deadlocks", "featureLevel", "nodes", "term"}) {
 		t.Errorf("status printed the fields %v", keys)
 	}
 	leaders := 0
 	for i, item := range response["nodes"].([]any) {
 		node := item.(map[string]any)
-		if keys := slices.Sorted(maps.Keys(node)); !slices.Equal(keys, []string{"appliedIndex", "commitIndex", "grpcAddr", "id", "leader", "raftAddr", "room", "state", "term"}) {
+		if keys := slices.Sorted(maps.Keys(node)); !slices.Equal(keys, []string{"appliedIndex", "commitIndex", "grpcAddr", "id", "leader", "maxFeatureLevel", "raftAddr", "room", "state", "term", "version"}) {
 			t.Errorf("a node has the fields %v", keys)
 		}
 		if node["id"] != localID(i) || node["grpcAddr"] != strings.Split(sh.endpoints, ",")[i] || node["raftAddr"] == "" {

@@ -104,6 +104,14 @@ func TestOperatorQuestionsAfterRestarts(t *testing.T) {
 	expectContains(t, sh.run("get", "ledger").stdout, "deadlock:", "job-a holds accounts and waits for ledger",
 		"job-b holds ledger and waits for accounts", "multi-lock")
 
+	for _, command := range []string{"deadlocks", "status"} {
+		testutil.Until(t, command+" shows the deadlock", func() bool {
+			return strings.Contains(sh.run(command).stdout, "job-a waits for \"ledger\"\n    and holds \"accounts\", held since 2")
+		})
+	}
+	expectContains(t, sh.run("deadlocks", "led", "-o", "json").stdout, `"holds":["ledger"],"waitingFor":"accounts","heldSince":{"ledger":"2`)
+	expectContains(t, sh.run("deadlocks", "jobs/", "-o", "json").stdout, `{"deadlocks":[]}`)
+
 	// The leader picks no victim, so the second job completes once the first is stopped.
 	jobA.signal(syscall.SIGTERM)
 	if r := jobB.result(); r.code != exitOK {

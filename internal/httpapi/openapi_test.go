@@ -194,7 +194,7 @@ func TestDocumentHasTheResponseFields(t *testing.T) {
 	for name, value := range map[string]any{
 		"Hold": heldJSON{}, "Refusal": refusalJSON{}, "Released": releasedJSON{}, "ForceReleased": endedJSON{}, "Semaphore": getJSON{},
 		"Holder": holderJSON{}, "Ticket": ticketJSON{}, "Page": pageJSON{}, "Change": changeJSON{}, "EndedHold": endedWatchJSON{},
-		"Status": statusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
+		"Status": StatusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
 		"Revoked": revokedJSON{}, "Cutoff": cutoffJSON{}, "Part": partJSON{}, "Reservation": reservationJSON{},
 		"History": HistoryJSON{}, "HistoryRecord": recordJSON{}, "HistorySummary": summaryJSON{}, "HistoryCoverage": coverageJSON{},
 		"HistoryGap": gapJSON{}, "Ranking": RankingJSON{}, "Usage": rankedJSON{},

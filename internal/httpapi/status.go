@@ -6,14 +6,15 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// statusJSON is the status of a cluster. Term and CommitIndex are the leader's, or 0 if there is no
+// StatusJSON is the status of a cluster. Term and CommitIndex are the leader's, or 0 if there is no
 // leader.
-type statusJSON struct {
-	ClusterID   string     `json:"clusterId"`
-	Term        uint64     `json:"term"`
-	CommitIndex uint64     `json:"commitIndex"`
-	Nodes       []nodeJSON `json:"nodes"`
-	Warnings    []string   `json:"warnings,omitempty"` // set if the nodes' access control settings differ
+type StatusJSON struct {
+	ClusterID    string     `json:"clusterId"`
+	Term         uint64     `json:"term"`
+	CommitIndex  uint64     `json:"commitIndex"`
+	Nodes        []nodeJSON `json:"nodes"`
+	Warnings     []string   `json:"warnings,omitempty"`
+	FeatureLevel int        `json:"featureLevel,omitempty"` // omitted if unknown
 }
 
 type nodeJSON struct {
@@ -28,6 +29,8 @@ type nodeJSON struct {
 	Error        string    `json:"error,omitempty"` // why the node is unreachable
 	Room         *roomJSON `json:"room,omitempty"`  // omitted if the node does not report it
 	Access       string    `json:"access,omitempty"`
+	Version      string    `json:"version,omitempty"`
+	MaxLevel     int       `json:"maxFeatureLevel,omitempty"`
 }
 
 // roomJSON is a node's free memory and disk space. Values that are unlimited or unknown are 0.
@@ -52,15 +55,16 @@ func (a *api) status(r *http.Request, _ *statusRequest) (response, error) {
 }
 
 // StatusToJSON converts a cluster's status to the value that the HTTP API encodes as JSON.
-func StatusToJSON(st transport.ClusterStatus) any {
-	out := statusJSON{ClusterID: st.ClusterID, Nodes: []nodeJSON{}, Warnings: st.AccessWarnings()}
+func StatusToJSON(st transport.ClusterStatus) StatusJSON {
+	out := StatusJSON{ClusterID: st.ClusterID, Nodes: []nodeJSON{}, Warnings: st.Warnings(), FeatureLevel: st.FeatureLevel()}
 	for _, n := range st.Nodes {
 		if n.Leader && n.Term >= out.Term { // a deposed node may still believe that it leads, in an earlier term
 			out.Term, out.CommitIndex = n.Term, n.CommitIndex
 		}
 		out.Nodes = append(out.Nodes, nodeJSON{
 			ID: n.ID, RaftAddr: n.RaftAddr, GRPCAddr: n.GRPCAddr, Leader: n.Leader, State: n.State, Term: n.Term,
-			CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err, Room: roomToJSON(n.Room), Access: n.Access})
+			CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err, Room: roomToJSON(n.Room), Access: n.Access,
+			Version: n.Version, MaxLevel: n.MaxLevel})
 	}
 	return out
 }

@@ -300,7 +300,8 @@ func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 	for _, n := range st.Nodes {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
-			Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access})
+			Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access,
+			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel)})
 	}
 	return m
 }
@@ -311,7 +312,8 @@ func StatusFromWire(m *semav1.StatusResponse) ClusterStatus {
 	for _, n := range m.GetNodes() {
 		st.Nodes = append(st.Nodes, NodeStatus{ID: n.GetId(), RaftAddr: n.GetRaftAddr(), GRPCAddr: n.GetGrpcAddr(), Leader: n.GetLeader(),
 			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
-			Err: n.GetError(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess()})
+			Err: n.GetError(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
+			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel())})
 	}
 	return st
 }

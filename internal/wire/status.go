@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,13 +13,18 @@ type StatusRequest struct {
 	NodeOnly bool // report only the node that receives the request
 }
 
-// ClusterStatus is the status of the cluster as seen by one node.
+// ClusterStatus is the status of the cluster as seen by one node, or combined by a client from several.
 type ClusterStatus struct {
 	ClusterID string
 	Nodes     []NodeStatus // sorted by ID
 	// Access holds the last known [NodeStatus.Access] of each member, by ID. It is set only with
 	// NodeOnly.
 	Access map[string]string
+
+	// Only a client sets these fields.
+	Queried       []string // the endpoints that reported a status
+	Disagreements []string // describes each endpoint that failed, or whose view differs from this one
+	OtherCluster  bool     // an endpoint belongs to a different cluster
 }
 
 // NodeStatus is the status of one node.
@@ -38,6 +44,61 @@ type NodeStatus struct {
 	// the first 16 hex digits of the SHA-256 of its active access file. It is empty if the node's
 	// version does not report it.
 	Access string
+
+	Version  string // empty if the node does not report it
+	Level    int    // feature level of the log that the node has applied; 0 if unknown
+	MaxLevel int    // highest feature level that the node supports; 0 if unknown
+}
+
+// HasLeader reports whether one of the nodes is serving as leader.
+func (st ClusterStatus) HasLeader() bool {
+	return slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool { return n.Leader })
+}
+
+// FeatureLevel returns the cluster's feature level, or 0 if no node reports it.
+func (st ClusterStatus) FeatureLevel() (level int) {
+	for _, n := range st.Nodes {
+		level = max(level, n.Level)
+	}
+	return level
+}
+
+// Warnings returns human-readable warnings about disagreeing endpoints, an unfinished upgrade and access control.
+func (st ClusterStatus) Warnings() []string {
+	return slices.Concat(st.Disagreements, st.upgradeWarnings(), st.AccessWarnings())
+}
+
+// upgradeWarnings names the nodes that keep the feature level down, or else those whose versions differ.
+func (st ClusterStatus) upgradeWarnings() []string {
+	target, versions := 0, map[string][]string{}
+	for _, n := range st.Nodes {
+		if target = max(target, n.MaxLevel); n.Err == "" {
+			version := cmp.Or(n.Version, "an older version")
+			versions[version] = append(versions[version], n.ID)
+		}
+	}
+	var texts []string
+	level := st.FeatureLevel()
+	for _, n := range st.Nodes {
+		switch {
+		case level == 0 || level >= target:
+		case n.Err != "":
+			texts = append(texts, n.ID+" (unreachable)")
+		case n.MaxLevel != 0 && n.MaxLevel < target:
+			texts = append(texts, fmt.Sprintf("%s (supports only %d)", n.ID, n.MaxLevel))
+		}
+	}
+	if len(texts) > 0 {
+		return []string{fmt.Sprintf("the upgrade from feature level %d to %d is waiting for %s: upgrade, start or remove each of these nodes",
+			level, target, strings.Join(texts, ", "))}
+	}
+	for _, version := range slices.Sorted(maps.Keys(versions)) {
+		texts = append(texts, version+" on "+strings.Join(versions[version], ", "))
+	}
+	if len(texts) > 1 {
+		return []string{"the upgrade is unfinished, because versions differ: " + strings.Join(texts, "; ")}
+	}
+	return nil
 }
 
 // AccessWarnings returns human-readable warnings if the nodes' access control settings differ.

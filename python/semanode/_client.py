@@ -269,7 +269,7 @@ class Client:
         return Answer(partial(self._session().backend.deadlocks, _arguments.text("prefix", prefix)))
 
     def status(self) -> Answer[ClusterStatus]:
-        """Return the nodes of the cluster and its leader. This works without a leader."""
+        """Query all endpoints, and return the nodes of the cluster and its leader. This works without a leader."""
         return Answer(self._session().backend.status)
 
     def close(self, *, wait: Seconds | None = 5) -> Answer[None]:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 from typing import TypeVar
 
-from semanode import _clock, _wire
+from semanode import _clock, _status, _wire
 from semanode._backend import CALL_TIME, Attempt, Outcome, Request, Tried
 from semanode._call import SHORT_WAIT, Call
 from semanode._errors import NotHeld
@@ -143,7 +143,8 @@ class Cluster:
         return await self._send(Call("GET", "/v1/deadlocks", fields, _wire.to_deadlocks, slots=self.limits.calls))
 
     async def status(self) -> ClusterStatus:
-        return await self._send(Call("GET", "/v1/status", {}, _wire.to_status, slots=self.limits.calls))
+        call = Call("GET", "/v1/status", {}, _wire.to_status, slots=self.limits.calls)
+        return _status.combine(await self._failover.survey(call), call.failures)
 
     async def close(self) -> None:
         await self._failover.close()

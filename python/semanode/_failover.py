@@ -27,6 +27,7 @@ T = TypeVar("T")
 TRY_TIME, MIN_TRY_TIME = 2.0, 0.1
 """The time limit for a node that is not busy. A try gets at most half of the remaining time, so another can follow."""
 MAX_RETRY_AFTER = 5.0
+UNRESOLVED = "cannot resolve the host name"
 FIRST_PROBE_AFTER, FIRST_PROBE_TIME, PROBE_INTERVAL = 0.5, 1.0, 1.0
 """A waiter must leave a failed node before the cluster drops its queue position, which takes 5 seconds."""
 
@@ -116,6 +117,42 @@ class Failover:
             self._budget.earn()
         return result
 
+    async def survey(self, call: Call[T]) -> dict[str, T]:
+        """Send a read to all nodes at once until one responds. Return the results by node; `call` has the failures."""
+        deadline, backoff = _clock.monotonic() + call.within, Backoff()
+        results: dict[str, T] = {}
+        rejections: list[SemaError] = []
+
+        async def query(node: Node, headers: dict[str, str]) -> None:
+            try:
+                self._check_confidential(node)
+                async with call.slots or nullcontext():
+                    results[node.name] = await self._try(node, call, headers, 0, deadline)
+            except Failed as err:
+                if err.stale:
+                    return await query(node, headers)
+                self._note_failure(node, err, call, _Round())
+            except SemaError as err:
+                call.failures[node.name] = err.args[0]
+                rejections.append(err)
+
+        try:
+            async with asyncio.timeout_at(deadline) as limit:
+                while True:
+                    headers = await self._headers(urgent=False)
+                    await self._nodes.pick((), self.limits)  # looks up the host names
+                    call.failures.update({str(name): UNRESOLVED for name in self._nodes.unresolved()})
+                    await asyncio.gather(*(query(node, headers) for node in self._nodes.in_order()))
+                    if results or rejections:
+                        break
+                    await asyncio.sleep(backoff.next())
+        except TimeoutError:
+            if not limit.expired():  # raised by the program's token function
+                raise
+        if not results:
+            raise rejections[0] if rejections else call.no_response()
+        return dict(sorted(results.items()))
+
     async def watch(self, call: Call[Change]) -> AsyncGenerator[Change, None]:
         """Yield the events of a watch. Once it has delivered the whole state, it fails over without a time limit."""
         tries, deadline = _Round(), _clock.monotonic() + CALL_TIME
@@ -153,16 +190,19 @@ class Failover:
 
     async def _pick(self, call: Call[Any], tries: _Round) -> Node | None:
         node = await self._nodes.pick(tries.failed, self.limits)
-        if node and self._token and not node.confidential:
-            raise Unauthenticated(f"refusing to send the access token to {node.name} without TLS: use https://")
+        self._check_confidential(node)
         call.node = node.name if node else ""
         return node
+
+    def _check_confidential(self, node: Node | None) -> None:
+        if node and self._token and not node.confidential:
+            raise Unauthenticated(f"refusing to send the access token to {node.name} without TLS: use https://")
 
     def _note_failure(self, node: Node | None, err: Failed, call: Call[Any], tries: _Round) -> float:
         """Record a failed try, and return the pause before the next one."""
         call.maybe_applied, call.node = call.maybe_applied or err.maybe_applied and call.writes, ""
         for endpoint in self._nodes.unresolved():
-            call.failures[str(endpoint)] = "cannot resolve the host name"
+            call.failures[str(endpoint)] = UNRESOLVED
         if node:
             call.failures[node.name] = str(err)
             _log.log(logging.DEBUG, "%s %s failed at %s: %s", call.method, call.path, node.name, str(err))

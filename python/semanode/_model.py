@@ -274,18 +274,25 @@ class NodeStatus:
     applied_index: int = 0
     error: str = ""
     """Why the node is unreachable."""
+    version: str = ""
+    """Empty if the node does not report it."""
+    max_feature_level: int = 0
+    """The highest feature level that the node supports, or 0 if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatus:
-    """The state of the cluster, as one node sees it."""
+    """The state of the cluster, combined from the views of all endpoints."""
 
     cluster_id: str
     nodes: tuple[NodeStatus, ...]
     warnings: tuple[str, ...] = ()
+    """Names each endpoint that failed or disagrees, and the nodes that hold up an upgrade."""
+    feature_level: int = 0
+    """0 if unknown."""
 
     @property
     def leader(self) -> NodeStatus | None:
-        """The leader with the highest term, or None if there is no leader."""
+        """The leader with the highest term, or None if no reachable node leads."""
         leaders = [node for node in self.nodes if node.leader]
         return max(leaders, key=lambda node: node.term) if leaders else None

@@ -57,7 +57,7 @@ class Nodes:
             return self.preferred
         await self._update(MAX_ADDRESS_AGE_AFTER_FAILURE if failed or not self._nodes else MAX_ADDRESS_AGE, limits)
         self._updated = now
-        nodes = self._in_order()
+        nodes = self.in_order()
         return next((node for node in nodes if node not in failed), nodes[0] if nodes else None)
 
     def all_in(self, failed: Collection[Node]) -> bool:
@@ -70,7 +70,7 @@ class Nodes:
         """Make later calls try this node last."""
         for addresses in self._addresses.values():  # the node may have moved
             addresses.refresh(MAX_ADDRESS_AGE_AFTER_FAILURE)
-        nodes = self._in_order()
+        nodes = self.in_order()
         if nodes and nodes[0] is node:
             self.preferred = nodes[1 % len(nodes)]
 
@@ -78,7 +78,7 @@ class Nodes:
         for node in self._nodes.values():
             node.origin.close()
 
-    def _in_order(self) -> list[Node]:
+    def in_order(self) -> list[Node]:
         nodes = list(self._nodes.values())
         first = nodes.index(self.preferred) if self.preferred in nodes else 0
         return nodes[first:] + nodes[:first]

@@ -312,7 +312,9 @@ def to_status(of: dict[str, Any]) -> ClusterStatus:
             commit_index=node["commitIndex"],
             applied_index=node["appliedIndex"],
             error=node.get("error", ""),
+            version=node.get("version", ""),
+            max_feature_level=node.get("maxFeatureLevel", 0),
         )
         for node in of["nodes"]
     )
-    return ClusterStatus(of["clusterId"], nodes, tuple(of.get("warnings", ())))
+    return ClusterStatus(of["clusterId"], nodes, tuple(of.get("warnings", ())), of.get("featureLevel", 0))

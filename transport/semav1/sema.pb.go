@@ -3035,7 +3035,13 @@ type Node struct {
 	// "certificate" that any client with a certificate does, and "none" that the node has no client
 	// port. With an access file, it is the first 8 bytes of the active file's SHA-256, in
 	// hexadecimal. Empty if unknown, for example because the node's version does not report it.
-	Access        string `protobuf:"bytes,12,opt,name=access,proto3" json:"access,omitempty"`
+	Access string `protobuf:"bytes,12,opt,name=access,proto3" json:"access,omitempty"`
+	// The version of the node's program. Empty if the node does not report it.
+	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
+	// The feature level of the log that the node has applied. 0 if unknown, as without a leader.
+	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
+	// The highest feature level that the node supports. 0 if unknown.
+	MaxLevel      uint32 `protobuf:"varint,15,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3152,6 +3158,27 @@ func (x *Node) GetAccess() string {
 		return x.Access
 	}
 	return ""
+}
+
+func (x *Node) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Node) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *Node) GetMaxLevel() uint32 {
+	if x != nil {
+		return x.MaxLevel
+	}
+	return 0
 }
 
 // Room describes a node's capacity for locks and waiters.
@@ -4924,7 +4951,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x03(\v2#.sema.v1.StatusResponse.AccessEntryR\x06access\x1a9\n" +
 	"\vAccessEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc1\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8e\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -4938,7 +4965,10 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05voter\x18\n" +
 	" \x01(\bR\x05voter\x12!\n" +
 	"\x04room\x18\v \x01(\v2\r.sema.v1.RoomR\x04room\x12\x16\n" +
-	"\x06access\x18\f \x01(\tR\x06access\"\xdf\x01\n" +
+	"\x06access\x18\f \x01(\tR\x06access\x12\x18\n" +
+	"\aversion\x18\r \x01(\tR\aversion\x12\x14\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\x12\x1b\n" +
+	"\tmax_level\x18\x0f \x01(\rR\bmaxLevel\"\xdf\x01\n" +
 	"\x04Room\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\x04R\x05state\x12\x1d\n" +
 	"\n" +

@@ -214,10 +214,10 @@ export class Client implements AsyncDisposable {
     await this.#call({ op: "call", method: "POST", path: "/v1/revoke", fields, expect: "name" }, options.signal);
   }
 
-  /** Returns the nodes of the cluster and their roles. */
+  /** Queries all endpoints, and returns the nodes of the cluster and their roles. */
   async status(options: Abortable = {}): Promise<ClusterStatus> {
     checkOptions(options, ["signal"]);
-    return await this.#get("/v1/status", {}, "nodes", options);
+    return await this.#call({ op: "status" }, options.signal);
   }
 
   /**

@@ -55,6 +55,7 @@ export type Operation =
   | { op: "watch"; stream: number; prefix: string }
   | { op: "free"; name: string; wait: number | null }
   | { op: "sleep"; time: number | null }
+  | { op: "status" }
   | { op: "disconnect" };
 
 export interface Command {

@@ -238,6 +238,10 @@ export interface NodeStatus {
   commitIndex: number;
   appliedIndex: number;
   error?: string;
+  /** Absent if the node does not report it. */
+  version?: string;
+  /** The highest feature level that the node supports, if known. */
+  maxFeatureLevel?: number;
 }
 
 export interface ClusterStatus {
@@ -245,5 +249,7 @@ export interface ClusterStatus {
   term: number;
   commitIndex: number;
   nodes: NodeStatus[];
+  /** Names each endpoint that failed or disagrees, and the nodes that hold up an upgrade. */
   warnings?: string[];
+  featureLevel?: number;
 }

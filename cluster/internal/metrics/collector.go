@@ -62,7 +62,7 @@ func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements [prometheus.Collector].
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	out, now := writer{ch}, c.Sample()
-	out.gauge(descBuild, 1, cmp.Or(c.Version, buildVersion()), runtime.Version())
+	out.gauge(descBuild, 1, cmp.Or(c.Version, BuildVersion()), runtime.Version())
 	out.calls("client", c.Counters.Clients)
 	out.calls("peer", c.Counters.Peers)
 	out.calls("process", c.Counters.InProcess)
@@ -179,8 +179,8 @@ func (c *Collector) leader(out writer, g leader.Gauges) {
 	out.gauge(descLease, g.LeaseAge.Seconds())
 }
 
-// buildVersion returns the version of this module from the binary's build information.
-func buildVersion() string {
+// BuildVersion returns the version of this module from the binary's build information.
+func BuildVersion() string {
 	const module = "github.com/semanode/sema"
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
@@ -112,4 +113,29 @@ func (c nodes) holdMany(by *client.Client, n int, name func(i int) string) {
 	}
 	close(todo)
 	working.Wait()
+}
+
+// A node that cannot see the cluster must not report an outage.
+func TestNodeWithoutCluster(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 3, "")
+	lost := (c.leader() + 1) % 3
+	c.all[lost].Kill()
+	c.cfgs[lost].DataDir = t.TempDir()
+	c.start(lost)
+	p := open(t, c.url(lost))
+	p.shows("#notices", "This node ("+c.cfgs[lost].ID+") belongs to no cluster")
+	p.until(`!document.getElementById('notices').textContent.includes('The cluster has no leader')`)
+}
+
+func TestNodesShowVersionsAndMissingMajority(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, 3, "")
+	p := open(t, c.url(0))
+	level := strconv.Itoa(fsm.Level)
+	p.shows("#nodes", "version ", "supports level "+level)
+	p.shows("#nodes-title", "feature level "+level)
+	c.all[1].Kill()
+	c.all[2].Kill()
+	p.shows("#notices", "no majority among the reachable nodes (n1)")
 }

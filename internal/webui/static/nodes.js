@@ -5,7 +5,9 @@ import { get, Refusal } from './api.js';
 import { byID, element, setText, syncChildren } from './dom.js';
 import { setClock } from './time.js';
 
-/** @import { Node, Status } from './api.js' */
+/** @import * as api from './api.js' */
+/** @typedef {api.Node & {version?: string, maxFeatureLevel?: number}} Node */
+/** @typedef {{clusterId?: string, featureLevel?: number, nodes: Node[], warnings?: string[]}} Status */
 
 const askEvery = 2000;
 
@@ -38,7 +40,7 @@ export class Nodes {
     try {
       const { body, date } = await get('v1/status');
       setClock(date);
-      this.status = body;
+      this.status = { ...body, warnings: [...limitsOfView(body), ...(body.warnings ?? [])] };
       this.known = true;
       this.refusal = null;
       this.committed = this.#committedNow;
@@ -49,29 +51,49 @@ export class Nodes {
     this.#changed();
   }
 
+  /** Whether the cluster may have a leader. */
   get leader() {
-    return this.status.nodes.filter((n) => n.leader).sort((a, b) => b.term - a.term)[0];
+    return Boolean(leaderOf(this.status)) || limitsOfView(this.status).length > 0;
   }
+}
+
+/** @param {Status} status */
+const leaderOf = (status) => status.nodes.filter((n) => n.leader).sort((a, b) => b.term - a.term)[0];
+
+/** Explains why a status without a leader may not describe the whole cluster. @param {Status} status */
+function limitsOfView(status) {
+  const reached = status.nodes.filter((n) => !n.error).map((n) => n.id);
+  const advice = 'Run “semanode status” with the addresses of all nodes.';
+  if (status.clusterId === '') {
+    return [`This node (${reached.join(', ')}) belongs to no cluster: it has lost its disk, or waits for a new cluster to form. Other nodes may have a leader. ${advice}`];
+  }
+  if (!leaderOf(status) && 2 * reached.length <= status.nodes.length) {
+    return [`There is no leader and no majority among the reachable nodes (${reached.join(', ')}). The others are down, or cut off from them. ${advice}`];
+  }
+  return [];
 }
 
 /** @param {Nodes} nodes */
 export function drawNodes(nodes) {
+  setText(byID('nodes-title'), `Nodes · feature level ${nodes.status.featureLevel ?? 'unknown'}`);
   syncChildren(byID('nodes'), nodes.status.nodes, (n) => n.id, createNode, (made, node) => updateNode(made, node, nodes));
 }
 
 /** @param {Node} node */
 const createNode = (node) => element('li', '', element('h3', '', node.id), element('p', 'state'), element('p', 'lag'), element('p', 'address'),
+  element('p', 'lag version'),
   element('details', '', element('summary', '', 'Technical details'), element('p')));
 
 /** @param {HTMLLIElement} item @param {Node} node @param {Nodes} nodes */
 function updateNode(item, node, nodes) {
-  const [, state, lag, address, details] = item.children;
+  const [, state, lag, address, version, details] = item.children;
   const gone = Boolean(node.error);
-  const leads = node === nodes.leader;
+  const leads = node === leaderOf(nodes.status);
   item.className = gone ? 'gone' : leads ? 'leader' : '';
   setText(state, gone ? 'unreachable' : leads ? 'leader' : node.state);
   setText(lag, node.error ? explainOutage(node.error) : [lagText(node, nodes.committed), ...roomTexts(node)].filter(Boolean).join(' · '));
   setText(address, node.grpcAddr);
+  setText(version, gone ? '' : `version ${node.version ?? 'unknown'}${node.maxFeatureLevel ? ` · supports level ${node.maxFeatureLevel}` : ''}`);
   details.toggleAttribute('hidden', !gone);
   setText(details.children[1], node.error ?? '');
 }
@@ -79,6 +101,8 @@ function updateNode(item, node, nodes) {
 /** @type {[RegExp, string][]} */
 const outages = [
   [/belongs to node/, 'Another node now uses its address.'],
+  [/not a member of the cluster/, 'The node is running, but is not a member. It may have lost its disk.'],
+  [/no cluster ID yet/, 'The node that serves this page cannot contact it without belonging to a cluster.'],
   [/refused/, 'The node is not running: its machine refuses connections.'],
   [/no such host|lookup /, 'Its host name cannot be resolved.'],
   [/no route to host|is unreachable|host is down/, 'There is no network route to its machine.'],

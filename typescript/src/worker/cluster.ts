@@ -11,11 +11,13 @@ import {
 } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Settings } from "../settings.js";
+import type { ClusterStatus } from "../types.js";
 import type { Request } from "./calls.js";
 import { Failure, REFUSED, TIMED_OUT, Transport } from "./http.js";
 import { type Node, Nodes } from "./nodes.js";
 import { type Expectation, interpret, interpretBody } from "./response.js";
 import { Backoff, Budget, MAX_PAUSE } from "./retry.js";
+import { combine } from "./status.js";
 import { type Route, Streams } from "./streams.js";
 import { Lane, Scope, sleep } from "./sync.js";
 
@@ -191,6 +193,42 @@ export class Cluster {
     this.nodes.preferred = result.node;
     if (tries.any) this.budget.earn();
     return result.body;
+  }
+
+  /** Requests the status from all nodes at once until one responds, and combines their views. */
+  async status(scope: Scope): Promise<ClusterStatus> {
+    const deadline = monotonic() + CALL_TIME;
+    const accept = (body: Fields, status: number) => status === 200 && Array.isArray(body.nodes);
+    const request = { method: "GET", path: "/v1/status", fields: {}, deadline, accept } as const;
+    const tries = new Tries(this.nodes);
+    const query = async (node: Node, own: Scope): Promise<ClusterStatus | Error> => {
+      if (!(await this.lanes.calls.enter(deadline, own))) return new Failure("too many requests");
+      const result = await this.#try(node, { ...request, scope: own }, false).catch((error) => error);
+      this.lanes.calls.leave();
+      return result instanceof Failure && result.fault === "connection" ? await query(node, own) : result;
+    };
+    while (monotonic() < deadline) {
+      await this.transport.credentials.refresh(deadline);
+      if (!(await this.nodes.pick(tries.failed))) tries.note(undefined, new Failure("no address"), 0);
+      scope.check();
+      const targets = this.nodes.all().map((node) => ({ node, own: new Scope() }));
+      scope.interrupt = () => targets.map(({ own }) => own.cancel());
+      const results = await Promise.all(targets.map(async ({ node, own }) => [node, await query(node, own)] as const));
+      scope.check();
+      const views = new Map<string, ClusterStatus>();
+      const failures = new Map(this.nodes.unresolved().map((host) => [host, "cannot resolve the host name"]));
+      for (const [node, result] of results) {
+        if (result instanceof Error) failures.set(node.name, result.message);
+        else views.set(node.name, result);
+      }
+      if (views.size > 0) return combine(views, failures);
+      for (const [node, error] of results) {
+        if (!(error instanceof Failure)) throw error;
+        tries.note(node, error, 0);
+      }
+      await sleep(Math.min(tries.backoff.next(), deadline - monotonic()), scope);
+    }
+    throw tries.error({});
   }
 
   /** Returns the stream for the next try, if it can use one. */

@@ -111,6 +111,8 @@ async function run(session: Session, operation: Exclude<Operation, { op: "acquir
       return await sleep(operation.time ?? Number.POSITIVE_INFINITY, scope);
     case "disconnect":
       return session.disconnect();
+    case "status":
+      return await session.status(scope);
     case "watch": {
       let events = watches.get(operation.stream);
       if (!events) {

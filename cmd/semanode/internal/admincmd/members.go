@@ -20,8 +20,10 @@ func NewMembers() *cobra.Command {
 		Use:        "members",
 		Short:      "List the cluster's members",
 		SuggestFor: strings.Fields("peers"),
-		Long: `Members prints each member's addresses, whether it is a voter, and whether it is
-reachable. A node that has just joined becomes a voter once it has caught up.` + output.DocsLink + "docs/operations.md",
+		Long: `Members prints each member's addresses, whether it is a voter, whether it is
+reachable, its version and the highest feature level that it supports. A node
+that has just joined becomes a voter once it has caught up. Members queries all
+endpoints, and prints the same warnings as status.` + output.DocsLink + "docs/operations.md",
 		Example: `  semanode members
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
@@ -33,6 +35,7 @@ reachable. A node that has just joined becomes a voter once it has caught up.` +
 			if err != nil {
 				return err
 			}
+			defer printWarnings(cmd, r.Printer(), st)
 			return printMembers(r.Printer(), st)
 		})
 	}
@@ -113,29 +116,36 @@ type memberJSON struct {
 	Leader   bool   `json:"leader"`
 	State    string `json:"state"`
 	Error    string `json:"error,omitempty"`
+	Version  string `json:"version,omitempty"`
+	MaxLevel int    `json:"maxFeatureLevel,omitempty"`
 }
 
 type membersJSON struct {
-	ClusterID string       `json:"clusterId"`
-	Members   []memberJSON `json:"members"`
+	ClusterID    string       `json:"clusterId"`
+	Members      []memberJSON `json:"members"`
+	FeatureLevel int          `json:"featureLevel,omitempty"`
+	Warnings     []string     `json:"warnings,omitempty"`
 }
 
 func printMembers(p output.Printer, st transport.ClusterStatus) error {
-	out := membersJSON{ClusterID: st.ClusterID}
+	out := membersJSON{ClusterID: st.ClusterID, FeatureLevel: st.FeatureLevel(), Warnings: st.Warnings()}
 	for _, n := range st.Nodes {
-		out.Members = append(out.Members, memberJSON{n.ID, n.RaftAddr, n.GRPCAddr, n.Voter, n.Leader, n.State, n.Err})
+		out.Members = append(out.Members, memberJSON{n.ID, n.RaftAddr, n.GRPCAddr, n.Voter, n.Leader, n.State, n.Err, n.Version, n.MaxLevel})
 	}
 	if p.JSON {
 		return p.Encode(out)
 	}
 	t := p.Table()
-	t.Row("ID", "RAFT", "GRPC", "VOTE", "STATE", "ERROR")
-	for _, m := range out.Members {
+	t.Row(append([]string{"ID", "RAFT", "GRPC", "VOTE", "STATE"}, lastHeadings...)...)
+	for _, m := range st.Nodes {
 		vote := "no"
 		if m.Voter {
 			vote = "yes"
 		}
-		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error))
+		t.Row(append([]string{m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State}, lastCells(m)...)...)
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return p.Printf("\nfeature level: %s\n", levelText(out.FeatureLevel))
 }

@@ -33,17 +33,18 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 	}{
 		{
 			"access control differs between nodes",
-			func(p output.Printer) error { return printStatus(p, mixed) },
+			func(p output.Printer) error { return printStatus(p, mixed, deadlockReport{Unknown: "why"}) },
 			"cluster c1\n\n" +
-				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ACCESS            ERROR\n" +
-				"n1  follower     0     0          0        -     -     -       -        -     0123456789abcdef  -\n" +
-				"n2  follower     0     0          0        -     -     -       -        -     open              -\n" +
-				"n3  unreachable  0     0          0        -     -     -       -        -     -                 gone\n",
+				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ACCESS            ERROR  VERSION  LEVEL\n" +
+				"n1  follower     0     0          0        -     -     -       -        -     0123456789abcdef  -      unknown  unknown\n" +
+				"n2  follower     0     0          0        -     -     -       -        -     open              -      unknown  unknown\n" +
+				"n3  unreachable  0     0          0        -     -     -       -        -     -                 gone   unknown  unknown\n" +
+				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
 			`{"clusterId":"c1","term":0,"commitIndex":0,"nodes":[` +
 				`{"id":"n1","raftAddr":"","grpcAddr":"","leader":false,"state":"follower","term":0,"commitIndex":0,"appliedIndex":0,"access":"0123456789abcdef"},` +
 				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":false,"state":"follower","term":0,"commitIndex":0,"appliedIndex":0,"access":"open"},` +
 				`{"id":"n3","raftAddr":"","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"gone"}],` +
-				`"warnings":["access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1"]}` + "\n",
+				`"warnings":["access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1"],"deadlocksUnknown":"why"}` + "\n",
 		},
 		{
 			"benchmark with errors and unfinished cycles",
@@ -59,32 +60,35 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		},
 		{
 			"no leader",
-			func(p output.Printer) error { return printStatus(p, noLeader) },
+			func(p output.Printer) error { return printStatus(p, noLeader, deadlockReport{Unknown: "why"}) },
 			"cluster c1\n\n" +
-				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR\n" +
-				"n1  candidate    7     9          8        h1:2  h1:1  40%     1%       full  -\n" +
-				"n2  unreachable  0     0          0        -     h2:1  -       -        -     connection refused\n",
+				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR               VERSION  LEVEL\n" +
+				"n1  candidate    7     9          8        h1:2  h1:1  40%     1%       full  -                   unknown  unknown\n" +
+				"n2  unreachable  0     0          0        -     h2:1  -       -        -     connection refused  unknown  unknown\n" +
+				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
 			`{"clusterId":"c1","term":0,"commitIndex":0,"nodes":[` +
 				`{"id":"n1","raftAddr":"h1:1","grpcAddr":"h1:2","leader":false,"state":"candidate","term":7,"commitIndex":9,"appliedIndex":8,"room":{"stateBytes":4,"stateLimitBytes":10,"waiting":1,"waitingLimit":100,"diskFreeBytes":5,"diskNeededBytes":6}},` +
-				`{"id":"n2","raftAddr":"h2:1","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"connection refused"}]}` + "\n",
+				`{"id":"n2","raftAddr":"h2:1","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"connection refused"}],"deadlocksUnknown":"why"}` + "\n",
 		},
 		{
 			"bootstrapping",
-			func(p output.Printer) error { return printStatus(p, transport.ClusterStatus{}) },
+			func(p output.Printer) error { return printStatus(p, transport.ClusterStatus{}, deadlockReport{Unknown: "why"}) },
 			"cluster -\n\n" +
-				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR\n",
-			`{"clusterId":"","term":0,"commitIndex":0,"nodes":[]}` + "\n",
+				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  LEVEL\n" +
+				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
+			`{"clusterId":"","term":0,"commitIndex":0,"nodes":[],"deadlocksUnknown":"why"}` + "\n",
 		},
 		{
 			"two leaders, one of them deposed",
-			func(p output.Printer) error { return printStatus(p, twoLeaders) },
+			func(p output.Printer) error { return printStatus(p, twoLeaders, deadlockReport{Unknown: "why"}) },
 			"cluster c1\n\n" +
-				"ID  STATE   TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR\n" +
-				"n1  leader  7     9          0        -     -     -       -        -     -\n" +
-				"n2  leader  8     6          0        -     -     -       -        -     -\n",
+				"ID  STATE   TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  LEVEL\n" +
+				"n1  leader  7     9          0        -     -     -       -        -     -      unknown  unknown\n" +
+				"n2  leader  8     6          0        -     -     -       -        -     -      unknown  unknown\n" +
+				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
 			`{"clusterId":"c1","term":8,"commitIndex":6,"nodes":[` +
 				`{"id":"n1","raftAddr":"","grpcAddr":"","leader":true,"state":"leader","term":7,"commitIndex":9,"appliedIndex":0},` +
-				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":true,"state":"leader","term":8,"commitIndex":6,"appliedIndex":0}]}` + "\n",
+				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":true,"state":"leader","term":8,"commitIndex":6,"appliedIndex":0}],"deadlocksUnknown":"why"}` + "\n",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -107,7 +111,7 @@ func TestStatusReturnsWriteError(t *testing.T) {
 	r, w := io.Pipe()
 	r.Close()
 	for _, json := range []bool{false, true} {
-		if err := printStatus((output.Printer{W: w, JSON: json}), transport.ClusterStatus{}); !errors.Is(err, io.ErrClosedPipe) {
+		if err := printStatus((output.Printer{W: w, JSON: json}), transport.ClusterStatus{}, deadlockReport{Unknown: "why"}); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("JSON %v: got %v, want %v", json, err, io.ErrClosedPipe)
 		}
 	}

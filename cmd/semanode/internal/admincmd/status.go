@@ -1,4 +1,4 @@
-// Package admincmd implements the commands that inspect and maintain a cluster: status, members, remove,
+// Package admincmd implements the commands that inspect and maintain a cluster: status, deadlocks, members, remove,
 // transfer-leadership, snapshot, log-store, ui and bench.
 package admincmd
 
@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,8 +23,10 @@ func NewStatus() *cobra.Command {
 		Use:        "status",
 		Short:      "Show the state of each node",
 		SuggestFor: strings.Fields("state health leader nodes cluster cluster-health info ping endpoint endpoints top"),
-		Long: `Status prints each node's Raft state and its committed and applied index, as
-seen by the first node that responds. It exits with 1 if there is no leader.
+		Long: `Status queries all endpoints, and prints each node's Raft state, the cluster's
+feature level and any suspected deadlocks. Warnings name the nodes that disagree
+with the others or hold up an upgrade. It exits with 1 if it finds no leader, or
+if the endpoints belong to different clusters.
 
   MEMORY   share of the node's memory for locks that is in use; the node with
            the least memory limits the whole cluster
@@ -35,6 +36,8 @@ seen by the first node that responds. It exits with 1 if there is no leader.
   ACCESS   shown with a warning if access control differs between nodes: the
            start of the access file's SHA-256, "certificate" (any client
            certificate has full access), "open" or "none" (serves no clients)
+  VERSION  the node's version; older releases do not report it
+  LEVEL    the highest feature level that the node supports
 
 --data-dir queries the local node through its data directory. It requires write
 access to the directory, but no address or credentials. --endpoints and
@@ -82,8 +85,22 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		return s.show(cmd, st, s.Endpoints)
+		return s.show(cmd, st, checkDeadlocks(ctx, c, st))
 	})
+}
+
+// checkDeadlocks returns the suspected deadlocks or the reason why they are unknown, which must not fail the command.
+func checkDeadlocks(ctx context.Context, c *client.Client, st transport.ClusterStatus) deadlockReport {
+	if !st.HasLeader() || st.OtherCluster {
+		return deadlockReport{Unknown: "the check requires one cluster with a leader"}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*client.DefaultTryTimeout)
+	defer cancel()
+	report, err := findDeadlocks(ctx, c, "")
+	if err != nil {
+		report.Unknown = output.OneLine(err)
+	}
+	return report
 }
 
 // queryLocal queries the node that runs in --data-dir.
@@ -97,36 +114,55 @@ func (s *statusCmd) queryLocal(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := s.show(cmd, st, "the node in "+s.dataDir); err != nil || !s.ready {
+	st.Queried = []string{"the node in " + s.dataDir}
+	if err := s.show(cmd, st, deadlockReport{Unknown: `run "semanode deadlocks"`}); err != nil || !s.ready {
 		return err
 	}
 	_, err = querySocket(ctx, s.dataDir, "/readyz")
 	return err
 }
 
-// show prints st, and returns an error if it has no leader. source names the node that was queried.
-func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, source string) error {
-	p := s.Printer()
-	if err := printStatus(p, st); err != nil {
+// show prints st, and returns an error unless it describes one cluster with a leader.
+func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, deadlocks deadlockReport) error {
+	if err := printStatus(s.Printer(), st, deadlocks); err != nil {
 		return err
 	}
+	printWarnings(cmd, s.Printer(), st)
+	return diagnose(st)
+}
+
+func printWarnings(cmd *cobra.Command, p output.Printer, st transport.ClusterStatus) {
 	if !p.JSON {
-		for _, warning := range st.AccessWarnings() {
+		for _, warning := range st.Warnings() {
 			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: warning: "+warning)
 		}
 	}
-	if !slices.ContainsFunc(st.Nodes, func(n transport.NodeStatus) bool { return n.Leader }) {
-		return fmt.Errorf("no leader: %d of %d nodes are reachable; queried %s", reachable(st), len(st.Nodes), source)
-	}
-	return nil
 }
 
-// reachable returns how many nodes the queried node could reach.
-func reachable(st transport.ClusterStatus) (n int) {
-	for _, node := range st.Nodes {
-		if node.Err == "" {
-			n++
+// diagnose returns the error for an unhealthy status. Only a majority of the voters can rule out a leader.
+func diagnose(st transport.ClusterStatus) error {
+	reachable, votes := 0, 0
+	for _, n := range st.Nodes {
+		if n.Err == "" {
+			reachable++
+		}
+		if n.Voter && n.Err == "" {
+			votes++
+		} else if n.Voter {
+			votes--
 		}
 	}
-	return n
+	queried := "queried " + strings.Join(st.Queried, ", ")
+	switch {
+	case st.OtherCluster:
+		return errors.New("the endpoints belong to different clusters; " + queried)
+	case st.HasLeader():
+		return nil
+	case st.ClusterID == "":
+		return errors.New("no queried node belongs to a cluster, but other nodes may have a leader; " + queried)
+	case votes <= 0:
+		return fmt.Errorf("no leader found, and no majority: %d of %d nodes are reachable; %s; the others are down, or cut off from these",
+			reachable, len(st.Nodes), queried)
+	}
+	return fmt.Errorf("no leader: %d of %d nodes are reachable; %s", reachable, len(st.Nodes), queried)
 }

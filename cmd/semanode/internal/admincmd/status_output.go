@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func printStatus(p output.Printer, st transport.ClusterStatus) error {
+func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadlockReport) error {
 	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
 	if p.JSON {
 		if !differ {
@@ -21,25 +21,45 @@ func printStatus(p output.Printer, st transport.ClusterStatus) error {
 				st.Nodes[i].Access = ""
 			}
 		}
-		return p.Encode(httpapi.StatusToJSON(st))
+		return p.Encode(struct {
+			httpapi.StatusJSON
+			deadlockReport
+		}{httpapi.StatusToJSON(st), deadlocks})
 	}
 	if err := p.Printf("cluster %s\n\n", cmp.Or(st.ClusterID, "-")); err != nil {
 		return err
 	}
 	t := p.Table()
-	row := func(access, why string, cells ...string) {
+	row := func(access string, last []string, cells ...string) {
 		if differ {
 			cells = append(cells, access)
 		}
-		t.Row(append(cells, why)...)
+		t.Row(append(cells, last...)...)
 	}
-	row("ACCESS", "ERROR", "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
+	row("ACCESS", lastHeadings, "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
 	for _, n := range st.Nodes {
-		row(n.Access, shortCause(n.Err), n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
+		row(n.Access, lastCells(n), n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
 			strconv.FormatUint(n.AppliedIndex, 10), n.GRPCAddr, n.RaftAddr,
 			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), freeDisk(n.Room))
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return p.Printf("\nfeature level: %s\n%s", levelText(st.FeatureLevel()), deadlocks.text(p))
+}
+
+// lastHeadings names the columns that end the tables of both status and members.
+var lastHeadings = []string{"ERROR", "VERSION", "LEVEL"}
+
+func lastCells(n transport.NodeStatus) []string {
+	return []string{shortCause(n.Err), cmp.Or(n.Version, "unknown"), levelText(n.MaxLevel)}
+}
+
+func levelText(level int) string {
+	if level == 0 {
+		return "unknown"
+	}
+	return strconv.Itoa(level)
 }
 
 // percent formats used as a share of limit. It returns "" if there is no limit.

@@ -1,0 +1,114 @@
+package admincmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/transport"
+)
+
+func NewDeadlocks() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "deadlocks [PREFIX]",
+		Short: "List suspected deadlocks",
+		Long: `Deadlocks lists the requests that wait for each other's locks: what each one
+holds, since when, and what it waits for. It covers the names that start with
+PREFIX and that you may read. It exits with 0 even if it finds a deadlock.` + output.DocsLink + "docs/troubleshooting.md",
+		Example: `  semanode deadlocks
+  semanode deadlocks jobs/ -o json | jq '.deadlocks | length'`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+			report, err := findDeadlocks(ctx, c, strings.Join(args, ""))
+			if err != nil {
+				return err
+			}
+			return r.Printer().Result(report, "%s", report.text(r.Printer()))
+		})
+	}
+	return cmd
+}
+
+// deadlockReport has either a list, which may be empty, or the reason why there is none.
+type deadlockReport struct {
+	Deadlocks []deadlockJSON `json:"deadlocks,omitzero"`
+	Unknown   string         `json:"deadlocksUnknown,omitempty"`
+}
+
+type deadlockJSON struct {
+	Since   time.Time    `json:"since"`
+	Waiters []waiterJSON `json:"waiters"`
+	Message string       `json:"message"`
+}
+
+type waiterJSON struct {
+	Owner      string               `json:"owner"`
+	Holds      []string             `json:"holds"`
+	WaitingFor string               `json:"waitingFor"`
+	HeldSince  map[string]time.Time `json:"heldSince"` // by name, for the locks in Holds that could be identified
+}
+
+func findDeadlocks(ctx context.Context, c *client.Client, prefix string) (deadlockReport, error) {
+	found, err := c.Deadlocks(ctx, prefix)
+	if err != nil {
+		return deadlockReport{}, err
+	}
+	report := deadlockReport{Deadlocks: []deadlockJSON{}}
+	for _, d := range found {
+		out := deadlockJSON{Since: d.Since.UTC(), Message: d.String()}
+		for _, w := range d.Waiters {
+			since := map[string]time.Time{}
+			for _, name := range w.Holds {
+				// The report is useful without the time, so an error only leaves that unknown.
+				got, _ := c.Line(ctx, transport.GetRequest{Name: name, Holders: 100})
+				holders := got.Holders
+				if len(holders) > 1 { // a sole holder may have another owner than its nested request
+					holders = slices.DeleteFunc(holders, func(h sema.Info) bool { return h.Owner != w.Owner })
+				}
+				if len(holders) == 1 && !holders[0].CreatedAt.IsZero() {
+					since[name] = holders[0].CreatedAt.UTC()
+				}
+			}
+			out.Waiters = append(out.Waiters, waiterJSON{w.Owner, append([]string{}, w.Holds...), w.WaitingFor, since})
+		}
+		report.Deadlocks = append(report.Deadlocks, out)
+	}
+	return report, nil
+}
+
+func (r deadlockReport) text(p output.Printer) string {
+	if r.Deadlocks == nil {
+		return "deadlocks: unknown: " + r.Unknown + "\n"
+	}
+	if len(r.Deadlocks) == 0 {
+		return "deadlocks: none suspected among the locks that you may read (detection takes up to 5s)\n"
+	}
+	var b strings.Builder
+	for _, d := range r.Deadlocks {
+		fmt.Fprintf(&b, "deadlock: suspected since %s\n", p.Time(d.Since))
+		for _, w := range d.Waiters {
+			fmt.Fprintf(&b, "  %s waits for %q\n", output.Quote(w.Owner), w.WaitingFor)
+			for _, name := range w.Holds {
+				fmt.Fprintf(&b, "    and holds %q", name)
+				if since, ok := w.HeldSince[name]; ok {
+					b.WriteString(", held since " + p.Time(since))
+				}
+				b.WriteString("\n")
+			}
+		}
+	}
+	return b.String() + "fix: stop one job in each deadlock, or run \"semanode revoke NAME\" for its lock.\n" +
+		"To prevent this, acquire the names together in one multi-lock (--also).\n"
+}

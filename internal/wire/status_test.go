@@ -1,0 +1,23 @@
+package wire
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWarningsNameNodesThatHoldUpAnUpgrade(t *testing.T) {
+	for want, nodes := range map[string][]NodeStatus{
+		"": {{ID: "n1", Version: "v2", Level: 6, MaxLevel: 6}, {ID: "n2", Err: "gone"}},
+		"the upgrade from feature level 3 to 6 is waiting for n2 (supports only 3), n3 (unreachable): upgrade, start or remove each of these nodes": {
+			{ID: "n1", Version: "v2", Level: 3, MaxLevel: 6}, {ID: "n2", MaxLevel: 3}, {ID: "n3", Err: "gone"}},
+		"the upgrade is unfinished, because versions differ: an older version on n2, n3; v2 on n1": {
+			{ID: "n1", Version: "v2", Level: 6, MaxLevel: 6}, {ID: "n2", MaxLevel: 6}, {ID: "n3", MaxLevel: 6}},
+	} {
+		if got := strings.Join(ClusterStatus{Nodes: nodes}.Warnings(), "\n"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := (ClusterStatus{Nodes: []NodeStatus{{ID: "n1", MaxLevel: 6}, {ID: "n2", Err: "gone"}}}).Warnings(); got != nil {
+		t.Errorf("got %q although the feature level is unknown", got)
+	}
+}

@@ -1,0 +1,37 @@
+"""Combines the status that each node reports. conformance/status.json has the cases that all clients share."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from semanode._model import ClusterStatus
+
+
+def combine(views: Mapping[str, ClusterStatus], failures: Mapping[str, str]) -> ClusterStatus:
+    """Return the best view, completed from other views of the same cluster. Both mappings are by endpoint."""
+
+    def rank(view: ClusterStatus) -> tuple[int, ...]:
+        endpoints = sum(other.cluster_id == view.cluster_id != "" for other in views.values())
+        reached = [node for node in view.nodes if not node.error]
+        return endpoints, view.leader.term if view.leader else 0, len(reached), sum(bool(n.version) for n in reached)
+
+    best = max(views.values(), key=rank)
+    same = [view for view in (*views.values(), best) if view.cluster_id == best.cluster_id]
+    running = {node.id: node for view in same for node in view.nodes if not node.error}
+    warnings = [f"cannot query {endpoint} ({why})" for endpoint, why in failures.items() if endpoint not in views]
+    for endpoint, view in views.items():
+        reached = [node.id for node in view.nodes if not node.error]
+        missed = ", ".join(node.id for node in view.nodes if node.error and node.id in running)
+        who = f"{reached[0] if len(reached) == 1 else 'the node'} at {endpoint}"  # a node always reaches itself
+        if not view.cluster_id:
+            warnings.append(f"{who} belongs to no cluster: it has lost its disk, or waits for a new cluster to form")
+        elif view.cluster_id != best.cluster_id:
+            risk = "two clients could hold the same lock, so correct the endpoints"
+            warnings.append(f"{who} belongs to another cluster, {view.cluster_id}: {risk}")
+        elif [node.id for node in view.nodes] != [node.id for node in best.nodes]:
+            warnings.append(f"{who} has a different list of members: it is behind, or was removed")
+        elif missed:
+            warnings.append(f"{who} cannot reach running nodes ({missed}): check the network between the Raft ports")
+    nodes = tuple(running.get(node.id, node) for node in best.nodes)
+    return replace(best, nodes=nodes, warnings=(*warnings, *best.warnings))

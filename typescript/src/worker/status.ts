@@ -1,0 +1,39 @@
+// Combines the status that each node reports. conformance/status.json has the cases that all clients share.
+
+import type { ClusterStatus } from "../types.js";
+
+const reached = (view: ClusterStatus) => view.nodes.filter((node) => !node.error);
+const ids = (nodes: ClusterStatus["nodes"]) => nodes.map((node) => node.id).join(", ");
+
+/** Returns the best view, completed from other views of the same cluster. Both maps are by endpoint. */
+export function combine(views: Map<string, ClusterStatus>, failures: Map<string, string>): ClusterStatus {
+  const all = [...views.values()];
+  const sameCluster = (view: ClusterStatus) => all.filter((other) => other.clusterId === view.clusterId);
+  const endpoints = (view: ClusterStatus) => (view.clusterId ? sameCluster(view).length : 0);
+  const versions = (view: ClusterStatus) => view.nodes.filter((node) => node.version).length;
+  const compare = (a: ClusterStatus, b: ClusterStatus) =>
+    endpoints(a) - endpoints(b) ||
+    a.term - b.term ||
+    reached(a).length - reached(b).length ||
+    versions(a) - versions(b);
+  const best = all.reduce((a, b) => (compare(a, b) < 0 ? b : a));
+  const running = new Map([...sameCluster(best), best].flatMap(reached).map((node) => [node.id, node]));
+  const warnings = [...failures].map(([endpoint, why]) => `cannot query ${endpoint} (${why})`);
+  for (const [endpoint, view] of views) {
+    const missed = ids(view.nodes.filter((node) => node.error && running.has(node.id)));
+    const who = `${reached(view).length === 1 ? ids(reached(view)) : "the node"} at ${endpoint}`; // it reaches itself
+    if (!view.clusterId) {
+      warnings.push(`${who} belongs to no cluster: it has lost its disk, or waits for a new cluster to form`);
+    } else if (view.clusterId !== best.clusterId) {
+      const risk = "two clients could hold the same lock, so correct the endpoints";
+      warnings.push(`${who} belongs to another cluster, ${view.clusterId}: ${risk}`);
+    } else if (ids(view.nodes) !== ids(best.nodes)) {
+      warnings.push(`${who} has a different list of members: it is behind, or was removed`);
+    } else if (missed) {
+      warnings.push(`${who} cannot reach running nodes (${missed}): check the network between the Raft ports`);
+    }
+  }
+  warnings.push(...(best.warnings ?? []));
+  const nodes = best.nodes.map((node) => running.get(node.id) ?? node);
+  return { ...best, nodes, ...(warnings.length > 0 && { warnings }) };
+}
