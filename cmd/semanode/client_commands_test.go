@@ -300,7 +300,7 @@ func testStatus(t *testing.T, sh shell) {
 	if len(response["nodes"].([]any)) != 3 || leaders != 1 {
 		t.Errorf("%d leaders among %v", leaders, response["nodes"])
 	}
-	expectContains(t, sh.run("status").mustSucceed(t), "cluster "+response["clusterId"].(string)+"\n\n", "ID  STATE  ", "  TERM  COMMITTED", "\nn3  ", "leader  ", "follower  ")
+	expectContains(t, sh.run("status").withoutWarnings().mustSucceed(t), "cluster "+response["clusterId"].(string)+"\n\n", "ID  STATE  ", "  TERM  COMMITTED", "\nn3  ", "leader  ", "follower  ")
 }
 
 func testEndpoints(t *testing.T, sh shell) {

@@ -262,7 +262,7 @@ func TestCommandsFailWithoutQuorum(t *testing.T) {
 		t.Errorf("stale read from the survivor returned %v, want %v", held, mine)
 	}
 	testutil.Until(t, "the leader has stepped down", func() bool { return semanode(t, "status", "--endpoints", c.endpoints()).code == exitFailed })
-	r := sh.run("status")
+	r := sh.run("status").withoutWarnings()
 	expectContains(t, r.mustFail(t, exitFailed), "no leader", c.grpc[leader])
 	expectContains(t, r.stdout, "unreachable", "\n"+localID(leader)+"  ")
 }

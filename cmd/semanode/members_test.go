@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,7 +37,7 @@ func TestMembersJoinAndLeave(t *testing.T) {
 		all := members().Members
 		return len(all) == 3 && all[0].Voter && all[1].Voter && all[2].Voter
 	})
-	expectContains(t, semanode(t, append([]string{"members"}, endpointFlags...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
+	expectContains(t, semanode(t, append([]string{"members"}, endpointFlags...)...).withoutWarnings().mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
 
 	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n7"}, endpointFlags...)...).mustFail(t, exitFailed), `"n7" is not a member`, "semanode members")
 	expectContains(t, semanode(t, append([]string{"remove", "n7"}, endpointFlags...)...).mustFail(t, exitFailed), `"n7" is not a member`)
@@ -81,4 +82,10 @@ func TestMembersUsageErrors(t *testing.T) {
 	expectContains(t, notAPeer.mustFail(t, exitUsage), `a list that includes this node ("n2")`)
 	badJoin := runInProcess(t, nil, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--join", "nowhere")
 	expectContains(t, badJoin.mustFail(t, exitUsage), "nowhere", "HOST:PORT")
+}
+
+// withoutWarnings removes the warnings of status and members, which a slow node can cause at any time.
+func (r result) withoutWarnings() result {
+	r.stderr = regexp.MustCompile(`(?m)^semanode: warning: .*\n`).ReplaceAllString(r.stderr, "")
+	return r
 }

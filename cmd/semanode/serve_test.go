@@ -177,7 +177,8 @@ func TestServeWithoutQuorum(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := semanode(t, "status", "--endpoints", c.endpoints())
-	expectContains(t, r.mustFail(t, exitFailed), "no queried node belongs to a cluster", "queried "+c.grpc[0]+"\n", "cannot query "+c.grpc[1])
+	expectContains(t, r.withoutWarnings().mustFail(t, exitFailed), "no queried node belongs to a cluster")
+	expectContains(t, r.stderr, "queried "+c.grpc[0]+"\n", "cannot query "+c.grpc[1])
 	expectContains(t, r.stdout, "\nn1  ", "\nn2  unreachable")
 	expectTimeout(t, []string{"get", "a", "--endpoints", c.endpoints()}, "no leader", c.grpc[0], c.grpc[1])
 	c.processes[0].signal(syscall.SIGTERM)

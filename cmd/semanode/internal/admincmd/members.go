@@ -1,6 +1,7 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +22,9 @@ func NewMembers() *cobra.Command {
 		Short:      "List the cluster's members",
 		SuggestFor: strings.Fields("peers"),
 		Long: `Members prints each member's addresses, whether it is a voter, whether it is
-reachable, its version and the highest feature level that it supports. A node
-that has just joined becomes a voter once it has caught up. Members queries all
-endpoints, and prints the same warnings as status.` + output.DocsLink + "docs/operations.md",
+reachable, its version, the highest feature level that it SUPPORTS, and the
+cluster's LEVEL. A node that has just joined becomes a voter once it has caught
+up. Members queries all endpoints, and prints the same warnings as status.` + output.DocsLink + "docs/operations.md",
 		Example: `  semanode members
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
@@ -136,16 +137,14 @@ func printMembers(p output.Printer, st transport.ClusterStatus) error {
 		return p.Encode(out)
 	}
 	t := p.Table()
-	t.Row(append([]string{"ID", "RAFT", "GRPC", "VOTE", "STATE"}, lastHeadings...)...)
-	for _, m := range st.Nodes {
+	t.Row("ID", "RAFT", "GRPC", "VOTE", "STATE", "ERROR", "VERSION", "SUPPORTS", "LEVEL")
+	for _, m := range out.Members {
 		vote := "no"
 		if m.Voter {
 			vote = "yes"
 		}
-		t.Row(append([]string{m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State}, lastCells(m)...)...)
+		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error),
+			cmp.Or(m.Version, "unknown"), levelText(m.MaxLevel), levelText(out.FeatureLevel))
 	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	return p.Printf("\nfeature level: %s\n", levelText(out.FeatureLevel))
+	return t.Flush()
 }

@@ -35,7 +35,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 			"access control differs between nodes",
 			func(p output.Printer) error { return printStatus(p, mixed, deadlockReport{Unknown: "why"}) },
 			"cluster c1\n\n" +
-				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ACCESS            ERROR  VERSION  LEVEL\n" +
+				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ACCESS            ERROR  VERSION  SUPPORTS\n" +
 				"n1  follower     0     0          0        -     -     -       -        -     0123456789abcdef  -      unknown  unknown\n" +
 				"n2  follower     0     0          0        -     -     -       -        -     open              -      unknown  unknown\n" +
 				"n3  unreachable  0     0          0        -     -     -       -        -     -                 gone   unknown  unknown\n" +
@@ -62,7 +62,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 			"no leader",
 			func(p output.Printer) error { return printStatus(p, noLeader, deadlockReport{Unknown: "why"}) },
 			"cluster c1\n\n" +
-				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR               VERSION  LEVEL\n" +
+				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR               VERSION  SUPPORTS\n" +
 				"n1  candidate    7     9          8        h1:2  h1:1  40%     1%       full  -                   unknown  unknown\n" +
 				"n2  unreachable  0     0          0        -     h2:1  -       -        -     connection refused  unknown  unknown\n" +
 				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
@@ -72,9 +72,11 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		},
 		{
 			"bootstrapping",
-			func(p output.Printer) error { return printStatus(p, transport.ClusterStatus{}, deadlockReport{Unknown: "why"}) },
+			func(p output.Printer) error {
+				return printStatus(p, transport.ClusterStatus{}, deadlockReport{Unknown: "why"})
+			},
 			"cluster -\n\n" +
-				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  LEVEL\n" +
+				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  SUPPORTS\n" +
 				"\nfeature level: unknown\ndeadlocks: unknown: why\n",
 			`{"clusterId":"","term":0,"commitIndex":0,"nodes":[],"deadlocksUnknown":"why"}` + "\n",
 		},
@@ -82,7 +84,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 			"two leaders, one of them deposed",
 			func(p output.Printer) error { return printStatus(p, twoLeaders, deadlockReport{Unknown: "why"}) },
 			"cluster c1\n\n" +
-				"ID  STATE   TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  LEVEL\n" +
+				"ID  STATE   TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR  VERSION  SUPPORTS\n" +
 				"n1  leader  7     9          0        -     -     -       -        -     -      unknown  unknown\n" +
 				"n2  leader  8     6          0        -     -     -       -        -     -      unknown  unknown\n" +
 				"\nfeature level: unknown\ndeadlocks: unknown: why\n",

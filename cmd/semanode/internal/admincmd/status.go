@@ -37,7 +37,7 @@ if the endpoints belong to different clusters.
            start of the access file's SHA-256, "certificate" (any client
            certificate has full access), "open" or "none" (serves no clients)
   VERSION  the node's version; older releases do not report it
-  LEVEL    the highest feature level that the node supports
+  SUPPORTS the highest feature level that the node supports
 
 --data-dir queries the local node through its data directory. It requires write
 access to the directory, but no address or credentials. --endpoints and
@@ -92,7 +92,7 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 // checkDeadlocks returns the suspected deadlocks or the reason why they are unknown, which must not fail the command.
 func checkDeadlocks(ctx context.Context, c *client.Client, st transport.ClusterStatus) deadlockReport {
 	if !st.HasLeader() || st.OtherCluster {
-		return deadlockReport{Unknown: "the check requires one cluster with a leader"}
+		return deadlockReport{Unknown: "not checked until the status is healthy"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*client.DefaultTryTimeout)
 	defer cancel()

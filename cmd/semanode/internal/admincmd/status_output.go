@@ -36,9 +36,10 @@ func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadloc
 		}
 		t.Row(append(cells, last...)...)
 	}
-	row("ACCESS", lastHeadings, "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
+	row("ACCESS", []string{"ERROR", "VERSION", "SUPPORTS"}, "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
 	for _, n := range st.Nodes {
-		row(n.Access, lastCells(n), n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
+		last := []string{shortCause(n.Err), cmp.Or(n.Version, "unknown"), levelText(n.MaxLevel)}
+		row(n.Access, last, n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
 			strconv.FormatUint(n.AppliedIndex, 10), n.GRPCAddr, n.RaftAddr,
 			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), freeDisk(n.Room))
 	}
@@ -46,13 +47,6 @@ func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadloc
 		return err
 	}
 	return p.Printf("\nfeature level: %s\n%s", levelText(st.FeatureLevel()), deadlocks.text(p))
-}
-
-// lastHeadings names the columns that end the tables of both status and members.
-var lastHeadings = []string{"ERROR", "VERSION", "LEVEL"}
-
-func lastCells(n transport.NodeStatus) []string {
-	return []string{shortCause(n.Err), cmp.Or(n.Version, "unknown"), levelText(n.MaxLevel)}
 }
 
 func levelText(level int) string {
