@@ -20,7 +20,7 @@ import (
 var (
 	// errNoStatus marks the cause of a failed status call, which proves nothing about the leader.
 	errNoStatus = errors.New("cannot query any node, so the state of the cluster is unknown")
-	errTLS      = errors.New("the TLS handshake failed: check the TLS settings of this client")
+	errTLS      = errors.New("the TLS handshake failed")
 )
 
 // Status combines the views of all endpoints, unless req is for one node or the node is in this process.

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
-from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
-from scripted import ScriptedNode, Server, error, responding
+from scripted import error
+from test_overload import NEVER, connected, in_virtual_time
+from virtual import FakeNode, now
 
 import semanode
 from semanode import _wire
@@ -27,28 +28,28 @@ def parse(view: str) -> dict[str, Any]:
     return {"clusterId": cluster, "nodes": nodes}
 
 
-def server(view: str) -> Server:
-    if view in ("hangs", "down"):
-        return Server(responding(then_close=view == "down"))
-    return ScriptedNode(error(403, "DENIED") if view == "denies" else (200, parse(view)))
+def node(view: str) -> FakeNode:
+    reply = error(403, "DENIED") if view == "denies" else (200, parse(view))
+    return FakeNode(lambda *_: (NEVER if view == "hangs" else 0, *reply), handshake=NEVER if view == "down" else 0)
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
+@in_virtual_time
 async def test_status_combines_views(case: dict[str, Any]) -> None:
-    async with AsyncExitStack() as stack:
-        endpoints = [f"127.0.0.1:{(await stack.enter_async_context(server(view))).port}" for view in case["views"]]
-        async with semanode.Client(endpoints) as client:
-            status = await client.status()
+    async with connected(*map(node, case["views"])) as backend:
+        status = await backend.status()
+        assert now() < 3
     want = _wire.to_status(parse(case["want"]))
     assert (status.cluster_id, status.nodes) == (want.cluster_id, want.nodes)
     assert len(status.warnings) == len(case["warnings"])
     for text in case["warnings"]:
-        for i, endpoint in enumerate(endpoints):
-            text = text.replace(f"${i}", endpoint)
+        for i in range(len(case["views"])):
+            text = text.replace(f"${i}", f"127.0.0.1:{i + 1}")
         assert any(warning.startswith(text) for warning in status.warnings), status.warnings
 
 
+@in_virtual_time
 async def test_status_raises_rejection_if_no_node_reports() -> None:
-    async with ScriptedNode(error(403, "DENIED")) as node, semanode.Client([node.address]) as client:
+    async with connected(node("down"), node("denies")) as backend:
         with pytest.raises(semanode.Denied):
-            await client.status()
+            await backend.status()

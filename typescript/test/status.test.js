@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { DeniedError } from "../dist/esm/index.js";
 import { disconnect, failure, hang, mockNode } from "./mock.js";
+import { withoutStall } from "./stalls.js";
 
 const cases = JSON.parse(readFileSync(new URL("../../conformance/status.json", import.meta.url), "utf8"));
 const faults = { down: disconnect, hangs: hang, denies: () => failure(403, "DENIED") };
@@ -24,7 +25,7 @@ describe("status", { concurrency: true, timeout: 120_000 }, () => {
       const start = (view) => mockNode(t, { status: faults[view] ?? (() => [200, parse(view)]) });
       const nodes = await Promise.all(views.map(start));
       const endpoints = nodes.map((node) => node.endpoint);
-      const { warnings: got = [], ...status } = await nodes[0].client({ endpoints }).status();
+      const { warnings: got = [], ...status } = await withoutStall(t, () => nodes[0].client({ endpoints }).status());
       assert.deepEqual(status, parse(want));
       assert.equal(got.length, warnings.length, got.join("\n"));
       for (const [i, text] of warnings.entries()) {
