@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal
 
@@ -60,6 +60,9 @@ class HistoryRecord:
     """The time in the queue, or None if the node did not see the grant."""
     identity: str = ""
     """The authenticated identity of the holder. It is empty without access control."""
+    blocked_until: datetime | None = None
+    """Set if the lock kept others out after it ended: the end of its minimum hold time or, if it expired, an upper
+    bound that includes the periods without a leader."""
 
     @property
     def name(self) -> str:
@@ -79,6 +82,10 @@ class Usage:
     expired: int
     waited: timedelta
     held: timedelta
+    failed_waits: int = field(default=0, kw_only=True)
+    """In a ranking, the waits that timed out or were canceled. `waited` includes them."""
+    waiting: int = field(default=0, kw_only=True)
+    """In a ranking, the waits in progress. `waited` includes them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +95,7 @@ class HistorySummary(Usage):
     since: datetime
     """The first grant."""
     until: datetime
-    """The last end."""
+    """The last end or `blocked_until`."""
     first_token: int
     last_token: int
     """Tokens between the first and the last may belong to other names."""
@@ -105,7 +112,9 @@ class HistoryGap:
     """None if the gap extends to the start of the cluster."""
     until: datetime | None
     reason: str
-    """For example "retention", "snapshot", "overflow", "disk", "damaged", "disabled" or "crash"."""
+    """For example "retention", "snapshot", "overflow", "disk", "damaged", "disabled", "crash" or "restore"."""
+    recorded_by: str = ""
+    """The ID of another node that has the records of this period, if the leader found one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

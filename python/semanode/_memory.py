@@ -177,7 +177,7 @@ class Memory:
             self._admit(name, attempt).outcomes.setdefault(attempt.number, (Status.RELEASED_IN_THE_MEAN_TIME, None))
         semaphore, by = self._settle(name), (attempt.client, attempt.number)
         if (ticket := self._tickets.get(by)) and ticket.request.name == name:
-            self._leave(ticket)
+            self._give_up(ticket)
         for held in [h for h in semaphore.holds if h.attempt == by and not h.finished]:
             self._remove(held)
         self._serve()
@@ -200,7 +200,7 @@ class Memory:
         if held.until <= self.now():
             self._remove(held)
         elif not held.finished:
-            held.finished, held.deadline = True, held.until
+            held.finished, held.deadline = self.now(), held.until
             for part in held.parts:
                 self._change(part)
         self._serve()
@@ -261,7 +261,9 @@ class Memory:
                     listener.ended.clear()
 
     async def history(self, query: Query, limit: int, after: str) -> History:
-        records = [record for record in self._records() if _memory_reports.matching_names(record, query)]
+        records = [
+            record for record in self._records() if record.token and _memory_reports.matching_names(record, query)
+        ]
         if after:
             tokens = [str(record.token) for record in records]
             if after not in tokens:
@@ -284,11 +286,12 @@ class Memory:
         """Do nothing, because other clients may share this backend."""
 
     def _records(self) -> Iterator[HistoryRecord]:
-        """Yield the current locks, then those that have ended."""
+        """Yield the current locks, and then those that have ended. Waits without a grant have token 0."""
         self._settle_all(self._semaphores)
         current = {held for semaphore in self._semaphores.values() for held in semaphore.holds}
         records = (_memory_reports.to_record(held, self.now()) for held in current)
         yield from sorted(records, key=lambda record: (record.end is EndCause.HELD, record.token), reverse=True)
+        yield from (_memory_reports.to_wait(ticket, self.now(), EndCause.HELD) for ticket in self._tickets.values())
         yield from self._history
 
     def _deadlocks(self) -> Iterable[Deadlock]:
@@ -394,7 +397,7 @@ class Memory:
         absent_since = now - LINGER
         for semaphore in self._related(names):
             for ticket in [t for t in semaphore.queue if not t.calls and t.left and t.left <= absent_since]:
-                self._leave(ticket)
+                self._give_up(ticket)
             for held in list(semaphore.holds):
                 if held.finished and held.until <= now or held.unclaimed and held.unclaimed <= absent_since:
                     self._remove(held)
@@ -450,6 +453,10 @@ class Memory:
         del self._tickets[ticket.attempt]
         self._waiting_multi_locks.discard(ticket)
 
+    def _give_up(self, ticket: Ticket) -> None:
+        self._remember(_memory_reports.to_wait(ticket, self.now(), EndCause.RELEASED))
+        self._leave(ticket)
+
     def _grant(self, request: Request, by: AttemptID, now: datetime) -> Held:
         self._last_token += 1
         token, terms = self._last_token, request.terms
@@ -469,10 +476,13 @@ class Memory:
     def _remove(self, held: Held, end: EndCause = EndCause.RELEASED) -> None:
         for name in held.parts:
             self._change(name).holds.remove(held)
-        self._history.appendleft(_memory_reports.to_record(held, self.now(), end))
+        self._remember(_memory_reports.to_record(held, self.now(), end))
+
+    def _remember(self, record: HistoryRecord) -> None:
+        self._history.appendleft(record)
         if len(self._history) > MAX_HISTORY:
             oldest = self._history.pop()
-            self._gaps = (HistoryGap(None, oldest.granted_at + oldest.duration, "retention"),)
+            self._gaps = (HistoryGap(None, _memory_reports.last_end(oldest), "retention"),)
 
     def _end(self, held: Held, *, forced: bool) -> None:
         """Remove a lock that its holder has not released, and report that to the watchers."""

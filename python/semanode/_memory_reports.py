@@ -13,13 +13,26 @@ from semanode._semaphore import Held, SemaphoreState, Ticket
 
 def to_record(held: Held, now: datetime, end: EndCause = EndCause.HELD) -> HistoryRecord:
     """Describe a lock that ends now, or that is still in the state."""
-    if held.deadline <= now and (end is not EndCause.RELEASED or held.finished):
-        now, end = held.deadline, EndCause.RELEASED if held.finished else EndCause.EXPIRED
+    if held.finished:
+        now, end = held.finished, EndCause.RELEASED
+    elif held.deadline <= now and end is not EndCause.RELEASED:
+        now, end = held.deadline, EndCause.EXPIRED
     if end in (EndCause.RELEASED, EndCause.EXPIRED) and held.cutoff:
         if held.cutoff[0] == EndCause.REVOKED.value or held.cutoff[1] <= now:
             end = EndCause(held.cutoff[0])
-    request = held.request
-    return HistoryRecord(request.parts, held.token, request.owner, held.created, now - held.created, end, held.waited)
+    parts, owner, blocked = held.request.parts, held.request.owner, held.until if held.finished else None
+    return HistoryRecord(parts, held.token, owner, held.created, now - held.created, end, held.waited, "", blocked)
+
+
+def to_wait(ticket: Ticket, now: datetime, end: EndCause) -> HistoryRecord:
+    """Describe a wait without a grant, as a record with token 0."""
+    waited = now - ticket.since
+    return HistoryRecord((ticket.wanted,), 0, ticket.request.owner, ticket.since, waited, end, waited)
+
+
+def last_end(record: HistoryRecord) -> datetime:
+    """Return when a lock stopped blocking its names."""
+    return record.blocked_until or record.granted_at + record.duration
 
 
 def matching_names(record: HistoryRecord, query: Query) -> list[str]:
@@ -28,7 +41,7 @@ def matching_names(record: HistoryRecord, query: Query) -> list[str]:
         query.token not in (None, record.token)
         or query.owner not in record.owner
         or (query.until and record.granted_at > query.until)
-        or (query.since and record.granted_at + record.duration < query.since)
+        or (query.since and last_end(record) < query.since)
     ):
         return []
     names = (part.name for part in record.parts)
@@ -45,10 +58,12 @@ def rank(records: Iterable[HistoryRecord], query: Query, by: RankBy) -> list[Usa
         Usage(
             name,
             prefix=False,
-            locks=len(locks),
+            locks=sum(lock.token > 0 for lock in locks),
             expired=sum(lock.end is EndCause.EXPIRED for lock in locks),
             waited=sum((lock.waited for lock in locks if lock.waited), timedelta()),
-            held=sum((lock.duration for lock in locks), timedelta()),
+            held=sum((lock.duration for lock in locks if lock.token), timedelta()),
+            failed_waits=sum(not lock.token and lock.end is not EndCause.HELD for lock in locks),
+            waiting=sum(not lock.token and lock.end is EndCause.HELD for lock in locks),
         )
         for name, locks in sorted(by_name.items())
     )

@@ -45,7 +45,8 @@ class Held:
     deadline: datetime
     cutoff: tuple[CutoffReason, datetime] | None
     """Why and when renewals end."""
-    finished: bool = False
+    finished: datetime | None = None
+    """When it was released before the end of its minimum hold time."""
     """It was released before `until`."""
     unclaimed: datetime | None = None
     """The time of the grant, if its waiter had no request in progress and has not returned since."""
@@ -79,7 +80,7 @@ class Held:
             fence=part.fence,
             terms=Terms(part.permits, part.weight, part.shared, terms.at_least, terms.at_most, also),
             expired=self.deadline <= now,
-            finished=self.finished,
+            finished=bool(self.finished),
             cutoff=cutoff,
             also=tuple(self.parts[p.name] if own else HeldPart(p.name, p.permits, p.weight, p.shared) for p in also),
         )

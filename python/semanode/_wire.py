@@ -260,7 +260,10 @@ def to_history(of: dict[str, Any]) -> History:
 
 def to_ranking(of: dict[str, Any]) -> Ranking:
     """Read a ranking."""
-    names = tuple(Usage(*_to_usage(usage)) for usage in of["names"])
+    names = tuple(
+        Usage(*_to_usage(usage), failed_waits=usage.get("failedWaits", 0), waiting=usage.get("waiting", 0))
+        for usage in of["names"]
+    )
     return Ranking(names, of.get("approximate", False), **_to_coverage(of["coverage"]))
 
 
@@ -274,6 +277,7 @@ def _to_record(of: dict[str, Any]) -> HistoryRecord:
         end=next((cause for cause in EndCause if cause == of["end"]), EndCause.UNKNOWN),
         waited=to_duration(of["waited"]) if "waited" in of else None,
         identity=of.get("identity", ""),
+        blocked_until=_time(of.get("blockedUntil")),
     )
 
 
@@ -295,7 +299,10 @@ def _to_summary(of: dict[str, Any]) -> HistorySummary:
 
 
 def _to_coverage(of: dict[str, Any]) -> dict[str, Any]:
-    gaps = tuple(HistoryGap(_time(gap.get("from")), _time(gap.get("to")), gap["reason"]) for gap in of["gaps"])
+    gaps = tuple(
+        HistoryGap(_time(gap.get("from")), _time(gap.get("to")), gap["reason"], gap.get("recordedBy", ""))
+        for gap in of["gaps"]
+    )
     return {"node": of.get("node", ""), "gaps": gaps, "rules": tuple(of.get("rules", ()))}
 
 

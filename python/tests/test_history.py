@@ -76,6 +76,27 @@ async def test_rank_orders_names_by_their_totals(client: semanode.Client, name: 
     assert (busy.name, busy.locks, busy.expired) == (name + "/busy", 2, 0) and busy.waited and busy.held
 
 
+async def test_history_explains_a_skipped_job_and_failed_waits(client: semanode.Client, name: str) -> None:
+    async with client.lock(name, at_least=3600):
+        pass
+    (record,) = (await client.history(name, at=datetime.now(UTC) + timedelta(minutes=30))).records
+    assert record.end is EndCause.RELEASED and record.blocked_until
+    assert record.duration < timedelta(minutes=30) < record.blocked_until - record.granted_at
+
+    async def wait() -> None:
+        async with client.lock(name):
+            pass
+
+    waiter = asyncio.create_task(wait())
+    while not (await client.rank(name)).names[0].waiting:
+        await asyncio.sleep(0.01)
+    waiter.cancel()
+    await asyncio.wait([waiter])
+    while (usage := (await client.rank(name)).names[0]).waiting:
+        await asyncio.sleep(0.01)
+    assert (usage.locks, usage.failed_waits) == (1, 1) and len((await client.history(name)).records) == 1
+
+
 def test_restricted_client_sees_only_readable_names(tls_cluster: Nodes, name: str) -> None:
     with semanode.Client(tls_cluster.endpoints, **tls_cluster.tls) as jobs:
         use(jobs, name)
@@ -105,7 +126,7 @@ async def test_short_pages_are_joined_with_their_summaries_and_gaps() -> None:
     record = {"parts": [{"name": "a"}], "token": "7", "owner": "o", "grantedAt": text, "duration": "1s", "end": "new"}
     summary = {"name": "a", "prefix": True, "locks": 9, "expired": 1, "waited": "2s", "held": "3s", "owners": ["o"]}
     summary |= {"from": text, "to": text, "firstToken": "1", "lastToken": "6", "moreOwners": True}
-    coverage = {"node": "n2", "gaps": [{"to": text, "reason": "retention"}], "rules": ["A rule."]}
+    coverage = {"node": "n2", "gaps": [{"to": text, "reason": "retention", "recordedBy": "n3"}], "rules": ["A rule."]}
     empty = {"records": [], "summaries": [], "coverage": coverage}
     pages = {"next": "p2"}, {"records": [record], "next": "p3"}, {"summaries": [summary], "next": "p4"}
     async with ScriptedNode(*((200, empty | page) for page in pages)) as node, semanode.Client(node.address) as client:
@@ -116,7 +137,7 @@ async def test_short_pages_are_joined_with_their_summaries_and_gaps() -> None:
         (HistorySummary("a", True, 9, 1, 2 * second, 3 * second, time, time, 1, 6, ("o",), True),),
         "p4",
         node="n2",
-        gaps=(HistoryGap(None, time, "retention"),),
+        gaps=(HistoryGap(None, time, "retention", "n3"),),
         rules=("A rule.",),
     )
     query = dict(parse_qsl(urlsplit(node.requests[-1]["head"].split()[1]).query))

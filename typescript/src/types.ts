@@ -195,6 +195,8 @@ export interface HistoryRecord {
   grantedAt: Date;
   duration: number;
   end: "held" | "released" | "expired" | "forced" | CutoffReason;
+  /** Set if the lock kept others out after it ended, usually for its minimum hold time. */
+  blockedUntil?: Date;
 }
 
 /** The totals that replace the records of a busy name. */
@@ -218,6 +220,8 @@ export interface HistoryGap {
   from?: Date;
   to: Date;
   reason: string;
+  /** The ID of another node that has the records of this period. */
+  recordedBy?: string;
 }
 
 /** Records, newest first. A lock without a record may still have existed: check `summaries` and `gaps`. */

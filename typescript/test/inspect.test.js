@@ -120,6 +120,14 @@ describe("Client", { concurrency: true, timeout }, () => {
     await assert.rejects(client.revoke(name, token), NotHeldError);
   });
 
+  it("history finds a released lock during its minimum hold time", async () => {
+    await client.withLock("skipped", { atLeast: 3_600_000 }, () => {});
+    const since = new Date(Date.now() + 1_800_000);
+    const [record] = await collect(client.history({ prefix: "skipped", since }));
+    assert.equal(record.end, "released");
+    assert.ok(record.blockedUntil > since);
+  });
+
   it("history yields every page, newest first, and filters", async (t) => {
     const tokens = [];
     for (const owner of ["ann", "ben", "cy"])

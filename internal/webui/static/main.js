@@ -93,7 +93,7 @@ function problems() {
   }
   if (nodes.refusal?.code === 'UNREACHABLE') {
     found.push(throughCommand ? '“semanode ui” is not responding. Check that it is still running.' : 'The node that serves the web UI is not responding. The data shown may be out of date.');
-  } else if (nodes.known && !nodes.leader) {
+  } else if (nodes.known && !nodes.mayHaveLeader) {
     found.push('The cluster has no leader. Clients cannot acquire or release locks until one is elected.');
   }
   return [...found, ...(nodes.status.warnings ?? [])];

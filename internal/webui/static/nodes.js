@@ -52,7 +52,7 @@ export class Nodes {
   }
 
   /** Whether the cluster may have a leader. */
-  get leader() {
+  get mayHaveLeader() {
     return Boolean(leaderOf(this.status)) || limitsOfView(this.status).length > 0;
   }
 }

@@ -43,7 +43,7 @@ const CONVERSIONS = new Map([
   ...fieldsOf(BigInt, "token holderToken firstToken lastToken"),
   ...fieldsOf(toDuration, "timeout holderTimeout atLeast atMost renewableFor expiresIn waited held duration"),
   ...fieldsOf((text) => new Date(text), "expiresAt createdAt updatedAt grantedAt since at from to"),
-  ...fieldsOf((text) => new Date(text), "holderExpiresAt holderCreatedAt holderUpdatedAt"),
+  ...fieldsOf((text) => new Date(text), "holderExpiresAt holderCreatedAt holderUpdatedAt blockedUntil"),
 ]);
 
 function decode(value: unknown): unknown {
