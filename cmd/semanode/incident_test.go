@@ -104,10 +104,13 @@ func TestOperatorQuestionsAfterRestarts(t *testing.T) {
 	expectContains(t, sh.run("get", "ledger").stdout, "deadlock:", "job-a holds accounts and waits for ledger",
 		"job-b holds ledger and waits for accounts", "multi-lock")
 
-	for _, command := range []string{"deadlocks", "status"} {
+	for _, command := range []string{"deadlocks", "status --wide"} {
 		testutil.Until(t, command+" shows the deadlock", func() bool {
-			return strings.Contains(sh.run(command).stdout, "job-a waits for \"ledger\"\n    and holds \"accounts\", held since 2")
+			return strings.Contains(sh.run(strings.Fields(command)...).stdout, "job-a waits for \"ledger\"\n    and holds \"accounts\", held since 2")
 		})
+	}
+	if piped := sh.run("status"); !strings.Contains(piped.stdout, "  ERROR\n") || strings.Contains(piped.stdout, "deadlock") {
+		t.Errorf("status in a pipe has more than its released table:\n%s", piped.stdout)
 	}
 	expectContains(t, sh.run("deadlocks", "led", "-o", "json").stdout, `"holds":["ledger"],"waitingFor":"accounts","heldSince":{"ledger":"2`)
 	expectContains(t, sh.run("deadlocks", "jobs/", "-o", "json").stdout, `{"deadlocks":[]}`)

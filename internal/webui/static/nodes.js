@@ -68,7 +68,7 @@ function limitsOfView(status) {
     return [`This node (${reached.join(', ')}) belongs to no cluster: it has lost its disk, or waits for a new cluster to form. Other nodes may have a leader. ${advice}`];
   }
   if (!leaderOf(status) && 2 * reached.length <= status.nodes.length) {
-    return [`There is no leader and no majority among the reachable nodes (${reached.join(', ')}). The others are down, or cut off from them. ${advice}`];
+    return [`There is no leader and no majority among the reachable nodes (${reached.join(', ')}). The others are down, are cut off or have lost their disks. ${advice}`];
   }
   return [];
 }

@@ -24,12 +24,13 @@ func NewMembers() *cobra.Command {
 		Long: `Members prints each member's addresses, whether it is a voter, whether it is
 reachable, its version, the highest feature level that it SUPPORTS, and the
 cluster's LEVEL. A node that has just joined becomes a voter once it has caught
-up. Members queries all endpoints, and prints the same warnings as status.` + output.DocsLink + "docs/operations.md",
+up. Members queries all endpoints, and prints the same warnings as status.
+In a pipe, the last three columns need --wide.` + output.DocsLink + "docs/operations.md",
 		Example: `  semanode members
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
 	}
-	r := connect.AddFlags(cmd)
+	r, wide := connect.AddFlags(cmd), output.AddWide(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			st, err := c.Status(ctx)
@@ -37,7 +38,7 @@ up. Members queries all endpoints, and prints the same warnings as status.` + ou
 				return err
 			}
 			defer printWarnings(cmd, r.Printer(), st)
-			return printMembers(r.Printer(), st)
+			return printMembers(r.Printer(), st, wide())
 		})
 	}
 	return cmd
@@ -128,7 +129,7 @@ type membersJSON struct {
 	Warnings     []string     `json:"warnings,omitempty"`
 }
 
-func printMembers(p output.Printer, st transport.ClusterStatus) error {
+func printMembers(p output.Printer, st transport.ClusterStatus, wide bool) error {
 	out := membersJSON{ClusterID: st.ClusterID, FeatureLevel: st.FeatureLevel(), Warnings: st.Warnings()}
 	for _, n := range st.Nodes {
 		out.Members = append(out.Members, memberJSON{n.ID, n.RaftAddr, n.GRPCAddr, n.Voter, n.Leader, n.State, n.Err, n.Version, n.MaxLevel})
@@ -137,13 +138,19 @@ func printMembers(p output.Printer, st transport.ClusterStatus) error {
 		return p.Encode(out)
 	}
 	t := p.Table()
-	t.Row("ID", "RAFT", "GRPC", "VOTE", "STATE", "ERROR", "VERSION", "SUPPORTS", "LEVEL")
+	row := func(cells ...string) {
+		if !wide {
+			cells = cells[:len(cells)-3]
+		}
+		t.Row(cells...)
+	}
+	row("ID", "RAFT", "GRPC", "VOTE", "STATE", "ERROR", "VERSION", "SUPPORTS", "LEVEL")
 	for _, m := range out.Members {
 		vote := "no"
 		if m.Voter {
 			vote = "yes"
 		}
-		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error),
+		row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error),
 			cmp.Or(m.Version, "unknown"), levelText(m.MaxLevel), levelText(out.FeatureLevel))
 	}
 	return t.Flush()

@@ -37,7 +37,8 @@ if the endpoints belong to different clusters.
            start of the access file's SHA-256, "certificate" (any client
            certificate has full access), "open" or "none" (serves no clients)
   VERSION  the node's version; older releases do not report it
-  SUPPORTS the highest feature level that the node supports
+  SUPPORTS the highest feature level that the node supports; in a pipe, these
+           two columns and the lines after the table need --wide
 
 --data-dir queries the local node through its data directory. It requires write
 access to the directory, but no address or credentials. --endpoints and
@@ -55,6 +56,7 @@ $SEMANODE_ENDPOINTS, so that no other node can respond instead.` + output.DocsLi
 	s := &statusCmd{Flags: connect.AddFlags(cmd)}
 	cmd.Flags().StringVar(&s.dataDir, "data-dir", "", "query the local node that uses this data `DIR`")
 	cmd.Flags().BoolVar(&s.ready, "ready", false, "exit with 1 unless that node is ready for requests")
+	s.wide = output.AddWide(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return s.run(cmd) }
 	return cmd
 }
@@ -63,6 +65,7 @@ type statusCmd struct {
 	*connect.Flags
 	dataDir string
 	ready   bool
+	wide    func() bool
 }
 
 func (s *statusCmd) run(cmd *cobra.Command) error {
@@ -124,8 +127,11 @@ func (s *statusCmd) queryLocal(cmd *cobra.Command) error {
 
 // show prints st, and returns an error unless it describes one cluster with a leader.
 func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, deadlocks deadlockReport) error {
-	if err := printStatus(s.Printer(), st, deadlocks); err != nil {
+	if err := printStatus(s.Printer(), st, deadlocks, s.wide()); err != nil {
 		return err
+	}
+	if !s.wide() && !s.Printer().JSON && len(deadlocks.Deadlocks) > 0 {
+		fmt.Fprint(cmd.ErrOrStderr(), deadlocks.text(s.Printer()))
 	}
 	printWarnings(cmd, s.Printer(), st)
 	return diagnose(st)
@@ -161,7 +167,7 @@ func diagnose(st transport.ClusterStatus) error {
 	case st.ClusterID == "":
 		return errors.New("no queried node belongs to a cluster, but other nodes may have a leader; " + queried)
 	case votes <= 0:
-		return fmt.Errorf("no leader found, and no majority: %d of %d nodes are reachable; %s; the others are down, or cut off from these",
+		return fmt.Errorf("no leader found, and no majority: %d of %d nodes are reachable; %s; the others are down, are cut off or have lost their disks",
 			reachable, len(st.Nodes), queried)
 	}
 	return fmt.Errorf("no leader: %d of %d nodes are reachable; %s", reachable, len(st.Nodes), queried)

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadlockReport) error {
+func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadlockReport, wide bool) error {
 	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
 	if p.JSON {
 		if !differ {
@@ -34,6 +34,9 @@ func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadloc
 		if differ {
 			cells = append(cells, access)
 		}
+		if !wide {
+			last = last[:1]
+		}
 		t.Row(append(cells, last...)...)
 	}
 	row("ACCESS", []string{"ERROR", "VERSION", "SUPPORTS"}, "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
@@ -43,7 +46,7 @@ func printStatus(p output.Printer, st transport.ClusterStatus, deadlocks deadloc
 			strconv.FormatUint(n.AppliedIndex, 10), n.GRPCAddr, n.RaftAddr,
 			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), freeDisk(n.Room))
 	}
-	if err := t.Flush(); err != nil {
+	if err := t.Flush(); err != nil || !wide {
 		return err
 	}
 	return p.Printf("\nfeature level: %s\n%s", levelText(st.FeatureLevel()), deadlocks.text(p))

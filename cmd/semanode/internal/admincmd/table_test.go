@@ -32,17 +32,17 @@ func TestStatusColumnsStayAligned(t *testing.T) {
 	}}
 	for _, width := range []int{0, 60, 80, 200} {
 		for name, fill := range map[string]func(p output.Printer) error{
-			"status":  func(p output.Printer) error { return printStatus(p, st, deadlockReport{}) },
-			"members": func(p output.Printer) error { return printMembers(p, st) },
+			"status":  func(p output.Printer) error { return printStatus(p, st, deadlockReport{}, false) },
+			"members": func(p output.Printer) error { return printMembers(p, st, false) },
 		} {
 			var b strings.Builder
 			must(t, fill(output.Printer{W: &b, Width: width}))
-			if strings.Contains(b.String(), "\t") || !strings.Contains(b.String(), "connection refused") {
+			if strings.Contains(b.String(), "\t") || !strings.Contains(b.String(), "connection refused\n") {
 				t.Errorf("%s\n%s", name, b.String())
 			}
 			for part := range strings.SplitSeq(strings.TrimSpace(b.String()), "\n\n") {
 				lines := strings.Split(part, "\n")
-				if !strings.HasPrefix(part, "ID ") { // the lines around the table
+				if len(lines) == 1 { // the heading above the table
 					continue
 				}
 				if len(lines) != 4 {

@@ -38,7 +38,7 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 	}
 	var req transport.ListRequest
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
-	wide := cmd.Flags().Bool("wide", false, "show the column HELD SINCE even if the output is not a terminal")
+	wide := output.AddWide(cmd)
 	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -59,8 +59,7 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 		if !req.Stale && len(all) > 0 { // only the leader detects deadlocks, and --stale must work without one
 			markDeadlocks(r, cmd, c, req.Prefix, all)
 		}
-		// In a pipe, another column would break scripts that read the last field or the rest of the line.
-		return printList(r.Printer(), all, *wide || output.IsTerminal(cmd.OutOrStdout()))
+		return printList(r.Printer(), all, wide())
 	}
 	return cmd
 }
