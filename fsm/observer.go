@@ -16,6 +16,7 @@ type Observer func(after Progress, ended []Lock)
 type Progress struct {
 	Index     uint64 // of the entry; 0 after New or Restore
 	Wall      int64  // wall-clock time, in Unix nanoseconds
+	Clock     Time   // cluster time
 	LastToken uint64
 	Active    int    // holds that have not ended; with the same LastToken, it changes only if a lock ends
 	Waits     uint64 // waits that have ended, with or without a grant
@@ -81,7 +82,7 @@ func (m *Machine) Progress() Progress {
 }
 
 func (st *state) progress(index uint64) Progress {
-	return Progress{Index: index, Wall: st.wall(st.clock), LastToken: st.lastToken, Active: st.held - st.finished,
+	return Progress{Index: index, Wall: st.wall(st.clock), Clock: st.clock, LastToken: st.lastToken, Active: st.held - st.finished,
 		Waits: st.tickets.last - uint64(len(st.tickets.byAttempt))}
 }
 

@@ -205,7 +205,8 @@ type RevokeRequest = wire.RevokeRequest
 // page before its encoding exceeds [MaxMessageBytes].
 type Historian = wire.Historian
 
-// HistoryRequest embeds a [sema.HistoryQuery]. Within is as in [ListRequest]. Validate checks the request.
+// HistoryRequest embeds a [sema.HistoryQuery]. Within is as in [ListRequest]. MinIndex is set only between nodes: it
+// reads the history of the node itself once that has applied this log entry. Validate checks the request.
 type HistoryRequest = wire.HistoryRequest
 
 // RankRequest embeds a [HistoryRequest] and requests the names with the highest total of By. Validate checks the

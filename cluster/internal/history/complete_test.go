@@ -39,7 +39,7 @@ func TestEveryLockIsInRecordSummaryOrGap(t *testing.T) {
 	found := map[string]int{}
 	for seed := range testutil.Scale[uint64](40, 500) {
 		l := &lifetime{rand: rand.New(rand.NewPCG(seed, 0))}
-		l.node = newNode(t, func(c *Config) { c.MaxBytes = []int64{128e6, 40e3}[seed%2] })
+		l.node = newNode(t, func(c *Config) { c.MaxBytes = []int64{128e6, 20e3}[seed%2] })
 		for range 30 {
 			l.step()
 			for _, b := range l.locks[max(0, len(l.locks)-8):] {
@@ -102,6 +102,14 @@ func (l *lifetime) step() {
 			l.start()
 			l.restore(snapshot, uint64(len(log)))
 			l.log, l.snapshot, l.config.SnapshotIndex = log, snapshot, uint64(len(log))
+		},
+		"outage": func() {
+			for i, b := range l.locks {
+				if b.to.After(l.now()) {
+					l.locks[i].to = b.to.Add(time.Minute)
+				}
+			}
+			l.outage(time.Minute)
 		},
 		"back up": func() { l.sync(); l.compact(); l.backup = l.snapshot },
 		"restore": l.restoreBackup,
@@ -212,12 +220,11 @@ func TestLockBlocksItsNameAfterItEnds(t *testing.T) {
 	n.pass(time.Second)
 	n.release("cron", token)
 	n.acquire("outage", nil)
-	// The cluster has no leader for ten minutes, during which only the wall clock advances.
-	stamp := n.stamp()
-	stamp.Clock, stamp.Wall = stamp.Clock.Add(time.Minute), stamp.Wall+int64(11*time.Minute)
-	n.applyAt(stamp, fsm.Command{Kind: fsm.ForceRelease, Name: "outage", Token: token + 1})
+	n.outage(10 * time.Minute)
+	n.pass(time.Minute)
+	n.apply(fsm.Command{Kind: fsm.ForceRelease, Name: "outage", Token: token + 1})
 	for range 2 { // pending, then read from a file
-		for name, until := range map[string]time.Time{"cron": epoch.Add(time.Hour), "outage": epoch.Add(11*time.Minute + time.Second)} {
+		for name, until := range map[string]time.Time{"cron": epoch.Add(70 * time.Minute), "outage": epoch.Add(11*time.Minute + time.Second)} {
 			if got := n.query(sema.HistoryQuery{Prefix: name, Since: until, Until: until}).Records; len(got) != 1 ||
 				!got[0].BlockedUntil.Equal(until) || got[0].Duration > time.Minute {
 				t.Errorf("%s: got %+v, want a short lock that blocks until %v", name, got, until)

@@ -17,9 +17,9 @@
 // waits as damaged.
 //
 // The file named manifest is "SEMH", the format version (1), a CRC-32C and JSON with the files, their committed
-// sizes, the gaps, the log index and the identity of the data directory. It is replaced by rename after blocks are
-// written: every minute, every 64 KiB and before a snapshot. Nothing is synced. The node skips a damaged file or one
-// of a newer version with a warning, and reports a gap unless the log still has the entries.
+// sizes, the gaps, the pauses, the log index and the identity of the data directory. It is replaced by rename after
+// blocks are written: every minute, every 64 KiB and before a snapshot. Nothing is synced. The node skips a damaged
+// file or one of a newer version with a warning, and reports a gap unless the log still has the entries.
 //
 // History does not use bbolt, which can panic on a damaged page, risks the whole file in a power failure unless
 // it syncs, and never returns space to the file system. An LSM store such as Pebble or Badger would add

@@ -21,6 +21,7 @@ type filter struct {
 	token        uint64
 	owner        string
 	ownerBytes   []byte
+	pauses       pauses
 }
 
 func newFilter(q sema.HistoryQuery, within []string) *filter {
@@ -66,7 +67,17 @@ func (f *filter) overlaps(b bounds) bool {
 	return b.firstGrant <= f.until && b.lastEnd >= f.since && (f.token == 0 || b.firstToken <= f.token && f.token <= b.lastToken)
 }
 
+// mayOverlap is like overlaps for stored bounds, whose lastEnd may be that of a minimum hold time.
+func (f *filter) mayOverlap(b bounds) bool {
+	b.lastEnd = f.pauses.extend(b.firstGrant, b.lastEnd)
+	return f.overlaps(b)
+}
+
+// matchesRecord first adds the pauses to the record's minimum hold time.
 func (f *filter) matchesRecord(r *record) bool {
+	if r.blockedUntil != 0 && r.end != sema.EndExpired {
+		r.blockedUntil = f.pauses.extend(r.ended, r.blockedUntil)
+	}
 	return f.overlaps(bounds{r.granted, r.ended, max(r.ended, r.blockedUntil), r.token, r.token}) && bytes.Contains(r.owner, f.ownerBytes) &&
 		slices.ContainsFunc(r.parts, func(p part) bool { return matchesName(f, p.name) })
 }
@@ -77,7 +88,7 @@ func (f *filter) matchesSummary(s *summary) bool {
 	if !f.readable(s.Name) {
 		s.owners, s.moreOwners = nil, true
 	}
-	return f.overlaps(s.bounds) &&
+	return f.mayOverlap(s.bounds) &&
 		(matchesName(f, s.Name) ||
 			s.Prefix && slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })) &&
 		(s.moreOwners || slices.ContainsFunc(s.owners, func(owner string) bool { return strings.Contains(owner, f.owner) }))

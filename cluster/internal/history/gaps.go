@@ -23,9 +23,12 @@ type gap struct {
 	From   int64  `json:"from"`
 	To     int64  `json:"to"`
 	Reason string `json:"reason"`
-	// BlockedUntil, if later than To, is when the last minimum hold time of those locks ends.
+	// BlockedUntil, if set, is when the last minimum hold time of those locks ends.
 	BlockedUntil int64 `json:"blockedUntil,omitempty"`
 }
+
+// lostBlocks returns the gap for the blocks with these bounds, whose end may be that of a minimum hold time.
+func lostBlocks(from, to int64, reason string) gap { return gap{from, to, reason, to} }
 
 // maxGaps limits a list of gaps. It exceeds the number of reasons, so two gaps can always be merged.
 const maxGaps = 128

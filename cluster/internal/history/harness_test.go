@@ -26,6 +26,7 @@ type node struct {
 	t            testing.TB
 	config       Config
 	clock, spare atomic.Int64
+	paused       time.Duration // how far cluster time is behind clock
 	output       bytes.Buffer
 	log          []*raft.Log
 	index, token uint64 // the last ones that inject used
@@ -48,6 +49,14 @@ func newNode(t testing.TB, options ...func(*Config)) *node {
 func (n *node) now() time.Time       { return epoch.Add(time.Duration(n.clock.Load())) }
 func (n *node) pass(d time.Duration) { n.clock.Add(int64(d)) }
 func (n *node) sync()                { n.Flush(context.Background()) }
+
+// outage lets time pass without a leader.
+func (n *node) outage(d time.Duration) {
+	n.apply(fsm.Command{Kind: fsm.Query})
+	n.pass(d)
+	n.paused += d
+	n.apply(fsm.Command{Kind: fsm.Query})
+}
 
 func (n *node) check(err error) {
 	n.t.Helper()
@@ -95,17 +104,12 @@ func (n *node) compact() {
 }
 
 func (n *node) stamp() fsm.Stamp {
-	return fsm.Stamp{Term: 1, Clock: fsm.Time(n.clock.Load()), Wall: n.now().UnixNano()}
+	return fsm.Stamp{Term: 1, Clock: fsm.Time(n.clock.Load() - int64(n.paused)), Wall: n.now().UnixNano()}
 }
 
 func (n *node) apply(c fsm.Command) fsm.Result {
 	n.t.Helper()
-	return n.applyAt(n.stamp(), c)
-}
-
-func (n *node) applyAt(s fsm.Stamp, c fsm.Command) fsm.Result {
-	n.t.Helper()
-	data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: s, Commands: []fsm.Command{c}})
+	data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: n.stamp(), Commands: []fsm.Command{c}})
 	n.check(err)
 	n.log = append(n.log, &raft.Log{Index: uint64(len(n.log) + 1), Term: 1, Data: data})
 	return n.config.Machine.Apply(n.log[len(n.log)-1]).([]fsm.Result)[0]

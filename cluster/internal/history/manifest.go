@@ -21,16 +21,18 @@ type manifest struct {
 	Position position         `json:"position"`
 	Closed   bool             `json:"closed"` // the node shut down gracefully
 	Gaps     []gap            `json:"gaps"`
+	Pauses   pauses           `json:"pauses,omitempty"`
 	Files    [streams][]*file `json:"files"` // oldest first
 }
 
 // position is the stored form of [fsm.Progress].
 type position struct {
-	Index     uint64 `json:"index"`
-	Wall      int64  `json:"time"`
-	LastToken uint64 `json:"lastToken"`
-	Active    int    `json:"active"`
-	Waits     uint64 `json:"waits"`
+	Index     uint64   `json:"index"`
+	Wall      int64    `json:"time"`
+	Clock     fsm.Time `json:"clock"`
+	LastToken uint64   `json:"lastToken"`
+	Active    int      `json:"active"`
+	Waits     uint64   `json:"waits"`
 }
 
 // startsGeneration reports whether p is in a cluster that was restored from a backup and has granted no lock since.

@@ -45,13 +45,13 @@ func (rd *reader) close() {
 }
 
 // selectBlocks returns the blocks that may match f, with the latest end first. They include every lock that
-// was observed before the call.
+// was observed before the call. It also sets f.pauses.
 func (rd *reader) selectBlocks(f *filter) []*block {
 	r := rd.Recorder
 	r.mu.Lock()
 	atBackup := r.drain()
 	stored, writing, pending := r.blocks, r.writing, r.pending.blocks(0)
-	rd.found = r.gaps
+	rd.found, f.pauses = r.gaps, r.pauses
 	for _, g := range r.newGaps {
 		rd.found = withGap(rd.found, g)
 	}
@@ -63,7 +63,7 @@ func (rd *reader) selectBlocks(f *filter) []*block {
 	}
 	r.mu.Unlock()
 	blocks := slices.DeleteFunc(slices.Concat(stored[quiet], stored[busy], writing[:], pending[:]),
-		func(b *block) bool { return b == nil || !f.overlaps(b.bounds) })
+		func(b *block) bool { return b == nil || !f.mayOverlap(b.bounds) })
 	slices.SortFunc(blocks, func(a, b *block) int { return cmp.Compare(b.lastEnd, a.lastEnd) })
 	return blocks
 }
@@ -82,7 +82,7 @@ func (rd *reader) read(b *block, wanted func([]byte) bool, onRecord func(*record
 	if errors.Is(err, fs.ErrNotExist) { // deleted since the query began
 		reason = reasonRetention
 	}
-	rd.found = withGap(rd.found, gap{From: b.firstEnd, To: b.lastEnd, Reason: reason})
+	rd.found = withGap(rd.found, lostBlocks(b.firstEnd, b.lastEnd, reason))
 }
 
 // payload returns the verified payload of a block. It is valid until the next call.
@@ -117,7 +117,7 @@ func (rd *reader) coverage(f *filter) sema.HistoryCoverage {
 		return c
 	}
 	for _, g := range rd.found {
-		if max(g.To, g.BlockedUntil) >= f.since {
+		if max(g.To, f.pauses.extend(g.From, g.BlockedUntil)) >= f.since {
 			c.Gaps = append(c.Gaps, sema.HistoryGap{From: optionalTime(g.From), To: timeOf(g.To), Reason: g.Reason})
 		}
 	}

@@ -68,6 +68,7 @@ type Recorder struct {
 		sync.Mutex
 		locks    []fsm.Lock
 		gaps     []gap
+		pauses   pauses
 		position position // of the newest entry that is recorded, in locks or in gaps
 		// atBackup is true until the first entry of a cluster that was restored from a backup. The old cluster
 		// may have granted locks until then.
@@ -81,6 +82,7 @@ type Recorder struct {
 	count    [streams]uint64 // locks in pending
 	drained  []fsm.Lock      // the inbox's other buffer
 	position position        // of the newest entry that has left the inbox
+	pauses   pauses          // up to position
 	newGaps  []gap           // not yet passed to the store
 	gaps     []gap           // the store's, and those that it is being passed
 	blocks   [streams][]*block
@@ -113,7 +115,7 @@ func Open(cfg Config) *Recorder {
 		close(r.done)
 		return r
 	}
-	r.position, r.inbox.position = r.store.Position, r.store.Position
+	r.inbox.position, r.inbox.pauses = r.store.Position, r.store.Pauses
 	r.flush(false)
 	r.loadKnownNames()
 	go r.run()
@@ -157,7 +159,7 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 	if after.Index <= in.position.Index && !failpoint.On(failpoint.HistoryRepeats) {
 		return // replayed
 	}
-	in.position = position(after)
+	in.position, in.pauses = position(after), in.pauses.with(in.position, position(after))
 	if in.atBackup {
 		in.gaps, in.atBackup = withGap(in.gaps, gap{To: after.Wall, Reason: reasonRestore}), false
 		signal(r.wake)
@@ -223,7 +225,7 @@ func (r *Recorder) Restored(index uint64, earliestEnd int64) {
 		in.gaps = withGap(in.gaps, g)
 	}
 	in.atBackup = now.startsGeneration()
-	in.position = now
+	in.position, in.pauses = now, in.pauses.with(in.position, now)
 	signal(r.wake)
 }
 
@@ -291,7 +293,7 @@ func (r *Recorder) drain() (atBackup bool) {
 	in := &r.inbox
 	in.Lock()
 	locks, gaps, atBackup := in.locks, in.gaps, in.atBackup
-	in.locks, in.gaps, r.position = r.drained[:0], nil, in.position
+	in.locks, in.gaps, r.position, r.pauses = r.drained[:0], nil, in.position, in.pauses
 	in.Unlock()
 	if r.pending.size() >= maxPending {
 		gaps = r.drop(gaps, locks)
@@ -356,7 +358,7 @@ func (r *Recorder) flush(always bool) {
 	for _, g := range r.newGaps {
 		s.Gaps, s.changed = withGap(s.Gaps, g), true
 	}
-	s.Position, s.changed = r.position, s.changed || always
+	s.Position, s.Pauses, s.changed = r.position, r.pauses, s.changed || always
 	r.pending, r.count, r.newGaps, r.gaps = newPending(), [streams]uint64{}, nil, s.Gaps
 	r.writing = sealed
 	r.mu.Unlock()

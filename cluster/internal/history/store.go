@@ -56,7 +56,7 @@ type store struct {
 }
 
 func (s *store) addGap(from, to int64, reason string) {
-	s.Gaps, s.changed = withGap(s.Gaps, gap{From: from, To: to, Reason: reason}), true
+	s.Gaps, s.changed = withGap(s.Gaps, lostBlocks(from, to, reason)), true
 }
 
 // limit returns a stream's share of the size limit.
@@ -114,7 +114,7 @@ func (s *store) load() (reason string, ok bool) {
 			s.lastNumber = max(s.lastNumber, fileNumber(stream, f.Name))
 			if err := s.loadFile(stream, f, sizes[f.Name]); err != nil {
 				s.warn.Warn("skipping damaged history file", "file", f.Name, "error", err)
-				damage, f.damaged = append(damage, gap{From: f.From, To: f.To, Reason: reasonDamaged}), true
+				damage, f.damaged = append(damage, lostBlocks(f.From, f.To, reasonDamaged)), true
 				if last := lastPosition(s.blocks[stream]); last.Index < intact.Index {
 					intact = last
 				}

@@ -54,8 +54,8 @@ func Resolve(texts map[string]string, now time.Time, reject func(name string, wa
 }
 
 // wordPattern matches the words of dates and times of day, including some that parse rejects, such as 25:00 and PST.
-var wordPattern = regexp.MustCompile(`^(?:(?i:\d\d?(?::\d\d?\b.*|(?:[:.]\d\d)?[ap]m)|[ap]\.?m\.?|at|noon|midnight|utc|gmt|` +
-	`(?:to|yester|mon|tues|wednes|thurs|fri|satur|sun)day)|\d{4}-\d\d-\d\d|\+\d[\d:]*|[A-Z]{2}D?T|(?:[CEW]E|A[CEKW]|NZ|SA)ST|MSK|` +
+var wordPattern = regexp.MustCompile(`^(?:(?i:\d\d?(?::\d\d?\b.*|(?:[:.]\d\d)?[ap]m)|[ap]\.?m\.?|at|noon|midnight|utc|gmt|[cew]es?t|[ecmp][sd]t|` +
+	`(?:to|yester|mon|tues|wednes|thurs|fri|satur|sun)day)|\d{1,4}(?:[.h]\d\d)?|\d{4}-\d\d-\d\d|\+\d[\d:]*|[A-Z]{2}D?T|(?:[CEW]E|A[CEKW]|NZ|SA)ST|MSK|` +
 	`(?:Africa|America|Asia|Australia|Europe|Pacific)/.+)$`)
 
 // Continues reports whether word is likely to be the next word of the time that starts with text.

@@ -143,7 +143,7 @@ class Results {
       this.#waiting > 0 ? plural(this.#waiting, 'waiter') : '',
     ].filter(Boolean);
     const { since, until, owner, token } = this.#params;
-    const none = more ? 'No matching locks so far.' : 'No matching locks were recorded.';
+    const none = more ? 'No matching locks so far.' : 'No matching locks were recorded. Reservations by waiting multi-locks and outages, which also make an acquire fail, are not recorded.';
     return [
       counts.length > 0 ? `${counts.join(', ')}, as of ${timestamp(now())}.` : none,
       this.#summarized > 0 && (since || until || owner || token) ? 'Summaries may also count locks that do not match.' : '',

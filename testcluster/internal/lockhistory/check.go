@@ -117,6 +117,9 @@ func (c *checker) checkRecords() map[uint64]bool {
 		if !l.endedBy(c.node.Index) && got.End != sema.EndReleased && got.End != sema.EndForced { // held, or not reclaimed yet
 			want.End, want.Duration, want.BlockedUntil = got.End, got.Duration, got.BlockedUntil
 		}
+		if late := got.BlockedUntil.Sub(want.BlockedUntil); late > 0 && late <= c.paused { // prolonged without a leader
+			want.BlockedUntil = got.BlockedUntil
+		}
 		if !equal(got, want) {
 			c.errorf("the record of token %d is %+v, want %+v", got.Token, got, want)
 		}

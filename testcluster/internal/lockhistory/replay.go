@@ -21,6 +21,8 @@ type Log struct {
 	byToken map[uint64]*lock
 	// wrongClock has the indexes of the entries whose leader had a wrong wall clock, ascending.
 	wrongClock []uint64
+	// paused is the total time by which the wall clock has advanced without cluster time.
+	paused time.Duration
 
 	// The remaining fields describe the entry that is being replayed.
 	index    uint64
@@ -58,6 +60,9 @@ func Replay(journal history.Journal, began time.Time) (*Log, error) {
 		results, ok := machine.Apply(&raft.Log{Type: raft.LogCommand, Index: e.Index, Term: e.Term, Data: data}).([]fsm.Result)
 		if !ok {
 			return nil, fmt.Errorf("entry %d: %w", e.Index, machine.Err())
+		}
+		if log.index != 0 {
+			log.paused += max(0, time.Unix(0, machine.Progress().Wall).Sub(log.wall)-time.Duration(machine.Clock()-log.clock))
 		}
 		log.index, log.clock, log.wall = e.Index, machine.Clock(), time.Unix(0, machine.Progress().Wall).UTC()
 		if log.wall.Sub(began.Add(e.At)).Abs() > maxClockError {

@@ -148,7 +148,7 @@ func TestFlagsBecomeQuery(t *testing.T) {
 
 func TestEmptyResultStatesWhetherItIsCertain(t *testing.T) {
 	s := new(fakeSource)
-	s.expect(t, "--token 4711", "This is certain")
+	s.expect(t, "--token 4711", "This is certain", "does not record reservations")
 	s.expect(t, "--token 4711 --stale", "This is not certain", "may lack recent locks")
 	s.expect(t, "--top", "This is certain")
 	s.history.Summaries = sample().history.Summaries
