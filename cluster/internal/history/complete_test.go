@@ -238,6 +238,18 @@ func TestLockBlocksItsNameAfterItEnds(t *testing.T) {
 	}
 }
 
+func TestBlockedUntilNeverPrecedesTheEnd(t *testing.T) {
+	n := newNode(t)
+	n.pass(2 * time.Hour)
+	token := n.acquire("cron", &sema.Terms{AtLeast: time.Minute})
+	n.pass(-time.Hour) // Only the wall clock is set back.
+	n.paused -= time.Hour
+	n.release("cron", token)
+	if r := n.expect(1).Records[0]; r.End != sema.EndReleased || !r.BlockedUntil.IsZero() {
+		t.Errorf("got %+v, want a released lock without BlockedUntil", r)
+	}
+}
+
 func TestRankCountsWaitsWithoutGrant(t *testing.T) {
 	n := newNode(t)
 	n.acquire("stuck", nil)

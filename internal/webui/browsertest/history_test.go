@@ -105,7 +105,7 @@ func TestHistoryWithoutLeader(t *testing.T) {
 	c.all[(leader+2)%3].Kill()
 	p := open(t, c.url(leader)+"?view=history")
 	p.shows("#records", "nightly", "alice", "released")
-	p.shows("#coverage", "The cluster has no leader.")
+	p.shows("#coverage", "This node cannot reach a leader.")
 }
 
 // The history loads page by page, works by keyboard, and never interprets names or owners as HTML.

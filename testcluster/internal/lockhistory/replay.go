@@ -157,4 +157,7 @@ func (log *Log) end(token uint64, cause sema.EndCause) {
 		cause = sema.EndMaximum
 	}
 	l.End, l.Duration = cause, max(0, held)
+	if !l.BlockedUntil.After(l.GrantedAt.Add(l.Duration)) { // the wall clock may have been set back
+		l.BlockedUntil = time.Time{}
+	}
 }
