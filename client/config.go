@@ -58,7 +58,7 @@ type Config struct {
 	// and 1 s. If many calls fail together, most of them wait for up to BackoffMax, or until the retry
 	// of another has succeeded.
 	BackoffBase, BackoffMax time.Duration
-	// Logger, if set, logs failed tries at debug level.
+	// Logger, if set, logs failed tries at debug level, and the failures of an [Election] at higher levels.
 	Logger hclog.Logger
 	// TracerProvider, if set, enables tracing. One span covers all tries of a call. If the nodes also
 	// have tracing enabled, the trace follows the call through the cluster. Tracing has no overhead

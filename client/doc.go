@@ -17,7 +17,8 @@
 // The Client renews the earliest deadline first, in requests that it sizes to take half of a try's
 // timeout. If it falls behind, it skips the locks that it cannot save.
 //
-// [LockOptions] selects a counting semaphore, a read lock or a minimum hold time.
+// [LockOptions] selects a counting semaphore, a read lock or a minimum hold time. [Client.Campaign]
+// elects a leader, and [Client.LockOneOf] acquires any one member of a pool.
 //
 // # Errors and retries
 //
@@ -59,5 +60,6 @@
 //   - two while it holds locks, which renew them and detect suspensions of the machine, and one for
 //     each open try of a renewal;
 //   - up to two for each node with a pending response, which detect whether the node hangs;
-//   - one while it resolves host names.
+//   - one while it resolves host names;
+//   - one for each [Election], until its campaign ends.
 package client

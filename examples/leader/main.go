@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -37,17 +38,21 @@ func main() {
 	log.Print(err)
 }
 
-// campaign waits until this replica is the leader, calls lead, and rejoins the queue when lead returns.
-// lead must return when its context is canceled, because another replica may then become the leader.
+// campaign calls lead for each term of this replica, and steps down when lead returns. lead must return when
+// its context is canceled, because another replica may then become the leader.
 func campaign(ctx context.Context, c *client.Client, me string, lead func(ctx context.Context, token uint64)) error {
+	election, err := c.Campaign(ctx, "billing/leader", client.LockOptions{Owner: me, Timeout: 10 * time.Second})
+	if err != nil {
+		return err
+	}
 	for {
-		lock, err := c.Lock(ctx, "billing/leader", client.LockOptions{Owner: me, Timeout: 10 * time.Second})
+		term, token, err := election.Await(ctx)
 		if err != nil {
-			return err
+			return errors.Join(err, election.Close(ctx))
 		}
-		lead(lock.Context(), lock.Token())
-		if err := lock.Unlock(ctx); err != nil {
-			log.Printf("%s may have lost leadership before stepping down: %v", me, err)
+		lead(term, token)
+		if err := election.Resign(ctx, token); err != nil {
+			log.Printf("the next leader must wait for the TTL: %v", err)
 		}
 	}
 }

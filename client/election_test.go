@@ -1,0 +1,216 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/transport"
+)
+
+// campaign starts a campaign for "leader", and waits until it is elected, queued or has failed.
+func campaign(t *testing.T, c *client.Client, owner string) *client.Election {
+	t.Helper()
+	e, err := c.Campaign(t.Context(), "leader", client.LockOptions{Owner: owner})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
+	return e
+}
+
+func closeElection(t *testing.T, e *client.Election) {
+	t.Helper()
+	if err := e.Close(t.Context()); err != nil {
+		t.Errorf("Close: %v", err)
+	}
+}
+
+func awaitTerm(t *testing.T, e *client.Election) (context.Context, uint64) {
+	t.Helper()
+	term, token, err := e.Await(withTimeout(t, time.Hour))
+	if err != nil {
+		t.Fatalf("Await: %v", err)
+	}
+	return term, token
+}
+
+func TestCampaignRejectsInvalidOptions(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+		for _, opts := range []client.LockOptions{{Wait: time.Second}, {Permits: 2}, {Shared: true}, {Timeout: -1}} {
+			if _, err := c.Campaign(t.Context(), "leader", opts); !errors.Is(err, sema.ErrInvalid) {
+				t.Errorf("%+v: got %v, want ErrInvalid", opts, err)
+			}
+		}
+	})
+}
+
+func TestElectionHandsOverInQueueOrder(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		a, b := campaign(t, c, "a:80"), campaign(t, c, "b:80")
+		first, firstToken := awaitTerm(t, a)
+		if errA, errB := a.IsLeader(t.Context()), b.IsLeader(t.Context()); errA != nil || errB != client.ErrNotElected {
+			t.Errorf("IsLeader returned %v and %v, want nil and ErrNotElected", errA, errB)
+		}
+		if owner, err := b.Leader(t.Context()); owner != "a:80" || err != nil {
+			t.Errorf("Leader returned %q, %v", owner, err)
+		}
+		if _, _, err := b.Await(withTimeout(t, time.Hour)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Await of the follower returned %v", err)
+		}
+
+		began := time.Now()
+		if err := a.Resign(t.Context(), firstToken); err != nil {
+			t.Fatal(err)
+		}
+		if _, token := awaitTerm(t, b); token <= firstToken || first.Err() == nil {
+			t.Errorf("token %d followed %d, whose context has the error %v", token, firstToken, first.Err())
+		}
+		closeElection(t, b)
+		third, _ := awaitTerm(t, a)
+		if took := time.Since(began); took != 0 {
+			t.Errorf("two handovers took %v of virtual time", took)
+		}
+		if err := a.Resign(t.Context(), firstToken); err != nil || third.Err() != nil {
+			t.Errorf("Resign of an earlier term returned %v, and the current term has the error %v", err, third.Err())
+		}
+
+		closeElection(t, a)
+		closeElection(t, a)
+		_, _, err := a.Await(t.Context())
+		if !errors.Is(err, sema.ErrClosed) || !errors.Is(a.IsLeader(t.Context()), sema.ErrClosed) || third.Err() == nil {
+			t.Errorf("after Close, Await returned %v and the term has the error %v", err, third.Err())
+		}
+		if _, err := a.Leader(t.Context()); !errors.Is(err, sema.ErrNotFound) || node.Holder("leader").Token != 0 {
+			t.Errorf("after Close, Leader returned %v; holder: %+v", err, node.Holder("leader"))
+		}
+	})
+}
+
+func TestElectionKeepsLockOfEndedTerm(t *testing.T) {
+	for name, end := range map[string]func(*fakenode.Node, context.CancelFunc){
+		"revoked":  func(node *fakenode.Node, _ context.CancelFunc) { node.RevokeHolder("leader", time.Hour) },
+		"canceled": func(_ *fakenode.Node, cancel context.CancelFunc) { cancel() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				a, err := c.Campaign(ctx, "leader", client.LockOptions{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				term, token := awaitTerm(t, a)
+				b := campaign(t, c, "b")
+				defer closeElection(t, b)
+				end(node, cancel)
+				<-term.Done()
+				time.Sleep(10 * time.Minute) // the work is slow to stop
+				if a.IsLeader(t.Context()) == nil || node.Holder("leader").Token != token {
+					t.Errorf("want no leader and token %d still held; holder: %+v", token, node.Holder("leader"))
+				}
+				closeElection(t, a)
+				synctest.Wait()
+				if err := b.IsLeader(t.Context()); err != nil {
+					t.Errorf("the follower did not take over after Close: %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestElectionCampaignsAgainAfterLoss(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		e := campaign(t, c, "a")
+		defer closeElection(t, e)
+		term, token := awaitTerm(t, e)
+		node.End("leader")
+		<-term.Done()
+		if _, next := awaitTerm(t, e); next <= token || !errors.Is(context.Cause(term), sema.ErrLost) {
+			t.Errorf("token %d followed %d, which ended with %v", next, token, context.Cause(term))
+		}
+	})
+}
+
+func TestElectionRetriesOnlyTemporaryErrors(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		var tries atomic.Int64
+		rejectWaits := func(err error) {
+			node.Intercept(func(_ context.Context, req any, apply func() error) error {
+				if _, ok := req.(fakenode.Wait); !ok {
+					return apply()
+				}
+				tries.Add(1)
+				return err
+			})
+		}
+		rejectWaits(&sema.FullError{})
+		e := campaign(t, c, "a")
+		defer closeElection(t, e)
+		time.Sleep(time.Minute)
+		if n := tries.Load(); n < 10 || n > 100 {
+			t.Errorf("%d tries in a minute, want 10 to 100", n)
+		}
+		node.Intercept(nil)
+		_, token := awaitTerm(t, e)
+
+		rejectWaits(&sema.DeniedError{})
+		if err := e.Resign(t.Context(), token); err != nil {
+			t.Fatal(err)
+		}
+		_, _, err := e.Await(withTimeout(t, time.Hour))
+		if !errors.Is(err, sema.ErrDenied) || !errors.Is(e.IsLeader(t.Context()), sema.ErrDenied) {
+			t.Errorf("Await returned %v and IsLeader %v, want ErrDenied", err, e.IsLeader(t.Context()))
+		}
+	})
+}
+
+func TestIsLeaderReportsAndLogsUnreachableCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, log := new(fakenode.Node), new(strings.Builder)
+		local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
+		defer local.Stop()
+		c := client.NewLocal(local, hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Error}))
+		defer c.Close()
+		defer unlock(t, lock(t, c, "leader", client.LockOptions{}))
+		e := campaign(t, c, "follower")
+		defer closeElection(t, e)
+
+		node.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
+		defer node.Intercept(nil)
+		if err := e.IsLeader(t.Context()); !errors.Is(err, sema.ErrNoLeader) || errors.Is(err, client.ErrNotElected) {
+			t.Errorf("IsLeader returned %v, want ErrNoLeader", err)
+		}
+		if !strings.Contains(log.String(), "[ERROR] cannot determine the elected leader") {
+			t.Errorf("the log has no error: %q", log)
+		}
+	})
+}
+
+// The previous leader may have done the run for which IsLeader was called.
+func TestIsLeaderIgnoresTermThatBeginsDuringCall(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		a, b := campaign(t, c, "a"), campaign(t, c, "b")
+		defer closeElection(t, b)
+		node.Intercept(func(_ context.Context, req any, apply func() error) error {
+			if _, ok := req.(transport.GetRequest); ok {
+				node.Intercept(nil)
+				closeElection(t, a)
+				awaitTerm(t, b)
+			}
+			return apply()
+		})
+		if err := b.IsLeader(t.Context()); err != client.ErrNotElected {
+			t.Errorf("IsLeader returned %v, want ErrNotElected", err)
+		}
+	})
+}
