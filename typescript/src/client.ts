@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { onAbort } from "./abort.js";
 import { acquireRequest, checkOptions, checkWork, duration, fencingToken, text, time, waitLimit } from "./arguments.js";
 import { recentLeaseTime } from "./clock.js";
+import { newRunCoordinator } from "./coordinator.js";
 import {
   ClientClosedError,
   LockHeldError,
@@ -32,6 +33,8 @@ import type {
   LockOptions,
   LockState,
   ReadOptions,
+  RunCoordinator,
+  RunCoordinatorOptions,
   WaitOptions,
 } from "./types.js";
 
@@ -125,6 +128,11 @@ export class Client implements AsyncDisposable {
       if (error instanceof LockHeldError && error !== options.signal?.reason) return null;
       throw error;
     }
+  }
+
+  /** Returns a coordinator for node-cron's `distributed` tasks, which gives each scheduled run to one replica. */
+  runCoordinator(options: RunCoordinatorOptions = {}): RunCoordinator {
+    return newRunCoordinator(this.tryLock.bind(this), options);
   }
 
   /**

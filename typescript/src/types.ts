@@ -80,6 +80,20 @@ export interface CloseOptions {
   wait?: number | undefined;
 }
 
+export interface RunCoordinatorOptions {
+  /** The start of the lock names, which continue with the task's name and the scheduled time. The default is `cron/`. */
+  prefix?: string | undefined;
+}
+
+/** Implements the interface of the same name in node-cron 4.6. */
+export interface RunCoordinator {
+  /**
+   * Locks the run `key` for `ttlMs`, at most 7 days, however long the run takes. It resolves with false only if the
+   * lock is busy. It rejects on any other failure, and after about 10 s if the cluster is unreachable.
+   */
+  shouldRun(key: string, ttlMs: number): Promise<boolean>;
+}
+
 export type CutoffReason = "maximum" | "revoked";
 
 /** The time after which the cluster rejects the renewals of a lock. */

@@ -14,8 +14,9 @@ import { collect } from "./fixtures.js";
 const source = fileURLToPath(new URL("..", import.meta.url));
 const page = readFileSync(join(source, "../docs/typescript.md"), "utf8");
 const blocks = (language) => [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"))].map((m) => m[1]);
-const examples = blocks("ts");
-const quickStart = examples[0];
+const [quickStart, ...laterExamples] = blocks("ts");
+const clientSetup = /^.*?new Client\(\);\n/s.exec(quickStart)[0];
+const examples = [quickStart, ...laterExamples.map((text) => clientSetup + text)];
 const quickStartOutput = /^writing under token \d+$/m;
 
 const root = mkdtempSync(join(tmpdir(), "semanode-package-"));
@@ -87,6 +88,8 @@ describe("the installed package", { concurrency: 4 }, () => {
     writeFileSync(join(project, "package.json"), "{}");
     await run(project, ["sh", "-ec", blocks("sh")[0]], { URL: String(pathToFileURL(origin)) });
     rmSync(origin, { recursive: true });
+    // The examples find node-cron above the project, whose own modules show what the package installs.
+    cpSync(join(source, "node_modules/node-cron"), join(root, "node_modules/node-cron"), { recursive: true });
   });
   after(() => rmSync(root, { recursive: true }));
 
@@ -147,6 +150,16 @@ import { startNode } from "semanode/testing";
     for (const file of ["using.mjs", "using.cjs"]) {
       assert.equal(await run(project, [process.execPath, file]), "bigint\n");
     }
+  });
+
+  test("has a run coordinator that node-cron's types accept in both module systems", async () => {
+    const program = `import { type RunCoordinator, setRunCoordinator } from "node-cron";
+      import { Client } from "semanode";
+      const coordinator = new Client().runCoordinator({ prefix: "app/" });
+      setRunCoordinator(coordinator satisfies RunCoordinator);
+      // @ts-expect-error: a client is not a coordinator
+      setRunCoordinator(new Client());`;
+    await compile("cron", { "cron.mts": program, "cron.cts": program }, { noEmit: true });
   });
 
   for (const [format, file, keepNames] of [
