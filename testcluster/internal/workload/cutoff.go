@@ -20,7 +20,7 @@ func (w *Worker) revoke(name string) {
 	ctx, cancel, call := w.begin(history.Op{Kind: history.Revoke, Name: name, Token: info.Token, Grace: grace})
 	defer cancel()
 	info, err := w.client.Revoke(ctx, name, info.Token, grace)
-	RecordResult(call, info, err)
+	recordTakeAway(call, info, err)
 }
 
 // grace returns the grace period of a revocation, which is zero for half of them.

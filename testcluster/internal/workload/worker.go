@@ -348,7 +348,13 @@ func (w *Worker) force(name string) {
 	ctx, cancel, call := w.begin(history.Op{Kind: history.Force, Name: name, Token: info.Token})
 	defer cancel()
 	info, err := w.client.ForceRelease(ctx, name, info.Token)
-	if info.Owner == "" { // a retry found the lock already released, and so has no details
+	recordTakeAway(call, info, err)
+}
+
+// recordTakeAway records the result of a forced release or a revocation. If a retry found the lock gone, the client
+// builds the result from the request. It has no owner, and is no evidence about the lock.
+func recordTakeAway(call *history.Call, info sema.Info, err error) {
+	if info.Owner == "" {
 		info = sema.Info{}
 	}
 	RecordResult(call, info, err)
