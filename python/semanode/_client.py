@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast, get_args
 
 from semanode import _arguments, _caller, _decorator, _names, _process, _settings
 from semanode._arguments import Seconds, Time
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from semanode._model import Change, ClusterStatus, Deadlock, Hold, Semaphore
 
 F = TypeVar("F", bound=Callable[..., Any])
+Also = Iterable[Part | str] | Callable[..., Iterable[Part | str]]
 
 DEFAULT_TTL = 30
 FIRST_POLL_PAUSE, MAX_POLL_PAUSE = 0.01, 0.5
@@ -140,7 +141,7 @@ class Client:
         self,
         name: str | Callable[..., str],
         *,
-        also: Iterable[Part | str] | Callable[..., Iterable[Part | str]] = (),
+        also: Also = (),
         **options: Any,
     ) -> Callable[[F], F]:
         """Return a decorator that computes the lock name from the arguments of each call.
@@ -151,6 +152,26 @@ class Client:
 
         A call raises `InvalidRequest` if a name contains a memory address, as the default `repr` of an object does.
         """
+        return self._named_decorator(name, also, options, skip=False)
+
+    def once(self, name: str | Callable[..., str], *, at_least: Seconds, **options: Any) -> _decorator.Once:
+        """Return a decorator that runs a scheduled function or coroutine function on only one replica.
+
+        A call returns None, without running the function, if another call is running or began less than `at_least`
+        ago. An unreachable cluster raises an error. A run that raises or crashes is not repeated.
+
+        The arguments are those of `synchronized`, except `wait`, `reentrant` and those that allow several holders.
+        """
+        if rejected := sorted(options.keys() & {"wait", "reentrant", "permits", "weight", "shared"}):
+            raise InvalidRequest(f"once does not take {rejected[0]}, which would let a run repeat: use synchronized")
+        if _arguments.duration("at_least", at_least) <= timedelta():
+            raise InvalidRequest(f"at_least must be more than 0, not {at_least}: a late replica would repeat the run")
+        options |= {"at_least": at_least, "wait": 0}
+        return cast(_decorator.Once, self._named_decorator(name, options.pop("also", ()), options, skip=True))
+
+    def _named_decorator(
+        self, name: str | Callable[..., str], also: Also, options: dict[str, Any], *, skip: bool
+    ) -> Callable[[F], F]:
         template = self.lock("" if callable(name) else name, **options)._options
         if not callable(also):
             also = _arguments.also(also)
@@ -164,7 +185,7 @@ class Client:
                     request = replace(request, terms=replace(request.terms, also=others))
                 return Lock(self, replace(template, request=request))
 
-            return _decorator.decorate(function, lock_for)
+            return _decorator.decorate(function, lock_for, skip=skip)
 
         return decorator
 

@@ -8,27 +8,42 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
+
+from semanode._errors import LockHeld, SelfDeadlock
 
 if TYPE_CHECKING:
     from semanode._lock import Lock
 
 F = TypeVar("F", bound=Callable[..., Any])
+P = ParamSpec("P")
+R = TypeVar("R")
 LockFor = Callable[[tuple[Any, ...], dict[str, Any]], "Lock"]
 """Returns the lock for a call with these arguments."""
 
 _CONTEXT_MANAGERS = (contextlib.AbstractContextManager, contextlib.AbstractAsyncContextManager)
 
 
-def decorate(function: F, lock_for: LockFor) -> F:
-    """Return a function that holds a lock for the work of each call."""
+class Once(Protocol):
+    """The decorator that `Client.once` returns. It adds None to the result type."""
+
+    @overload
+    def __call__(  # type: ignore[misc]
+        self, function: Callable[P, Coroutine[Any, Any, R]], /
+    ) -> Callable[P, Coroutine[Any, Any, R | None]]: ...
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> Callable[P, R | None]: ...
+
+
+def decorate(function: F, lock_for: LockFor, *, skip: bool = False) -> F:
+    """Return a function that holds a lock for the work of each call. With `skip`, it returns None if the lock is busy."""
     if _is_generator_function(function):
         raise _generator_error(function)
     if inspect.iscoroutinefunction(function):
 
         @functools.wraps(function)
         async def call_async(*args: Any, **kwargs: Any) -> Any:
-            return await _call_async(lock_for(args, kwargs), function, lambda: function(*args, **kwargs))
+            return await _call_async(lock_for(args, kwargs), function, lambda: function(*args, **kwargs), skip)
 
         return cast(F, call_async)
 
@@ -39,15 +54,20 @@ def decorate(function: F, lock_for: LockFor) -> F:
         nonlocal returns_coroutines
         # Outside an event loop, the wrapper may run the coroutine itself, for example with asyncio.run.
         run = _call_async if returns_coroutines and asyncio._get_running_loop() else _call
-        result = run(lock_for(args, kwargs), function, lambda: function(*args, **kwargs))
+        result = run(lock_for(args, kwargs), function, lambda: function(*args, **kwargs), skip)
         returns_coroutines |= inspect.iscoroutine(result)  # so that later calls do not block the event loop
         return result
 
     return cast(F, call)
 
 
-def _call(lock: Lock, function: object, work: Callable[[], Any]) -> Any:
-    entry = lock._enter(lock._options.wait, sys._getframe())
+def _call(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> Any:
+    try:
+        entry = lock._enter(lock._options.wait, sys._getframe())
+    except LockHeld as held:
+        if skip and not isinstance(held, SelfDeadlock):
+            return None
+        raise
     try:
         result = _reject_task(function, _reject_generator(function, work()))
     except BaseException as error:
@@ -57,24 +77,30 @@ def _call(lock: Lock, function: object, work: Callable[[], Any]) -> Any:
         # The coroutine may never be awaited, so it acquires the lock for itself. A release would start the minimum
         # hold time and keep it out.
         lock._abandon(entry).wait()
-        return _await_later(lock, function, result)
+        return _await_later(lock, function, result, skip)
     lock._exit(entry, None)
     return result
 
 
-async def _call_async(lock: Lock, function: object, work: Callable[[], Any]) -> Any:
-    async with lock:
-        result = work()
-        if inspect.isawaitable(result):
-            result = await result
-        if inspect.iscoroutine(result):
-            return _await_later(lock, function, result)
-        return _reject_generator(function, result)
+async def _call_async(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> Any:
+    try:
+        async with lock:
+            skip = False  # the run has begun, so a LockHeld no longer means that another caller has it
+            result = work()
+            if inspect.isawaitable(result):
+                result = await result
+            if inspect.iscoroutine(result):
+                return _await_later(lock, function, result, skip)
+            return _reject_generator(function, result)
+    except LockHeld as held:
+        if skip and not isinstance(held, SelfDeadlock):
+            return None
+        raise
 
 
-async def _await_later(lock: Lock, function: object, work: Coroutine[Any, Any, Any]) -> Any:
+async def _await_later(lock: Lock, function: object, work: Coroutine[Any, Any, Any], skip: bool) -> Any:
     with contextlib.closing(work):
-        return await _call_async(lock, function, lambda: work)
+        return await _call_async(lock, function, lambda: work, skip)
 
 
 def _reject_generator(function: object, result: Any) -> Any:

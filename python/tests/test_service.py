@@ -60,7 +60,7 @@ async def test_specification_program_runs_on_real_nodes(cluster: Nodes, name: st
 
 def test_specification_programs_pass_mypy(tmp_path: Path) -> None:
     tests = Path(__file__).parent
-    programs = [str(tests / "spec_program.py"), str(tests / "spec_types.py")]
+    programs = [str(tests / "spec_program.py"), str(tests / "spec_types.py"), str(tests / "once_types.py")]
     mypy = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", str(tmp_path), "--config-file", ""]
     checked = subprocess.run([*mypy, *programs], cwd=tests.parent, stdout=subprocess.PIPE, text=True)
     assert checked.returncode == 0, checked.stdout

@@ -33,7 +33,7 @@ SIGNS_OF_TROUBLE = ("Traceback", "Exception ignored", "Fatal Python error", "Seg
 
 def require(*, modules: Sequence[str] = (), programs: Sequence[str] = ()) -> None:
     """Skip the test if something is not installed, or fail it if SEMA_REQUIRE_SERVERS is 1."""
-    missing = [module for module in modules if not importlib.util.find_spec(module)]
+    missing = [module for module in modules if module not in sys.modules and not importlib.util.find_spec(module)]
     missing += [program for program in programs if not shutil.which(program)]
     if missing:
         report = pytest.fail if os.environ.get("SEMA_REQUIRE_SERVERS") == "1" else pytest.skip
