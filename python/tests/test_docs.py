@@ -24,15 +24,15 @@ EXPECTED_OUTPUT = {
     "Blocking work in a coroutine": "exported 3 pages",
     "Maximum hold time and revocation": "stopped: revoked",
     "Multi-locks": "deploying on runner 0",
+    "Scheduled jobs": "sent None",
     "Servers": "200 {'closed under': ",
-    "Inspecting locks": "the leader is n",
-    "History": "ran for",
-    "Testing your code": "2 passed",
-    "The specification's interface": "done alone",
+    "Inspecting locks": "ran for",
+    "Testing your code": "1 passed",
+    "SemaphoreService": "done alone",
     "README": "writing under token",
 }
 """The output of the complete program under each heading."""
-FRAMEWORKS = {"Servers": ["fastapi", "httpx"]}
+FRAMEWORKS = {"Servers": ["fastapi", "httpx"], "Scheduled jobs": ["celery"]}
 CALL_FASTAPI = """
 from fastapi.testclient import TestClient
 response = TestClient(app).post("/accounts/1/close")
@@ -53,7 +53,7 @@ def programs() -> Iterator[tuple[str, str]]:
 
 @pytest.mark.parametrize(("heading", "program"), [pytest.param(*p, id=p[0]) for p in programs()])
 def test_documented_program_prints_expected_output(heading: str, program: str, cluster: Nodes, tmp_path: Path) -> None:
-    missing = [name for name in FRAMEWORKS.get(heading, []) if not importlib.util.find_spec(name)]
+    missing = [m for m in FRAMEWORKS.get(heading, []) if m not in sys.modules and not importlib.util.find_spec(m)]
     if missing and not os.environ.get("SEMA_REQUIRE_SERVERS"):
         pytest.skip(f"{missing} is not installed")
     file = tmp_path / "test_program.py"
