@@ -163,7 +163,7 @@ func TestRateLimitPacesFloodWithoutDelayingOthers(t *testing.T) {
 	})
 }
 
-// TestFloodLatency logs the latencies in docs/security.md. It is not parallel, because it measures real time.
+// TestFloodLatency logs the latency of a lock cycle during a flood. It is not parallel, because it measures real time.
 func TestFloodLatency(t *testing.T) {
 	testutil.Long(t)
 	file := teamAccessFile(t)

@@ -26,6 +26,13 @@
 // progress, and 25 s plus 2 s in total. If the disk never responds, the node's goroutines remain and
 // its directory stays locked. The semanode command exits at most 10 s after its node has stopped.
 //
+// # Disk failures
+//
+// A node shuts down at the first log, term or vote operation that fails or exceeds 10 s, because later
+// syncs cannot be trusted. Time during which the process is paused does not count. The node closes its
+// connections first, since its heartbeats would prevent an election. While its disk hangs, it forwards
+// requests to any new leader and reports its own pending ones as "outcome unknown".
+//
 // # Membership
 //
 // Each disk has a random incarnation, and a node exchanges no Raft traffic until the cluster has
@@ -40,7 +47,8 @@
 //   - Connections name their target member, so a node at a reused address cannot vote for its
 //     predecessor.
 //   - A node that hears from no leader queries its peers. It shuts down if it was removed, and
-//     requests an update if its address changed.
+//     requests an update if its address changed. A removed node that reaches no member keeps
+//     retrying, without a vote.
 //
 // # Request path
 //

@@ -191,7 +191,7 @@ func TestHalfOpenConnectionsDoNotBlockClients(t *testing.T) {
 	})
 }
 
-// TestHalfOpenConnectionsLatency measures the same with real sockets. docs/security.md quotes its output.
+// TestHalfOpenConnectionsLatency measures the same with real sockets.
 func TestHalfOpenConnectionsLatency(t *testing.T) {
 	testutil.Long(t)
 	const silent = 3 * connlimit.MaxPending

@@ -67,7 +67,7 @@ func TestRapidResetIsThrottled(t *testing.T) {
 func maxResets(seconds float64) float64 { return 600 + 2000*seconds }
 
 // TestRapidResetLatency measures a client's latency while other connections open and reset calls as
-// fast as they can. docs/security.md quotes its output. The resets come from a child process, so that
+// fast as they can. The resets come from a child process, so that
 // their goroutines do not compete with the measured ones.
 func TestRapidResetLatency(t *testing.T) {
 	testutil.Long(t)

@@ -4,7 +4,7 @@
 // The cluster counts a lock's TTL from when it applied the acquire or renewal. A lease counts from just
 // before that request was sent, so it always expires first. It uses the clocks of package boottime, and
 // a timer cancels its context. A paused process can resume its work before its timers fire, so the
-// context's Err and Done methods also read the clocks.
+// context's Err and Done methods also read the clocks. A late response never revives a lease.
 //
 // Timers do not advance while the machine is suspended, and fire late if the clock is slewed. The timer
 // therefore fires early, reads the clocks, and is reset for the remaining time. The timer of [New]

@@ -4,10 +4,14 @@
 //	node.json   the node and cluster that the directory belongs to; see [Founding]
 //	raft.db     term and vote, and the log if it is stored in BoltDB; the process
 //	            that has this file open owns the directory
-//	wal/        the log, if it is stored in a WAL
-//	snapshots/  the two newest snapshots
+//	wal/        the log, if it is stored in a WAL: segments <first index>-<id>.wal,
+//	            the preallocated next, and a reserve for a full disk; see package disklog
+//	snapshots/  the two newest snapshots, each a meta.json and a state.bin with a CRC-64
 //	history/    the locks that have ended; see package history
 //	restoring   present while a backup is being restored; see [Restore]
+//
+// A restore holds a flock on the file restoring. If node.json exists, the node deletes that file at startup;
+// otherwise the next restore empties the directory.
 //
 // A node starts with [Claim] and [Open]. [Restore] creates a directory from a backup, [Backup] does
 // the reverse, and [Convert] moves the log from one store to the other.
@@ -17,7 +21,9 @@
 //
 // # Crash recovery
 //
-// At startup, a node repairs only what a crash or power cut can leave behind:
+// At startup, a node verifies all of its data, because Raft would silently skip a corrupt snapshot, trust an altered
+// index, or panic on a bad entry. That includes every page and both meta pages of raft.db, because bbolt would
+// silently roll back the last transaction. The node repairs only what a crash or power cut can leave behind:
 //
 //   - If the last append is torn (a bad checksum and a zero sector), it was never acknowledged. The node
 //     zeroes it and logs a message.
@@ -27,7 +33,16 @@
 //     it, the node deletes the log.
 //   - If a snapshot is unfinished, or lacks metadata and has two successors, the node deletes it.
 //
-// docs/formats.md lists the damage that keeps a node from starting, and the damage that it cannot detect.
+// It refuses to start if:
+//
+//   - an append fails its checksum, unless it is the last append and contains an all-zero sector;
+//   - the last append has invalid framing (the error names the file and offset);
+//   - a segment is missing, truncated, from another log, or has another segment's index;
+//   - the segment table is missing or fails its checksum;
+//   - the log ends before the index recorded at the last clean shutdown or segment rotation; or
+//   - terms in the log decrease, or exceed the term in raft.db.
+//
+// docs/formats.md lists the damage that a node cannot detect.
 //
 // # Fields of node.json
 //

@@ -35,8 +35,10 @@
 // Renewal requests for over 256 locks bypass the queue and take turns in up to 32 pipelined entries, one per 4 ms of
 // commit latency (renew.go). Halfway to its deadline, such a request returns a partial result.
 //
-// Rejections from memory are not recorded, so retries and duplicates of a known or pending attempt always go through
-// the log.
+// The leader rejects from memory only under a leader lease: a quorum must have acknowledged a message sent within the
+// last tenth of the election timeout, during which no other leader can be elected. A restarted node withholds its vote
+// for the same period. Such rejections are not recorded, so retries and duplicates of a known or pending attempt always
+// go through the log, as do all other consistent reads.
 //
 // # Capacity
 //

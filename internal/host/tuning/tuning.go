@@ -1,6 +1,5 @@
 // Package tuning configures the Go runtime for Sema's own programs: the node and the benchmark. The
 // settings affect the whole process, so they are not applied to programs that embed a node or a client.
-// See docs/architecture.md for the reasons.
 package tuning
 
 import (

@@ -3,7 +3,11 @@
 // for the node:
 //
 //   - connections, which each cost memory and a handshake: [Port.Listen]
-//   - incomplete messages, and calls that are opened only to be reset: [Conn]
+//   - incomplete messages, to 8 MiB per connection (64 KiB if unauthenticated), which must make
+//     steady progress after 10 s and be complete in 60 s: [Conn]
+//   - stream resets, SETTINGS and PRIORITY frames, to one per two calls on a connection, plus 100
+//     initially and 1,000 per second: [Conn]
+//   - denials, to 1,000 per second per connection, and rate-limit errors: [Conn.Denied], [Conn.Delay]
 //   - calls from unauthenticated clients: [Port.LimitAnonymousCalls]
 //   - health watches, which need no authentication: [Port.LimitWatches]
 //   - large requests and unread responses: [LimitLargeRequests], [LimitLargeAnswers]

@@ -6,7 +6,8 @@
 // computed from a state that the cluster confirmed during the call.
 //
 // The commands of a connection take effect in order. Consecutive ones share a swap, which is atomic, and a
-// [Session] sends a swap only when all of its earlier ones have been applied or no longer can be.
+// [Session] sends a swap only when all of its earlier ones have been applied or no longer can be. After an
+// unknown outcome, it reuses the attempt for a read, so that a late copy of the write has no effect.
 package keyspace
 
 import (
