@@ -1,0 +1,184 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/transport"
+)
+
+const (
+	maxPoolSize  = 32
+	poolPoll     = 250 * time.Millisecond // the pause after all members were found busy
+	queueTTL     = 10 * time.Second       // how long a crashed head blocks the queue
+	queueRenewal = time.Second            // how often the head renews the queue lock
+	queueGrace   = 2 * time.Second        // how long TryLockOneOf waits for callers that pass through the queue
+)
+
+// errQueueLost means that a renewal of the queue lock failed, so the caller has to queue again.
+var errQueueLost = errors.New("queue lock lost")
+
+// LockOneOf acquires any one of up to 32 names, the members of a pool. [Lock.Name] returns the member.
+// Exclusion depends only on the member's own lock, so holding a member by name takes it out of service.
+//
+// The lock named queue serves callers in FIFO order. Its holder tries the members, starting at a random one, every
+// 250 ms, and releases queue once it has a member. Callers of one queue should list the same names, because the first
+// blocks the rest. A client that waits for a member by name goes before all of them.
+//
+// opts.Wait limits the whole call. opts.Notify reports position 1, with a member's holder, once this caller is
+// first and all members are busy. opts.Also must be empty, and the other options apply only to the member.
+// The caller needs the acquire permission on queue and on every member. The errors are those of [Client.Lock].
+func (c *Client) LockOneOf(ctx context.Context, queue string, names []string, opts LockOptions) (*Lock, error) {
+	return (&poolRequest{client: c, queue: queue, names: names, opts: opts.withDefaults(), wait: true}).lock(ctx)
+}
+
+// TryLockOneOf is like LockOneOf, but tries each member once. The error matches [sema.ErrHeld] if all are busy, or if
+// earlier callers are waiting for one. It waits up to 2 s for callers that are still making their first try.
+func (c *Client) TryLockOneOf(ctx context.Context, queue string, names []string, opts LockOptions) (*Lock, error) {
+	return (&poolRequest{client: c, queue: queue, names: names, opts: opts.withDefaults()}).lock(ctx)
+}
+
+// poolRequest is one call of LockOneOf or TryLockOneOf.
+type poolRequest struct {
+	client *Client
+	queue  string
+	names  []string
+	opts   LockOptions
+	wait   bool
+	busy   *sema.HeldError // a member's refusal, once all members were found busy
+}
+
+func (p *poolRequest) validate() error {
+	switch n := len(p.names); {
+	case n == 0 || n > maxPoolSize:
+		return &sema.InvalidError{Field: "pool", Value: fmt.Sprintf("%d names", n), Limit: fmt.Sprintf("1 to %d members", maxPoolSize)}
+	case len(p.opts.Also) > 0:
+		return &sema.InvalidError{Field: "also", Value: fmt.Sprintf("%d names", len(p.opts.Also)), Limit: "none with a pool"}
+	}
+	errs := []error{sema.ValidateName(p.queue), p.opts.Validate()}
+	for i, name := range p.names {
+		err := sema.ValidateName(name)
+		if err == nil && (name == p.queue || slices.Contains(p.names[:i], name)) {
+			err = &sema.InvalidError{Field: "pool member", Value: name, Limit: "a name that differs from the queue and the other members"}
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (p *poolRequest) lock(ctx context.Context) (*Lock, error) {
+	if err := p.validate(); err != nil {
+		return nil, err
+	}
+	waiting, cancel := ctx, context.CancelFunc(func() {})
+	if p.wait && p.opts.Wait > 0 {
+		waiting, cancel = context.WithTimeout(ctx, p.opts.Wait)
+	}
+	defer cancel()
+	for {
+		head, err := p.enter(waiting)
+		if err != nil {
+			return nil, fmt.Errorf("pool %q: %w", p.queue, err)
+		}
+		member, err := p.pollUntil(ctx, waiting, head.Info.Token)
+		switch left := p.leave(ctx, head.Info.Token); {
+		case err == nil:
+			return member, nil // if the release failed, the queue lock expires
+		case errors.Is(err, sema.ErrOutcomeUnknown): // the error names the member that may still be held
+		case left != nil && !errors.Is(left, sema.ErrNotHeld): // the cluster is unreachable, so p.busy is out of date
+			err = &sema.OutcomeUnknownError{Cause: fmt.Errorf("releasing the queue lock: %w", left)}
+		case p.busy != nil && errors.Is(waiting.Err(), context.DeadlineExceeded):
+			err = &sema.HeldError{Info: p.busy.Info, Cause: apierror.FromContext(waiting)}
+		case waiting.Err() != nil:
+			err = apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(waiting))
+		case errors.Is(err, errQueueLost):
+			continue
+		}
+		return nil, fmt.Errorf("pool %q: %w", p.queue, err)
+	}
+}
+
+// enter acquires the queue lock. That is not a [Lock], which would count as lost after a long failover and send the
+// head to the back. The queue lock protects no work, so the head keeps it until the cluster rejects a renewal.
+func (p *poolRequest) enter(ctx context.Context) (session.Granted, error) {
+	s, req := p.client.session, transport.AcquireRequest{Name: p.queue, Owner: p.opts.Owner, Timeout: queueTTL}
+	try, wait := session.ObtainRequest{AcquireRequest: req}, session.ObtainRequest{AcquireRequest: req, Wait: true}
+	if p.wait {
+		if wait.Positions = p.opts.Notify != nil; wait.Positions { // the holder of the queue lock is position 1
+			wait.OnPosition = func(place sema.Place) { place.Position++; p.opts.Notify(place) }
+		}
+		return s.Obtain(ctx, wait)
+	}
+	head, err := s.Obtain(ctx, try)
+	if held := (*sema.HeldError)(nil); !errors.As(err, &held) || held.Info.UpdatedAt.After(held.Info.CreatedAt) {
+		return head, err // a head that has renewed the queue lock is waiting, not passing through
+	}
+	grace, cancel := context.WithTimeout(ctx, queueGrace)
+	defer cancel()
+	if head, err = s.Obtain(grace, wait); err == nil || grace.Err() == nil || errors.Is(err, sema.ErrOutcomeUnknown) {
+		return head, err
+	}
+	return s.Obtain(ctx, try) // only a refusal shows that the pool is still busy
+}
+
+// leave releases the queue lock, even if ctx is done.
+func (p *poolRequest) leave(ctx context.Context, token uint64) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
+	defer cancel()
+	_, err := p.client.ReleaseToken(ctx, p.queue, token)
+	return err
+}
+
+// pollUntil polls until waiting is done. The member's context descends from ctx, so it outlives waiting.
+func (p *poolRequest) pollUntil(ctx, waiting context.Context, token uint64) (*Lock, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	detach := context.AfterFunc(waiting, func() { cancel(context.Cause(waiting)) })
+	member, err := p.poll(ctx, token)
+	if detach() && err == nil {
+		context.AfterFunc(member.Context(), func() { cancel(nil) })
+		return member, nil
+	}
+	cancel(nil)
+	if err == nil && member.Undo(ctx) != nil { // the wait ended together with the grant
+		err = &sema.OutcomeUnknownError{Cause: fmt.Errorf("cannot undo the acquire of %q: %w", member.Name(), waiting.Err())}
+	}
+	return nil, cmp.Or(err, waiting.Err())
+}
+
+// poll tries the members until it has one, and renews the queue lock meanwhile.
+func (p *poolRequest) poll(ctx context.Context, token uint64) (*Lock, error) {
+	for round, renewed := 0, time.Now(); ; round++ {
+		var held *sema.HeldError
+		start := rand.N(len(p.names)) // otherwise a broken member whose jobs fail fast would get every job
+		for _, name := range slices.Concat(p.names[start:], p.names[:start]) {
+			if time.Since(renewed) >= queueRenewal {
+				renewed = time.Now()
+				if _, err := p.client.TouchToken(ctx, p.queue, token); err != nil {
+					return nil, errQueueLost
+				}
+			}
+			if member, err := p.client.TryLock(ctx, name, p.opts); !errors.As(err, &held) || held.Cause != nil {
+				return member, err
+			}
+		}
+		if p.busy = held; !p.wait {
+			return nil, fmt.Errorf("all members are busy: %w", held)
+		}
+		if round == 0 && p.opts.Notify != nil {
+			p.opts.Notify(sema.Place{Position: 1, Holder: held.Info})
+		}
+		select {
+		case <-time.After(poolPoll):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
