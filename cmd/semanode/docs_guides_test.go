@@ -184,3 +184,67 @@ func TestTransferRecipeRunsOppositeTransfersInTurn(t *testing.T) {
 	r.wantResult(first, 0, "started \n")
 	r.wantResult(second, 0, "started \n")
 }
+
+func TestDrainRecipeWaitsForHoldersAndBlocksNewOnes(t *testing.T) {
+	r := newRecipe(t)
+	r.program("upgrade.sh", `echo started; while [ ! -e upgraded ] && [ -e "$0" ]; do sleep 0.03; done`)
+	holder := r.startRunning("train.sh")
+	drain := r.startQueued("upgrade.sh", "gpu")
+	late := r.start("train.sh")
+	r.locks.waiting("gpu", 2) // although three permits are free
+	r.finishJobs()
+	r.wantResult(holder, 0, "started 0\n")
+	drain.waitForStdout("started")
+	r.locks.waiting("gpu", 1)
+	must(t, os.WriteFile(filepath.Join(r.dir, "upgraded"), nil, 0o600))
+	r.wantResult(drain, 0, "started\n")
+	r.wantResult(late, 0, "started 0\n")
+}
+
+func TestPoolRecipeSkipsMemberOutOfService(t *testing.T) {
+	r := newRecipe(t)
+	r.program("test.sh", `echo "started $1"; while [ ! -e finish ] && [ -e "$0" ]; do sleep 0.03; done`)
+	r.run(r.block("recipes.md", "broken fan"))
+	first := r.startRunning("--one-of")
+	second := r.start("--one-of")
+	second.waitForStderr("all members are busy")
+	r.finishJobs()
+	r.wantResult(first, 0, "started rig/a\n")
+	r.wantResult(second, 0, "started rig/a\n")
+}
+
+func TestCIRecipeHoldsLockBetweenSteps(t *testing.T) {
+	needPrograms(t, "jq")
+	r := newRecipe(t)
+	const firstStep, finalStep = "acquire staging", "release staging"
+	r.wantResult(r.start(finalStep), 0, "")
+	r.wantResult(r.start(firstStep), 0, "")
+	next := r.startQueued(firstStep, "staging")
+	r.run(r.block("recipes.md", finalStep))
+	r.wantResult(next, 0, "")
+	r.run(r.block("recipes.md", finalStep))
+	r.locks.wantFree("staging")
+}
+
+func TestRebootRecipeRebootsOneHostAtATime(t *testing.T) {
+	needPrograms(t, "jq")
+	r := newRecipe(t)
+	r.program("reboot.sh", "echo rebooting")
+	on := func(host, step string) *process {
+		return r.begin("HOSTNAME=" + host + "\n" + r.block("recipes.md", step))
+	}
+	const before, after = "reboot.sh", "holderToken"
+	expectContains(t, on("db1", before).result().mustSucceed(t), "rebooting")
+	second := on("db2", before)
+	r.locks.waiting("reboot/db", 1)
+	for _, host := range []string{"db2", "db3"} { // a waiting and an uninvolved host must not release the lock of db1
+		if got := on(host, after).result(); got.code != exitBusy {
+			t.Errorf("%s holds no lock, but got %+v", host, got)
+		}
+	}
+	r.locks.waiting("reboot/db", 1)
+	on("db1", after).result().mustSucceed(t)
+	expectContains(t, second.result().stdout, "rebooting")
+	on("db2", after).result().mustSucceed(t)
+	r.locks.wantFree("reboot/db")
+}

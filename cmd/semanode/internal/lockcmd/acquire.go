@@ -37,6 +37,7 @@ lock at once, even with --at-least.
 
 With --also, acquire gets all names or none. Renew or release them together
 with any one name and the token. A refusal describes the name that is busy.
+With --one-of, NAME is only a queue, and the output names the acquired member.
 
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
 enclosing "semanode lock", 1 failure, 2 usage error. --conflict-exit-code
@@ -63,6 +64,7 @@ func NewAcquire() *cobra.Command {
 	cmd.Flags().DurationVar(&a.wait, "wait", 0, "how long to wait in the queue; 0 tries once")
 	a.conflict.addFlag(cmd, exit.Rejected)
 	a.terms = settings.AddTerms(cmd)
+	a.pool.addFlag(cmd)
 	a.conn = connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		defer exit.IgnoreBrokenPipe()()
@@ -91,11 +93,15 @@ type acquireCmd struct {
 	owner     string
 	ttl, wait time.Duration
 	terms     *settings.TermsFlags
+	pool      pool
 	conflict  conflictCode
 }
 
 func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) error {
 	service := c.WithTerms(a.terms.Terms())
+	if a.pool != nil {
+		service = &poolService{Service: service, client: c, members: a.pool, opts: lockOptions(a.owner, a.ttl, a.terms)}
+	}
 	var info sema.Info
 	var err error
 	if a.wait > 0 {
@@ -104,7 +110,7 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 	if a.wait == 0 || a.conflict.given && err == nil && info.Status != sema.Acquired { // see conflictCode
 		info, err = a.tryOnce(ctx, service, name)
 	}
-	if errors.Is(err, sema.ErrOutcomeUnknown) {
+	if errors.Is(err, sema.ErrOutcomeUnknown) && a.pool == nil {
 		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired",
 			err, name, max(a.ttl, a.terms.AtLeast))
 	}
@@ -127,7 +133,7 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 // could not use a lock without its token.
 func (a *acquireCmd) tryOnce(ctx context.Context, service sema.Service, name string) (sema.Info, error) {
 	info, err := service.Acquire(ctx, name, a.owner, a.ttl)
-	if !errors.Is(err, sema.ErrOutcomeUnknown) || a.undo(ctx, service, name) != nil {
+	if !errors.Is(err, sema.ErrOutcomeUnknown) || a.pool != nil || a.undo(ctx, service, name) != nil {
 		return info, err
 	}
 	cause := sema.ErrNoLeader
@@ -168,7 +174,7 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
 	defer cancel()
 	enclosing := enclosingHolds(os.Getenv)
-	if err := enclosing.check(ctx, c, name, a.terms.Terms(), true); err != nil {
+	if err := a.pool.check(ctx, c, enclosing, name, a.terms.Terms(), true); err != nil {
 		return sema.Info{}, &exit.Error{Code: exit.SelfDeadlock, Err: err}
 	}
 	var last sema.Place
@@ -176,7 +182,7 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	reportDeadlock := deadlockReporter(report)
 	info, err := service.AcquireWait(enclosing.declare(ctx), name, a.owner, a.ttl, func(p sema.Place) {
 		if last.Position == 0 || p.Holder.Name != last.Holder.Name {
-			report(queueMessage(cmd.ErrOrStderr(), p))
+			report(a.pool.busyPrefix(p.Holder) + queueMessage(cmd.ErrOrStderr(), p))
 		}
 		reportDeadlock(p.Deadlock)
 		last = p
@@ -184,7 +190,7 @@ func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
 	if last.Deadlock != nil { // see conflictCode
 		a.conflict.given = false
 	}
-	if err != nil && last.Position != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) &&
+	if err != nil && a.pool == nil && last.Position != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) &&
 		!errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown) {
 		held := last.Holder // the wait ran out
 		held.Waiting--      // this client has left the queue

@@ -36,7 +36,7 @@ const (
 
 const lockHelp = `Lock waits in a FIFO queue for the lock NAME, runs CMD, renews the lock while
 CMD runs, and then releases it. --wait limits the wait. --ttl sets how long the
-lock stays held if this process dies.
+lock stays held if this process dies. With --one-of, the lock is a pool member.
 
 CMD receives SEMA_NAME, SEMA_OWNER, SEMA_TOKEN, SEMA_FENCE, and the numbers of
 its permits in SEMA_SLOT and SEMA_SLOTS. A paused holder can still write after
@@ -71,6 +71,7 @@ func NewLock() *cobra.Command {
   semanode lock export --permits 4 -- sh -c './export.sh --gpu "$SEMA_SLOT"'
   semanode lock catalog --shared -- ./read.sh
   semanode lock env/prod --also runners --permits 8 --at-most 1h -- ./deploy.sh
+  semanode lock rigs --one-of rig/a --one-of rig/b -- sh -c './test.sh "$SEMA_NAME"'
   # a cron job on one of many hosts
   semanode lock report --wait 0 --at-least 30s --conflict-exit-code 0 -- ./report.sh`,
 	}
@@ -83,6 +84,7 @@ func NewLock() *cobra.Command {
 	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
 	l.conflict.addFlag(cmd, exit.NotAcquired)
 	l.terms = settings.AddTerms(cmd)
+	l.pool.addFlag(cmd)
 	r := connect.Flags{Timeout: singleTryTimeout}
 	r.AddEndpoints(cmd)
 	line := commandLine{afterName: l.terms.PassName}
@@ -112,6 +114,7 @@ type lockCmd struct {
 	waitForever bool // --wait was not given, so wait is ignored
 	windDown    time.Duration
 	terms       *settings.TermsFlags
+	pool        pool
 	quiet       bool
 	conflict    conflictCode
 	args        []string // the command to run and its arguments
@@ -157,6 +160,7 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 	if err != nil {
 		return err
 	}
+	l.name = hold.Name() // the member, if NAME is the queue of a pool
 	cmd := child.Command{
 		Path: path, Args: l.args, WindDown: l.windDown,
 		Report: func(line string) { l.report(fmt.Sprintf("%q: %s", l.name, line)) },
@@ -283,6 +287,7 @@ func (l *lockCmd) notAcquired(err error) error {
 		if output.IsTerminal(l.stderr) {                                // its times are in UTC, and a deadlock has already been reported
 			err = errors.New(heldBy(output.Printer{W: l.stderr}, held.Info))
 		}
+		err = fmt.Errorf("%s%w", l.pool.busyPrefix(held.Info), err)
 	}
 	if l.wait == 0 {
 		return fmt.Errorf("not acquired: %w", err)
@@ -294,9 +299,8 @@ func (l *lockCmd) notAcquired(err error) error {
 // returns.
 func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
 	terms, once := l.terms.Terms(), l.wait == 0 && !l.waitForever
-	opts := client.LockOptions{Owner: l.owner, Timeout: l.ttl, WindDown: l.windDown,
-		Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast, AtMost: terms.AtMost,
-		Also: l.terms.Also()}
+	opts := lockOptions(l.owner, l.ttl, l.terms)
+	opts.WindDown = l.windDown
 	if err := l.checkSelfDeadlock(ctx, c, terms, !once); err != nil {
 		return nil, err
 	}
@@ -310,7 +314,16 @@ func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c
 	timer := time.AfterFunc(singleTryTimeout,
 		func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
 	defer timer.Stop()
+	if l.pool != nil {
+		return c.TryLockOneOf(ctx, l.name, l.pool, opts)
+	}
 	return c.TryLock(ctx, l.name, opts)
+}
+
+func lockOptions(owner string, ttl time.Duration, flags *settings.TermsFlags) client.LockOptions {
+	terms := flags.Terms()
+	return client.LockOptions{Owner: owner, Timeout: ttl, Also: flags.Also(),
+		Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast, AtMost: terms.AtMost}
 }
 
 func (l *lockCmd) waitInQueue(ctx context.Context, c *client.Client, opts client.LockOptions) (*client.Lock, error) {
@@ -320,6 +333,9 @@ func (l *lockCmd) waitInQueue(ctx context.Context, c *client.Client, opts client
 		notify, stop := l.reportProgress()
 		defer stop()
 		opts.Notify = notify
+	}
+	if l.pool != nil {
+		return c.LockOneOf(enclosing.declare(ctx), l.name, l.pool, opts)
 	}
 	return c.Lock(enclosing.declare(ctx), l.name, opts)
 }
@@ -332,7 +348,7 @@ func (l *lockCmd) checkSelfDeadlock(ctx context.Context, c *client.Client, terms
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return enclosingHolds(os.Getenv).check(ctx, c, l.name, terms, waits)
+	return l.pool.check(ctx, c, enclosingHolds(os.Getenv), l.name, terms, waits)
 }
 
 // cancelAtSignal cancels the wait at the first interrupt, and terminates the process at the second. It

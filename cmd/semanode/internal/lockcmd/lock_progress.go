@@ -32,7 +32,7 @@ func (l *lockCmd) reportProgress() (notify func(sema.Place), stop func()) {
 		if stopped {
 			return
 		}
-		if line := queueMessage(l.stderr, place); line != last && !l.quiet { // after a failover, a position may be repeated
+		if line := l.pool.busyPrefix(place.Holder) + queueMessage(l.stderr, place); line != last && !l.quiet { // after a failover, a position may be repeated
 			last = line
 			l.report(line)
 		}

@@ -1,0 +1,69 @@
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+)
+
+// pool holds the members given with --one-of. It is nil for an ordinary lock.
+type pool []string
+
+func (p *pool) addFlag(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar((*[]string)(p), "one-of", nil, "acquire any one `MEMBER` of a pool, with NAME as its queue; repeatable")
+}
+
+// busyPrefix returns the text that precedes a description of holder, if that stands for the whole pool.
+func (p pool) busyPrefix(holder sema.Info) string {
+	if slices.Contains(p, holder.Name) {
+		return "all members are busy: "
+	}
+	return ""
+}
+
+// check is like [holds.check]. A request for a pool deadlocks if the enclosing locks block its queue or every member.
+func (p pool) check(ctx context.Context, c *client.Client, h holds, name string, terms sema.Terms, waits bool) (err error) {
+	if p == nil {
+		return h.check(ctx, c, name, terms, waits)
+	}
+	for _, member := range p {
+		if err = h.checkName(ctx, c, member, terms, waits); err == nil {
+			return h.checkName(ctx, c, name, sema.Terms{}, waits)
+		}
+	}
+	return err
+}
+
+// poolService makes acquire request a member of a pool. The member is renewed only until the client is closed.
+type poolService struct {
+	sema.Service
+	client  *client.Client
+	members pool
+	opts    client.LockOptions
+	member  *client.Lock
+}
+
+func (s *poolService) Acquire(ctx context.Context, queue, _ string, _ time.Duration) (_ sema.Info, err error) {
+	if s.member, err = s.client.TryLockOneOf(ctx, queue, s.members, s.opts); err == nil {
+		return s.member.Info(), nil
+	} else if held := (*sema.HeldError)(nil); errors.As(err, &held) && held.Cause == nil {
+		return held.Info, nil
+	}
+	return sema.Info{}, err
+}
+
+func (s *poolService) AcquireWait(ctx context.Context, queue, _ string, _ time.Duration, notify func(sema.Place)) (_ sema.Info, err error) {
+	s.opts.Notify = notify
+	if s.member, err = s.client.LockOneOf(ctx, queue, s.members, s.opts); err != nil {
+		return sema.Info{}, err
+	}
+	return s.member.Info(), nil
+}
+
+func (s *poolService) Undo(ctx context.Context, _ string) error { return s.member.Undo(ctx) }
