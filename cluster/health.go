@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -28,9 +29,9 @@ type check struct {
 }
 
 // Unready returns human-readable reasons why the node should not receive requests now, or none if
-// it is ready. A node is not ready if it has no leader, lags too far behind, has a stalled disk or
-// is shutting down. After a start, it lags until it has applied every entry that was committed at
-// that time. Unready does not block.
+// it is ready. A node is not ready if it is not a voter, has no leader, lags too far behind, has a
+// stalled disk or is shutting down. After a start, it lags until it has applied every entry that was
+// committed at that time. Unready does not block.
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
 // WaitReady blocks until the node is ready; see [Node.Unready].
@@ -48,7 +49,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 }
 
 func (n *Node) readiness() []check {
-	return []check{n.checkRunning(), n.checkFatalError(), n.checkLeader(), n.checkBehind(), n.checkDisk()}
+	return []check{n.checkRunning(), n.checkFatalError(), n.checkVoter(), n.checkLeader(), n.checkBehind(), n.checkDisk()}
 }
 
 // liveness returns the checks whose failure requires a restart.
@@ -80,6 +81,24 @@ func (n *Node) checkFatalError() check {
 		c.problem = err.Error()
 	} else if err := n.machine.Err(); err != nil {
 		c.problem = err.Error()
+	}
+	return c
+}
+
+// checkVoter fails until this node counts toward the majority, so that a rolling deployment does not
+// stop the next node before then. It uses the committed membership, because a promotion can be reverted.
+func (n *Node) checkVoter() check {
+	c := check{name: "voter"}
+	r := n.record.get()
+	_, members := n.members.get()
+	switch {
+	case !r.IsMember() && r.Joined:
+		c.problem = "not a member yet: if this node lost its disk, remove it from the cluster so that it can join again"
+	case !r.IsMember():
+		c.problem = "not a member yet: a new cluster needs all its initial members; " +
+			"if this node lost its disk, remove it from the cluster and join it again"
+	case r.Joined && !slices.ContainsFunc(members, func(s raft.Server) bool { return s.ID == r.ServerID() && s.Suffrage == raft.Voter }):
+		c.problem = "not a voter yet: the leader promotes a new member when it has caught up"
 	}
 	return c
 }

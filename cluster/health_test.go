@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,4 +144,28 @@ func TestHealthHandlerBeforeOpen(t *testing.T) {
 	if w.Code != http.StatusMethodNotAllowed {
 		t.Errorf("POST: %d", w.Code)
 	}
+}
+
+// A rolling deployment stops the next node as soon as this one is ready, so this one must be a voter by then.
+func TestNotReadyUntilVoter(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := newUniformHarness(t, "n4")
+		h.start("n1")
+		awaitProbe(t, h.nodes["n1"].HealthHandler(), "/readyz", 503, "voter: not a member yet: a new cluster needs")
+		h.startUniform(h.hasLeader, "n2", "n3")
+		h.awaitVoters("n1", "n2", "n3")
+
+		h.loseDisk("n1")
+		n := h.start("n1")
+		awaitProbe(t, n.HealthHandler(), "/readyz", 503, "voter: not a member yet: if this node lost its disk")
+		if err := localClient(t, h.leader()).RemoveNode(testContext(t), "n1", false); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.WaitReady(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		if voters := h.voters(); !slices.Contains(voters, "n1") {
+			t.Errorf("n1 is ready, but the voters are %v", voters)
+		}
+	})
 }
