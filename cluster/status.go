@@ -37,7 +37,11 @@ func (n *Node) Leader() sema.Leader {
 	return sema.Leader{ID: member.NodeID(id), RaftAddr: string(addr), GRPCAddr: n.clientAddrs.get(member.NodeID(id)), Term: term}
 }
 
-// IsLeader reports whether this node is serving as the leader.
+// IsLeader reports whether this node is serving as the Raft leader.
+//
+// Do not use it to guard work that only one process may do. After a pause or a partition, it can return
+// true although another node has been elected, and it provides no fencing token. Use
+// [github.com/semanode/sema/client.Client.Campaign] instead.
 func (n *Node) IsLeader() bool { return n.leader.Load() != nil }
 
 // Status implements [transport.Backend]. It queries all other nodes concurrently, and waits for at most
