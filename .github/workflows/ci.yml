@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [lint, unit, race, failpoint, fuzz, compat]
+        steps: [lint, unit, race, failpoint, fuzz, compat, examples]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
