@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semanode/sema"
@@ -38,7 +39,8 @@ type Election struct {
 // may be without a leader after a crash. opts.Wait, Permits and Shared must not be set. The caller must call Close.
 //
 // The campaign continues through outages. It ends when ctx is done, or at an error that a retry cannot fix,
-// such as [sema.ErrDenied]. IsLeader and Await then return the reason.
+// such as [sema.ErrDenied]. IsLeader and Await then return the reason. [sema.ErrUnauthenticated] ends it only if
+// the cluster has never queued or elected this candidate, because a [Config.TokenSource] can fail temporarily.
 //
 // If a term is lost or revoked, its work may still be running. The Election therefore releases the lock only in
 // Resign and Close, and otherwise lets it expire.
@@ -64,18 +66,27 @@ func (c *Client) Campaign(ctx context.Context, name string, opts LockOptions) (*
 
 func (e *Election) run(opts LockOptions) {
 	defer close(e.done)
+	var accepted atomic.Bool // the cluster has queued or elected this candidate
+	notify := opts.Notify
+	opts.Notify = func(place sema.Place) {
+		accepted.Store(true)
+		if notify != nil {
+			notify(place)
+		}
+	}
 	initial := retry.Backoff{Base: 100 * time.Millisecond, Max: 5 * time.Second}
 	for backoff := initial; e.life.Err() == nil; {
 		switch lock, err := e.client.Lock(e.life, e.name, opts); {
 		case err == nil:
+			accepted.Store(true)
 			e.mu.Lock()
 			close(e.elected)
 			e.lock, e.elected = lock, make(chan struct{})
 			e.mu.Unlock()
 			<-lock.Context().Done()
 			backoff = initial
-		case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied),
-			errors.Is(err, sema.ErrUnauthenticated), errors.Is(err, sema.ErrClosed):
+		case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrClosed),
+			errors.Is(err, sema.ErrUnauthenticated) && !accepted.Load():
 			e.end(err)
 		case e.life.Err() == nil:
 			e.client.caller.log.Warn("campaign failed, retrying", "name", e.name, "error", err)
@@ -122,9 +133,9 @@ func (e *Election) Await(ctx context.Context) (term context.Context, token uint6
 
 // IsLeader returns nil if this candidate is the leader. It implements the Elector interface of gocron.
 //
-// Otherwise it reads the lock from the cluster, for up to 5 s, and returns [ErrNotElected] if that succeeds.
-// Any other error, such as [sema.ErrNoLeader], means that no candidate may be doing the work. IsLeader also logs
-// such errors to [Config.Logger], because schedulers tend to discard them. On a hot path, use Term.
+// Otherwise it reads the lock from the cluster, for up to 5 s, and returns [ErrNotElected] if that succeeds. That needs
+// the read permission. After any other error, such as [sema.ErrNoLeader], the work might not be running anywhere.
+// IsLeader also logs such errors to [Config.Logger], because schedulers tend to discard them. On a hot path, use Term.
 func (e *Election) IsLeader(ctx context.Context) error {
 	if _, _, ok := e.Term(); ok {
 		return nil

@@ -214,3 +214,45 @@ func TestIsLeaderIgnoresTermThatBeginsDuringCall(t *testing.T) {
 		}
 	})
 }
+
+// A token source can fail for a while, on all candidates at once.
+func TestElectionRetriesAuthenticationThatOnceSucceeded(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		var failing atomic.Bool
+		node.Intercept(func(_ context.Context, req any, apply func() error) error {
+			switch req.(type) {
+			case fakenode.Wait, transport.TouchRequest:
+				if failing.Load() {
+					return sema.ErrUnauthenticated
+				}
+			}
+			return apply()
+		})
+		leader, follower := campaign(t, c, "a"), campaign(t, c, "b")
+		defer closeElection(t, leader)
+		defer closeElection(t, follower)
+		_, token := awaitTerm(t, leader)
+		time.Sleep(time.Minute) // after a long wait, the follower must renew its grant before its term begins
+
+		failing.Store(true)
+		misconfigured := campaign(t, c, "c")
+		defer closeElection(t, misconfigured)
+		if _, _, err := misconfigured.Await(withTimeout(t, time.Hour)); !errors.Is(err, sema.ErrUnauthenticated) {
+			t.Errorf("a campaign that was never accepted returned %v, want ErrUnauthenticated", err)
+		}
+		if err := leader.Resign(t.Context(), token); err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range []*client.Election{leader, follower} {
+			if _, _, err := e.Await(withTimeout(t, time.Minute)); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("Await returned %v, want the campaign to continue", err)
+			}
+		}
+
+		failing.Store(false)
+		time.Sleep(time.Minute)
+		if errA, errB := leader.IsLeader(t.Context()), follower.IsLeader(t.Context()); errA != nil && errB != nil {
+			t.Errorf("no candidate was elected: %v; %v", errA, errB)
+		}
+	})
+}
