@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
-	"github.com/semanode/sema/conformance/internal/proxy"
 	"github.com/semanode/sema/conformance/protocol"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 // awaitLock waits until the cluster's state of a lock satisfies a condition, and returns that state.

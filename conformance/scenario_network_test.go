@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
-	"github.com/semanode/sema/conformance/internal/proxy"
 	"github.com/semanode/sema/conformance/protocol"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 var (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/semanode/sema/conformance/internal/poll"
 	"github.com/semanode/sema/conformance/internal/proc"
-	"github.com/semanode/sema/conformance/internal/proxy"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 // Config describes a cluster.
@@ -88,10 +88,10 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 }
 
 func (n *Node) listen() (err error) {
-	if n.Proxy, err = proxy.Listen(loopback.FreeAddr(), n.clientAddr); err != nil {
+	if n.Proxy, err = proxy.ListenAndRecord(loopback.FreeAddr(), n.clientAddr); err != nil {
 		return err
 	}
-	n.raftProxy, err = proxy.Listen(loopback.FreeAddr(), n.raftAddr)
+	n.raftProxy, err = proxy.ListenAndRecord(loopback.FreeAddr(), n.raftAddr)
 	return err
 }
 

@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/semanode/sema/conformance/internal/poll"
-	"github.com/semanode/sema/conformance/internal/proxy"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 // Each fault applies to the target, lasts until the cluster is closed, and returns once its effect is observable.

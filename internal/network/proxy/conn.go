@@ -66,7 +66,7 @@ func (c *conn) pump(dir direction, from, to net.Conn) {
 
 // apply subjects one read to the current fault and returns the data to deliver.
 func (c *conn) apply(dir direction, data []byte) []byte {
-	if dir == request {
+	if dir == request && c.proxy.record {
 		c.mirror.record(data)
 	}
 	switch action, healed := c.proxy.decide(c, dir, data); {

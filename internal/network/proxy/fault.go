@@ -63,7 +63,7 @@ func (p *Proxy) Heal() {
 	p.active = nil
 }
 
-// Hits returns how many reads the fault has affected. A scenario uses it to prove that the fault happened.
+// Hits returns how many reads the fault has affected. It proves that the fault happened.
 func (in *Injection) Hits() int { return int(in.hits.Load()) }
 
 // injection returns the fault in effect, or nil.

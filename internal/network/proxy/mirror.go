@@ -38,7 +38,7 @@ func (m *mirror) flush() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.conn == nil {
-		conn, err := net.Dial("tcp", m.proxy.target)
+		conn, err := m.proxy.dial(m.proxy.ctx)
 		if err != nil {
 			return
 		}

@@ -15,7 +15,8 @@ import (
 // Proxy forwards connections to one target. Its methods are safe for concurrent use.
 type Proxy struct {
 	listener net.Listener
-	target   string
+	dial     Dialer
+	record   bool
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -24,17 +25,28 @@ type Proxy struct {
 	rejected    atomic.Int64
 
 	mu     sync.Mutex
-	conns  []*conn // including closed ones, for Replay
+	conns  []*conn // including closed ones if record is set, for Replay
 	active *Injection
 }
 
-// Listen starts a proxy from addr to target.
-func Listen(addr, target string) (*Proxy, error) {
+// A Dialer opens a connection to the target.
+type Dialer func(context.Context) (net.Conn, error)
+
+// Listen starts a proxy from addr to the connections that dial opens.
+func Listen(addr string, dial Dialer) (*Proxy, error) { return listen(addr, dial, false) }
+
+// ListenAndRecord starts a proxy from addr to target that keeps all requests in memory, as [Duplicate],
+// [Proxy.Replay] and [Proxy.SentOverHTTP2] require.
+func ListenAndRecord(addr, target string) (*Proxy, error) {
+	return listen(addr, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", target) }, true)
+}
+
+func listen(addr string, dial Dialer, record bool) (*Proxy, error) {
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: listener, target: target}
+	p := &Proxy{listener: listener, dial: dial, record: record}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.wg.Go(p.accept)
 	return p, nil
@@ -90,13 +102,14 @@ func (p *Proxy) accept() {
 }
 
 func (p *Proxy) serve(client net.Conn) {
-	server, err := net.Dial("tcp", p.target)
+	server, err := p.dial(p.ctx)
 	if err != nil {
 		_ = client.Close()
 		return
 	}
 	c := newConn(p, client, server)
 	p.mu.Lock()
+	p.conns = slices.DeleteFunc(p.conns, func(old *conn) bool { return !p.record && old.ctx.Err() != nil })
 	p.conns = append(p.conns, c)
 	p.mu.Unlock()
 	c.run()
