@@ -11,11 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/loopback"
 )
@@ -51,8 +51,8 @@ checks apply to each slot.`,
 			return settings.Invalid("duration", d.duration, "1s or more")
 		case d.workers < 1 || d.workers > 100:
 			return settings.Invalid("workers", d.workers, "1 to 100")
-		case d.nodes < 3 || d.nodes > maxLocalNodes:
-			return settings.Invalid("nodes", d.nodes, "3 to %d", maxLocalNodes)
+		case d.nodes < 3 || d.nodes > localcluster.MaxNodes:
+			return settings.Invalid("nodes", d.nodes, "3 to %d", localcluster.MaxNodes)
 		case d.permits < 1 || d.permits > 100:
 			return settings.Invalid("permits", d.permits, "1 to 100")
 		}
@@ -77,7 +77,7 @@ type demo struct {
 	permits        int
 	out            io.Writer
 
-	local *localCluster
+	local *localcluster.Cluster
 	check *demoCheck
 }
 
@@ -88,12 +88,12 @@ func (d *demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	peers, err := localPeers(dir, d.nodes, loopback.FreeAddr)
+	peers, err := localcluster.Peers(dir, d.nodes, loopback.FreeAddr)
 	if err != nil {
 		return err
 	}
 	start := time.Now()
-	if d.local, err = openLocal(ctx, dir, localHost, peers, hclog.NewNullLogger()); err != nil {
+	if d.local, err = localcluster.Open(ctx, localcluster.Config{Dir: dir, Peers: peers, Port: localcluster.FirstPort}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.local.Close()) }()
@@ -113,7 +113,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 
 // awaitResponse waits until the cluster serves a request.
 func (d *demo) awaitResponse(ctx context.Context) error {
-	c, err := client.New(client.Config{Endpoints: d.local.addrs})
+	c, err := client.New(client.Config{Endpoints: d.local.Addrs})
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (d *demo) compete(ctx context.Context) error {
 
 // work runs critical sections, with a client of its own, until ctx is done.
 func (d *demo) work(ctx context.Context, owner string) error {
-	c, err := client.New(client.Config{Endpoints: d.local.addrs})
+	c, err := client.New(client.Config{Endpoints: d.local.Addrs})
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/daemon"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/rediscmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
@@ -47,15 +48,15 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	}
 	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
 	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
-	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
+	listen := cmd.Flags().String("listen", localcluster.Host, "`IP` address to listen on for clients; 0.0.0.0 for all")
 	redis := cmd.Flags().String("redis", "", "also run a gateway for Redis lock libraries at `ADDRESS`, such as 127.0.0.1:6390")
 	log := daemon.AddLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		logger, _ := log.Loggers(cmd.ErrOrStderr())
 		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(),
 			logger: logger, out: cmd.OutOrStdout(), name: invocation(name)}
-		if *nodes < 1 || *nodes > maxLocalNodes {
-			return settings.Invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
+		if *nodes < 1 || *nodes > localcluster.MaxNodes {
+			return settings.Invalid("nodes", *nodes, "1 to %d", localcluster.MaxNodes)
 		}
 		if net.ParseIP(*listen) == nil {
 			return settings.Invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all interfaces")
@@ -104,11 +105,11 @@ func (d dev) run(ctx context.Context) (err error) {
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
-	peers, err := localPeers(dir, d.nodes, newAddr)
+	peers, err := localcluster.Peers(dir, d.nodes, newAddr)
 	if err != nil {
 		return err
 	}
-	local, err := openLocal(ctx, dir, d.listen, peers, d.logger)
+	local, err := localcluster.Open(ctx, localcluster.Config{Dir: dir, Peers: peers, Listen: d.listen, Port: localcluster.FirstPort, Logger: d.logger})
 	if err != nil {
 		return exit.UnlessInterrupted(ctx, err)
 	}
@@ -132,21 +133,21 @@ func (d dev) run(ctx context.Context) (err error) {
 		return nil
 	case err := <-gatewayFailed:
 		return err
-	case err := <-local.ended:
+	case err := <-local.Ended:
 		return fmt.Errorf("a node stopped: %w", err)
 	}
 }
 
 // welcome returns the startup message, with the addresses and commands to try.
-func (d dev) welcome(dir string, local *localCluster) string {
+func (d dev) welcome(dir string, local *localcluster.Cluster) string {
 	open := !net.ParseIP(d.listen).IsLoopback()
 	if open && d.container != "" {
 		return d.welcomeToContainer(dir)
 	}
 	var b strings.Builder
 	b.WriteString("A cluster is running in this process. Press Ctrl-C to stop it. Nodes:\n\n")
-	for i, node := range local.nodes {
-		fmt.Fprintf(&b, "  %s  %s\n", node.ID(), local.addrs[i])
+	for i, node := range local.Nodes {
+		fmt.Fprintf(&b, "  %s  %s\n", node.ID(), local.Addrs[i])
 	}
 	if open {
 		fmt.Fprintf(&b, "\nThe nodes listen on %s without TLS: any client that can reach them has full access.\n", d.listen)
@@ -161,13 +162,13 @@ func (d dev) welcome(dir string, local *localCluster) string {
 			strings.Join(conflicting, " "))
 	}
 	endpoints := ""
-	if all := strings.Join(local.addrs, ","); !slices.Contains(local.addrs, connect.DefaultEndpoint) {
+	if all := strings.Join(local.Addrs, ","); !slices.Contains(local.Addrs, connect.DefaultEndpoint) {
 		endpoints = " --endpoints " + all
 		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\n"+
 			"To reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",
 			connect.DefaultEndpoint, settings.EnvName("endpoints"), all)
 	}
-	fmt.Fprintf(&b, "\nWeb UI:\n\n  http://%s/\n", local.addrs[0])
+	fmt.Fprintf(&b, "\nWeb UI:\n\n  http://%s/\n", local.Addrs[0])
 	b.WriteString("\nTry in another terminal:\n\n")
 	for _, try := range devExamples {
 		fmt.Fprintf(&b, "  %s %s%s\n", d.name, try, endpoints)
@@ -192,7 +193,7 @@ func (d dev) welcomeToContainer(dir string) string {
 	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
 	if d.dataDir == "" {
 		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n"+
-			"  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, firstGRPCPort)
+			"  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, localcluster.FirstPort)
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
@@ -206,7 +207,7 @@ no TLS, and any client that can reach the port has full access. Web UI:
 Try in another terminal:
 
   curl -d '{"name": "nightly", "timeout": "1m"}' %[1]s/v1/acquire
-`, connect.DefaultEndpoint, firstGRPCPort)
+`, connect.DefaultEndpoint, localcluster.FirstPort)
 	for _, try := range devExamples {
 		fmt.Fprintf(&b, "  docker exec %s semanode %s\n", d.container, try)
 	}

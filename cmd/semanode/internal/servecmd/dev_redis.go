@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
 	"github.com/semanode/sema/cmd/semanode/internal/rediscmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
@@ -29,8 +30,8 @@ type devGateway struct {
 	client *client.Client
 }
 
-func (d dev) openGateway(ctx context.Context, local *localCluster) (*devGateway, error) {
-	c, err := client.New(client.Config{Endpoints: local.addrs})
+func (d dev) openGateway(ctx context.Context, local *localcluster.Cluster) (*devGateway, error) {
+	c, err := client.New(client.Config{Endpoints: local.Addrs})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,173 @@
+// Package localcluster runs a cluster whose nodes are all in this process.
+package localcluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/network/loopback"
+)
+
+const (
+	Host      = "127.0.0.1" // the default of Config.Listen
+	FirstPort = 7362        // the default client port of node n1
+	MaxNodes  = 9
+)
+
+// Config describes a cluster.
+type Config struct {
+	Dir    string // the data of each node is in Dir/ID
+	Peers  []cluster.Peer
+	Listen string // the IP address on which the nodes accept clients
+	// Port is the client port of the first node, and the others have the following ones. A node whose port is in
+	// use picks a free one, as all nodes do if Port is 0.
+	Port   int
+	Logger hclog.Logger          // optional
+	Tune   func(*cluster.Config) // optional; changes the configuration of each node
+}
+
+// Cluster is a running cluster.
+type Cluster struct {
+	Nodes []*cluster.Node // n1, n2, …
+	Addrs []string        // client addresses, as seen from this machine
+	Ended chan error      // receives the reason when a node stops; nil after Close or Kill
+
+	configs []cluster.Config
+	watch   sync.WaitGroup // goroutines that send to Ended
+}
+
+// Open starts a node for each peer, and waits for a leader. On error or cancellation, no node is left running.
+func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
+	l := &Cluster{Ended: make(chan error, len(c.Peers))}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, l.Close())
+		}
+	}()
+	listen := cmp.Or(c.Listen, Host)
+	memory := host.System().Memory() / uint64(len(c.Peers)) // all nodes share the machine's memory
+	for i, peer := range c.Peers {
+		cfg := cluster.Config{
+			ID:          peer.ID,
+			DataDir:     filepath.Join(c.Dir, peer.ID),
+			RaftAddr:    peer.Addr,
+			GRPCAddr:    net.JoinHostPort(listen, strconv.Itoa(c.Port+i)),
+			Insecure:    true, // for development only
+			Peers:       c.Peers,
+			ClusterName: "dev",
+			MaxMemory:   memory,
+			Page:        true,
+
+			LogSegmentSize: 1 << 20, // enough for development
+		}
+		if c.Logger != nil {
+			cfg.Logger = c.Logger.Named(peer.ID)
+		}
+		if c.Tune != nil {
+			c.Tune(&cfg)
+		}
+		var node *cluster.Node
+		if c.Port != 0 {
+			node, err = cluster.Open(ctx, cfg)
+		}
+		if c.Port == 0 || errors.Is(err, syscall.EADDRINUSE) {
+			cfg.GRPCAddr = withPort(listen, loopback.FreeAddr())
+			node, err = cluster.Open(ctx, cfg)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("node %s: %w", peer.ID, err)
+		}
+		l.Nodes, l.configs = append(l.Nodes, node), append(l.configs, cfg)
+		if net.ParseIP(listen).IsUnspecified() {
+			l.Addrs = append(l.Addrs, withPort(Host, cfg.GRPCAddr))
+		} else {
+			l.Addrs = append(l.Addrs, cfg.GRPCAddr)
+		}
+		l.watch.Go(func() {
+			<-node.Done()
+			l.Ended <- node.Err()
+		})
+	}
+	return l, l.Nodes[0].WaitLeader(ctx)
+}
+
+// Restart replaces a node that has stopped with a new one on the same data. It must not run concurrently with other
+// uses of the cluster, and Ended does not report the new node.
+func (l *Cluster) Restart(ctx context.Context, stopped *cluster.Node) error {
+	i := slices.Index(l.Nodes, stopped)
+	node, err := cluster.Open(ctx, l.configs[i])
+	if err != nil {
+		return fmt.Errorf("node %s: %w", stopped.ID(), err)
+	}
+	l.Nodes[i] = node
+	return node.WaitReady(ctx)
+}
+
+func withPort(host, addr string) string {
+	_, port, _ := net.SplitHostPort(addr) // addr is valid
+	return net.JoinHostPort(host, port)
+}
+
+// Peers returns the members of the cluster in dir or, if there is none, of a new cluster with
+// addresses from newAddr. nodes is the requested size; 0 means the existing size, or 3.
+func Peers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, error) {
+	if _, err := cluster.ReadFounding(dir); err == nil {
+		return nil, exit.Usagef("%s is the data directory of a single node: choose another directory, or start that node with serve", dir)
+	}
+	for i := range MaxNodes {
+		founding, err := cluster.ReadFounding(filepath.Join(dir, nodeID(i)))
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue
+		case err != nil:
+			return nil, err
+		case nodes != 0 && nodes != len(founding.Peers):
+			return nil, exit.Usagef("%s contains a cluster of %d nodes, not %d: omit --nodes, or choose another directory",
+				dir, len(founding.Peers), nodes)
+		}
+		return founding.Peers, nil
+	}
+	peers := make([]cluster.Peer, cmp.Or(nodes, 3))
+	for i := range peers {
+		peers[i] = cluster.Peer{ID: nodeID(i), Addr: newAddr()}
+	}
+	return peers, nil
+}
+
+func nodeID(i int) string { return "n" + strconv.Itoa(i+1) }
+
+// Leader returns the leader, or nil.
+func (l *Cluster) Leader() *cluster.Node {
+	for _, node := range l.Nodes {
+		if node.IsLeader() {
+			return node
+		}
+	}
+	return nil
+}
+
+// Close closes all nodes concurrently and waits for them.
+func (l *Cluster) Close() error {
+	errs := make([]error, len(l.Nodes))
+	var closing sync.WaitGroup
+	for i, node := range l.Nodes {
+		closing.Go(func() { errs[i] = node.Close() })
+	}
+	closing.Wait()
+	l.watch.Wait()
+	return errors.Join(errs...)
+}
