@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,6 +27,13 @@ const (
 	DefaultBackoffBase = 25 * time.Millisecond
 	DefaultBackoffMax  = time.Second
 )
+
+// EndpointsFromEnv returns the addresses in $SEMANODE_ENDPOINTS, a comma-separated list, or the address of
+// "semanode dev" if the variable is empty. A program must use it for [Config.Endpoints] to run under "semanode chaos".
+func EndpointsFromEnv() []string {
+	list := cmp.Or(strings.TrimSpace(os.Getenv("SEMANODE_ENDPOINTS")), "127.0.0.1:7362")
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}
 
 // Config describes how to connect to a cluster. Only Endpoints is required.
 type Config struct {
