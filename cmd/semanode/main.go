@@ -8,6 +8,8 @@
 //	2  usage error; nothing was changed
 //	3  lock busy, not held or not found
 //	4  serve only: the node was removed from its cluster and should not be restarted
+//	5  chaos only: the run was inconclusive
+//	6  chaos only: the run could not be carried out
 //
 // The lock command exits with the code of the command that it runs, or with one of
 // the codes listed in its help.

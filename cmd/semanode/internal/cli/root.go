@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/admincmd"
 	"github.com/semanode/sema/cmd/semanode/internal/certcmd"
+	"github.com/semanode/sema/cmd/semanode/internal/chaoscmd"
 	"github.com/semanode/sema/cmd/semanode/internal/historycmd"
 	"github.com/semanode/sema/cmd/semanode/internal/lockcmd"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
@@ -77,6 +78,7 @@ one listed in its help.` + output.DocsLink + "docs/cli.md",
 		admincmd.NewLogStore(),
 		servecmd.NewDev(name),
 		servecmd.NewDemo(),
+		chaoscmd.New(),
 		servecmd.NewConfig(),
 	)
 	root.AddCommand(version.NewCommand(), newContainerTopic())

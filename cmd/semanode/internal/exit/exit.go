@@ -19,6 +19,10 @@ const (
 	Rejected = 3 // the lock is busy, not held or not found
 	Removed  = 4 // serve only: the node was removed from its cluster
 
+	// These belong to chaos, which exits with Failure only if the user's check fails.
+	Inconclusive = 5
+	NotRun       = 6
+
 	// These belong to lock, which otherwise exits with the code of its command.
 	NotAcquired   = 75 // not acquired in time; for revoke, the lock did not end in time
 	Lost          = 76 // the lock was lost, revoked or reached its maximum hold time while the command ran

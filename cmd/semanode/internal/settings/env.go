@@ -37,6 +37,8 @@ var flagsOnly = []struct{ command, flag, why string }{
 	{"", "also", "names the locks of one request; a nested command would request them again"},
 	{"", "one-of", "names the locks of one request; a nested command would request them again"},
 	{"", "conflict-exit-code", "a nested command would report success without having the lock"},
+	{"chaos", "check", "runs a command, so it must be explicit"},
+	{"chaos", "seed", "belongs to one run"},
 	{"get", "holders-after", "belongs to one page"},
 	{"history", "at", "belongs to one query"},
 	{"history", "since", "belongs to one query"},

@@ -1,0 +1,118 @@
+package chaoscmd
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
+	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/network/proxy"
+)
+
+// testbed is a temporary cluster with a route for each identity.
+type testbed struct {
+	local  *localcluster.Cluster
+	dir    string
+	routes map[string]route
+}
+
+// A route has a proxy to each node. The proxies accept plain connections, and authenticate as one identity.
+type route []*proxy.Proxy
+
+func (r route) endpoints() (addrs []string) {
+	for _, p := range r {
+		addrs = append(addrs, p.Addr())
+	}
+	return addrs
+}
+
+// open starts the cluster and the routes. The caller must call close, even after an error.
+func (b *testbed) open(ctx context.Context, identities []string) (err error) {
+	if b.dir, err = os.MkdirTemp("", "semanode-chaos-"); err != nil {
+		return err
+	}
+	access := `rules: [{who: ["*"], names: [""], rights: [read, acquire, force]}]` + "\nidentities:\n"
+	for _, id := range identities {
+		access += fmt.Sprintf("  - {name: %s, certificate: {cn: [%[1]s]}}\n", id)
+	}
+	accessFile := filepath.Join(b.dir, "access.yaml")
+	if err := os.WriteFile(accessFile, []byte(access), 0o600); err != nil {
+		return err
+	}
+	configs, err := newTLSConfigs(append([]string{"node"}, identities...))
+	if err != nil {
+		return err
+	}
+	peers, err := localcluster.Peers(b.dir, 3, loopback.FreeAddr)
+	if err != nil {
+		return err
+	}
+	b.local, err = localcluster.Open(ctx, localcluster.Config{Dir: b.dir, Peers: peers, Tune: func(cfg *cluster.Config) {
+		cfg.TLS, cfg.AccessFile, cfg.GRPCAdvertise, cfg.Page = configs["node"], accessFile, loopback.FreeAddr(), false
+	}})
+	if err != nil {
+		return err
+	}
+	b.routes = map[string]route{}
+	for _, id := range identities {
+		dialer := &tls.Dialer{Config: configs[id]}
+		for _, addr := range b.local.Addrs {
+			p, err := proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) })
+			if err != nil {
+				return err
+			}
+			b.routes[id] = append(b.routes[id], p)
+		}
+	}
+	return nil
+}
+
+// newTLSConfigs returns a configuration for mutual TLS for each name, with certificates from a new authority.
+func newTLSConfigs(names []string) (map[string]*tls.Config, error) {
+	from, to := pki.Valid(365 * 24 * time.Hour)
+	authority, _, err := pki.NewAuthority("semanode chaos", from, to)
+	if err != nil {
+		return nil, err
+	}
+	roots, configs := x509.NewCertPool(), map[string]*tls.Config{}
+	roots.AddCert(authority.Cert)
+	for _, name := range names {
+		pair, errIssue := authority.Issue(pki.Request{Name: name, Hosts: []string{localcluster.Host}, Server: true, Client: true, From: from, To: to})
+		cert, errLoad := pair.TLS()
+		if err := errors.Join(errIssue, errLoad); err != nil {
+			return nil, err
+		}
+		configs[name] = &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert}
+	}
+	return configs, nil
+}
+
+// variable returns the environment entry that directs a program to the route of an identity.
+func (b *testbed) variable(identity string) string {
+	return "SEMANODE_ENDPOINTS=" + strings.Join(b.routes[identity].endpoints(), ",")
+}
+
+func (b *testbed) close() error {
+	for _, r := range b.routes {
+		for _, p := range r {
+			p.Close()
+		}
+	}
+	if b.local != nil {
+		for _, node := range b.local.Nodes {
+			node.Kill() // the data is deleted, so there is nothing to save
+		}
+		_ = b.local.Close() // only waits
+	}
+	return os.RemoveAll(b.dir)
+}

@@ -1,0 +1,110 @@
+// Package chaoscmd implements "semanode chaos", which tests a program under faults that are aimed at its lock holder.
+//
+// The cluster runs in this process. Each worker reaches it through proxies of its own, which authenticate with the
+// worker's certificate. The lock history therefore names the worker that holds a lock, whatever client and owner label
+// the program uses. The nodes advertise closed ports, so a leader hint cannot lead around the proxies.
+package chaoscmd
+
+import (
+	"cmp"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+)
+
+const defaultDuration = time.Minute
+
+// faultNames lists the values of --faults.
+var faultNames = []string{"pause", "partition", "kill", "revoke", "leader", "responses"}
+
+type options struct {
+	command  []string
+	workers  int
+	duration time.Duration // the limit; 0 selects one from the TTL
+	atLeast  time.Duration // after this time, the run ends as soon as it is conclusive
+	check    string
+	faults   []string
+	seed     uint64
+}
+
+func New() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:        "chaos [flags] -- CMD [ARGS...]",
+		Short:      "Test a program under faults that target its lock holder",
+		SuggestFor: strings.Fields("test jepsen faults"),
+		Long: `Chaos starts a temporary cluster and several copies of CMD, restarts those that
+exit, and injects faults. It then stops them with SIGTERM and runs --check,
+which must test an invariant of your data. It needs Linux, but not root.
+
+CMD gets its number in $SEMA_WORKER, and must take its endpoints from
+$SEMANODE_ENDPOINTS. The CLI and the Python and TypeScript clients do so by
+default. In Go, set Endpoints to client.EndpointsFromEnv(). Other connection
+settings are removed from the environment.
+
+Faults:
+  pause      stop the holder's processes until another worker has used the lock
+  partition  cut the holder off from the cluster for as long
+  kill       kill the holder's processes
+  revoke     revoke the holder's lock
+  leader     kill the cluster's leader
+  responses  drop responses to the holder
+
+The first three last about one TTL, so a TTL of 2s finds bugs sooner.
+
+Exit codes: 0 passed, 1 the check failed, 2 usage error, 5 inconclusive (no
+--check, no lock, or a kind of fault had no effect), 6 could not run.` + output.DocsLink + "docs/testing.md",
+		Example: `  semanode chaos --duration 60s --check ./verify.sh -- python3 worker.py
+  semanode chaos --faults pause --check ./verify.sh -- semanode lock job --ttl 2s -- ./job.sh`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return errors.New("missing command: want -- CMD ARGS")
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.SetInterspersed(false)
+	f.StringVar(&o.check, "check", "", "shell `COMMAND` that exits with 0 if the data is correct")
+	f.IntVar(&o.workers, "workers", 3, "number of workers, 2 to 32")
+	f.DurationVar(&o.duration, "duration", 0, "how long to inject faults; by default 1m, or longer if the TTL requires it")
+	faults := f.String("faults", "all", "faults to inject, `NAME,...`")
+	f.Uint64Var(&o.seed, "seed", 0, "repeat the fault schedule of an earlier run")
+	printer := settings.AddOutput(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		o.command, o.atLeast = args, cmp.Or(o.duration, defaultDuration)
+		if o.seed == 0 {
+			o.seed = rand.Uint64N(1<<32) + 1
+		}
+		switch o.faults, err = parseFaults(*faults); {
+		case err != nil:
+			return err
+		case o.workers < 2 || o.workers > 32:
+			return settings.Invalid("workers", o.workers, "2 to 32")
+		case o.duration != 0 && o.duration < time.Second:
+			return settings.Invalid("duration", o.duration, "1s or more")
+		}
+		return execute(cmd.Context(), o, printer(), cmd.ErrOrStderr())
+	}
+	return cmd
+}
+
+// parseFaults returns the faults of a list in the order of faultNames, so that the schedule depends only on the set.
+func parseFaults(list string) ([]string, error) {
+	names := strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+	for _, name := range names {
+		if name != "all" && !slices.Contains(faultNames, name) {
+			return nil, settings.Invalid("faults", name, "all, or some of %s", strings.Join(faultNames, ","))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(faultNames), func(name string) bool {
+		return !slices.Contains(names, name) && !slices.Contains(names, "all")
+	}), nil
+}

@@ -1,0 +1,169 @@
+package chaoscmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+)
+
+// maxEvents limits the timeline. A longer run keeps the latest events.
+const maxEvents = 2000
+
+// report is the result of a run. Its JSON form is stable.
+type report struct {
+	Result   string         `json:"result"` // passed, failed, inconclusive or error
+	Error    string         `json:"error,omitempty"`
+	Advice   []string       `json:"advice,omitempty"` // why the run is inconclusive, and what to change
+	Seed     uint64         `json:"seed"`
+	Grants   uint64         `json:"grants"`
+	Faults   []tally        `json:"faults,omitempty"`
+	Check    *checkResult   `json:"check,omitempty"`
+	Timeline []event        `json:"timeline,omitempty"`
+	Workers  []workerOutput `json:"workers,omitempty"`
+}
+
+type tally struct {
+	Name      string `json:"name"`
+	Injected  int    `json:"injected"`
+	Effective int    `json:"effective"`
+	misses    int
+}
+
+type checkResult struct {
+	ExitCode int      `json:"exitCode"`
+	Output   []string `json:"output"`
+}
+
+type event struct {
+	Seconds float64 `json:"seconds"`
+	Kind    string  `json:"kind"` // grant, release, loss or fault
+	Text    string  `json:"text"`
+}
+
+type workerOutput struct {
+	Worker int      `json:"worker"`
+	Output []string `json:"output"`
+}
+
+// note adds an event to the timeline, unless it is already there.
+func (r *run) note(at time.Time, kind, format string, args ...any) {
+	e := event{float64(at.Sub(r.began).Milliseconds()) / 1000, kind, fmt.Sprintf(format, args...)}
+	events := r.report.Timeline
+	if kind == "fault" || !slices.ContainsFunc(events, func(old event) bool { return old.Text == e.Text }) {
+		events = append(events, e)
+	}
+	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.Seconds, b.Seconds) })
+	r.report.Timeline = events[max(0, len(events)-maxEvents):]
+}
+
+// noteLock adds the grant and the end of a lock to the timeline.
+func (r *run) noteLock(lock sema.HistoryRecord) {
+	w, ended := r.workerOf(lock), lock.GrantedAt.Add(lock.Duration)
+	r.note(lock.GrantedAt, "grant", "%v acquires %q with token %d", w, lock.Parts[0].Name, lock.Token)
+	if lock.End == sema.EndReleased {
+		r.note(ended, "release", "%v releases token %d", w, lock.Token)
+	} else if lock.End != sema.StillHeld {
+		r.note(ended, "loss", "%v loses token %d (%v)", w, lock.Token, lock.End)
+	}
+}
+
+// noteLosses adds the lost locks that no fault was aimed at, among the latest 1,000 records.
+func (r *run) noteLosses() {
+	for _, lock := range r.history(r.life, sema.HistoryQuery{Limit: 1000}).Records {
+		if lock.End != sema.StillHeld && lock.End != sema.EndReleased && r.workerOf(lock) != nil {
+			r.noteLock(lock)
+		}
+	}
+}
+
+// advice returns the reasons why the run is inconclusive.
+func (r *run) advice() (all []string) {
+	if r.check == "" {
+		all = append(all, "nothing checked the result: pass --check with a command that tests your invariant")
+	}
+	if r.grants == 0 {
+		return append(all, "no worker took a lock: make the program take its endpoints from $SEMANODE_ENDPOINTS "+
+			"(in Go, client.EndpointsFromEnv), or increase --duration")
+	}
+	for _, t := range r.report.Faults {
+		var fix string
+		switch {
+		case t.Effective > 0:
+			continue
+		case t.Injected > 0:
+			fix = faults[t.Name].advice
+		case t.misses >= maxMisses || r.needed == 0:
+			fix = "the locks were released too soon; hold them longer, for example with a sleep of 50ms"
+		default:
+			fix = fmt.Sprintf("the run ended first; use a shorter TTL, take locks more often, or use --duration %v",
+				2*max(r.needed, cmp.Or(r.duration, defaultDuration)))
+		}
+		all = append(all, fmt.Sprintf("the fault %q had no effect: %s", t.Name, fix))
+	}
+	return all
+}
+
+// conclude completes the report, and returns the command's error. failure is the reason why the run was not carried out.
+func (r *run) conclude(failure error) error {
+	rep := &r.report
+	rep.Seed, rep.Grants = r.seed, r.grants
+	for _, w := range r.workers {
+		rep.Workers = append(rep.Workers, workerOutput{w.number, w.output.lines()})
+	}
+	if failure != nil {
+		rep.Result, rep.Error = "error", failure.Error()
+		return &exit.Error{Code: exit.NotRun, Err: failure}
+	}
+	switch rep.Advice = r.advice(); {
+	case rep.Check != nil && rep.Check.ExitCode != 0:
+		rep.Result = "failed"
+		return fmt.Errorf("the check failed with exit code %d; to repeat the fault schedule, add --seed %d", rep.Check.ExitCode, r.seed)
+	case len(rep.Advice) > 0:
+		rep.Result = "inconclusive"
+		return &exit.Error{Code: exit.Inconclusive, Err: errors.New("the run is inconclusive")}
+	}
+	rep.Result = "passed"
+	return nil
+}
+
+func (rep report) print(p output.Printer) error {
+	var b strings.Builder
+	section := func(title string, lines []string) {
+		if len(lines) > 0 {
+			fmt.Fprintf(&b, "\n%s:\n  %s\n", title, strings.Join(lines, "\n  "))
+		}
+	}
+	var timeline, tallies []string
+	for _, e := range rep.Timeline {
+		timeline = append(timeline, fmt.Sprintf("%8.3fs  %-7s  %s", e.Seconds, e.Kind, e.Text))
+	}
+	for _, t := range rep.Faults {
+		tallies = append(tallies, fmt.Sprintf("%-9s  %d injected, %d with an effect", t.Name, t.Injected, t.Effective))
+	}
+	if rep.Result == "failed" {
+		section("Timeline of faults and the locks that they affected", timeline)
+	}
+	if rep.Result != "passed" {
+		for _, w := range rep.Workers {
+			section(fmt.Sprintf("End of the output of worker %d", w.Worker), w.Output)
+		}
+	}
+	if rep.Grants > 0 {
+		section("Faults", tallies)
+	}
+	if rep.Check != nil {
+		section("Output of the check", rep.Check.Output)
+	}
+	section("Why the run is not conclusive", rep.Advice)
+	if rep.Result != "error" {
+		fmt.Fprintf(&b, "\n%s: %s, seed %d\n", strings.ToUpper(rep.Result), output.Count(int(rep.Grants), "grant"), rep.Seed)
+	}
+	return p.Result(rep, "%s", b.String())
+}
