@@ -291,7 +291,7 @@ func TestTryLockOneOfDoesNotOvertakeWaiter(t *testing.T) {
 func TestPoolOnUnreachableClusterIsNotBusy(t *testing.T) {
 	withPool(t, 1, func(t *testing.T, p *rigPool) {
 		p.hold(p.names[0])
-		cl, opts := p.c.Client(), client.LockOptions{Wait: 2 * time.Second}
+		cl, opts := p.c.Client(), client.LockOptions{Wait: 200 * time.Millisecond} // the wait ends between two polls
 		head, queued := p.enqueue(t.Context(), cl, opts, 1), p.enqueue(t.Context(), cl, opts, 2)
 		p.c.Isolate(cl.Name)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
