@@ -138,6 +138,9 @@ func (c *Cluster) createMachines() {
 
 // close shuts down the cluster. It runs as a cleanup of the test.
 func (c *Cluster) close() {
+	if c.closed.Load() { // an exercise closes its cluster earlier
+		return
+	}
 	defer c.closed.Store(true)
 	c.Heal()
 	c.mu.Lock()

@@ -15,7 +15,7 @@
 // section kept working after its context was canceled, or if a write with an old token was
 // accepted. The examples show a correct section and one that ignores its context and token.
 // Exercise does not check the result of the work, so the test must check its own invariants
-// afterwards.
+// afterwards. If the section uses sockets or subprocesses, set [ExerciseOptions.RealTime].
 //
 // # Controlling a cluster
 //
@@ -31,7 +31,7 @@
 //	c.Eventually("a name", func() error { ... })
 //
 // Inside a bubble, the test's goroutines must not wait for anything outside it, such as real
-// sockets or other processes. Use [time.After] or channels to wait.
+// sockets or other processes. A test that stalls on them fails, and the test binary exits.
 //
 // # Faults and schedules
 //

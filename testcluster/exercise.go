@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,12 @@ type Section func(ctx context.Context, lock *Held) error
 // ExerciseOptions configures [Exercise]. The zero value is ready to use.
 type ExerciseOptions struct {
 	Options
+	// RealTime runs the exercise in real time, so that the section may use sockets and subprocesses.
+	// The cluster is still simulated. A slow machine can delay any goroutine, so two things differ:
+	//   - Work after cancellation is a mistake only if one goroutine keeps calling [Held.Do] for 100 ms.
+	//   - A pause also delays the cancellation of ctx until the effect returns, by up to three more TTLs.
+	//     The effect thus reaches the resource even if it uses ctx, as a request in flight would.
+	RealTime bool
 	// Name is the name of the semaphore. The default is "exercise".
 	Name string
 	// Terms holds the options of every acquire. The zero value is an exclusive lock. With Permits set
@@ -35,16 +42,17 @@ type ExerciseOptions struct {
 	// Workers is the number of competing workers, each on its own machine. The default is two more than
 	// can hold the lock at once, and 3 for exclusive and shared locks.
 	Workers int
-	// Timeout is the TTL of the locks. The default is 5 s.
+	// Timeout is the TTL of the locks. The default is 5 s, or 500 ms with RealTime.
 	Timeout time.Duration
-	// Duration is the length of the exercise in virtual time. The default is 10 min.
+	// Duration is the length of the exercise. The default is 10 min of virtual time, or 30 s with RealTime.
 	Duration time.Duration
-	// Gap is the average time between cluster faults. The default is 10 s.
+	// Gap is the average time between cluster faults. The default is 10 s, or 5 s with RealTime.
 	Gap time.Duration
-	// Faults lists the faults to choose from. If it is nil, Faults() is used.
+	// Faults lists the faults to choose from. If it is nil, Faults() is used. With RealTime, the default
+	// is node crashes, isolation, delays and lost responses, each for up to four TTLs.
 	Faults []Fault
 	// StallEvery is the average number of effects between pauses of the holder. A pause comes just
-	// before an effect and lasts up to three TTLs. The default is 5.
+	// before an effect and lasts up to three TTLs. The default is 5, or 3 with RealTime.
 	StallEvery int
 	// RevokeEvery, if not zero, is the average time between revocations of the current holder's lock.
 	// The holder's context is then canceled with [sema.ErrRevoked].
@@ -52,6 +60,9 @@ type ExerciseOptions struct {
 }
 
 func (o ExerciseOptions) withDefaults() (ExerciseOptions, error) {
+	if o.RealTime {
+		o = o.withRealTimeDefaults()
+	}
 	var err error
 	o.Options, err = o.Options.withDefaults()
 	o.Name = cmp.Or(o.Name, "exercise")
@@ -115,7 +126,7 @@ func (r ExerciseReport) String() string {
 	return b.String()
 }
 
-// Exercise runs a critical section with several workers on a real cluster in virtual time, and
+// Exercise runs a critical section with several workers on a real cluster, and
 // injects faults: it pauses holders, drops responses, lets locks expire and kills leaders. It fails
 // the test, and prints the relevant events, if:
 //
@@ -129,14 +140,14 @@ func (r ExerciseReport) String() string {
 // the lock was lost between two steps, or if a section uses a sum that another worker has since
 // changed. Check your own invariants after Exercise returns; see the examples.
 //
-// Only what the section does through [Held.Do] counts as work. The section may block only in
-// virtual time, for example on [time.After] or channels. It must not use the network or other
-// processes, or wait while holding a mutex, because virtual time would stop (see package
-// testing/synctest).
+// Only what the section does through [Held.Do] counts as work. Unless [ExerciseOptions.RealTime]
+// is set, the section may block only in virtual time, for example on [time.After] or channels. It must
+// not use the network or other processes, or wait while holding a mutex, because virtual time would
+// stop (see package testing/synctest). A run that stalls on real I/O ends the test binary with a failure.
 //
 // A section must return when its context is done. If one is still running long after the exercise
-// ends, the test panics. A section must also report failure by returning an error, not by calling
-// t.Fatal. Exercise creates its own bubble and must not be called inside another.
+// ends, the test panics or, in real time, fails after 30 s. A section must also report failure by
+// returning an error, not by calling t.Fatal. Exercise must not be called inside a synctest bubble.
 func Exercise(t *testing.T, opts ExerciseOptions, section Section) {
 	t.Helper()
 	if report := Examine(t, opts, section); !report.OK() {
@@ -156,6 +167,9 @@ func Examine(t *testing.T, opts ExerciseOptions, section Section) (report Exerci
 		t.Fatal(err)
 	}
 	e := &exercise{opts: opts, section: section}
+	if opts.RealTime {
+		return e.run(t)
+	}
 	bubble.Run(t, func(t *testing.T) { report = e.run(t) })
 	return report
 }
@@ -169,10 +183,12 @@ type exercise struct {
 	sections    context.Context // canceled to stop sections that do not return on their own
 	endSections context.CancelFunc
 	effectLock  chan struct{} // serializes effects; unlike a mutex, it does not stop virtual time
+	sentStale   atomic.Bool   // an effect ran with a stale token and was not interrupted by its context
 }
 
 func (e *exercise) run(t *testing.T) ExerciseReport {
 	e.c = New(t, e.opts.Options)
+	defer e.c.close()
 	e.c.Leader()
 	e.checker = &checker{elapsed: e.c.Elapsed, terms: e.opts.Terms}
 	e.effectLock = make(chan struct{}, 1)
@@ -220,22 +236,27 @@ func (e *exercise) revokeHolders(ctx context.Context, admin *Client) {
 // finish waits for the running sections to return, and cancels them if they take too long.
 func (e *exercise) finish(workers *sync.WaitGroup) {
 	finished := make(chan struct{})
-	go func() { // exits when the workers do; otherwise finish panics
+	go func() { // exits when the workers do; otherwise the test fails
 		workers.Wait()
 		close(finished)
 	}()
-	select {
-	case <-finished:
-		return
-	case <-time.After(3 * e.opts.Timeout):
+	grace, limit := 3*e.opts.Timeout, patience
+	if e.opts.RealTime {
+		grace, limit = time.Second, 30*time.Second
 	}
-	e.endSections()
-	select {
-	case <-finished:
-	case <-time.After(patience):
-		panic(fmt.Sprintf("testcluster: a section has not returned %v after its context was canceled: it must return when its context is done. "+
-			"Its goroutine is in the stack dump below", patience))
+	defer time.AfterFunc(grace, e.endSections).Stop()
+	for range (grace + limit) / time.Second { // in steps, so that a pause of the process counts only once
+		select {
+		case <-finished:
+			return
+		case <-time.After(time.Second):
+		}
 	}
+	err := fmt.Errorf("testcluster: a section has not returned %v after its context was canceled: it must return when its context is done", limit)
+	if !e.opts.RealTime { // a bubble cannot end before its goroutines do
+		panic(err.Error() + ". Its goroutine is in the stack dump below")
+	}
+	e.checker.trouble(err)
 }
 
 // checkConclusive returns the reasons why an exercise that found no mistake is inconclusive.
@@ -250,6 +271,9 @@ func (e *exercise) checkConclusive(r ExerciseReport) (trouble []error) {
 	if r.Stalls == 0 || r.Lost == 0 {
 		trouble = append(trouble, fmt.Errorf("inconclusive exercise: %d holders were paused and %d locks were lost during work, "+
 			"want at least 1 of each: increase Duration, or call Held.Do more often", r.Stalls, r.Lost))
+	} else if e.opts.RealTime && !e.sentStale.Load() {
+		trouble = append(trouble, errors.New("inconclusive exercise: no effect ran with a stale token, so fencing was not tested: "+
+			"increase Duration, or set Timeout to more than a section takes"))
 	}
 	return trouble
 }
@@ -286,9 +310,12 @@ func (w *sectionWorker) runOnce() {
 	if err != nil {
 		return // for example, no leader was elected in time
 	}
-	held := &Held{worker: w, lock: lock}
+	held := &Held{worker: w, lock: lock, ctx: lock.Context()}
+	if w.opts.RealTime {
+		held.detachContext()
+	}
 	held.run = w.checker.begin(w.name, lock.Info(), lock.Context())
-	w.checker.end(held.run, w.work(lock.Context(), held))
+	w.checker.end(held.run, w.work(held.ctx, held))
 	ctx, cancelUnlock := context.WithTimeout(context.WithoutCancel(ctx), w.opts.Timeout)
 	defer cancelUnlock()
 	_ = lock.Unlock(ctx) // fails if the lock was lost
@@ -316,6 +343,12 @@ type Held struct {
 	worker *sectionWorker
 	lock   *client.Lock
 	run    *sectionRun
+	ctx    context.Context // passed to the section
+
+	// Only real time uses these fields.
+	cancel    context.CancelCauseFunc // cancels ctx
+	paused    atomic.Int32            // number of pauses that delay the cancellation of ctx
+	firstLate sync.Map                // by goroutine ID, the time of the first Do after ctx was canceled
 }
 
 // Name returns the semaphore's name.
@@ -339,26 +372,37 @@ func (h *Held) Slots() []int { return h.lock.Slots() }
 // Do may pause the holder just before the effect, to simulate garbage collection, a suspended
 // machine or a slow network. A lock alone cannot protect the time between a check and the effect.
 // Do may be called from several goroutines of the section. Effects run one at a time, so they need
-// no mutex.
+// no mutex, and one must not wait for another: keep a database transaction within one effect.
 func (h *Held) Do(what string, effect func() error) error {
 	w := h.worker
 	before := w.checker.beforeEffect(h.run)
+	if w.opts.RealTime && before.lost && !h.ignoresCancellation() {
+		before = conditions{}
+	}
 	if w.draw(int64(w.opts.StallEvery)) == 0 {
-		h.stall()
+		length := time.Duration(w.draw(int64(3 * w.opts.Timeout)))
+		if w.opts.RealTime {
+			length = (length + 3*w.opts.Timeout) / 2 // there are few pauses, so each must outlast the lock
+			defer h.delayCancellation(length + 3*w.opts.Timeout)()
+		}
+		h.stall(length)
 	}
 	w.effectLock <- struct{}{}
 	defer func() { <-w.effectLock }()
 	err := effect()
-	w.checker.effect(h.run, what, before, err)
+	if stale := w.checker.effect(h.run, what, before, err); stale && h.ctx.Err() == nil {
+		w.sentStale.Store(true)
+	}
 	return err
 }
 
-// stall pauses the worker's machine for up to three TTLs.
-func (h *Held) stall() {
+// stall pauses the worker's machine for length, or until the exercise cancels its sections.
+func (h *Held) stall(length time.Duration) {
 	w := h.worker
-	length := time.Duration(w.draw(int64(3 * w.opts.Timeout)))
 	w.checker.stalled(h.run, length)
 	w.client.gate.Shut()
-	<-time.After(length)
+	if !sleep(w.sections, length) {
+		<-time.After(100 * time.Millisecond) // a section that ignores its context must not spin
+	}
 	w.client.gate.Open()
 }

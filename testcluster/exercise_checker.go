@@ -126,6 +126,7 @@ func (c *checker) end(s *sectionRun, err error) {
 // conditions describes the moment at which a section started an effect.
 type conditions struct {
 	cancelled bool
+	lost      bool        // like cancelled, but also at the instant of cancellation
 	newer     *sectionRun // a running section with a newer token, or nil if the permit limit was not exceeded
 	all       int         // the number of sections that used permits, including this one
 }
@@ -137,13 +138,13 @@ func (c *checker) beforeEffect(s *sectionRun) conditions {
 		c.markLost(s)
 	}
 	// A section that checked its context at the instant of cancellation may have seen no error yet.
-	a := conditions{cancelled: s.lost && c.elapsed() > s.lostAt, all: 1}
+	a := conditions{cancelled: s.lost && c.elapsed() > s.lostAt, lost: s.lost, all: 1}
 	limit := maxHolders(c.terms)
 	var newer *sectionRun
 	for _, other := range c.running {
 		// With permits, a newer section may have lost its lock while this one is still valid. An
 		// exclusive lock always ends before a newer one is granted.
-		if other.token > s.token && (limit == 1 || !other.lost) {
+		if other.token > s.token && (limit == 1 || other.ctx.Err() == nil) {
 			newer = other
 			a.all++
 		}
@@ -169,14 +170,15 @@ func (c *checker) stalled(s *sectionRun, length time.Duration) {
 	c.addEvent(s, "is paused in the middle of its work for %v", length.Round(time.Millisecond))
 }
 
-// effect records an effect, and checks whether it was a mistake.
-func (c *checker) effect(s *sectionRun, what string, when conditions, err error) {
+// effect records an effect, checks whether it was a mistake, and reports whether its token was stale.
+func (c *checker) effect(s *sectionRun, what string, when conditions, err error) (stale bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	kept, refused := fence.Admit(c.kept, s.fence)
 	if err != nil {
 		c.result.Refused++
 		c.addEvent(s, "attempts %q, which is rejected: %v", what, err)
-		return
+		return refused != nil
 	}
 	c.result.Accepted++
 	now := c.addEvent(s, "does %q", what)
@@ -194,7 +196,6 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 		c.mistake(WorkAfterCancel, fmt.Sprintf("%s did %q %v after its context was canceled",
 			s.label(), what, (c.elapsed()-s.lostAt).Round(time.Millisecond)), s, when.newer)
 	}
-	kept, refused := fence.Admit(c.kept, s.fence)
 	switch c.kept = kept; {
 	case refused == nil && (c.newest == nil || s.token >= c.newest.token):
 		c.newest, c.newestAt = s, now
@@ -202,6 +203,7 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 		c.mistake(OldToken, fmt.Sprintf("%s did %q, which was accepted although token %d had been used %v earlier",
 			s.label(), what, c.newest.token, (c.elapsed()-c.events[c.newestAt].at).Round(time.Millisecond)), s, c.newest)
 	}
+	return refused != nil
 }
 
 // mistake records the first mistake of each kind, with the events of the two workers involved.

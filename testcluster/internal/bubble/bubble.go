@@ -2,8 +2,13 @@
 package bubble
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,17 +16,21 @@ import (
 	"time"
 )
 
-// Run runs a test in a synctest bubble, and prints a warning if virtual time stops advancing. That
-// happens while a goroutine in the bubble waits for a mutex or for anything outside the bubble.
+// Run runs a test in a synctest bubble, and ends the test binary with a failure if virtual time stalls on
+// real I/O. If virtual time stops for another reason, such as a wait for a mutex, Run prints a warning.
 func Run(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	var beats atomic.Int64
+	var id atomic.Value // the bubble's number in stack dumps, as a string
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	done := make(chan struct{})
 	defer close(done)
-	watcher.Go(func() { watchStandstill(t.Name(), &beats, done) })
+	watcher.Go(func() { watch(t.Name(), &id, &beats, done) })
 	synctest.Test(t, func(t *testing.T) {
+		if m := header.FindSubmatch(debug.Stack()); m != nil {
+			id.Store(string(m[2]))
+		}
 		beat := make(chan struct{})
 		var beating sync.WaitGroup
 		t.Cleanup(func() { // registered first, so it runs last
@@ -42,24 +51,70 @@ func Run(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// standstill is how long virtual time may be stuck, in real time, before the warning.
-const standstill = 30 * time.Second
+const (
+	tick         = 500 * time.Millisecond // real time between checks
+	slowBeats    = 25                     // a bubble is inspected only if fewer virtual seconds pass in a tick
+	stalledTicks = 6                      // samples that must show a wait for real I/O, net of those that do not
+	warnTicks    = 60                     // ticks without progress before a warning
+)
 
-func watchStandstill(name string, beats *atomic.Int64, done <-chan struct{}) {
-	ticker := time.NewTicker(standstill)
-	defer ticker.Stop()
-	for before := int64(-1); ; {
+// watch counts ticks instead of measuring time, so a pause of the whole process counts only once.
+func watch(name string, id *atomic.Value, beats *atomic.Int64, done <-chan struct{}) {
+	for ticks, still, stalled := 1, 0, 0; ; ticks++ {
 		select {
 		case <-done:
 			return
-		case <-ticker.C:
+		case <-time.After(tick):
 		}
-		now := beats.Load()
-		if now == before {
+		passed := beats.Swap(0)
+		if still++; passed > 0 {
+			still = 0
+		} else if still%warnTicks == 0 {
 			fmt.Fprintf(os.Stderr, "testcluster: %s: virtual time has not advanced for %v. The test is waiting while it holds a mutex, "+
-				"waiting for real I/O (a socket, a subprocess), or looping forever. Run `kill -QUIT %d` for a stack dump\n",
-				name, standstill, os.Getpid())
+				"is blocked in a system call (see ExerciseOptions.RealTime), or is looping forever. Run `kill -QUIT %d` for a stack dump\n",
+				name, warnTicks*tick, os.Getpid())
 		}
-		before = now
+		if passed >= slowBeats || stalled == 0 && ticks%4 != 0 { // a sample stops all goroutines, so take few
+			stalled = 0
+		} else if cause, stack := findExternalWait(allStacks(), id.Load()); cause == "" {
+			stalled = max(stalled-1, 0) // a run with repeated I/O computes in between
+		} else if stalled++; stalled == stalledTicks {
+			// Failing only this test is unsafe: its cleanup, such as httptest.Server.Close, would use
+			// channels of the abandoned bubble, which is a fatal error.
+			fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on real I/O: a goroutine is waiting for %s.\n"+
+				"    Set ExerciseOptions.RealTime, or use testcluster.New instead of Run. The test binary must exit.\n\n%s\n", name, cause, stack)
+			os.Exit(1)
+		}
 	}
+}
+
+// allStacks returns the stacks of all goroutines, or "" if there are too many.
+func allStacks() string {
+	buf := make([]byte, min(runtime.NumGoroutine()<<13+1<<20, 64<<20))
+	if n := runtime.Stack(buf, true); n < len(buf) {
+		return string(buf[:n])
+	}
+	return ""
+}
+
+// header matches the first line of a stack, and captures the goroutine's state and bubble.
+var header = regexp.MustCompile(`^goroutine [^[]*\[([^,\]]*)[^\]]*, synctest bubble (\d+)`)
+
+// findExternalWait returns what a goroutine of a bubble is waiting for outside it, and that goroutine's
+// stack. It returns "" if there is none, or if any goroutine of the bubble is computing or using a file.
+func findExternalWait(stacks string, id any) (cause, stack string) {
+	for s := range strings.SplitSeq(stacks, "\n\n") {
+		switch m := header.FindStringSubmatch(s); {
+		case m == nil, m[2] != id, strings.Contains(m[1], "(durable)"), strings.HasPrefix(m[1], "sync."):
+		case m[1] == "syscall" && strings.Contains(s, "os.(*Process).Wait("):
+			cause, stack = "a subprocess", s
+		case m[1] == "IO wait":
+			cause, stack = "a socket or pipe, possibly an idle connection or a listener", s
+		case m[1] == "select", strings.HasPrefix(m[1], "chan "):
+			cause, stack = cmp.Or(cause, "a channel that was created outside virtual time"), cmp.Or(stack, s)
+		default:
+			return "", ""
+		}
+	}
+	return cause, stack
 }
