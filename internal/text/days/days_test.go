@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil/fuzz"
 )
 
 func TestParseDuration(t *testing.T) {
@@ -35,7 +37,8 @@ func TestParseDuration(t *testing.T) {
 }
 
 // Text without days means what it does to package time.
-func FuzzParseDuration(f *testing.F) {
+func FuzzParseDuration(tf *testing.F) {
+	f := fuzz.New(tf, 20_000)
 	for _, text := range []string{"1h30m", "-9223372036.854775808s", "1µs", "1.h", "-0", "1", "1d"} {
 		f.Add(text)
 	}
