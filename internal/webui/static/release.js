@@ -79,7 +79,8 @@ async function follow(name, token, signal) {
 }
 
 dialog.addEventListener('close', () => {
-  if (document.activeElement === document.body) { // the focused button was removed with its lock
+  // The button that opened the dialog was removed with its lock. The focus then stays in the dialog until the next frame.
+  if (!dialog.open && (document.activeElement === document.body || dialog.contains(document.activeElement))) {
     byID('prefix').focus();
   }
 });
