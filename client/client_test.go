@@ -300,3 +300,12 @@ func TestPingsAreNotTooFrequent(t *testing.T) {
 		}
 	})
 }
+
+func TestEndpointsFromEnv(t *testing.T) {
+	for value, want := range map[string]string{"": "[127.0.0.1:7362]", " ": "[127.0.0.1:7362]", "a:1": "[a:1]", " a:1, b:2,": "[a:1 b:2]"} {
+		t.Setenv("SEMANODE_ENDPOINTS", value)
+		if got := fmt.Sprint(client.EndpointsFromEnv()); got != want {
+			t.Errorf("%q: got %s, want %s", value, got, want)
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/child"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/fsm"
 )
 
 const (
@@ -89,6 +90,12 @@ func (r *run) run() (err error) {
 		return err
 	}
 	defer r.client.Close()
+	if !poll(r.life, time.Minute, func() bool { // locks have an identity only once the feature level is raised
+		status, _ := r.client.Status(r.life)
+		return status.FeatureLevel() == fsm.Level
+	}) {
+		return errors.New("starting the cluster: it did not become ready within a minute")
+	}
 
 	r.began = time.Now()
 	r.printf("starting %d workers on a temporary cluster, seed %d", len(r.workers), r.seed)

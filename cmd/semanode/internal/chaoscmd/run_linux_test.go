@@ -1,0 +1,189 @@
+package chaoscmd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/testutil"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == "work" {
+		work(os.Args[2])
+	}
+	os.Exit(m.Run())
+}
+
+// work is the program under test. All workers have the same owner label. It prints each token that it is granted.
+func work(name string) {
+	c, err := client.New(client.Config{Endpoints: client.EndpointsFromEnv()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for ctx := context.Background(); ; {
+		lock, err := c.Lock(ctx, os.ExpandEnv(name), client.LockOptions{Owner: "same", Timeout: time.Second})
+		if err != nil {
+			log.Fatal(err)
+		}
+		if log, err := os.OpenFile(os.Getenv("GRANTS"), os.O_APPEND|os.O_WRONLY, 0); err == nil {
+			fmt.Fprintf(log, "worker %s acquires %q with token %d\n", os.Getenv("SEMA_WORKER"), lock.Name(), lock.Token())
+			log.Close()
+		}
+		fmt.Println("working")
+		time.Sleep(200 * time.Millisecond)
+		_ = lock.Unlock(ctx) // fails after a fault
+	}
+}
+
+// runUntilConclusive runs the test's worker for as long as it takes each fault to have an effect.
+func runUntilConclusive(t *testing.T, faults []string, check, grants string) (report, error) {
+	t.Helper()
+	testutil.Slow(t)
+	var stdout, stderr testutil.Buffer
+	o := options{command: []string{"env", "GRANTS=" + grants, os.Args[0], "work", "job"}, workers: 3,
+		duration: 5 * time.Minute, check: check, faults: faults, seed: 1}
+	err := execute(t.Context(), o, output.Printer{W: &stdout, JSON: true}, &stderr)
+	var rep report
+	if err := json.Unmarshal([]byte(stdout.String()), &rep); err != nil {
+		t.Fatalf("%v: %s", err, &stdout)
+	}
+	t.Logf("%s%s", &stderr, &stdout)
+	return rep, err
+}
+
+func TestEveryFaultHasAnEffect(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string][]string{
+		"pause":     {" is paused", "(expired)", " is resumed"},
+		"partition": {" is cut off", "(expired)", " is reconnected"},
+		"kill":      {" is killed", "(expired)"},
+		"revoke":    {" is revoked", "(revoked)"},
+		"leader":    {"the leader n"},
+		"responses": {" is dropped"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			rep, err := runUntilConclusive(t, []string{name}, "true", "")
+			if err != nil || rep.Result != "passed" || len(rep.Faults) != 1 || rep.Faults[0].Effective == 0 {
+				t.Errorf("result %q with %+v: %v", rep.Result, rep.Faults, err)
+			}
+			for _, text := range want {
+				if !slices.ContainsFunc(rep.Timeline, func(e event) bool { return strings.Contains(e.Text, text) }) {
+					t.Errorf("no event contains %q", text)
+				}
+			}
+		})
+	}
+}
+
+func TestFailedRunAttributesLocksToTheirWorkers(t *testing.T) {
+	t.Parallel()
+	grants := t.TempDir() + "/grants"
+	if err := os.WriteFile(grants, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	rep, err := runUntilConclusive(t, []string{"pause"}, "echo lost update; exit 7", grants)
+	if exit.Code(err) != exit.Failure || rep.Result != "failed" || rep.Check.ExitCode != 7 {
+		t.Fatalf("result %q with %+v: %v", rep.Result, rep.Check, err)
+	}
+	written, readErr := os.ReadFile(grants)
+	if readErr != nil {
+		t.Fatal(readErr)
+	}
+	compared := 0
+	for line := range strings.Lines(string(written)) {
+		line = strings.TrimSpace(line)
+		_, grant, _ := strings.Cut(line, " acquires ")
+		for _, e := range rep.Timeline {
+			if strings.HasSuffix(e.Text, grant) {
+				if compared++; e.Text != line {
+					t.Errorf("the timeline has %q, but the worker wrote %q", e.Text, line)
+				}
+			}
+		}
+	}
+	if compared == 0 {
+		t.Errorf("the timeline has none of the grants:\n%s", written)
+	}
+
+	var text strings.Builder
+	if err := rep.print(output.Printer{W: &text}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"is paused", "loses token", "output of worker 1", "working", "lost update", "FAILED", "seed 1"} {
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("the text has no %q:\n%s", want, &text)
+		}
+	}
+}
+
+func TestFaultWithoutEffectMakesRunInconclusive(t *testing.T) {
+	for want, faulty := range map[string]tally{
+		"compete for the same locks": {Name: "pause", Injected: 3},
+		"hold them longer":           {Name: "pause", misses: maxMisses},
+		"--duration 2m0s":            {Name: "pause"},
+	} {
+		for checkCode, code := range map[int]int{0: exit.Inconclusive, 3: exit.Failure} {
+			r := &run{options: options{check: "check"}, grants: 9, needed: time.Second}
+			r.report = report{Faults: []tally{{Name: "kill", Injected: 1, Effective: 1}, faulty}, Check: &checkResult{ExitCode: checkCode}}
+			if err := r.conclude(nil); exit.Code(err) != code || len(r.report.Advice) != 1 || !strings.Contains(r.report.Advice[0], want) {
+				t.Errorf("%+v, check exits with %d: got %v and %q, want code %d and %q", faulty, checkCode, err, r.report.Advice, code, want)
+			}
+		}
+	}
+}
+
+// Workers that never share a name cannot overtake a paused holder, so the pause proves nothing.
+func TestPauseWithoutCompetitionHasNoEffect(t *testing.T) {
+	t.Parallel()
+	testutil.Slow(t)
+	var stdout, stderr testutil.Buffer
+	o := options{command: []string{os.Args[0], "work", "job-$SEMA_WORKER"}, workers: 2,
+		duration: testutil.Scale(3*time.Second, 10*time.Second), check: "true", faults: []string{"pause"}, seed: 1}
+	if err := execute(t.Context(), o, output.Printer{W: &stdout}, &stderr); exit.Code(err) != exit.Inconclusive {
+		t.Errorf("got %v, want an inconclusive run:\n%s%s", err, &stderr, &stdout)
+	}
+}
+
+func TestSeedDeterminesSchedule(t *testing.T) {
+	firstRound := func(seed uint64) (names []string, delays []time.Duration) {
+		for name, delay := range schedule(seed, faultNames) {
+			if names, delays = append(names, name), append(delays, delay); len(names) == len(faultNames) {
+				break
+			}
+		}
+		return names, delays
+	}
+	names, delays := firstRound(1)
+	if again, delaysAgain := firstRound(1); !slices.Equal(names, again) || !slices.Equal(delays, delaysAgain) {
+		t.Errorf("seed 1 gave %v after %v, and then %v after %v", names, delays, again, delaysAgain)
+	}
+	if other, _ := firstRound(2); slices.Equal(names, other) {
+		t.Errorf("seeds 1 and 2 both gave %v", names)
+	}
+	for _, name := range faultNames {
+		if !slices.Contains(names, name) || faults[name].inject == nil {
+			t.Errorf("%s is not implemented, or not in the first round %v", name, names)
+		}
+	}
+}
+
+func TestTailKeepsOnlyTheEnd(t *testing.T) {
+	var out tail
+	for i := range 100_000 {
+		fmt.Fprintln(&out, i)
+	}
+	if lines := out.lines(); len(out.data) > tailBytes || len(lines) != tailLines || lines[tailLines-1] != "99999" {
+		t.Errorf("%d bytes, with the lines %q", len(out.data), lines)
+	}
+}
