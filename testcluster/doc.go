@@ -31,7 +31,7 @@
 //	c.Eventually("a name", func() error { ... })
 //
 // Inside a bubble, the test's goroutines must not wait for anything outside it, such as real
-// sockets or other processes. A test that stalls on them fails, and the test binary exits.
+// sockets or other processes. An exercise that stalls on them fails, and the test binary exits.
 //
 // # Faults and schedules
 //

@@ -170,7 +170,7 @@ func Examine(t *testing.T, opts ExerciseOptions, section Section) (report Exerci
 	if opts.RealTime {
 		return e.run(t)
 	}
-	bubble.Run(t, func(t *testing.T) { report = e.run(t) })
+	bubble.RunWithoutIO(t, func(t *testing.T) { report = e.run(t) })
 	return report
 }
 

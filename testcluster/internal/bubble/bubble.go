@@ -16,9 +16,20 @@ import (
 	"time"
 )
 
-// Run runs a test in a synctest bubble, and ends the test binary with a failure if virtual time stalls on
-// real I/O. If virtual time stops for another reason, such as a wait for a mutex, Run prints a warning.
+// Run runs a test in a synctest bubble, and prints a warning if virtual time stops advancing. The test may be waiting
+// for a slow subprocess on purpose, so that is no failure.
 func Run(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	run(t, test, false)
+}
+
+// RunWithoutIO is like Run, but ends the test binary with a failure if virtual time stalls on real I/O.
+func RunWithoutIO(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	run(t, test, true)
+}
+
+func run(t *testing.T, test func(t *testing.T), failOnIO bool) {
 	t.Helper()
 	var beats atomic.Int64
 	var id atomic.Value // the bubble's number in stack dumps, as a string
@@ -26,7 +37,7 @@ func Run(t *testing.T, test func(t *testing.T)) {
 	defer watcher.Wait()
 	done := make(chan struct{})
 	defer close(done)
-	watcher.Go(func() { watch(t.Name(), &id, &beats, done) })
+	watcher.Go(func() { watch(t.Name(), &id, &beats, failOnIO, done) })
 	synctest.Test(t, func(t *testing.T) {
 		if m := header.FindSubmatch(debug.Stack()); m != nil {
 			id.Store(string(m[2]))
@@ -59,7 +70,7 @@ const (
 )
 
 // watch counts ticks instead of measuring time, so a pause of the whole process counts only once.
-func watch(name string, id *atomic.Value, beats *atomic.Int64, done <-chan struct{}) {
+func watch(name string, id *atomic.Value, beats *atomic.Int64, failOnIO bool, done <-chan struct{}) {
 	for ticks, still, stalled := 1, 0, 0; ; ticks++ {
 		select {
 		case <-done:
@@ -71,10 +82,10 @@ func watch(name string, id *atomic.Value, beats *atomic.Int64, done <-chan struc
 			still = 0
 		} else if still%warnTicks == 0 {
 			fmt.Fprintf(os.Stderr, "testcluster: %s: virtual time has not advanced for %v. The test is waiting while it holds a mutex, "+
-				"is blocked in a system call (see ExerciseOptions.RealTime), or is looping forever. Run `kill -QUIT %d` for a stack dump\n",
+				"is waiting for real I/O (see ExerciseOptions.RealTime), or is looping forever. Run `kill -QUIT %d` for a stack dump\n",
 				name, warnTicks*tick, os.Getpid())
 		}
-		if passed >= slowBeats || stalled == 0 && ticks%4 != 0 { // a sample stops all goroutines, so take few
+		if !failOnIO || passed >= slowBeats || stalled == 0 && ticks%4 != 0 { // a sample stops all goroutines, so take few
 			stalled = 0
 		} else if cause, stack := findExternalWait(allStacks(), id.Load()); cause == "" {
 			stalled = max(stalled-1, 0) // a run with repeated I/O computes in between
@@ -82,7 +93,7 @@ func watch(name string, id *atomic.Value, beats *atomic.Int64, done <-chan struc
 			// Failing only this test is unsafe: its cleanup, such as httptest.Server.Close, would use
 			// channels of the abandoned bubble, which is a fatal error.
 			fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on real I/O: a goroutine is waiting for %s.\n"+
-				"    Set ExerciseOptions.RealTime, or use testcluster.New instead of Run. The test binary must exit.\n\n%s\n", name, cause, stack)
+				"    Set ExerciseOptions.RealTime. The test binary must exit.\n\n%s\n", name, cause, stack)
 			os.Exit(1)
 		}
 	}
