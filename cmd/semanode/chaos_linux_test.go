@@ -98,7 +98,7 @@ func TestChaosLeavesNoProcessBehind(t *testing.T) {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()
 			file, tmp := filepath.Join(t.TempDir(), "pids"), dataDir(t)
-			script := `echo $$ >> "$PIDS"; ` + asWorker + `lock job --ttl 1h -- sh -c 'sleep 600 & echo $$ $! $PPID >> "$PIDS"; wait'`
+			script := `echo pid $$ >> "$PIDS"; ` + asWorker + `lock job --ttl 1h -- sh -c 'sleep 600 & printf "pid %s\n" $$ $! $PPID >> "$PIDS"; wait'`
 			p := startEnv(t, []string{"PIDS=" + file, "TMPDIR=" + tmp},
 				"chaos", "--workers", "2", "--faults", "pause", "--", "sh", "-c", script, os.Args[0])
 			var all []int
