@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [lint, unit, race, failpoint, fuzz, compat, examples]
+        steps: [lint, unit, race, failpoint, fuzz, compat]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -44,7 +44,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [scripts long, python typescript conformance, webui postgres redis bench, docker, kubernetes]
+        steps: [scripts long, python typescript conformance, webui postgres redis bench, examples, docker, kubernetes]
     steps:
       - uses: actions/checkout@v4
         with:

@@ -1,0 +1,10 @@
+-- Each deposit adds 1 to the balance and a row to the ledger, in one transaction.
+CREATE TABLE account (balance bigint NOT NULL);
+CREATE TABLE ledger (amount bigint NOT NULL);
+INSERT INTO account VALUES (0);
+
+-- The highest fencing token seen for each resource.
+CREATE TABLE sema_fence (
+	resource text   PRIMARY KEY,
+	token    bigint NOT NULL CHECK (token > 0)
+);

@@ -1,0 +1,30 @@
+"""Runs python/worker.py so that the result of a pause does not depend on timing.
+
+One worker at a time waits between its read and its write until another has made a deposit. It renews its lock
+meanwhile, so it remains a target until a fault takes the lock away. After that, a late write is certain.
+"""
+
+import fcntl
+import os
+import time
+from unittest import mock
+
+import psycopg
+import worker
+
+
+def work(seconds: float) -> None:
+    with open("waiting", "a") as waiting:
+        try:
+            fcntl.flock(waiting, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:  # another worker is waiting for this deposit
+            time.sleep(seconds)
+            return
+        with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as db:
+            deposits = db.execute("SELECT 1 FROM ledger").rowcount
+            while db.execute("SELECT 1 FROM ledger").rowcount == deposits:
+                time.sleep(0.1)
+
+
+with mock.patch("worker.time", mock.Mock(sleep=work)):
+    worker.main()
