@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // The commands that semanode dev suggests work as printed, and dev removes its state on exit.
@@ -51,6 +52,21 @@ func TestDevSuggestsWorkingCommands(t *testing.T) {
 	if left, err := os.ReadDir(temp); err != nil || len(left) != 0 {
 		t.Errorf("dev left %v behind, %v", left, err)
 	}
+}
+
+func TestDevPort(t *testing.T) {
+	t.Parallel()
+	addr := loopback.FreeAddr()
+	_, port, _ := net.SplitHostPort(addr)
+	// Kubernetes sets this variable in every pod that can see a service named semanode.
+	p := startEnv(t, []string{"SEMANODE_PORT=tcp://10.0.0.1:7362"}, "dev", "--nodes", "1", "--port", port)
+	p.waitForStdout("semanode list --endpoints " + addr + "\n")
+	semanode(t, "list", "--endpoints", addr).mustSucceed(t)
+	expectContains(t, semanode(t, "dev", "--nodes", "1", "--port", port).mustFail(t, exitFailed), "port "+port+" is in use")
+	expectContains(t, semanode(t, "dev", "--port", "65535").mustFail(t, exitUsage), "port")
+
+	free := startEnv(t, []string{"SEMANODE_PORT=" + port}, "dev", "--nodes", "1")
+	free.waitForStdout("semanode list")
 }
 
 // With --data-dir, a restarted cluster keeps its locks and its number of nodes.

@@ -33,7 +33,8 @@ it for development and tests only: the nodes share one process and one disk, so
 the cluster is not fault tolerant.
 
 The first node listens on 127.0.0.1:7362, the default endpoint of every command.
-If that port is in use, dev picks another one and prints it.
+If that port is in use, dev picks another one and prints it. --port selects
+the port, and fails if it is in use.
 
 --listen 0.0.0.0 gives other machines full access, without TLS. The container
 image sets this option, so publish its port 7362 on 127.0.0.1 only.
@@ -49,17 +50,21 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
 	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
 	listen := cmd.Flags().String("listen", localcluster.Host, "`IP` address to listen on for clients; 0.0.0.0 for all")
+	port := cmd.Flags().Int("port", localcluster.FirstPort, "client `PORT` of the first node; 0 picks a free one")
 	redis := cmd.Flags().String("redis", "", "also run a gateway for Redis lock libraries at `ADDRESS`, such as 127.0.0.1:6390")
 	log := daemon.AddLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		logger, _ := log.Loggers(cmd.ErrOrStderr())
 		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(),
-			logger: logger, out: cmd.OutOrStdout(), name: invocation(name)}
+			port: *port, exactPort: cmd.Flags().Changed("port"), logger: logger, out: cmd.OutOrStdout(), name: invocation(name)}
 		if *nodes < 1 || *nodes > localcluster.MaxNodes {
 			return settings.Invalid("nodes", *nodes, "1 to %d", localcluster.MaxNodes)
 		}
 		if net.ParseIP(*listen) == nil {
 			return settings.Invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all interfaces")
+		}
+		if *port < 0 || *port > 1<<16-localcluster.MaxNodes {
+			return settings.Invalid("port", *port, "0 to %d, because the other nodes use the following ports", 1<<16-localcluster.MaxNodes)
 		}
 		var err error
 		if d.redis, err = parseDevRedis(*redis, *listen); err != nil {
@@ -77,10 +82,12 @@ type dev struct {
 	nodes   int    // 0 means as many as dataDir has, or the default
 	dataDir string // empty means a temporary directory
 	listen  string // an IP address
+	port    int    // of the first node
 	logger  hclog.Logger
 	out     io.Writer
 	name    string // program name, for the suggested commands
 
+	exactPort bool              // no other port will do
 	redis     *rediscmd.Address // nil means no gateway
 	container string            // name of the enclosing Docker container, or empty
 }
@@ -109,11 +116,14 @@ func (d dev) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	local, err := localcluster.Open(ctx, localcluster.Config{Dir: dir, Peers: peers, Listen: d.listen, Port: localcluster.FirstPort, Logger: d.logger})
+	local, err := localcluster.Open(ctx, localcluster.Config{Dir: dir, Peers: peers, Listen: d.listen, Port: d.port, Logger: d.logger})
 	if err != nil {
 		return exit.UnlessInterrupted(ctx, err)
 	}
 	defer func() { err = errors.Join(err, local.Close()) }()
+	if d.exactPort && d.port != 0 && !strings.HasSuffix(local.Addrs[0], fmt.Sprint(":", d.port)) {
+		return fmt.Errorf("port %d is in use: choose another, or use --port 0 for a free one", d.port)
+	}
 	welcome := d.welcome(dir, local)
 	var gatewayFailed <-chan error
 	if d.redis != nil {
@@ -164,7 +174,7 @@ func (d dev) welcome(dir string, local *localcluster.Cluster) string {
 	endpoints := ""
 	if all := strings.Join(local.Addrs, ","); !slices.Contains(local.Addrs, connect.DefaultEndpoint) {
 		endpoints = " --endpoints " + all
-		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\n"+
+		fmt.Fprintf(&b, "\nThe default endpoint %s does not belong to this cluster.\n"+
 			"To reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",
 			connect.DefaultEndpoint, settings.EnvName("endpoints"), all)
 	}
@@ -193,7 +203,7 @@ func (d dev) welcomeToContainer(dir string) string {
 	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
 	if d.dataDir == "" {
 		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n"+
-			"  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, localcluster.FirstPort)
+			"  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, d.port)
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
@@ -207,7 +217,7 @@ no TLS, and any client that can reach the port has full access. Web UI:
 Try in another terminal:
 
   curl -d '{"name": "nightly", "timeout": "1m"}' %[1]s/v1/acquire
-`, connect.DefaultEndpoint, localcluster.FirstPort)
+`, connect.DefaultEndpoint, d.port)
 	for _, try := range devExamples {
 		fmt.Fprintf(&b, "  docker exec %s semanode %s\n", d.container, try)
 	}

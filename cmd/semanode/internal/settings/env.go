@@ -61,6 +61,7 @@ var flagsOnly = []struct{ command, flag, why string }{
 	{"status", "ready", "changes the purpose of one invocation"},
 	{"watch", "until-free", "changes the purpose of one invocation"},
 	{"ui", "port", "Kubernetes sets such a variable for a service of this name, to an address"},
+	{"dev", "port", "Kubernetes sets such a variable for a service of this name, to an address"},
 	{"dev", "data-dir", "a real node's directory is not for trying things out"},
 }
 
