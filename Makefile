@@ -64,7 +64,7 @@ lint long failpoint compat postgres webui python typescript:
 test:
 	.ci/run unit
 
-# Runs all steps, after installing what they need.
+# Runs the default steps, after installing what they need.
 ci:
 	.ci/run
 

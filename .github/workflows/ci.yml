@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [lint, unit, race, failpoint, fuzz, compat]
+        steps: [lint, unit, race, fuzz, compat]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -32,7 +32,7 @@ jobs:
       - run: .ci/run ${{ matrix.steps }}
 
   # .ci/setup installs Debian packages. The container is privileged because the tests create
-  # namespaces, loop devices and a Docker engine, which cannot keep its data on an overlay.
+  # namespaces and loop devices.
   debian:
     name: ${{ matrix.steps }}
     runs-on: ubuntu-24.04
@@ -44,7 +44,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [scripts long, python typescript conformance, webui postgres redis bench, examples, docker, kubernetes]
+        steps: [scripts unit long, python typescript conformance, webui postgres redis examples]
     steps:
       - uses: actions/checkout@v4
         with:

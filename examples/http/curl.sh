@@ -5,6 +5,7 @@
 #
 # The script starts three local nodes and exits at the first unexpected response. It takes about ten seconds.
 # docs/http.md describes what a production client must do in addition.
+# shellcheck disable=SC2046,SC2086 # addresses, tokens and process IDs have no spaces
 set -euo pipefail
 
 say() { printf '\n%d s: %s\n' $SECONDS "$*"; }

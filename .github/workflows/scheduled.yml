@@ -1,0 +1,57 @@
+# The checks that are too slow for every change, or whose result changes without one. ".ci/run --scheduled" runs
+# the steps locally.
+name: Scheduled
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    name: ${{ matrix.target }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [fuzz, vulncheck]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      - run: make ${{ matrix.target }}
+
+  # The container is privileged because the tests create namespaces, loop devices and a Docker engine, which
+  # cannot keep its data on an overlay.
+  debian:
+    name: ${{ matrix.steps }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: node:22-bookworm
+      options: --privileged --init
+      volumes: [/tmp]
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: [soak, failpoint, bench, docker, kubernetes]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the version of a build comes from the Git history
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/setup ${{ matrix.steps }}
+      - run: .ci/run ${{ matrix.steps }}
