@@ -1,19 +1,6 @@
-# The release configuration. To build a release, install GoReleaser (https://goreleaser.com) and
-# Syft (https://github.com/anchore/syft), then run:
-#
-#   git tag v0.1.0
-#   make release
-#
-# This writes the packages and archives to dist/ and the container image to dist/image, and publishes
-# nothing. The same commit produces the same files, except for the timestamp in *.sbom.json.
-#
-# To publish, push the image and the tag, then run GoReleaser with a token that can write to the repository:
-#
-#   crane push dist/image registry.example.com/semanode:v0.1.0
-#   git push origin v0.1.0
-#   GITHUB_TOKEN=… goreleaser release --clean
-#
-# GoReleaser rebuilds dist/ and uploads it to a draft release. Review the draft and publish it.
+# The archives and Linux packages, which "make release" writes to dist/. It needs GoReleaser (https://goreleaser.com)
+# and Syft (https://github.com/anchore/syft). The same commit produces the same files, except for the timestamp in
+# *.sbom.json. To publish them, see "Making a release" in CONTRIBUTING.md.
 version: 2
 project_name: semanode
 
@@ -65,7 +52,7 @@ nfpms:
       This package contains the server, its systemd unit and the command-line
       client.
     homepage: https://github.com/semanode/sema
-    # A placeholder that the publisher must replace. deploy/packages/files reads this line too.
+    # A placeholder that the owner must replace. Scripts in deploy/ read this line and the license below.
     maintainer: The Sema project <maintainer@example.com>
     changelog: deploy/packages/generated/changelog.yaml
     section: net
@@ -116,11 +103,8 @@ sboms:
 checksum:
   name_template: SHA256SUMS
 
-# "goreleaser release" creates a draft for a maintainer to review and publish.
+# The release workflow publishes the files, after it has checked them.
 release:
-  github: {owner: semanode, name: sema}
-  draft: true
-  prerelease: auto
-  header: '[Changelog](https://github.com/semanode/sema/blob/{{ .Tag }}/CHANGELOG.md)'
+  disable: true
 changelog:
   disable: true

@@ -27,6 +27,7 @@ Summary: {PROJECT["description"]}
 Requires-Python: {PROJECT["requires-python"]}
 """.encode()
 WHEEL = b"Wheel-Version: 1.0\nGenerator: semanode\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
+LICENSES = {file.name: file.read_bytes() for file in HERE.glob("LICENSE")}  # the release build copies it here
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: object = None) -> str:
@@ -41,7 +42,7 @@ def build_editable(wheel_directory: str, config_settings: object = None, metadat
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
     """Write the source distribution, and return its name."""
-    files = {"PKG-INFO": METADATA, **_package()}
+    files = {"PKG-INFO": METADATA, **LICENSES, **_package()}
     for name in ("build_backend.py", "pyproject.toml"):
         files[name] = (HERE / name).read_bytes()
     packed = io.BytesIO()
@@ -63,6 +64,7 @@ def _package() -> dict[str, bytes]:
 def _write_wheel(directory: str, files: dict[str, bytes]) -> str:
     about = f"{NAME}.dist-info"
     files = {**dict(sorted(files.items())), f"{about}/METADATA": METADATA, f"{about}/WHEEL": WHEEL}
+    files.update({f"{about}/{name}": text for name, text in LICENSES.items()})
     record = [f"{name},sha256={_digest(content)},{len(content)}\n" for name, content in files.items()]
     files[f"{about}/RECORD"] = "".join([*record, f"{about}/RECORD,,\n"]).encode()
     wheel = Path(directory, f"{NAME}-py3-none-any.whl")

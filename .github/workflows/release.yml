@@ -1,0 +1,130 @@
+# Builds, checks and publishes the release of a tag. See "Making a release" in CONTRIBUTING.md.
+#
+# The build job cannot publish. Each destination has its own job, which has only the permissions for that
+# destination, runs no code of this repository, and can be rerun alone.
+name: Release
+
+on:
+  push:
+    tags: ['v*']
+
+permissions: {}
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+
+jobs:
+  # The container is privileged because the check installs the Debian package in a chroot with its own /proc.
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    container:
+      image: node:22-bookworm
+      options: --privileged --init --shm-size=2g # deploy/packages/machine builds in /dev/shm
+      volumes: [/tmp]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the version of a build comes from the Git history
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false # a release must not depend on what other workflows stored
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update -q && apt-get install -qy --no-install-recommends jq python3-venv
+      - run: .ci/setup docker
+      - run: deploy/release/build "$GITHUB_REF_NAME"
+      - run: deploy/release/check "$GITHUB_REF_NAME"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: dist/release
+          if-no-files-found: error
+
+  # Every publishing job needs this one, which fails without a license or with a placeholder as the maintainer.
+  publishable:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: deploy/release/publishable
+
+  publish-image:
+    needs: [build, publishable]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+      - env:
+          TOKEN: ${{ github.token }}
+        run: |
+          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          skopeo copy --all "oci-archive:semanode_${GITHUB_REF_NAME#v}_image.tar" \
+            "docker://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/semanode:$GITHUB_REF_NAME"
+
+  publish-pypi:
+    needs: [build, publishable]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      id-token: write # trusted publishing
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+      - run: mkdir dist && mv semanode-*.whl semanode-*.tar.gz dist
+      - uses: pypa/gh-action-pypi-publish@release/v1
+
+  publish-npm:
+    needs: [build, publishable]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+          registry-url: https://registry.npmjs.org
+      - env:
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+          CHANNEL: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
+        run: npm publish "./semanode-${GITHUB_REF_NAME#v}.tgz" --tag "$CHANNEL"
+
+  # This job runs last, because a GitHub release notifies users.
+  publish-github:
+    needs: [publishable, publish-image, publish-pypi, publish-npm]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+      - env:
+          GH_TOKEN: ${{ github.token }}
+          PRERELEASE: ${{ contains(github.ref_name, '-') }}
+        run: |
+          gh release create "$GITHUB_REF_NAME" ./* --repo "$GITHUB_REPOSITORY" --verify-tag --prerelease="$PRERELEASE" \
+            --title "$GITHUB_REF_NAME" \
+            --notes "[Changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)"
