@@ -132,7 +132,7 @@ func (r *run) awaitTakeover(ctx context.Context, t target, lease sema.Info, at t
 	}
 	r.note(at, "fault", "%v %s", t, fault)
 	r.noteLock(lock)
-	return effectiveIf(lock.End != sema.StillHeld && r.awaitSuccessor(ctx, t, lock))
+	return effectiveIf(lock.End != sema.StillHeld && r.awaitSuccessor(ctx, t, lock, lease.Timeout))
 }
 
 func (r *run) revoke(ctx context.Context, t target) outcome {

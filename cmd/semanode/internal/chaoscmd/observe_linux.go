@@ -26,7 +26,8 @@ type target struct {
 
 func (t target) name() string { return t.lock.Parts[0].Name }
 
-// history queries the lock history, and notes the highest token. A failed query returns nothing: callers poll.
+// history queries the lock history, and notes the highest token and the longest section. A failed query returns
+// nothing: callers poll.
 func (r *run) history(ctx context.Context, q sema.HistoryQuery) sema.History {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -34,12 +35,20 @@ func (r *run) history(ctx context.Context, q sema.HistoryQuery) sema.History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, lock := range page.Records {
-		r.grants = max(r.grants, lock.Token)
+		if r.grants = max(r.grants, lock.Token); lock.End == sema.EndReleased {
+			r.section = max(r.section, lock.Duration)
+		}
 	}
 	for _, summary := range page.Summaries {
 		r.grants = max(r.grants, summary.LastToken)
 	}
 	return page
+}
+
+func (r *run) longestSection() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.section
 }
 
 // workerOf returns the worker to which a lock was granted, or nil.
@@ -107,13 +116,14 @@ func (r *run) awaitEnd(ctx context.Context, t target, lease sema.Info) sema.Hist
 	return lock
 }
 
-// awaitSuccessor waits until another worker has finished a section under the name of a lost lock, or a time limit has
-// passed. It reports whether another worker was granted the name.
-func (r *run) awaitSuccessor(ctx context.Context, t target, lost sema.HistoryRecord) (granted bool) {
+// awaitSuccessor waits until another worker has finished a section under any name of a lost lock, or a time limit has
+// passed. It reports whether another worker was granted such a name. The limit must not depend on the age of the lost
+// lock: if a program never releases its lock, that age includes the previous wait.
+func (r *run) awaitSuccessor(ctx context.Context, t target, lost sema.HistoryRecord, ttl time.Duration) (granted bool) {
 	since := lost.GrantedAt.Add(lost.Duration)
 	var next sema.HistoryRecord
-	poll(ctx, patience+lost.Duration, func() (finished bool) {
-		page := r.history(ctx, sema.HistoryQuery{Prefix: t.name(), Exact: true, Since: since})
+	finishedUnder := func(part sema.Part) (finished bool) {
+		page := r.history(ctx, sema.HistoryQuery{Prefix: part.Name, Exact: true, Since: since})
 		for _, lock := range page.Records {
 			if w := r.workerOf(lock); w != nil && w != t.worker && lock.Token > lost.Token && !lock.GrantedAt.Before(since) {
 				if granted = true; !finished {
@@ -127,7 +137,8 @@ func (r *run) awaitSuccessor(ctx context.Context, t target, lost sema.HistoryRec
 			}
 		}
 		return finished
-	})
+	}
+	poll(ctx, patience+max(ttl, r.longestSection()), func() bool { return slices.ContainsFunc(lost.Parts, finishedUnder) })
 	if next.Token != 0 {
 		r.noteLock(next)
 	}

@@ -39,8 +39,9 @@ type run struct {
 	needed   time.Duration // to inject each fault once; 0 until a holder was seen
 	report   report
 
-	mu     sync.Mutex
-	grants uint64 // the highest token seen, which is the number of grants
+	mu      sync.Mutex
+	grants  uint64        // the highest token seen, which is the number of grants
+	section time.Duration // the longest time for which a released lock was held
 }
 
 // execute carries out a run and prints its report. The error has the exit code.
@@ -112,6 +113,7 @@ func (r *run) run() (err error) {
 	}
 	running.Go(func() { r.monitor(working) })
 	r.injectFaults()
+	sleep(r.life, min(r.longestSection(), patience)) // so that the target of the last fault can make its stale write
 	r.printf("stopping the workers")
 	finish(errFinished)
 	running.Wait()
@@ -179,11 +181,12 @@ func (r *run) injectFaults() {
 			}
 		}
 		switch {
+		case ctx.Err() != nil: // the end of the run cut the fault short, so it proves nothing
 		case result == effective:
 			tally.Injected++
 			tally.Effective++
 			r.printf("%s: took effect", name)
-		case result == noEffect && ctx.Err() == nil:
+		case result == noEffect:
 			tally.Injected++
 			r.printf("%s: no effect", name)
 		}
