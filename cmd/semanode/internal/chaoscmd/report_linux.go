@@ -36,6 +36,12 @@ type tally struct {
 	misses    int
 }
 
+// proven reports whether the fault has had a real chance to expose a bug. If nearly all pauses come after the release,
+// the remaining ones probably caught the worker just before or after its section.
+func (t tally) proven() bool {
+	return t.Effective > 0 && (t.Name != "pause" || t.misses < max(maxMisses, 4*t.Effective))
+}
+
 type checkResult struct {
 	ExitCode int      `json:"exitCode"`
 	Output   []string `json:"output"`
@@ -95,9 +101,9 @@ func (r *run) advice() (all []string) {
 	for _, t := range r.report.Faults {
 		var fix string
 		switch {
-		case t.Effective > 0:
+		case t.proven():
 			continue
-		case t.Injected > 0:
+		case t.Injected > 0 && t.Effective == 0:
 			fix = faults[t.Name].advice
 		case t.misses >= maxMisses || r.needed == 0:
 			fix = "the locks were released too soon; hold them longer, for example with a sleep of 50ms"
@@ -105,7 +111,7 @@ func (r *run) advice() (all []string) {
 			fix = fmt.Sprintf("the run ended first; use a shorter TTL, take locks more often, or use --duration %v",
 				2*max(r.needed, cmp.Or(r.duration, defaultDuration)))
 		}
-		all = append(all, fmt.Sprintf("the fault %q had no effect: %s", t.Name, fix))
+		all = append(all, fmt.Sprintf("the fault %q had too little effect: %s", t.Name, fix))
 	}
 	return all
 }

@@ -166,7 +166,7 @@ func (r *run) injectFaults() {
 	defer cancel()
 	earliestEnd := time.Now().Add(r.atLeast)
 	for name, delay := range schedule(r.seed, r.faults) {
-		conclusive := !slices.ContainsFunc(r.report.Faults, func(t tally) bool { return t.Effective == 0 })
+		conclusive := !slices.ContainsFunc(r.report.Faults, func(t tally) bool { return !t.proven() })
 		if !sleep(ctx, delay) || conclusive && time.Now().After(earliestEnd) {
 			return
 		}

@@ -131,6 +131,7 @@ func TestFaultWithoutEffectMakesRunInconclusive(t *testing.T) {
 	for want, faulty := range map[string]tally{
 		"compete for the same locks": {Name: "pause", Injected: 3},
 		"hold them longer":           {Name: "pause", misses: maxMisses},
+		"released too soon":          {Name: "pause", Injected: 1, Effective: 1, misses: 10 * maxMisses},
 		"--duration 2m0s":            {Name: "pause"},
 	} {
 		for checkCode, code := range map[int]int{0: exit.Inconclusive, 3: exit.Failure} {
