@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -94,9 +95,12 @@ func TestChaosIgnoresAndClearsConnectionSettings(t *testing.T) {
 
 func TestChaosLeavesNoProcessBehind(t *testing.T) {
 	t.Parallel()
-	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
+	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGHUP, syscall.SIGKILL} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()
+			if signal.Ignored(sig) && sig == syscall.SIGHUP {
+				t.Skip("chaos would inherit the ignored SIGHUP")
+			}
 			file, tmp := filepath.Join(t.TempDir(), "pids"), dataDir(t)
 			script := `echo pid $$ >> "$PIDS"; ` + asWorker + `lock job --ttl 1h -- sh -c 'sleep 600 & printf "pid %s\n" $$ $! $PPID >> "$PIDS"; wait'`
 			p := startEnv(t, []string{"PIDS=" + file, "TMPDIR=" + tmp},
@@ -109,9 +113,9 @@ func TestChaosLeavesNoProcessBehind(t *testing.T) {
 			})
 			killAfterFailure(t, all)
 			p.signal(sig)
-			if got := p.result(); sig == syscall.SIGINT {
+			if got := p.result(); sig != syscall.SIGKILL {
 				left, err := os.ReadDir(tmp)
-				if got.code != 128+int(sig) || len(running(all)) > 0 || len(left) > 0 || err != nil {
+				if got.code != 128+int(syscall.SIGINT) || len(running(all)) > 0 || len(left) > 0 || err != nil {
 					t.Errorf("left the processes %v and the files %v (%v): %+v", running(all), left, err, got)
 				}
 			}

@@ -9,12 +9,16 @@ import (
 	"cmp"
 	"errors"
 	"math/rand/v2"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
@@ -91,7 +95,12 @@ Exit codes: 0 passed, 1 the check failed, 2 usage error, 5 inconclusive (no
 		case o.duration != 0 && o.duration < time.Second:
 			return settings.Invalid("duration", o.duration, "1s or more")
 		}
-		return execute(cmd.Context(), o, printer(), cmd.ErrOrStderr())
+		// Neither a closed terminal nor a second Ctrl-C may skip the cleanup, which kills paused processes.
+		signals := slices.DeleteFunc([]os.Signal{os.Interrupt, syscall.SIGHUP}, signal.Ignored)
+		ctx, stop := signal.NotifyContext(cmd.Context(), append(signals, syscall.SIGTERM)...)
+		defer stop()
+		exit.YieldSignals(ctx)
+		return execute(ctx, o, printer(), cmd.ErrOrStderr())
 	}
 	return cmd
 }

@@ -53,7 +53,7 @@ func execute(ctx context.Context, o options, p output.Printer, stderr io.Writer)
 	err := errors.Join(r.run(), r.bed.close())
 	r.progress.Flush()
 	if ctx.Err() != nil {
-		return &exit.Error{Code: exit.Signaled + int(syscall.SIGINT), Err: context.Cause(ctx)}
+		return &exit.Error{Code: exit.Signaled + int(syscall.SIGINT), Err: exit.ErrInterrupted}
 	}
 	result := r.conclude(err)
 	if err := r.report.print(p); err != nil {
