@@ -26,8 +26,7 @@ type target struct {
 
 func (t target) name() string { return t.lock.Parts[0].Name }
 
-// history queries the lock history, and notes the highest token and the longest section. A failed query returns
-// nothing: callers poll.
+// history queries the lock history, and notes the highest token. A failed query returns nothing: callers poll.
 func (r *run) history(ctx context.Context, q sema.HistoryQuery) sema.History {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -35,20 +34,12 @@ func (r *run) history(ctx context.Context, q sema.HistoryQuery) sema.History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, lock := range page.Records {
-		if r.grants = max(r.grants, lock.Token); lock.End == sema.EndReleased {
-			r.section = max(r.section, lock.Duration)
-		}
+		r.grants = max(r.grants, lock.Token)
 	}
 	for _, summary := range page.Summaries {
 		r.grants = max(r.grants, summary.LastToken)
 	}
 	return page
-}
-
-func (r *run) longestSection() time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.section
 }
 
 // workerOf returns the worker to which a lock was granted, or nil.
@@ -67,6 +58,7 @@ func (r *run) findTarget(ctx context.Context) (_ target, found bool) {
 		for _, lock := range slices.Backward(r.history(ctx, sema.HistoryQuery{Limit: 50}).Records) {
 			if w := r.workerOf(lock); lock.End == sema.EndReleased {
 				interval = min(max(2*lock.Duration, pollInterval), patience)
+				r.section = max(r.section, lock.Duration)
 			} else if lock.End == sema.StillHeld && w != nil {
 				// An earlier process of the worker may have left a lock or a waiter behind.
 				if tree, started, _ := w.state(); tree != nil && lock.GrantedAt.Add(-lock.Waited).After(started) {
@@ -138,7 +130,7 @@ func (r *run) awaitSuccessor(ctx context.Context, t target, lost sema.HistoryRec
 		}
 		return finished
 	}
-	poll(ctx, patience+max(ttl, r.longestSection()), func() bool { return slices.ContainsFunc(lost.Parts, finishedUnder) })
+	poll(ctx, patience+max(ttl, r.section), func() bool { return slices.ContainsFunc(lost.Parts, finishedUnder) })
 	if next.Token != 0 {
 		r.noteLock(next)
 	}

@@ -37,11 +37,11 @@ type run struct {
 	client   *client.Client
 	workers  []*worker
 	needed   time.Duration // to inject each fault once; 0 until a holder was seen
+	section  time.Duration // the longest time for which findTarget saw a released lock held
 	report   report
 
-	mu      sync.Mutex
-	grants  uint64        // the highest token seen, which is the number of grants
-	section time.Duration // the longest time for which a released lock was held
+	mu     sync.Mutex
+	grants uint64 // the highest token seen, which is the number of grants
 }
 
 // execute carries out a run and prints its report. The error has the exit code.
@@ -113,7 +113,7 @@ func (r *run) run() (err error) {
 	}
 	running.Go(func() { r.monitor(working) })
 	r.injectFaults()
-	sleep(r.life, min(r.longestSection(), patience)) // so that the target of the last fault can make its stale write
+	sleep(r.life, min(r.section, patience)) // so that the target of the last fault can make its stale write
 	r.printf("stopping the workers")
 	finish(errFinished)
 	running.Wait()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
@@ -25,13 +26,19 @@ func TestMain(m *testing.M) {
 }
 
 // work is the program under test. All workers have the same owner label. It prints each token that it is granted.
-func work(name string) {
+// Several names, separated by commas, select a multi-lock.
+func work(names string) {
+	name, second, multi := strings.Cut(os.ExpandEnv(names), ",")
+	opts := client.LockOptions{Owner: "same", Timeout: time.Second}
+	if multi {
+		opts.Also = []sema.Part{{Name: second}}
+	}
 	c, err := client.New(client.Config{Endpoints: client.EndpointsFromEnv()})
 	if err != nil {
 		log.Fatal(err)
 	}
 	for ctx := context.Background(); ; {
-		lock, err := c.Lock(ctx, os.ExpandEnv(name), client.LockOptions{Owner: "same", Timeout: time.Second})
+		lock, err := c.Lock(ctx, name, opts)
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -153,6 +160,17 @@ func TestPauseWithoutCompetitionHasNoEffect(t *testing.T) {
 		duration: testutil.Scale(3*time.Second, 10*time.Second), check: "true", faults: []string{"pause"}, seed: 1}
 	if err := execute(t.Context(), o, output.Printer{W: &stdout}, &stderr); exit.Code(err) != exit.Inconclusive {
 		t.Errorf("got %v, want an inconclusive run:\n%s%s", err, &stderr, &stdout)
+	}
+}
+
+func TestPauseFindsSuccessorUnderAnyNameOfMultiLock(t *testing.T) {
+	t.Parallel()
+	testutil.Slow(t)
+	var stdout, stderr testutil.Buffer
+	o := options{command: []string{os.Args[0], "work", "own-$SEMA_WORKER,shared"}, workers: 2,
+		duration: 5 * time.Minute, check: "true", faults: []string{"pause"}, seed: 1}
+	if err := execute(t.Context(), o, output.Printer{W: &stdout}, &stderr); err != nil {
+		t.Errorf("%v:\n%s%s", err, &stderr, &stdout)
 	}
 }
 
