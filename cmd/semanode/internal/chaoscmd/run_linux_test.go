@@ -47,8 +47,8 @@ func work(names string) {
 			log.Close()
 		}
 		fmt.Println("working")
-		time.Sleep(200 * time.Millisecond)
-		_ = lock.Unlock(ctx) // fails after a fault
+		time.Sleep(500 * time.Millisecond) // long enough for most pauses to hit on an overloaded machine
+		_ = lock.Unlock(ctx)               // fails after a fault
 	}
 }
 
