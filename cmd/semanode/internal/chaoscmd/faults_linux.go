@@ -84,6 +84,8 @@ func (r *run) pause(ctx context.Context, t target) outcome {
 		t.tree.Resume(0)
 		return missed
 	}
+	// Every third pause ends inside the next holder's section, which exposes a program that fences only its writes.
+	t.overlap = r.report.Faults[slices.Index(r.faults, "pause")].Effective%3 == 2
 	result := r.awaitTakeover(ctx, t, lease, at, "is paused")
 	if result != missed {
 		r.note(time.Now(), "fault", "%v is resumed", t)

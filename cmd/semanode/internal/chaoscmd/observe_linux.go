@@ -22,6 +22,8 @@ type target struct {
 	*worker
 	tree *child.Tree
 	lock sema.HistoryRecord
+	// overlap makes a fault end early in the next holder's section instead of after it.
+	overlap bool
 }
 
 func (t target) name() string { return t.lock.Parts[0].Name }
@@ -62,7 +64,7 @@ func (r *run) findTarget(ctx context.Context) (_ target, found bool) {
 			} else if lock.End == sema.StillHeld && w != nil {
 				// An earlier process of the worker may have left a lock or a waiter behind.
 				if tree, started, _ := w.state(); tree != nil && lock.GrantedAt.Add(-lock.Waited).After(started) {
-					targets = append(targets, target{w, tree, lock})
+					targets = append(targets, target{worker: w, tree: tree, lock: lock})
 				}
 			}
 		}
@@ -119,7 +121,7 @@ func (r *run) awaitSuccessor(ctx context.Context, t target, lost sema.HistoryRec
 		for _, lock := range page.Records {
 			if w := r.workerOf(lock); w != nil && w != t.worker && lock.Token > lost.Token && !lock.GrantedAt.Before(since) {
 				if granted = true; !finished {
-					next, finished = lock, lock.End == sema.EndReleased
+					next, finished = lock, lock.End == sema.EndReleased || t.overlap && time.Since(lock.GrantedAt) > r.section/4
 				}
 			}
 		}

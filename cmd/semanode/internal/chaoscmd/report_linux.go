@@ -108,7 +108,7 @@ func (r *run) advice() (all []string) {
 		case t.misses >= maxMisses || r.needed == 0:
 			fix = "the locks were released too soon; hold them longer, for example with a sleep of 50ms"
 		default:
-			fix = fmt.Sprintf("the run ended first; use a shorter TTL, take locks more often, or use --duration %v",
+			fix = fmt.Sprintf("the run ended first; use a shorter TTL, take locks more often, reduce this machine's load, or use --duration %v",
 				2*max(r.needed, cmp.Or(r.duration, defaultDuration)))
 		}
 		all = append(all, fmt.Sprintf("the fault %q had too little effect: %s", t.Name, fix))
