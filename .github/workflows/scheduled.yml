@@ -35,7 +35,7 @@ jobs:
     timeout-minutes: 45
     container:
       image: node:22-bookworm
-      options: --privileged --init
+      options: --privileged --init --shm-size=2g
       volumes: [/tmp]
     strategy:
       fail-fast: false
