@@ -75,13 +75,14 @@ conformance:
 	cd typescript && npm ci --prefer-offline --no-audit --no-fund --ignore-scripts && npm run build
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
-# Compares Sema with other systems and updates docs/benchmarks.md. BENCH passes flags, such as
-# BENCH='-workloads headline'; -help lists them.
+# Compares Sema with other systems and rewrites docs/benchmarks.md, in about ten minutes. It needs
+# ".ci/setup redis postgres python". BENCH passes flags, such as BENCH='-cases cycle/processes/64'; -help lists them.
 bench:
-	cd bench && go run . $(BENCH)
+	cd typescript && { test -d node_modules || npm ci --ignore-scripts; } && npm run build
+	. .ci/env && cd bench && PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
 
-# Measures the cost of a million locks and updates docs/benchmarks.md. SIZE passes flags, such as
-# SIZE='-only latency,touch -out ""'; -help lists them.
+# Measures the cost of a million locks and prints a report. SIZE passes flags, such as
+# SIZE='-only latency,touch'; -help lists them.
 size:
 	cd bench && go run ./size $(SIZE)
 

@@ -1,14 +1,14 @@
 //go:build unix
 
 // Bench runs the same load against Sema and other lock services on one machine, and writes
-// docs/benchmarks.md. Run it in the bench directory:
+// docs/benchmarks.md. "make bench" builds the TypeScript client and runs it. In the bench directory:
 //
-//	go run .                                # everything, about half an hour
-//	go run . -workloads headline,clients    # these sections; the others keep their figures
-//	go run . -render                        # regenerate the document from benchmarks.json
+//	go run .          # the whole document, about ten minutes
+//	go run . -render  # regenerate the document from benchmarks.json
 //
-// For tuning, -cases measures single cases and prints their CPU time per cycle instead of writing the
-// document:
+// The document always comes from one complete run. A run of some cases or systems only prints its results.
+//
+// For tuning, -cases measures single cases and prints their CPU time per cycle:
 //
 //	go run . -only sema -rounds 1 -cases cycle/each/64,cycle/http/64 -profile profiles
 //	go run . -only sema -cases cycle/each/64 -baseline OLD_SEMANODE
@@ -16,7 +16,8 @@
 //
 // The other systems, called peers, are etcd, Redis and PostgreSQL. etcd's server code is linked
 // into this binary and runs in child processes. Bench skips a system that is not installed, and
-// notes that in the document. On Debian, run: apt-get install redis-server postgresql.
+// notes that in the document. The same applies to the Python and TypeScript clients and their peers,
+// redis-py and redlock. On Debian, ".ci/setup redis postgres python" installs them all.
 //
 // The commands in size and overload measure a million locks and thousands of busy clients.
 //
@@ -26,9 +27,9 @@
 // measures each client configuration, and stops the system. Only one system runs at a time. The
 // systems take turns within a round, so that background load affects them equally. Each table cell
 // shows the median across rounds for the best client configuration. Ratios are computed per round.
-// A run replaces whole sections of the document, so each table comes from one run.
 //
-// Package internal/load generates the load, as it does for semanode bench.
+// Package internal/load generates the load, as it does for semanode bench. Workers in separate
+// processes run a plain loop instead, and the other languages have scripts in their bench directories.
 //
 // # Output and cleanup
 //
@@ -40,7 +41,8 @@
 // # Files
 //
 // main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
-// runs one. counters.go collects additional counters, and usage.go CPU times and profiles. idle.go
+// runs one. external.go runs the load in other processes.
+// counters.go collects additional counters, and usage.go CPU times and profiles. idle.go
 // measures idle clients, and failover.go and rolling.go failovers.
 // benchmarks.md.tmpl is the document's template. The internal packages
 // provide the cases (workload), the systems (peer), process control (proc), tables (report), charts

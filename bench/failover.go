@@ -4,8 +4,8 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/peer"
@@ -17,7 +17,7 @@ const recoverTimeout = time.Minute
 
 // failovers measures the outage after the loss of the leader, for each replicated system.
 func (b *bench) failovers(ctx context.Context) error {
-	if !slices.Contains(b.sections, report.Failover) {
+	if b.failover == 0 {
 		return nil
 	}
 	peers := b.peers
@@ -32,13 +32,13 @@ func (b *bench) failovers(ctx context.Context) error {
 		}
 	}
 	for _, p := range peers {
-		if p.about.Name == report.Baseline {
+		if p.about.Name == report.Baseline || p.Name() != "sema" && p.Name() != "etcd" {
 			continue
 		}
 		err := b.withPeer(ctx, p, peer.Options{}, func(running peer.Running) error {
 			cluster, ok := running.(peer.Cluster)
 			if !ok {
-				return nil
+				return errors.New("the peer is not a cluster")
 			}
 			return b.measureOutages(ctx, p.about.Name, cluster)
 		})

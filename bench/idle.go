@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/proc"
@@ -17,7 +16,7 @@ import (
 // idleClients measures the resource usage of Sema and etcd with many clients that each only renew one
 // lock.
 func (b *bench) idleClients(ctx context.Context) error {
-	if !slices.Contains(b.sections, report.Idle) {
+	if b.idle == 0 {
 		return nil
 	}
 	if runtime.GOOS != "linux" {

@@ -5,19 +5,17 @@ package main
 import (
 	"context"
 	_ "embed"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
-	"github.com/semanode/sema/bench/internal/page"
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/internal/host/tuning"
@@ -55,35 +53,20 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	pg := report.Page{}
-	if o.out != "" {
-		if pg, err = read(o.out); errors.Is(err, fs.ErrNotExist) && !o.render {
-			pg = report.Page{}
-		} else if err != nil {
+	if o.render {
+		data, err := read(o.out)
+		if err != nil {
 			return err
 		}
-	}
-	if o.render {
-		return write(pg, o.out, stdout)
+		return write(data, o.out, stdout)
 	}
 	data, err := measure(ctx, o, stderr)
 	if err != nil {
 		return err
 	}
-	if len(data.Runs) > 0 {
-		fmt.Fprintln(stdout, data.Details())
-	}
-	if slices.Contains(o.sections, report.Headline) {
-		fmt.Fprintf(stdout, "%s\n%s\n", data.Headline(), data.HeadlineRatios())
-	}
-	if len(data.Idle) > 0 {
-		fmt.Fprintln(stdout, data.IdleClients())
-	}
-	if len(o.cases) > 0 {
-		fmt.Fprint(stdout, data.Warnings())
-	} else {
-		pg.Update(data, o.sections)
-		if err := write(pg, o.out, stdout); err != nil {
+	fmt.Fprint(stdout, data.Summary())
+	if o.out != "" {
+		if err := write(data, o.out, stdout); err != nil {
 			return err
 		}
 	}
@@ -98,37 +81,26 @@ func withSuffix(out, suffix string) string {
 	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
 }
 
-func read(out string) (report.Page, error) {
+func read(out string) (data report.Data, err error) {
 	text, err := os.ReadFile(withSuffix(out, ".json"))
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = json.Unmarshal(text, &data)
 	}
-	return report.Decode(text)
+	return data, err
 }
 
-// write writes the document, its JSON and its charts. If out is empty, it prints the document instead.
-func write(pg report.Page, out string, stdout io.Writer) error {
-	base := "benchmarks"
-	if out != "" {
-		base = withSuffix(filepath.Base(out), "")
-	}
-	text, err := pg.Document(document, base)
+// write replaces the document, its JSON and its charts.
+func write(data report.Data, out string, stdout io.Writer) error {
+	text, err := data.Document(document, withSuffix(filepath.Base(out), ""))
 	if err != nil {
 		return err
 	}
-	if out == "" {
-		_, err := stdout.Write(text)
-		return err
-	}
-	json, err := pg.JSON()
+	raw, err := json.MarshalIndent(data, "", "\t")
 	if err != nil {
 		return err
 	}
-	if err := page.Write(out, text); err != nil {
-		return err
-	}
-	files := map[string][]byte{withSuffix(out, ".json"): json}
-	for name, chart := range pg[report.Cycle].Charts() {
+	files := map[string][]byte{out: text, withSuffix(out, ".json"): append(raw, '\n')}
+	for name, chart := range data.Charts() {
 		files[withSuffix(out, "-"+name+".svg")] = chart.SVG()
 	}
 	for path, content := range files {

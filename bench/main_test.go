@@ -9,14 +9,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"reflect"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
-	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
 )
 
@@ -26,64 +26,72 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	os.Exit(m.Run())
+	var err error
+	if scratch, err = os.MkdirTemp("", "sema-bench-test"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(scratch)
+	m.Run()
 }
 
-// TestRunWritesDocument runs the whole benchmark briefly for one peer, from starting processes to writing the document.
-func TestRunWritesDocument(t *testing.T) {
+// scratch holds the semanode binary that the tests share.
+var scratch string
+
+var build = sync.OnceValue(func() error {
+	_, err := peer.All(peer.Config{Scratch: scratch})[0].Find(context.Background())
+	return err
+})
+
+// briefly returns the flags for one short round with data in dir, followed by more.
+func briefly(t *testing.T, dir, more string) []string {
+	t.Helper()
 	if testing.Short() {
-		t.Skip("builds and starts three nodes")
+		t.Skip("builds and starts nodes")
 	}
+	if err := build(); err != nil {
+		t.Fatal(err)
+	}
+	return append([]string{"-semanode", filepath.Join(scratch, "semanode"), "-dir", dir, "-duration", "300ms", "-warmup", "50ms", "-rounds", "1"},
+		strings.Fields(more)...)
+}
+
+// TestMeasureAndWrite takes each kind of measurement briefly, and writes the document.
+func TestMeasureAndWrite(t *testing.T) {
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "figures.md")
-	args := []string{"-only", "sema", "-workers", "4", "-clients", "4", "-waiters", "4", "-duration", "200ms", "-warmup", "50ms", "-rounds", "1", "-idle", "20", "-idle-for", "100ms", "-failover", "1", "-rolling", "0", "-dir", dir, "-out", out}
-	var stdout, progress bytes.Buffer
-	if err := run(t.Context(), args, &stdout, &progress); err != nil {
-		t.Fatalf("%v\n%s", err, progress.String())
-	}
-	pg, err := read(out)
+	o, err := parse(briefly(t, dir, "-only sema -cases cycle/shared/1,handoff/each/2,transfers/shared/2,idle,failover,rolling "+
+		"-idle 20 -idle-for 100ms -failover 1 -rolling 1"), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	nested := 0
-	for name, section := range pg {
-		var cases []workload.Case
-		for _, r := range section.Runs {
-			if name == report.Transfers && r.Column == "Sema, nested" {
-				nested++
-			} else {
-				cases = append(cases, r.Case())
-			}
-			if !strings.HasPrefix(r.Column, report.Ours) || r.Errors > 0 || r.CyclesPerSecond <= 0 || r.P99Ms < r.P50Ms {
-				t.Errorf("%+v", r)
-			}
-		}
-		if want := section.Settings.Cases(name); len(cases) != len(want) {
-			t.Errorf("section %s has the cases %v, want %v", name, cases, want)
+	data, err := measure(t.Context(), o, t.Output())
+	if err != nil || len(data.Failures) > 0 {
+		t.Fatal(err, data.Failures)
+	}
+	for _, r := range data.Runs {
+		if r.Errors > 0 || r.CyclesPerSecond <= 0 || r.P99Ms < r.P50Ms {
+			t.Errorf("%+v", r)
 		}
 	}
-	if nested != 4 {
-		t.Errorf("got %d runs with nested locks, want 4", nested)
+	if len(data.Runs) != 4 || len(data.Outages) != 2 || data.Rolling == nil {
+		t.Errorf("got %+v; want four runs, two outages and a rolling kill", data)
 	}
-	if len(pg) != len(report.Sections())-1 || len(pg[report.Failover].Outages) != 2 {
-		t.Errorf("got %d sections and the outages %+v; want all sections but one, and two outages", len(pg), pg[report.Failover].Outages)
-	}
-	if idle := pg[report.Idle].Idle; runtime.GOOS == "linux" && (len(idle) != 1 || idle[0].Sockets[0] < 20 || idle[0].Nodes[0] == 0) {
+	if idle := data.Idle; runtime.GOOS == "linux" && (len(idle) != 1 || idle[0].Sockets[0] < 20 || idle[0].Nodes[0] == 0) {
 		t.Errorf("idle clients: %+v; want a connection to the leader for each", idle)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+	if err := write(data, out, io.Discard); err != nil {
+		t.Fatal(err)
 	}
 	document, err := os.ReadFile(out)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"figures-cycles.svg", "figures-p50.svg"} {
-		if !bytes.Contains(document, []byte(text)) {
-			t.Errorf("the document does not show %s", text)
+	for _, text := range []string{"figures-cycles.svg", "figures-p50.svg", "figures.json"} {
+		if _, err := os.Stat(filepath.Join(filepath.Dir(out), text)); err != nil || !bytes.Contains(document, []byte(text)) {
+			t.Errorf("%s is missing, or the document does not link to it: %v", text, err)
 		}
-		if _, err := os.Stat(filepath.Join(filepath.Dir(out), text)); err != nil {
-			t.Error(err)
-		}
-	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v, %v", left, err)
 	}
 	if err := run(t.Context(), []string{"-render", "-out", out}, io.Discard, io.Discard); err != nil {
 		t.Fatal(err)
@@ -91,24 +99,33 @@ func TestRunWritesDocument(t *testing.T) {
 	if again, err := os.ReadFile(out); err != nil || !bytes.Equal(again, document) {
 		t.Errorf("rendered again, the document differs: %v", err)
 	}
-	if err := run(t.Context(), []string{"-rolling-only", "-rolling", "2", "-dir", dir, "-out", out}, io.Discard, &progress); err != nil {
-		t.Fatalf("%v\n%s", err, progress.String())
+}
+
+func TestWorkerProcesses(t *testing.T) {
+	var stdout bytes.Buffer
+	if err := run(t.Context(), briefly(t, t.TempDir(), "-only sema,etcd -single -cases cycle/processes/2 -duration 1s"), &stdout, t.Output()); err != nil {
+		t.Fatal(err)
 	}
-	updated, err := read(out)
-	if rolling := updated[report.Rolling].Rolling; err != nil || rolling == nil || len(rolling.Seconds) != 2 {
-		t.Errorf("after -rolling-only: %+v, %v; want two kills", rolling, err)
+	for _, column := range []string{"Sema", "etcd, txn"} {
+		if !strings.Contains(stdout.String(), "| cycle/processes/2 | "+column+" |") {
+			t.Errorf("%s is missing from the output:\n%s", column, &stdout)
+		}
 	}
-	if delete(updated, report.Rolling); !reflect.DeepEqual(updated, pg) {
-		t.Error("-rolling-only changed other sections")
+}
+
+func TestOnlyCompleteRunWritesDocument(t *testing.T) {
+	for args, writes := range map[string]bool{
+		"": true, "-rounds 5": true, "-only sema": false, "-cases failover": false, "-baseline old": false, "-sema-flags=--page": false,
+	} {
+		if o, err := parse(strings.Fields("-out page.md "+args), io.Discard); err != nil || (o.out != "") != writes {
+			t.Errorf("%q: the document is %q, %v", args, o.out, err)
+		}
 	}
 }
 
 func TestCasesWriteProfiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts a node")
-	}
 	profiles := t.TempDir()
-	args := []string{"-only", "sema", "-cases", "cycle/each/2", "-single", "-duration", "200ms", "-warmup", "0s", "-rounds", "1", "-dir", t.TempDir(), "-profile", profiles}
+	args := append(briefly(t, t.TempDir(), "-only sema -cases cycle/each/2 -single -profile"), profiles)
 	var stdout bytes.Buffer
 	if err := run(t.Context(), args, &stdout, io.Discard); err != nil {
 		t.Fatal(err)
@@ -124,17 +141,15 @@ func TestCasesWriteProfiles(t *testing.T) {
 }
 
 func TestInterruptRemovesData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts three nodes")
-	}
 	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	dir := t.TempDir()
 	progress := writerFunc(func(text []byte) {
 		if bytes.Contains(text, []byte("cycle/")) { // the first measurement has finished
 			cancel()
 		}
 	})
-	err := run(ctx, []string{"-only", "sema", "-workers", "1", "-duration", "100ms", "-warmup", "0s", "-rounds", "1000", "-dir", dir, "-out", ""}, io.Discard, progress)
+	err := run(ctx, briefly(t, dir, "-only sema -cases cycle/shared/1 -single -rounds 1000"), io.Discard, progress)
 	if ctx.Err() == nil || err == nil {
 		t.Errorf("got %v", err)
 	}
@@ -148,17 +163,22 @@ type writerFunc func([]byte)
 func (f writerFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
 
 func TestParseOptions(t *testing.T) {
-	o, err := parse([]string{"-only", "sema,etcd", "-workers", "1, 8", "-sema-flags", "--log-store wal", "-out", ""}, io.Discard)
-	if err != nil || !o.wants("etcd") || o.wants("redis") || !slices.Equal(o.workers, []int{1, 8}) || !slices.Equal(o.semaFlags, []string{"--log-store", "wal"}) {
+	o, err := parse([]string{"-only", "sema,etcd", "-cases", "idle, cycle/each/8", "-sema-flags", "--log-store wal", "-out", ""}, io.Discard)
+	if err != nil || !o.wants("etcd") || o.wants("redis") || len(o.cases) != 1 || o.idle == 0 || o.failover != 0 || !slices.Equal(o.semaFlags, []string{"--log-store", "wal"}) {
 		t.Errorf("%+v, %v", o, err)
 	}
-	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || !slices.Equal(o.sections, report.Sections()) {
+	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || !slices.Equal(o.cases, report.Cases()) || o.failover == 0 || o.idle+o.rolling != 0 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	_, err = parse([]string{"-only", "zookeeper", "-workloads", "sleep", "-workers", "0", "-rounds", "0", "-duration", "-1s", "-pin", "-out", "nowhere/x.md"}, io.Discard)
-	for _, want := range []string{"zookeeper", "sleep", "0 workers", "-rounds", "-duration", "-pin", "nowhere"} {
+	_, err = parse([]string{"-only", "zookeeper", "-cases", "sleep,cycle/processes/2000", "-rounds", "0", "-duration", "-1s"}, io.Discard)
+	for _, want := range []string{"zookeeper", "sleep", "1024 processes", "-rounds", "-duration"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in %v", want, err)
+		}
+	}
+	for _, args := range []string{"-pin", "-out nowhere/x.md", "-render -only sema"} {
+		if _, err := parse(strings.Fields(args), io.Discard); err == nil {
+			t.Errorf("no error for %s", args)
 		}
 	}
 	if _, err := parse([]string{"-h"}, io.Discard); err != flag.ErrHelp {

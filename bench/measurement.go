@@ -74,7 +74,7 @@ func (b *bench) withPeer(ctx context.Context, p peer.Peer, opts peer.Options, do
 	return errors.Join(do(running), running.Stop())
 }
 
-// measure runs the load with one variant.
+// measure runs the load with one variant, and records the result.
 func (t measurement) measure(ctx context.Context, running peer.Running, variant peer.Variant) (err error) {
 	servers, err := running.Pids(ctx)
 	if err != nil {
@@ -87,10 +87,32 @@ func (t measurement) measure(ctx context.Context, running peer.Running, variant 
 		}
 		defer func() { err = errors.Join(err, unpin()) }()
 	}
+	var run report.Run
+	if t.Clients.External() {
+		run, err = t.measureExternal(ctx, variant)
+	} else {
+		run, err = t.measureInProcess(ctx, running, servers, variant)
+	}
+	if err != nil {
+		return err
+	}
+	if run.CyclesPerSecond == 0 {
+		return fmt.Errorf("no cycle completed in %v: %v", t.duration, run.ErrorTexts)
+	}
+	run.Column, run.Setup, run.Round = variant.Column, variant.Note, t.round
+	run.Mode, run.Clients, run.Workers = t.Mode, t.Clients, t.Workers
+	t.data.Runs = append(t.data.Runs, run)
+	t.logf("%s: %.0f/s, %d errors", t.describe(variant), run.CyclesPerSecond, run.Errors)
+	return nil
+}
+
+// measureInProcess generates the load in this process.
+func (t measurement) measureInProcess(ctx context.Context, running peer.Running, servers []int,
+	variant peer.Variant) (run report.Run, err error) {
 	mode, workers := t.Load()
 	access, err := variant.Open(ctx, workers)
 	if err != nil {
-		return err
+		return run, err
 	}
 	defer func() { err = errors.Join(err, access.Close()) }()
 	cfg := load.Config{Mode: mode, Workers: workers, Duration: t.duration, Warmup: t.warmup}
@@ -121,33 +143,26 @@ func (t measurement) measure(ctx context.Context, running peer.Running, variant 
 		return l, err
 	})
 	if err := errors.Join(err, observer.Wait()); err != nil {
-		return err
+		return run, err
 	}
 	if ctx.Err() != nil {
-		return ctx.Err() // the load returns no error when it is interrupted
-	}
-	if result.Cycles == 0 {
-		return fmt.Errorf("no cycle completed in %v: %v", t.duration, result.ErrorTexts)
+		return run, ctx.Err() // the load returns no error when it is interrupted
 	}
 	if t.Accounts() > 0 && result.Unfinished > 0 { // a deadlock must not pass for a low rate
-		return fmt.Errorf("%d transfers were still waiting %v after the end of the run", result.Unfinished, load.DefaultPatience)
+		return run, fmt.Errorf("%d transfers were still waiting %v after the end of the run", result.Unfinished, load.DefaultPatience)
 	}
-	result.Mode, result.Workers = t.Mode, t.Workers
-	run := report.Run{Column: variant.Column, Setup: variant.Note, Clients: t.Clients, Round: t.round, Cores: cores, Result: result}
+	run = report.Run{Cores: cores, Result: result}
 	if t.Mode == load.Handoff {
 		run.Passed = counter.changedShare()
 	}
 	run.Writer = writes.share()
 	if log != nil {
 		if log.err != nil {
-			return log.err
+			return run, log.err
 		}
 		run.Entries, run.EntriesUnits = log.entries(), log.cyclesDone()
 	}
-	t.data.Runs = append(t.data.Runs, run)
-	t.logf("%s: %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors", t.describe(variant), result.CyclesPerSecond, result.P50Ms,
-		result.P99Ms, result.Errors)
-	return nil
+	return run, nil
 }
 
 // observe waits for the warm-up, and then measures the CPU usage and takes the requested profiles.

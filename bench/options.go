@@ -10,32 +10,28 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/bench/internal/workload"
-	"github.com/semanode/sema/internal/load"
 )
 
 // options holds the command-line flags.
 type options struct {
-	only     []string        // peers; empty means all
-	sections []string        // of the document; empty if there are cases
-	cases    []workload.Case // measured without writing the document
-	workers  []int
-	clients  []int
-	waiters  int
+	only       []string // peers; empty means all
+	cases      []workload.Case
+	allColumns bool // also measure the variants that the document omits
+
 	duration time.Duration
 	warmup   time.Duration
 	rounds   int
-	idle     int
+	idle     int // 0 skips the measurement, as for failover and rolling
 	idleFor  time.Duration
 	failover int
 	rolling  int
-	out      string
+	out      string // empty for a partial run, which only prints its results
 	dir      string
 	render   bool
 
@@ -51,27 +47,22 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(usage)
 	only := flags.String("only", "", "systems to measure, from sema,etcd,redis,postgres (default all)")
-	sections := flags.String("workloads", strings.Join(report.Sections(), ","),
-		"sections of the document to measure; the others keep their figures")
-	cases := flags.String("cases", "", fmt.Sprintf("measure only these cases, and print the results with the CPU time per cycle\n"+
-		"a case is MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v", workload.Modes(), workload.Arrangements()))
-	workers := flags.String("workers", "1,64,256,1024", "worker counts for cycles with a shared client")
-	clients := flags.String("clients", "64,1024", "worker counts for cycles with a client per worker")
-	flags.IntVar(&o.waiters, "waiters", 64, "worker count for the other workloads")
-	flags.DurationVar(&o.duration, "duration", 5*time.Second, "duration of each measurement")
-	flags.DurationVar(&o.warmup, "warmup", time.Second, "warm-up time before each measurement")
+	cases := flags.String("cases", "", fmt.Sprintf("cases to measure instead of those of the document\n"+
+		"a case is failover, rolling, idle or MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v",
+		workload.Modes(), workload.Arrangements()))
+	flags.DurationVar(&o.duration, "duration", 2*time.Second, "duration of each measurement")
+	flags.DurationVar(&o.warmup, "warmup", 500*time.Millisecond, "warm-up time before each measurement")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds")
 	flags.IntVar(&o.idle, "idle", 10_000, "number of idle clients")
 	flags.DurationVar(&o.idleFor, "idle-for", peer.HolderTTL, "how long to measure idle clients")
-	flags.IntVar(&o.failover, "failover", 20, "number of times to kill the leader, and to stop it; 0 skips failover")
-	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader; 0 skips them")
-	rollingOnly := flags.Bool("rolling-only", false, "short for -workloads rolling")
-	flags.StringVar(&o.out, "out", "../docs/benchmarks.md",
-		"document to create or update, with charts and JSON in the same directory; if empty, print to stdout")
+	flags.IntVar(&o.failover, "failover", 5, "number of times to kill the leader, and to stop it")
+	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader")
+	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to write, with charts and JSON in the same directory\n"+
+		"a run with -cases, -only, -baseline or -sema-flags only prints its results")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
 	semaFlags := flags.String("sema-flags", "", "flags to add to semanode serve")
-	flags.StringVar(&o.baseline, "baseline", "", "second semanode binary to compare with, in the headline or in -cases")
+	flags.StringVar(&o.baseline, "baseline", "", "second semanode binary to compare with")
 	baselineFlags := flags.String("baseline-flags", "", "flags to add to the baseline's semanode serve")
 	flags.StringVar(&o.profile, "profile", "",
 		"with -cases: directory for CPU profiles of the load generator, Sema's leader and a follower")
@@ -85,34 +76,27 @@ func parse(args []string, usage io.Writer) (options, error) {
 		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	o.only, o.semaFlags, o.baselineFlags = splitList(*only), strings.Fields(*semaFlags), strings.Fields(*baselineFlags)
-	var errWorkers, errClients, errCases error
-	o.workers, errWorkers = parseList("-workers", *workers, strconv.Atoi)
-	o.clients, errClients = parseList("-clients", *clients, strconv.Atoi)
-	o.cases, errCases = parseList("-cases", *cases, workload.ParseCase)
-	switch {
-	case *cases != "":
+	names := splitList(*cases)
+	if o.allColumns = len(names) > 0; !o.allColumns {
+		o.cases, names = report.Cases(), []string{"failover"}
+	}
+	if o.allColumns || len(o.only) > 0 || o.baseline != "" || len(o.semaFlags) > 0 {
 		o.out = ""
-	case *rollingOnly:
-		o.sections = []string{report.Rolling}
-	default:
-		o.sections = splitList(*sections)
 	}
-	o.sections = slices.DeleteFunc(o.sections, func(s string) bool {
-		return s == report.Failover && o.failover == 0 || s == report.Rolling && (o.rolling == 0 || !o.wants("sema"))
-	})
-	return o, errors.Join(errWorkers, errClients, errCases, o.validate())
-}
-
-// parseList parses the comma-separated value of a flag.
-func parseList[T any](name, list string, parse func(string) (T, error)) (values []T, err error) {
-	for _, text := range splitList(list) {
-		v, err := parse(text)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+	errs := []error{o.validate()}
+	counts := map[string]*int{"failover": &o.failover, "rolling": &o.rolling, "idle": &o.idle}
+	for _, name := range names {
+		if counts[name] == nil {
+			c, err := workload.ParseCase(name)
+			o.cases, errs = append(o.cases, c), append(errs, err)
 		}
-		values = append(values, v)
 	}
-	return values, nil
+	for name, count := range counts {
+		if !slices.Contains(names, name) {
+			*count = 0
+		}
+	}
+	return o, errors.Join(errs...)
 }
 
 func splitList(list string) []string {
@@ -130,12 +114,6 @@ func (o options) validate() error {
 	for _, name := range o.only {
 		check(slices.Contains([]string{"sema", "etcd", "redis", "postgres"}, name), "-only: no peer %q", name)
 	}
-	for _, s := range o.sections {
-		check(slices.Contains(report.Sections(), s), "-workloads: no workload %q", s)
-	}
-	for _, n := range slices.Concat([]int{o.waiters}, o.workers, o.clients) {
-		check(n >= 1 && n <= load.MaxWorkers, "%d workers: want 1 to %d", n, load.MaxWorkers)
-	}
 	check(o.duration > 0, "-duration %v: want more than 0", o.duration)
 	check(o.warmup >= 0, "-warmup %v: want 0 or more", o.warmup)
 	check(o.rounds >= 1, "-rounds %d: want 1 or more", o.rounds)
@@ -143,10 +121,10 @@ func (o options) validate() error {
 	check(o.idleFor > 0, "-idle-for %v: want more than 0", o.idleFor)
 	check(o.failover >= 0, "-failover %d: want 0 or more", o.failover)
 	check(o.rolling >= 0, "-rolling %d: want 0 or more", o.rolling)
-	check(len(o.cases) > 0 || o.profile == "" && !o.single && !o.pin, "-profile, -single and -pin need -cases")
+	check(o.allColumns || o.profile == "" && !o.single && !o.pin, "-profile, -single and -pin need -cases")
 	check(o.baseline != "" || len(o.baselineFlags) == 0, "-baseline-flags needs -baseline")
-	check(!o.render || o.out != "", "-render needs -out")
-	if o.out != "" { // fail now instead of after half an hour of measurements
+	check(!o.render || o.out != "", "-render needs -out, and no flags that select measurements")
+	if o.out != "" { // fail now instead of after ten minutes of measurements
 		_, err := os.Stat(filepath.Dir(o.out))
 		check(err == nil, "-out: %w", err)
 	}

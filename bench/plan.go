@@ -53,16 +53,14 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	}
 	b := &bench{options: o, dir: dir, log: log}
 	b.data = report.Data{
-		Day:     time.Now().UTC().Format(time.DateOnly),
-		Machine: host.Describe(dir),
-		Settings: report.Settings{
-			Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds,
-			Workers: o.workers, Clients: o.clients, Waiters: o.waiters, Baseline: o.baseline != "",
-		},
+		Day:      time.Now().UTC().Format(time.DateOnly),
+		Machine:  host.Describe(dir),
+		Settings: report.Settings{Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds},
 	}
 	if err := b.find(ctx); err != nil {
 		return report.Data{}, err
 	}
+	b.findScripts(ctx)
 	if b.data.Before, err = host.MeasureSync(dir); err != nil {
 		return report.Data{}, err
 	}
@@ -84,9 +82,11 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 
 // find records which peers are installed, and which are not.
 func (b *bench) find(ctx context.Context) error {
-	waiters := b.waiters
+	waiters := 1
 	for _, c := range b.cases {
-		waiters = max(waiters, c.Workers)
+		if c.Clients != workload.Shared {
+			waiters = max(waiters, c.Workers)
+		}
 	}
 	all := peer.All(peer.Config{Scratch: b.dir, Semanode: b.semanode, SemaFlags: b.semaFlags, Waiters: waiters})
 	if b.baseline != "" {
@@ -119,16 +119,8 @@ func (b *bench) addPeer(p peer.Peer, about peer.About) availablePeer {
 
 // rounds measures every case with every peer, once in each round.
 func (b *bench) rounds(ctx context.Context) error {
-	cases := b.cases
-	for _, section := range b.sections {
-		for _, c := range b.data.Settings.Cases(section) {
-			if !slices.Contains(cases, c) { // sections share the runs of a case
-				cases = append(cases, c)
-			}
-		}
-	}
 	for round := range b.options.rounds {
-		for _, c := range cases {
+		for _, c := range b.cases {
 			for _, p := range b.peers {
 				err := measurement{bench: b, peer: p, Case: c, round: round + 1}.run(ctx)
 				if ctx.Err() != nil {
@@ -145,7 +137,7 @@ func (b *bench) rounds(ctx context.Context) error {
 
 // needs reports whether a column has to be measured in case c.
 func (b *bench) needs(c workload.Case, column string) bool {
-	return len(b.cases) > 0 || slices.ContainsFunc(b.sections, func(s string) bool { return b.data.Settings.Shows(s, c, column) })
+	return b.allColumns || report.Shows(c, column)
 }
 
 func (b *bench) logf(format string, args ...any) {

@@ -27,7 +27,7 @@ const (
 // The restarted node often wins the election while the others still consider it unreachable.
 func (b *bench) rollingKills(ctx context.Context) error {
 	i := slices.IndexFunc(b.peers, func(p availablePeer) bool { return p.about.Name == report.Ours })
-	if i < 0 || !slices.Contains(b.sections, report.Rolling) {
+	if i < 0 || b.rolling == 0 {
 		return nil
 	}
 	var result report.RollingKills

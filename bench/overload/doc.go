@@ -14,6 +14,20 @@
 // A missed goal is a result, and the exit code is still 0. It is 1 if a measurement could not be taken. After an
 // interrupt, overload prints the results so far and does not write the page.
 //
+// # Clients
+//
+// After an error, a client waits for a random time, up to a limit that doubles from 0.1 s to 1.6 s.
+//
+//   - gRPC: the Go client with default settings and all three endpoints. A third of the clients start at each node.
+//   - HTTP: Go's HTTP client, with a random idempotency key for each acquire. A third of the clients use each node. A
+//     client obeys Retry-After, and moves to the next node after a network error, a 5xx status or 10 s without a response.
+//   - Gateway: redsync on go-redis through one gateway. The settings are the defaults, except for a pool of one
+//     connection, a timeout of 10 s for an acquire, and the same value for all tries of an acquire.
+//   - etcd: the Go client with default settings and one lease, connected to the leader. A transaction creates the key,
+//     and a delete releases it without checking the owner.
+//
+// # Files
+//
 // main.go and options.go implement the command, and plan.go orders the measurements. testbed.go starts a cluster and
 // its load, sweep.go and recovery.go measure it, and usage.go reads CPU time, memory and profiles. timeline.go computes
 // rates and latencies, and goals.go evaluates them. tables.go and document.go write the results. Package busy has the

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/semanode/sema/bench/internal/page"
 	"github.com/semanode/sema/bench/internal/plot"
 )
 
@@ -61,7 +60,7 @@ func (r results) write(out string) error {
 	if err != nil {
 		return err
 	}
-	return page.Write(out, text)
+	return os.WriteFile(out, text, 0o644)
 }
 
 func (r results) chart(title, unit string, value func(point) float64) []byte {
@@ -85,9 +84,8 @@ func (r results) markdown(base string) ([]byte, error) {
 	var b bytes.Buffer
 	err = t.Execute(&b, map[string]any{
 		"Base": base, "Settings": r.Settings, "Results": r,
-		"Goals": r.goalTable().markdown(), "Sweep": r.sweepTable().markdown(), "Holders": r.holderTable().markdown(),
-		"Recovery": r.recoveryTable().markdown(), "Machine": r.machineTable().markdown(),
-		"Window": recoveryWindow, "Hold": recoveryHold, "Step": recoveryStep,
+		"Goals": r.goalTable().markdown(), "Machine": r.machineTable().markdown(),
+		"Window": recoveryWindow, "Hold": recoveryHold,
 	})
 	return b.Bytes(), err
 }

@@ -90,7 +90,8 @@ func (r recovery) goal(set settings, best float64) goal {
 	case r.Recovered == nil:
 		g.measured = fmt.Sprintf("no recovery within %v", set.Observe)
 	default:
-		g.measured, g.met = seconds(r.Recovered), *r.Recovered <= recoveryLimit
+		g.measured = fmt.Sprintf("%s; first new grant after %s", seconds(r.Recovered), seconds(r.FirstGrant))
+		g.met = *r.Recovered <= recoveryLimit
 	}
 	return g
 }

@@ -104,11 +104,8 @@ func (r results) machineTable() table {
 		return nil
 	}
 	m := r.Machine
-	t := table{{"", ""},
-		{"machine", fmt.Sprintf("%d cores (%s), %d GB, %s, %s", m.Cores, m.CPU, m.MemoryGB, m.Kernel, m.FileSystem)},
-		{"4 kB write and fdatasync, p50 / p99", stat.Figure(r.Sync.P50.Seconds()*1000) + " / " + stat.Figure(r.Sync.P99.Seconds()*1000) + " ms"},
-		{"Go", m.Go},
-	}
+	t := table{{"", ""}, {"machine", fmt.Sprintf("%d cores (%s), %d GB, %s, %s; fdatasync %s ms", m.Cores, m.CPU, m.MemoryGB, m.Kernel,
+		m.FileSystem, stat.Figure(r.Sync.P50.Seconds()*1000))}}
 	for _, p := range r.Peers {
 		t = append(t, []string{p.Name, p.Version + "; " + p.Settings})
 	}

@@ -5,9 +5,7 @@ package main
 import (
 	"bytes"
 	_ "embed"
-	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"text/template"
 
@@ -18,7 +16,7 @@ import (
 //go:embed size.md.tmpl
 var sizeTemplate string
 
-// document holds the results for the page's template.
+// document holds the results for the report's template.
 type document struct {
 	Day, Version  string
 	Machine       host.Facts
@@ -85,31 +83,4 @@ func (d document) markdown() ([]byte, error) {
 	var b bytes.Buffer
 	err = t.Execute(&b, d)
 	return b.Bytes(), err
-}
-
-// updateTables replaces the measured tables in the page at path and leaves the rest unchanged. Each
-// gets a row with the version and date, which now differ from those of the section. The page is not
-// written if a measurement failed or a table is missing.
-func (d document) updateTables(path string) error {
-	if len(d.Failures) > 0 {
-		return errors.New(strings.Join(d.Failures, "\n"))
-	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	page := string(data)
-	for _, t := range d.Tables {
-		heading := "\n### " + t.Title + "\n\n"
-		before, rest, found := strings.Cut(page, heading)
-		if !found {
-			return fmt.Errorf("%s has no table %q: run without -only to add it", path, t.Title)
-		}
-		for strings.HasPrefix(rest, "|") {
-			_, rest, _ = strings.Cut(rest, "\n")
-		}
-		t.add(append([]string{"Sema, date", d.Version + ", " + d.Day}, make([]string, len(t.header)-2)...)...)
-		page = before + heading + t.String() + rest
-	}
-	return os.WriteFile(path, []byte(page), 0o644)
 }

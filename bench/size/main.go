@@ -10,13 +10,10 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/semanode/sema/bench/internal/page"
 )
 
 // options holds the command-line flags.
@@ -27,7 +24,6 @@ type options struct {
 	window   time.Duration
 	rounds   int
 	failover int
-	out      string
 	dir      string
 	semanode string
 }
@@ -62,17 +58,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, statErr := os.Stat(o.out)
-	switch {
-	case o.out == "":
-		_, err = stdout.Write(text)
-	case len(o.only) > 0 && statErr == nil:
-		if err = d.updateTables(o.out); err != nil {
-			_, _ = stdout.Write(text) // keep the results
-		}
-	default:
-		err = page.Write(o.out, text)
-	}
+	_, err = stdout.Write(text)
 	if n := len(d.Failures); n > 0 && err == nil {
 		err = fmt.Errorf("%d measurements failed:\n%s", n, strings.Join(d.Failures, "\n"))
 	}
@@ -83,13 +69,12 @@ func parse(args []string, usage io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("size", flag.ContinueOnError)
 	flags.SetOutput(usage)
-	only := flags.String("only", "", "parts to measure and update, from "+strings.Join(parts, ",")+" (default all)")
+	only := flags.String("only", "", "parts to measure, from "+strings.Join(parts, ",")+" (default all)")
 	flags.IntVar(&o.holds, "holds", 1_000_000, "number of locks in the large cluster")
 	flags.IntVar(&o.handles, "handles", 100_000, "number of locks that a single client renews")
 	flags.DurationVar(&o.window, "window", 90*time.Second, "duration of each renewal measurement")
 	flags.IntVar(&o.rounds, "rounds", 5, "number of latency rounds")
 	flags.IntVar(&o.failover, "failover", 5, "number of times to kill each leader")
-	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to create or update; if empty, print to stdout")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
 	if err := flags.Parse(args); err != nil {
@@ -116,10 +101,6 @@ func (o options) validate(rest []string) error {
 	check(o.window >= time.Second, "-window %v: want 1s or more", o.window)
 	check(o.rounds >= 1, "-rounds %d: want 1 or more", o.rounds)
 	check(o.failover >= 1, "-failover %d: want 1 or more", o.failover)
-	if o.out != "" { // fail now instead of after 20 minutes of measurements
-		_, err := os.Stat(filepath.Dir(o.out))
-		check(err == nil, "-out: %w", err)
-	}
 	return errors.Join(errs...)
 }
 

@@ -14,25 +14,21 @@ import (
 	"github.com/semanode/sema/bench/internal/proc"
 )
 
-// The program writes its page after a short run with few locks. The test omits the parts that need tens
+// The program prints its report after a short run with few locks. The test omits the parts that need tens
 // of thousands of log entries or a million locks.
-func TestRunWritesPage(t *testing.T) {
+func TestRunPrintsReport(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts clusters of three nodes")
 	}
-	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "size.md")
-	args := []string{"-only", "failover,handles,touch", "-holds", "2000", "-handles", "100", "-window", "1s", "-failover", "1", "-dir", dir, "-out", out}
-	var progress bytes.Buffer
-	if err := run(t.Context(), args, io.Discard, &progress); err != nil {
+	dir := t.TempDir()
+	args := []string{"-only", "failover,handles,touch", "-holds", "2000", "-handles", "100", "-window", "1s", "-failover", "1", "-dir", dir}
+	var report, progress bytes.Buffer
+	if err := run(t.Context(), args, &report, &progress); err != nil {
 		t.Fatalf("%v\n%s", err, progress.String())
 	}
-	page, err := os.ReadFile(out)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, text := range []string{"## Idle locks", "| SIGKILL to the next grant, 1 times | ", "## Renewing 100 locks from one client", "## Renewing 2,000 locks every 30s", "| locks lost in ", "| another process, ", "| CPU | "} {
-		if !bytes.Contains(page, []byte(text)) {
-			t.Errorf("the page does not show %q:\n%s", text, page)
+		if !strings.Contains(report.String(), text) {
+			t.Errorf("the report does not show %q:\n%s", text, &report)
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
@@ -40,34 +36,12 @@ func TestRunWritesPage(t *testing.T) {
 	}
 }
 
-func TestUpdateTablesKeepsTheRestOfThePage(t *testing.T) {
-	const before, after = "intro\n\n### A\n\n| a |\n\n### B\n\n", "\n### C\n\n| c |\n"
-	path := filepath.Join(t.TempDir(), "page.md")
-	if err := os.WriteFile(path, []byte(before+"| old |\n| rows |\n"+after), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	d := document{Version: "v", Day: "day"}
-	d.table("B", "x", "y").add("1", "2")
-	if err := d.updateTables(path); err != nil {
-		t.Fatal(err)
-	}
-	d.table("missing", "", "")
-	if d.updateTables(path) == nil {
-		t.Error("no error for a missing table")
-	}
-	want := before + "| x | y |\n| --- | --- |\n| 1 | 2 |\n| Sema, date | v, day |\n" + after
-	if got, err := os.ReadFile(path); err != nil || string(got) != want {
-		t.Errorf("got %q, %v; want %q", got, err, want)
-	}
-}
-
 func TestParseRejectsInvalidFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"-only away,size":       `no part "size"`,
-		"-holds 10 -handles 0":  "-handles 0",
-		"-window 1ms":           "-window 1ms",
-		"-out /nowhere/size.md": "-out",
-		"touch":                 "unexpected",
+		"-only away,size":      `no part "size"`,
+		"-holds 10 -handles 0": "-handles 0",
+		"-window 1ms":          "-window 1ms",
+		"touch":                "unexpected",
 	} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error that contains %q", args, err, want)

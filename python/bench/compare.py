@@ -5,6 +5,7 @@
 It needs redis-py, redis-server and either Go or a semanode binary, and takes about 80 seconds per two clients. It
 starts one Sema node and one Redis server on loopback. Redis runs with `appendfsync always`, so that both servers write
 each change to disk before they respond. Every round measures all clients, in rotating order and each in a new process.
+The published figures come from `make bench`, which runs measure.py against three nodes.
 """
 
 import argparse
@@ -130,7 +131,7 @@ def find_package(source: Path, directory: Path) -> Path:
 
 
 def measure(contender: Contender, workload: Workload, seconds: float) -> Sample:
-    arguments = [contender.service, contender.port, workload.model, workload.workers, seconds]
+    arguments = [contender.service, f"127.0.0.1:{contender.port}", workload.model, workload.workers, seconds]
     done = subprocess.run(
         [sys.executable, HERE / "measure.py", *map(str, arguments)],
         env=ENVIRONMENT | ({"PYTHONPATH": str(contender.package_path)} if contender.package_path else {}),

@@ -1,19 +1,21 @@
-"""Usage: measure.py {sema,redis} PORT {threads,tasks,processes} WORKERS SECONDS
+"""Usage: measure.py {sema,redis} HOST:PORT {threads,tasks,processes} WORKERS SECONDS
 
-Takes one measurement for compare.py and prints it as JSON. Threads and tasks share one client, and each process has
-its own. Each worker acquires and releases a lock of its own in a loop, after one untimed cycle that opens the
-connections.
+Takes one measurement for `make bench` or compare.py and prints it as JSON. Threads and tasks share one client, and each
+process has its own. Each worker acquires and releases a lock of its own in a loop, after one untimed cycle that opens
+the connections. With --version, it prints the versions of Python and redis-py.
 """
 
 import asyncio
 import json
 import multiprocessing
+import platform
 import sys
 import threading
 import time
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from importlib.metadata import version
 from typing import Any
 
 TTL = 30
@@ -22,18 +24,19 @@ LockFactory = Callable[[str], Any]
 """Returns a lock for `with` or `async with`."""
 
 
-def sema_locks(port: int) -> LockFactory:
+def sema_locks(address: str) -> LockFactory:
     import semanode  # from PYTHONPATH, which selects the version
 
-    client = semanode.Client(f"http://127.0.0.1:{port}")
+    client = semanode.Client(f"http://{address}")
     return lambda name: client.lock(name, timeout=TTL)
 
 
-def redis_locks(port: int, *, asynchronous: bool) -> LockFactory:
+def redis_locks(address: str, *, asynchronous: bool) -> LockFactory:
     import redis
     import redis.asyncio
 
-    client = (redis.asyncio.Redis if asynchronous else redis.Redis)(host="127.0.0.1", port=port)
+    host, _, port = address.rpartition(":")
+    client = (redis.asyncio.Redis if asynchronous else redis.Redis)(host=host, port=int(port))
     return lambda name: client.lock(name, timeout=TTL)
 
 
@@ -119,8 +122,8 @@ async def run_tasks(lock: LockFactory, names: list[str], seconds: float) -> dict
     return await run(Stopwatch(seconds))
 
 
-def main(service: str, port: str, model: str, workers: str, seconds: str) -> None:
-    lock = sema_locks(int(port)) if service == "sema" else redis_locks(int(port), asynchronous=model == "tasks")
+def main(service: str, address: str, model: str, workers: str, seconds: str) -> None:
+    lock = sema_locks(address) if service == "sema" else redis_locks(address, asynchronous=model == "tasks")
     prefix = uuid.uuid4().hex[:8]
     names = [f"{prefix}/{i}" for i in range(int(workers))]
     if model == "tasks":
@@ -133,4 +136,7 @@ def main(service: str, port: str, model: str, workers: str, seconds: str) -> Non
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    if sys.argv[1:] == ["--version"]:
+        print(f"Python {platform.python_version()} with redis-py {version('redis')}")
+    else:
+        main(*sys.argv[1:])

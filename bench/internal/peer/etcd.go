@@ -38,7 +38,7 @@ func (e *etcd) Find(context.Context) (About, error) {
 	about := About{Name: "etcd", Version: version.Version, Settings: "three processes running the embedded server; default settings"}
 	if e.tuned {
 		about.Name = "etcd, tuned"
-		about.Settings += ", except election timeout 400 ms and heartbeat 40 ms"
+		about.Settings = "election timeout 400 ms and heartbeat 40 ms"
 	}
 	return about, nil
 }
@@ -110,7 +110,13 @@ func (r *etcdRunning) Stop() error {
 
 // Variants implements [Running]. Native clients connect to the leader, as Sema's do.
 func (r *etcdRunning) Variants(c workload.Case) []Variant {
-	if c.Clients == workload.Redsync {
+	if c.Clients == workload.Processes {
+		return []Variant{{Column: "etcd, txn", Target: func(ctx context.Context) (Target, error) {
+			endpoints, err := leaderFirst(ctx, r, r.endpoints)
+			return Target{"etcd", endpoints}, err
+		}}}
+	}
+	if c.Clients == workload.Redsync || c.Clients.External() {
 		return nil
 	}
 	if c.Clients.OverHTTP() {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -76,6 +77,14 @@ type Variant struct {
 	Column string // name in the report's tables
 	Note   string // distinguishes variants with the same column
 	Open   func(ctx context.Context, workers int) (*Access, error)
+	// Target replaces Open if the clients run in other processes.
+	Target func(ctx context.Context) (Target, error)
+}
+
+// Target is a running peer, for clients in other processes.
+type Target struct {
+	System    string   // name of the peer
+	Endpoints []string // the leader's first
 }
 
 func columns(variants []Variant) (names []string) {
@@ -123,13 +132,15 @@ func All(cfg Config) []Peer {
 	return []Peer{newSema(cfg), &etcd{}, &redisPeer{}, &postgres{waiters: cfg.Waiters}}
 }
 
-// Serve runs a child process that this package started: an etcd server or a set of idle clients. A
-// program that uses the package must call it if its first argument is "peer", and pass the remaining
-// arguments.
+// Serve runs a child process that this package started: an etcd server, a worker or a set of idle
+// clients. A program that uses the package must call it if its first argument is "peer", and pass the
+// remaining arguments.
 func Serve(ctx context.Context, args []string, out io.Writer) error {
 	switch {
 	case len(args) > 0 && args[0] == "etcd":
 		return serveEtcd(ctx, args[1:], out)
+	case len(args) > 2 && args[0] == "worker":
+		return serveWorker(ctx, Target{args[1], args[2:]}, os.Stdin, out)
 	case len(args) > 0 && args[0] == "holders":
 		return serveHolders(ctx, args[1:], out)
 	}

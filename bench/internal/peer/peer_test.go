@@ -29,8 +29,16 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	os.Exit(m.Run())
+	var err error
+	if scratch, err = os.MkdirTemp("", "sema-bench-test"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(scratch)
+	m.Run()
 }
+
+// scratch is shared by the tests, so that semanode is linked only once.
+var scratch string
 
 // The comparison is fair only if the other systems provide mutual exclusion. Every variant of every
 // installed peer must exclude a second client, and grant it the lock after a release.
@@ -38,7 +46,7 @@ func TestEveryVariantProvidesMutualExclusion(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts every peer that is installed")
 	}
-	for _, p := range peer.All(peer.Config{Scratch: t.TempDir(), Waiters: 4}) {
+	for _, p := range peer.All(peer.Config{Scratch: scratch, Waiters: 4}) {
 		about, err := p.Find(t.Context())
 		if errors.Is(err, peer.ErrAbsent) {
 			t.Logf("skipping %s: %v", p.Name(), err)
@@ -79,7 +87,7 @@ func TestHoldersHoldTheirLocks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts Sema and etcd")
 	}
-	for _, p := range []peer.Peer{peer.All(peer.Config{Scratch: t.TempDir()})[0], peer.TunedEtcd()} {
+	for _, p := range []peer.Peer{peer.All(peer.Config{Scratch: scratch})[0], peer.TunedEtcd()} {
 		t.Run(p.Name(), func(t *testing.T) {
 			if _, err := p.Find(t.Context()); err != nil {
 				t.Fatal(err)
@@ -110,7 +118,7 @@ func TestSharedLocksAdmitConcurrentHolders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the peers that are installed")
 	}
-	for _, p := range peer.All(peer.Config{Scratch: t.TempDir(), Waiters: 4}) {
+	for _, p := range peer.All(peer.Config{Scratch: scratch, Waiters: 4}) {
 		if name := p.Name(); name != "sema" && name != "redis" {
 			continue
 		}
@@ -140,7 +148,7 @@ func TestTransfersHoldTwoNames(t *testing.T) {
 	}
 	c := workload.Case{Mode: workload.HotTransfers, Clients: workload.Shared}
 	var columns []string
-	for _, p := range peer.All(peer.Config{Scratch: t.TempDir()}) {
+	for _, p := range peer.All(peer.Config{Scratch: scratch}) {
 		if len(p.Columns(c)) == 0 {
 			continue
 		}

@@ -145,16 +145,19 @@ func (*postgresRunning) Pids(context.Context) ([]int, error) { return nil, nil }
 
 // Variants implements [Running]. A shared client is a connection pool.
 func (r *postgresRunning) Variants(c workload.Case) []Variant {
+	if c.Clients.External() {
+		return nil
+	}
 	switch {
 	case c.Mode == load.Handoff && c.Clients == workload.PerWorker:
 		return []Variant{
-			{"PostgreSQL, row lock", "", r.dedicated(newPostgresTx)},
-			{"PostgreSQL, advisory lock", "", r.dedicated(newPostgresAdvisory)},
+			{Column: "PostgreSQL, row lock", Open: r.dedicated(newPostgresTx)},
+			{Column: "PostgreSQL, advisory lock", Open: r.dedicated(newPostgresAdvisory)},
 		}
 	case (c.Mode == load.Cycle || c.Mode == load.Poll) && c.Clients == workload.Shared:
 		return []Variant{
-			{"PostgreSQL", "pool of 16 connections", r.pooled(16)},
-			{"PostgreSQL", "pool of 64 connections", r.pooled(64)},
+			{Column: "PostgreSQL", Note: "pool of 16 connections", Open: r.pooled(16)},
+			{Column: "PostgreSQL", Note: "pool of 64 connections", Open: r.pooled(64)},
 		}
 	}
 	return nil

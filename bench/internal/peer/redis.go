@@ -94,6 +94,8 @@ func (r *redisRunning) Variants(c workload.Case) []Variant {
 	switch {
 	case c.Clients.OverHTTP(), c.Accounts() > 0, c.Clients == workload.Shared && waits:
 		return nil
+	case c.Clients.External():
+		return []Variant{{Column: column, Target: func(context.Context) (Target, error) { return Target{"redis", []string{r.addr}}, nil }}}
 	case c.Clients == workload.Redsync:
 		return []Variant{{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {
 			return openRedsync(ctx, r.addr, workers, r.server.Err)
@@ -104,9 +106,9 @@ func (r *redisRunning) Variants(c workload.Case) []Variant {
 		return r.sharedVariants(c.Mode)
 	case c.Mode == load.Handoff:
 		return []Variant{
-			{column, "polling every 1 ms", r.pooled(redisPolls(time.Millisecond))},
-			{column, "polling every 10 ms", r.pooled(redisPolls(10 * time.Millisecond))},
-			{column, "woken by BLPOP", r.pooled(func(l redisTry) load.Locker { return &redisWoken{redisTry: l} })},
+			{Column: column, Note: "polling every 1 ms", Open: r.pooled(redisPolls(time.Millisecond))},
+			{Column: column, Note: "polling every 10 ms", Open: r.pooled(redisPolls(10 * time.Millisecond))},
+			{Column: column, Note: "woken by BLPOP", Open: r.pooled(func(l redisTry) load.Locker { return &redisWoken{redisTry: l} })},
 		}
 	}
 	return []Variant{{Column: column, Open: r.pooled(plain)}}

@@ -100,9 +100,9 @@ func (r *redisRunning) sharedVariants(w load.Mode) []Variant {
 		}
 	}
 	return []Variant{
-		{column, "woken by a message", open(0)},
-		{column, "polling every 1 ms", open(time.Millisecond)},
-		{column, "polling every 10 ms", open(10 * time.Millisecond)},
+		{Column: column, Note: "woken by a message", Open: open(0)},
+		{Column: column, Note: "polling every 1 ms", Open: open(time.Millisecond)},
+		{Column: column, Note: "polling every 10 ms", Open: open(10 * time.Millisecond)},
 	}
 }
 

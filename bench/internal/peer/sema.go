@@ -164,6 +164,12 @@ func (r *semaRunning) Stop() error {
 }
 
 func (r *semaRunning) Variants(c workload.Case) []Variant {
+	if c.Clients.External() {
+		return []Variant{{Column: r.column, Target: func(ctx context.Context) (Target, error) {
+			endpoints, err := leaderFirst(ctx, r, r.endpoints)
+			return Target{"sema", endpoints}, err
+		}}}
+	}
 	if c.Clients.OverHTTP() {
 		return []Variant{httpVariant(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
 	}
@@ -183,7 +189,7 @@ func (r *semaRunning) Variants(c workload.Case) []Variant {
 	}
 	return []Variant{
 		variant(r.column, func(cl *client.Client, worker int) load.Locker {
-			return newTransferLocker(semaMultiLock{newSemaLocker(cl, worker, sema.Terms{})}, c.Accounts(), worker)
+			return newTransferLocker(&semaMultiLock{ClientLocker: newSemaLocker(cl, worker, sema.Terms{})}, c.Accounts(), worker)
 		}),
 		variant(r.column+", nested", func(cl *client.Client, worker int) load.Locker {
 			return newTransferLocker(nest(plain(cl, worker), plain(cl, worker)), c.Accounts(), worker)
@@ -211,7 +217,7 @@ func (r *semaRunning) open(ctx context.Context, n int, locker semaLockerFunc) (*
 		if clients[i], err = r.client(); err != nil {
 			return err
 		}
-		name := fmt.Sprint("connect/", i)
+		name := load.NewPrefix() // clients in other processes connect at the same time
 		if _, err := clients[i].Acquire(ctx, name, "bench", sema.DefaultTimeout); err != nil {
 			return err
 		}

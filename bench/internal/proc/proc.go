@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,6 +32,8 @@ type Spec struct {
 	Dir  string
 	// Env is added to the environment.
 	Env []string
+	// Stdin is the standard input of a process from Start, or nil.
+	Stdin io.Reader
 	// Ready is a substring of the line that the process prints when it is ready.
 	Ready string
 	// As is the user to run it as; nil for the current one.
@@ -52,7 +55,7 @@ type Process struct {
 // Start starts a process. The caller must call Kill or Stop.
 func Start(spec Spec) (*Process, error) {
 	cmd := exec.Command(spec.Path, spec.Args...)
-	cmd.Dir = spec.Dir
+	cmd.Dir, cmd.Stdin = spec.Dir, spec.Stdin
 	cmd.Env = append(os.Environ(), spec.Env...)
 	cmd.SysProcAttr = attributes(spec)
 	cmd.WaitDelay = outputDelay

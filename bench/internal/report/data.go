@@ -3,7 +3,6 @@ package report
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/host"
@@ -16,24 +15,21 @@ import (
 const (
 	Ours     = "Sema"     // all other columns are compared with this one
 	Baseline = "baseline" // a second Sema, with another binary or other flags
-
-	etcdTxn        = "etcd, txn"
-	redis          = "Redis"
-	redisPipelined = "Redis, pipelined"
 )
 
-// Data holds the results of one run of the benchmark, or the part of them that one section shows.
+// Data holds the results of one run of the benchmark.
 type Data struct {
-	Day      string     `json:"day"`
-	Machine  host.Facts `json:"machine"`
-	Before   host.Sync  `json:"syncBefore"`
-	After    host.Sync  `json:"syncAfter"`
-	Settings Settings   `json:"settings"`
-	Peers    []About    `json:"peers"`
-	Absent   []string   `json:"absent,omitempty"` // one line for each system that is not installed
-	Runs     []Run      `json:"runs,omitempty"`
-	Failures []string   `json:"failures,omitempty"` // one line for each failed measurement
-	Outages  []Outage   `json:"outages,omitempty"`
+	Day       string     `json:"day"`
+	Machine   host.Facts `json:"machine"`
+	Before    host.Sync  `json:"syncBefore"`
+	After     host.Sync  `json:"syncAfter"`
+	Settings  Settings   `json:"settings"`
+	Peers     []About    `json:"peers"`
+	Libraries []string   `json:"libraries,omitempty"` // versions of the other languages and their Redis clients
+	Absent    []string   `json:"absent,omitempty"`    // one line for each system that is not installed
+	Runs      []Run      `json:"runs,omitempty"`
+	Failures  []string   `json:"failures,omitempty"` // one line for each failed measurement
+	Outages   []Outage   `json:"outages,omitempty"`
 
 	Idle    []IdleUsage   `json:"idle,omitempty"`
 	Rolling *RollingKills `json:"rolling,omitempty"`
@@ -44,11 +40,10 @@ type Settings struct {
 	Duration time.Duration `json:"duration"`
 	Warmup   time.Duration `json:"warmup"`
 	Rounds   int           `json:"rounds"`
-	Workers  []int         `json:"workers"` // worker counts for cycles with a shared client
-	Clients  []int         `json:"clients"` // worker counts for cycles with a client per worker
-	Waiters  int           `json:"waiters"` // worker count for the other workloads
-	Baseline bool          `json:"baseline,omitempty"`
 }
+
+// JITWarmup returns the warm-up time of Node.js, whose compiler needs longer than the servers.
+func (s Settings) JITWarmup() time.Duration { return 8 * s.Warmup }
 
 // About describes a peer.
 type About struct {
@@ -106,14 +101,6 @@ const (
 	Stop = "stop"
 )
 
-// measured reports whether d has any figure of the named peer.
-func (d Data) measured(peer string) bool {
-	return peer == Ours && d.Rolling != nil ||
-		slices.ContainsFunc(d.Runs, func(r Run) bool { return r.Column == peer || strings.HasPrefix(r.Column, peer+",") }) ||
-		slices.ContainsFunc(d.Idle, func(u IdleUsage) bool { return u.Column == peer }) ||
-		slices.ContainsFunc(d.Outages, func(o Outage) bool { return o.Column == peer })
-}
-
 // cell is the result of one column for a workload: the runs of one setup, in the order of rounds.
 type cell struct {
 	setup string
@@ -132,6 +119,7 @@ func perSecond(r Run) float64 { return r.CyclesPerSecond }
 func p50(r Run) float64       { return r.P50Ms }
 func p99(r Run) float64       { return r.P99Ms }
 func written(r Run) float64   { return r.Writer * r.CyclesPerSecond }
+func clientCPU(r Run) float64 { return 1e6 * r.Cores.Load / r.CyclesPerSecond }
 func longest(r Run) float64   { return r.MaxMs }
 func passed(r Run) float64    { return 100 * r.Passed }
 

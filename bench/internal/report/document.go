@@ -11,67 +11,42 @@ import (
 	"github.com/semanode/sema/bench/internal/stat"
 )
 
-// Document executes the template text. The template gets the fields Page and Base, which is the prefix
-// of the names of the chart files.
-func (p Page) Document(text, base string) ([]byte, error) {
-	t, err := template.New("document").Option("missingkey=error").Parse(text)
+// Document executes the template text. The template gets d and the field Base, which is the prefix of
+// the names of the JSON and chart files.
+func (d Data) Document(text, base string) ([]byte, error) {
+	t, err := template.New("document").Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	var b bytes.Buffer
-	if err := t.Execute(&b, struct {
-		Page Page
+	err = t.Execute(&b, struct {
+		Data
 		Base string
-	}{p, base}); err != nil {
-		return nil, err
-	}
-	return b.Bytes(), nil
+	}{d, base})
+	return b.Bytes(), err
 }
 
-// Systems returns a table of the peers and their settings.
-func (p Page) Systems() string {
-	t := table{{"", "settings"}}
-	for _, d := range p.newestFirst() {
-		for _, a := range d.Peers {
-			if a.Name != Baseline && !slices.ContainsFunc(t, func(row []string) bool { return row[0] == a.Name && row[1] == a.Settings }) {
-				t = append(t, []string{a.Name, a.Settings})
-			}
-		}
+// Summary returns all results for a terminal.
+func (d Data) Summary() string {
+	parts := []string{d.Details(), d.IdleClients(), d.Failover(), d.RollingFailover(), d.Warnings()}
+	return strings.Join(slices.DeleteFunc(parts, func(text string) bool { return text == notMeasured }), "\n")
+}
+
+// Systems returns a table of the peers, with their versions and settings.
+func (d Data) Systems() string {
+	t := table{{"system", "version", "settings"}}
+	for _, a := range d.Peers {
+		version, _, _ := strings.Cut(a.Version, " (")
+		t = append(t, []string{a.Name, version, a.Settings})
 	}
 	return t.String()
 }
 
-// Machine describes the machine of the latest run.
-func (p Page) Machine() string {
-	all := p.newestFirst()
-	if len(all) == 0 {
-		return "unknown"
-	}
-	m := all[0].Machine
-	return fmt.Sprintf("%d cores (%s), %d GB, %s, %s, %s", m.Cores, m.CPU, m.MemoryGB, m.Kernel, m.FileSystem, m.Go)
-}
-
-// Source returns a paragraph that identifies the run, followed by its warnings. It is empty if nothing
-// was measured.
-func (d Data) Source() string {
-	if d.Day == "" {
-		return ""
-	}
-	var versions []string
-	for _, a := range d.Peers {
-		if version, _, _ := strings.Cut(a.Version, " ("); a.Name != Baseline && !strings.Contains(a.Name, ",") {
-			versions = append(versions, a.Name+" "+version)
-		}
-	}
-	text := fmt.Sprintf("%s, %d cores: %s", d.Day, d.Machine.Cores, strings.Join(versions, ", "))
-	if len(d.Runs) > 0 {
-		text += fmt.Sprintf("; %d × %v", d.Settings.Rounds, d.Settings.Duration)
-	}
-	text = fmt.Sprintf("*%s; fdatasync %s ms.*\n", text, stat.Figure(d.Before.P50.Seconds()*1000))
-	if warnings := d.Warnings(); warnings != "" {
-		text += "\n**Warnings:**\n\n" + warnings
-	}
-	return text
+// Host describes the machine.
+func (d Data) Host() string {
+	m := d.Machine
+	return fmt.Sprintf("%d cores (%s), %d GB, %s and %s, where `fdatasync` takes %s ms", m.Cores, m.CPU, m.MemoryGB, m.Kernel,
+		m.FileSystem, stat.Figure(d.Before.P50.Seconds()*1000))
 }
 
 // Warnings returns a Markdown list of the problems that affect the figures, or "" if there are none.
@@ -101,14 +76,14 @@ func (d Data) Warnings() string {
 	return strings.Join(lines, "")
 }
 
-// Charts returns the charts of the section [Cycle] by name.
+// Charts returns the charts of the cycles with a shared client, by name.
 func (d Data) Charts() map[string]plot.Chart {
 	charts := map[string]plot.Chart{
 		"cycles": {Title: "Cycles per second", X: "workers", Y: "acquire and release, per second"},
 		"p50":    {Title: "Median time of a cycle", X: "workers", Y: "milliseconds"},
 	}
 	values := map[string]func(Run) float64{"cycles": perSecond, "p50": p50}
-	cases := d.Settings.Cases(Cycle)
+	cases := sharedCases
 	for name, chart := range charts {
 		for _, column := range d.columns(cases...) {
 			s := plot.Series{Name: column}

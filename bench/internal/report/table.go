@@ -14,12 +14,15 @@ import (
 // none is shown where nothing was measured.
 const none = "–"
 
+// notMeasured replaces a table without rows.
+const notMeasured = "Not measured.\n"
+
 // table is a Markdown table. Its first row is the header.
 type table [][]string
 
 func (t table) String() string {
 	if len(t) < 2 {
-		return "Not measured.\n"
+		return notMeasured
 	}
 	var b strings.Builder
 	for i, row := range t {
@@ -29,16 +32,6 @@ func (t table) String() string {
 		}
 	}
 	return b.String()
-}
-
-// clientNames holds the names of the client arrangements in tables.
-var clientNames = map[workload.Clients]string{
-	workload.Shared:       "shared",
-	workload.PerWorker:    "per worker",
-	workload.TLS:          "per worker, TLS",
-	workload.HTTP:         "HTTP, leader",
-	workload.HTTPFollower: "HTTP, follower",
-	workload.Redsync:      "redsync",
 }
 
 func label(column, setup string) string {
@@ -58,155 +51,110 @@ func count(n int) string {
 func rate(c cell) string { return c.sum(perSecond).Text("") }
 
 func latency(c cell) string {
-	if len(c.runs) == 0 {
+	if c.sum(p50).Median == 0 {
 		return none
 	}
 	return stat.Figure(c.sum(p50).Median) + " / " + stat.Figure(c.sum(p99).Median)
 }
 
-// cycles returns the case of uncontended cycles with the default number of workers.
-func (d Data) cycles(clients workload.Clients) workload.Case {
-	return workload.Case{Mode: load.Cycle, Clients: clients, Workers: d.Settings.Waiters}
-}
-
-// Headline compares Sema with etcd and Redis for each client arrangement. Redis has no HTTP API, so
-// its figure for a connection per worker stands in.
-func (d Data) Headline() string {
-	t := table{{"clients", "Sema", "etcd", "Sema's ratio", "Redis", "Sema's ratio"}}
-	for _, clients := range []workload.Clients{workload.Shared, workload.PerWorker, workload.HTTP, workload.HTTPFollower} {
-		ours, etcd := d.best(d.cycles(clients), Ours), d.best(d.cycles(clients), etcdTxn)
-		single := d.best(d.cycles(workload.PerWorker), redis)
-		if clients == workload.Shared {
-			single = d.best(d.cycles(clients), redisPipelined)
-		}
-		if len(ours.runs) > 0 {
-			t = append(t, []string{clientNames[clients], rate(ours), rate(etcd), ratio(ours, etcd), rate(single), ratio(ours, single)})
-		}
-	}
-	return t.String()
-}
-
-// HeadlineRatios returns the main ratios of the section [Headline], both for Sema and for the baseline,
-// followed by Sema's rate relative to the baseline in each case.
-func (d Data) HeadlineRatios() string {
-	t := table{{"ratio", Baseline, Ours}}
-	each, leader, follower := d.cycles(workload.PerWorker), d.cycles(workload.HTTP), d.cycles(workload.HTTPFollower)
-	against := func(name string, of workload.Case, column string) {
-		theirs := d.best(of, column)
-		t = append(t, []string{name, ratio(d.best(of, Baseline), theirs), ratio(d.best(of, Ours), theirs)})
-	}
-	against("client per worker / etcd", each, etcdTxn)
-	against("client per worker / Redis", each, redis)
-	against("HTTP at the leader / etcd", leader, etcdTxn)
-	t = append(t, []string{"HTTP at a follower / at the leader",
-		ratio(d.best(follower, Baseline), d.best(leader, Baseline)), ratio(d.best(follower, Ours), d.best(leader, Ours))})
-	if d.Settings.Baseline {
-		for _, of := range d.Settings.Cases(Headline) {
-			t = append(t, []string{of.String() + " / baseline", none, d.oursOver(of, Baseline)})
-		}
-	}
-	return t.String()
-}
-
-// byWorkers returns a table for the section [Cycle], with one column for each number of workers.
-func (d Data) byWorkers(title string, withOurs bool, show func(of workload.Case, column string) string) string {
-	cases := d.Settings.Cases(Cycle)
-	head := []string{title}
+// byCase returns a table with a row for each case and column. Ratios compare rows of the same case. If
+// there are several cases, a first column names them. more returns the cells below moreHeads.
+func (d Data) byCase(cases []workload.Case, head, unit string, moreHeads []string, more func(cell) []string) string {
+	t := table{append([]string{head, "system", unit, "Sema's ratio"}, moreHeads...)}
 	for _, of := range cases {
-		head = append(head, count(of.Workers))
-	}
-	t := table{head}
-	for _, column := range d.columns(cases...) {
-		if column == Ours && !withOurs {
-			continue
-		}
-		row := []string{column}
-		for _, of := range cases {
-			row = append(row, show(of, column))
-		}
-		t = append(t, row)
-	}
-	return t.String()
-}
-
-// Cycles returns the cycles per second with a shared client.
-func (d Data) Cycles() string {
-	return d.byWorkers("cycles/s, by workers", true, func(of workload.Case, column string) string { return rate(d.best(of, column)) })
-}
-
-// CycleRatios returns Sema's rate with a shared client, divided by that of each other column.
-func (d Data) CycleRatios() string { return d.byWorkers("Sema's ratio", false, d.oursOver) }
-
-// Latencies returns the latency of a cycle with a shared client.
-func (d Data) Latencies() string {
-	return d.byWorkers("p50 / p99, ms", true, func(of workload.Case, column string) string { return latency(d.best(of, column)) })
-}
-
-// byCase returns a table with a row for each case of a section and each column. Ratios compare rows of
-// the same case. more returns the cells below moreHeads.
-func (d Data) byCase(section, unit string, moreHeads []string, more func(cell) []string) string {
-	t := table{append([]string{"clients", "", unit, "Sema's ratio"}, moreHeads...)}
-	if section == Transfers {
-		t[0][0] = "names / workers"
-	}
-	for _, of := range d.Settings.Cases(section) {
-		title := clientNames[of.Clients]
-		switch section {
-		case Clients:
-			title = count(of.Workers) + strings.TrimPrefix(title, clientNames[workload.PerWorker])
-		case Transfers:
-			title = count(of.Accounts()) + " / " + count(of.Workers)
-		}
+		name := title(of)
 		for _, column := range d.columns(of) {
 			c := d.best(of, column)
-			t = append(t, append([]string{title, column, rate(c), d.oursOver(of, column)}, more(c)...))
-			title = ""
+			t = append(t, append([]string{name, column, rate(c), d.oursOver(of, column)}, more(c)...))
+			name = ""
+		}
+	}
+	if len(cases) == 1 {
+		for i := range t {
+			t[i] = t[i][1:]
 		}
 	}
 	return t.String()
 }
 
-func (d Data) withLatency(section, unit string) string {
-	return d.byCase(section, unit, []string{"p50 / p99, ms"}, func(c cell) []string { return []string{latency(c)} })
+// title distinguishes a case from the others in its table.
+func title(c workload.Case) string {
+	switch c.Clients {
+	case workload.HTTP:
+		return "leader"
+	case workload.HTTPFollower:
+		return "follower"
+	case workload.PythonThreads, workload.PythonProcesses, workload.PythonTasks:
+		if c.Workers == 1 {
+			return "1 thread"
+		}
+		return count(c.Workers) + " " + strings.TrimPrefix(string(c.Clients), "python-")
+	}
+	return count(c.Workers)
 }
 
-// PerWorker returns the cycles per second with a client per worker.
-func (d Data) PerWorker() string { return d.withLatency(Clients, "cycles/s") }
+func (d Data) withLatency(cases []workload.Case, head, unit string) string {
+	return d.byCase(cases, head, unit, []string{"p50 / p99, ms"}, func(c cell) []string { return []string{latency(c)} })
+}
+
+// Processes returns the cycles per second with a process per worker.
+func (d Data) Processes() string { return d.withLatency(processCases, "", "cycles/s") }
+
+// Shared returns the cycles per second with a shared client.
+func (d Data) Shared() string { return d.withLatency(sharedCases, "workers", "cycles/s") }
 
 // OverHTTP returns the cycles per second over HTTP.
-func (d Data) OverHTTP() string { return d.withLatency(HTTP, "cycles/s") }
+func (d Data) OverHTTP() string { return d.withLatency(httpCases, "node", "cycles/s") }
 
 // Gateway returns the cycles per second of redsync.
-func (d Data) Gateway() string { return d.withLatency(Gateway, "cycles/s") }
+func (d Data) Gateway() string { return d.withLatency(gatewayCases, "", "cycles/s") }
 
 // Permits returns the results for a counting semaphore.
-func (d Data) Permits() string {
-	return d.byCase(Permits, "semaphore grants/s", nil, func(cell) []string { return nil })
-}
-
-// Readers returns the results for a read-write lock.
-func (d Data) Readers() string {
-	return d.byCase(Readers, "read-write grants/s", []string{"writer grants/s"},
-		func(c cell) []string { return []string{c.sum(written).Text("")} })
-}
+func (d Data) Permits() string { return d.withLatency(permitCases, "", "semaphore grants/s") }
 
 // Handoff returns the results for one lock that all workers wait for.
 func (d Data) Handoff() string {
-	return d.byCase(Handoff, "grants/s", []string{"to a different worker, %", "wait p50 / p99 / max, ms"}, func(c cell) []string {
+	return d.byCase(handoffCases, "", "grants/s", []string{"to another worker, %", "wait p50 / p99 / max, ms"}, func(c cell) []string {
 		return []string{stat.Figure(c.sum(passed).Median), latency(c) + " / " + stat.Figure(c.sum(longest).Median)}
 	})
 }
 
-// Transfers returns the results for locking two names at a time.
-func (d Data) Transfers() string {
-	return d.byCase(Transfers, "transfers/s", []string{"wait p50 / p99, ms"}, func(c cell) []string { return []string{latency(c)} })
+// Python compares the Python client with redis-py.
+func (d Data) Python() string { return d.versus(pythonCases, "workers", "redis-py") }
+
+// TypeScript compares the TypeScript client with redlock.
+func (d Data) TypeScript() string { return d.versus(typeScriptCases, "tasks", "redlock") }
+
+// versus returns a table with a row for each case, which compares Sema's client with a library for Redis.
+func (d Data) versus(cases []workload.Case, head, library string) string {
+	t := table{{head, "Sema, cycles/s", library + ", cycles/s", "Sema's ratio", "client CPU per cycle, µs: Sema / " + library}}
+	for _, of := range cases {
+		if ours, theirs := d.best(of, Ours), d.best(of, "Redis"); len(ours.runs) > 0 {
+			t = append(t, []string{title(of), rate(ours), rate(theirs), ratio(ours, theirs), median(ours, clientCPU) + " / " + median(theirs, clientCPU)})
+		}
+	}
+	return t.String()
 }
 
-// Poll returns the rate of rejections, and how many log entries they cost.
-func (d Data) Poll() string {
-	return d.byCase(Poll, "rejections/s", []string{"p50 / p99, ms", "log entries per 1,000"}, func(c cell) []string {
-		return []string{latency(c), entries(c)}
-	})
+// median formats the median of a figure that is 0 if it was not measured.
+func median(c cell, of func(Run) float64) string {
+	if m := c.sum(of).Median; m > 0 {
+		return stat.Figure(m)
+	}
+	return none
+}
+
+// counted returns the additional figure that the mode of a cell has, if any.
+func counted(mode load.Mode, c cell) string {
+	switch mode {
+	case load.Handoff:
+		return median(c, passed) + "% to another worker"
+	case load.Poll:
+		return entries(c) + " log entries per 1,000"
+	case workload.Readers:
+		return median(c, written) + " writer grants/s"
+	}
+	return none
 }
 
 // entries returns the number of log entries per thousand cycles.
@@ -224,7 +172,7 @@ func entries(c cell) string {
 
 // Failover returns how long each cluster granted no locks after it lost its leader.
 func (d Data) Failover() string {
-	t := table{{"", "SIGKILL, s", "Sema's ratio", "SIGTERM, s", "Sema's ratio"}}
+	t := table{{"system", "SIGKILL, s", "Sema's ratio", "SIGTERM, s", "Sema's ratio"}}
 	var columns []string
 	for _, o := range d.Outages {
 		if !slices.Contains(columns, o.Column) {
@@ -260,7 +208,7 @@ func (d Data) RollingFailover() string {
 // Details returns the medians of every case, column and setup, with the CPU time per cycle. The other
 // tables show only the best setup of each column.
 func (d Data) Details() string {
-	t := table{{"case", "", "per second", "Sema's ratio", "p50 / p99, ms", "CPU µs: load", "leader", "followers", "leader's cores"}}
+	t := table{{"case", "", "per second", "Sema's ratio", "p50 / p99, ms", "CPU µs: load", "leader", "followers", "leader's cores", "counted"}}
 	var cases []workload.Case
 	for _, r := range d.Runs {
 		if !slices.Contains(cases, r.Case()) {
@@ -270,22 +218,17 @@ func (d Data) Details() string {
 	for _, of := range cases {
 		for _, column := range d.columns(of) {
 			for _, c := range d.setups(of, column) {
-				median := func(get func(Run) float64) string {
-					if m := c.sum(get).Median; m > 0 {
-						return stat.Figure(m)
-					}
-					return none
-				}
 				relative := none
 				if column != Ours {
 					relative = ratio(d.best(of, Ours), c)
 				}
 				t = append(t, []string{
 					of.String(), label(column, c.setup), rate(c), relative, latency(c),
-					median(func(r Run) float64 { return 1e6 * r.Cores.Load / r.CyclesPerSecond }),
-					median(func(r Run) float64 { return 1e6 * r.Cores.Leader / r.CyclesPerSecond }),
-					median(func(r Run) float64 { return 1e6 * r.Cores.Followers / r.CyclesPerSecond }),
-					median(func(r Run) float64 { return r.Cores.Leader }),
+					median(c, clientCPU),
+					median(c, func(r Run) float64 { return 1e6 * r.Cores.Leader / r.CyclesPerSecond }),
+					median(c, func(r Run) float64 { return 1e6 * r.Cores.Followers / r.CyclesPerSecond }),
+					median(c, func(r Run) float64 { return r.Cores.Leader }),
+					counted(of.Mode, c),
 				})
 			}
 		}

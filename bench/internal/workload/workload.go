@@ -39,7 +39,7 @@ type Clients string
 const (
 	// Shared is one native client for all workers, like the goroutines of one process.
 	Shared Clients = "shared"
-	// PerWorker is a native client and a connection for each worker, like separate processes.
+	// PerWorker is a native client and a connection for each worker, all in one process.
 	PerWorker Clients = "each"
 	// TLS is PerWorker with mutual TLS, both for clients and between nodes.
 	TLS Clients = "tls"
@@ -49,10 +49,38 @@ const (
 	HTTPFollower Clients = "http-follower"
 	// Redsync is the redsync library with a connection for each worker. Sema serves it through one Redis gateway.
 	Redsync Clients = "redsync"
+	// Processes is a process with its own native client for each worker.
+	Processes Clients = "processes"
+
+	// These use the Python and TypeScript clients, and redis-py and redlock for Redis. Threads and tasks
+	// share one client.
+	PythonThreads   Clients = "python-threads"
+	PythonProcesses Clients = "python-processes"
+	PythonTasks     Clients = "python-tasks"
+	TypeScript      Clients = "typescript"
 )
 
+// maxProcesses limits the workers of the arrangements that start a process for each.
+const maxProcesses = 1024
+
 // Arrangements returns all values of Clients.
-func Arrangements() []Clients { return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower, Redsync} }
+func Arrangements() []Clients {
+	return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower, Redsync, Processes, PythonThreads, PythonProcesses, PythonTasks, TypeScript}
+}
+
+// Language returns the language of the workers.
+func (c Clients) Language() string {
+	switch c {
+	case PythonThreads, PythonProcesses, PythonTasks:
+		return "Python"
+	case TypeScript:
+		return "TypeScript"
+	}
+	return "Go"
+}
+
+// External reports whether the workers run outside the benchmark's own process.
+func (c Clients) External() bool { return c == Processes || c.Language() != "Go" }
 
 // OverHTTP reports whether the workers use HTTP instead of a native client.
 func (c Clients) OverHTTP() bool { return c == HTTP || c == HTTPFollower }
@@ -90,7 +118,9 @@ func ParseCase(text string) (Case, error) {
 		return Case{}, fmt.Errorf("invalid case %q: want clients from %v", text, Arrangements())
 	case err != nil || workers < 1 || workers > load.MaxWorkers:
 		return Case{}, fmt.Errorf("invalid case %q: want 1 to %d workers", text, load.MaxWorkers)
-	case (c.Clients.OverHTTP() || c.Clients == Redsync) && c.Mode != load.Cycle:
+	case (c.Clients == Processes || c.Clients == PythonProcesses) && workers > maxProcesses:
+		return Case{}, fmt.Errorf("invalid case %q: want at most %d processes", text, maxProcesses)
+	case (c.Clients.OverHTTP() || c.Clients.External() || c.Clients == Redsync) && c.Mode != load.Cycle:
 		return Case{}, fmt.Errorf("invalid case %q: %s supports only the mode %s", text, c.Clients, load.Cycle)
 	}
 	return c, nil

@@ -126,7 +126,7 @@ func (b *benchCmd) run(cmd *cobra.Command) (err error) {
 		b.config.Progress = func(p load.Progress) { t.Println(b.progressLine(p)) }
 	}
 	result, err := load.Run(cmd.Context(), b.config, func(worker int) (load.Locker, error) {
-		return newBenchLocker(clients[worker%len(clients)].Client,
+		return load.NewClientLocker(clients[worker%len(clients)].Client,
 			fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.ttl, terms), nil
 	})
 	if result.Workers == 0 { // nothing was measured

@@ -1,4 +1,4 @@
-package admincmd
+package load
 
 import (
 	"context"
@@ -11,16 +11,16 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// benchLocker keeps the contract of [load.Locker], even after a lock is lost.
-func TestBenchLockerKeepsLockerContract(t *testing.T) {
+// ClientLocker keeps the contract of [Locker], even after a lock is lost.
+func TestClientLockerKeepsLockerContract(t *testing.T) {
 	t.Parallel()
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: new(fakenode.Node)})
 	defer local.Stop()
 	c := client.NewLocal(local, nil)
 	defer c.Close()
 	ctx := t.Context()
-	one, two := newBenchLocker(c, "one", sema.DefaultTimeout, sema.Terms{}), newBenchLocker(c, "two", sema.DefaultTimeout, sema.Terms{})
-	try := func(l *benchLocker, want bool) {
+	one, two := NewClientLocker(c, "one", sema.DefaultTimeout, sema.Terms{}), NewClientLocker(c, "two", sema.DefaultTimeout, sema.Terms{})
+	try := func(l *ClientLocker, want bool) {
 		t.Helper()
 		if ok, err := l.TryAcquire(ctx, "a"); err != nil || ok != want {
 			t.Errorf("TryAcquire by %s: got %v, %v, want %v", l.owner, ok, err, want)

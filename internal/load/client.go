@@ -1,4 +1,4 @@
-package admincmd
+package load
 
 import (
 	"context"
@@ -8,13 +8,12 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/load"
 )
 
-// benchLocker implements [load.Locker] for one worker. Workers share clients, as the goroutines of a
+// ClientLocker is one worker's [Locker] for Sema. Workers may share a client, as the goroutines of a
 // program do. Non-waiting acquires use a fork of the client, so that workers that contend for a name
 // are separate holders. Waiting acquires use [client.Client.Lock].
-type benchLocker struct {
+type ClientLocker struct {
 	client  *client.Client
 	service sema.Service
 	owner   string
@@ -27,13 +26,14 @@ type benchLocker struct {
 	cancelLock context.CancelCauseFunc // cancels the context of lock
 }
 
-var _ load.Locker = (*benchLocker)(nil)
+var _ Locker = (*ClientLocker)(nil)
 
-func newBenchLocker(c *client.Client, owner string, ttl time.Duration, terms sema.Terms) *benchLocker {
-	return &benchLocker{client: c, service: c.WithTerms(terms), owner: owner, ttl: ttl, terms: terms, held: map[string]bool{}}
+// NewClientLocker returns a Locker that acquires locks through c with the given options.
+func NewClientLocker(c *client.Client, owner string, ttl time.Duration, terms sema.Terms) *ClientLocker {
+	return &ClientLocker{client: c, service: c.WithTerms(terms), owner: owner, ttl: ttl, terms: terms, held: map[string]bool{}}
 }
 
-func (l *benchLocker) TryAcquire(ctx context.Context, name string) (bool, error) {
+func (l *ClientLocker) TryAcquire(ctx context.Context, name string) (bool, error) {
 	for {
 		info, err := l.service.Acquire(ctx, name, l.owner, l.ttl)
 		switch {
@@ -49,14 +49,14 @@ func (l *benchLocker) TryAcquire(ctx context.Context, name string) (bool, error)
 	}
 }
 
-func (l *benchLocker) Touch(ctx context.Context, name string) error {
+func (l *ClientLocker) Touch(ctx context.Context, name string) error {
 	_, err := l.service.Touch(ctx, name)
 	return err
 }
 
 // Release releases the worker's lock on name. If another client holds it, that is an error only if this
 // worker was supposed to.
-func (l *benchLocker) Release(ctx context.Context, name string) error {
+func (l *ClientLocker) Release(ctx context.Context, name string) error {
 	if name == l.waited && !l.held[name] {
 		return l.unlock(ctx)
 	}
@@ -72,11 +72,14 @@ func (l *benchLocker) Release(ctx context.Context, name string) error {
 
 // Lock waits in the queue until ctx is done. Once acquired, the lock stays held until Release,
 // regardless of ctx.
-func (l *benchLocker) Lock(ctx context.Context, name string) error {
+func (l *ClientLocker) Lock(ctx context.Context, name string) error { return l.LockAll(ctx, name) }
+
+// LockAll is like Lock, but acquires further names in the same request. Releasing name releases all.
+func (l *ClientLocker) LockAll(ctx context.Context, name string, also ...sema.Part) error {
 	lockCtx, cancelLock := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { cancelLock(context.Cause(ctx)) })
 	lock, err := l.client.Lock(lockCtx, name,
-		client.LockOptions{Owner: l.owner, Timeout: l.ttl, Permits: l.terms.Permits, Shared: l.terms.Shared})
+		client.LockOptions{Owner: l.owner, Timeout: l.ttl, Permits: l.terms.Permits, Shared: l.terms.Shared, Also: also})
 	stop()
 	l.waited = name
 	if err != nil {
@@ -87,7 +90,7 @@ func (l *benchLocker) Lock(ctx context.Context, name string) error {
 	return nil
 }
 
-func (l *benchLocker) unlock(ctx context.Context) error {
+func (l *ClientLocker) unlock(ctx context.Context) error {
 	if l.lock == nil {
 		return nil
 	}
@@ -99,7 +102,7 @@ func (l *benchLocker) unlock(ctx context.Context) error {
 	return err
 }
 
-func (l *benchLocker) Get(ctx context.Context, name string) error {
+func (l *ClientLocker) Get(ctx context.Context, name string) error {
 	if _, err := l.service.Get(ctx, name); !errors.Is(err, sema.ErrNotFound) {
 		return err
 	}
@@ -108,7 +111,7 @@ func (l *benchLocker) Get(ctx context.Context, name string) error {
 
 // Close gives up a lock that is still held, and reports it as an error. It does not close the shared
 // client.
-func (l *benchLocker) Close() error {
+func (l *ClientLocker) Close() error {
 	if l.lock != nil {
 		l.cancelLock(nil)
 		return fmt.Errorf("%q was not unlocked", l.waited)
