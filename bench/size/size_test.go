@@ -15,18 +15,18 @@ import (
 )
 
 // The program prints its report after a short run with few locks. The test omits the parts that need tens
-// of thousands of log entries or a million locks.
+// of thousands of log entries or a million locks, and "handles", which runs the same code as "touch".
 func TestRunPrintsReport(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts clusters of three nodes")
 	}
 	dir := t.TempDir()
-	args := []string{"-only", "failover,handles,touch", "-holds", "2000", "-handles", "100", "-window", "1s", "-failover", "1", "-dir", dir}
+	args := []string{"-only", "failover,touch", "-holds", "2000", "-window", "1s", "-failover", "1", "-dir", dir}
 	var report, progress bytes.Buffer
 	if err := run(t.Context(), args, &report, &progress); err != nil {
 		t.Fatalf("%v\n%s", err, progress.String())
 	}
-	for _, text := range []string{"## Idle locks", "| SIGKILL to the next grant, 1 times | ", "## Renewing 100 locks from one client", "## Renewing 2,000 locks every 30s", "| locks lost in ", "| another process, ", "| CPU | "} {
+	for _, text := range []string{"## Idle locks", "| SIGKILL to the next grant, 1 times | ", "## Renewing 2,000 locks every 30s", "| locks lost in ", "| another process, ", "| CPU | "} {
 		if !strings.Contains(report.String(), text) {
 			t.Errorf("the report does not show %q:\n%s", text, &report)
 		}
