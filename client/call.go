@@ -17,10 +17,10 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -28,7 +28,7 @@ import (
 const minTryTimeout = 100 * time.Millisecond
 
 // caller sends calls to the cluster and retries them until it gets a response or the context is done.
-// It implements [transport.Backend], as a node does.
+// It implements [wire.Backend], as a node does.
 type caller struct {
 	nodes       *nodes
 	tryTimeout  time.Duration
@@ -51,26 +51,26 @@ const (
 	waitCall       // changes state and may block in the queue
 )
 
-var _ transport.Backend = (*caller)(nil)
+var _ wire.Backend = (*caller)(nil)
 
 // calls is a pool of Call values. A Call must not be used after it has been returned to the pool.
-var calls = sync.Pool{New: func() any { return new(transport.Call) }}
+var calls = sync.Pool{New: func() any { return new(wire.Call) }}
 
-func newCall(c transport.Call) *transport.Call {
-	call := calls.Get().(*transport.Call)
+func newCall(c wire.Call) *wire.Call {
+	call := calls.Get().(*wire.Call)
 	*call = c
 	return call
 }
 
-func (c *caller) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
-	call := newCall(req.Call(transport.MethodAcquire))
+func (c *caller) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
+	call := newCall(req.Call(wire.MethodAcquire))
 	defer calls.Put(call)
 	_, err := c.do(ctx, writeCall, call, nil)
 	return call.Info, err
 }
 
-func (c *caller) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
-	call := newCall(transport.Call{Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
+func (c *caller) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
+	call := newCall(wire.Call{Method: wire.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 	defer calls.Put(call)
 	_, err := c.do(ctx, renewCall, call, nil)
 	return call.Info, err
@@ -78,19 +78,19 @@ func (c *caller) Touch(ctx context.Context, req transport.TouchRequest) (sema.In
 
 // Wait blocks until it gets a response or ctx is done. If a node fails, Wait retries the same attempt
 // on another node, which preserves the queue position.
-func (c *caller) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (c *caller) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	if onPosition == nil {
 		onPosition = func(sema.Place) {}
 	}
-	call := req.Call(transport.MethodWait)
+	call := req.Call(wire.MethodWait)
 	_, err := c.do(ctx, waitCall, &call, onPosition)
 	return call.Info, err
 }
 
-func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
+func (c *caller) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
 	var resp *semav1.TouchAllResponse
 	var err error
-	if m := transport.TouchAllToWire(req); c.nodes.local || len(req.Holds) > minBatch { // copies of a large one would add to the load
+	if m := wire.TouchAllToWire(req); c.nodes.local || len(req.Holds) > minBatch { // copies of a large one would add to the load
 		resp, _, err = unary(ctx, c, renewCall, m, semav1.SemaClient.TouchAll)
 	} else {
 		resp, err = c.renewHedged(ctx, m)
@@ -101,12 +101,12 @@ func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 	if got, want := len(resp.GetOutcomes()), len(req.Holds); got != want {
 		return nil, fmt.Errorf("got %d results for %d renewals: %w", got, want, sema.ErrOutcomeUnknown)
 	}
-	return transport.OutcomesFromWire(resp), nil
+	return wire.OutcomesFromWire(resp), nil
 }
 
 // Release treats "not held" and "already free" as success if an earlier try may have been applied,
 // because that try has most likely released the lock.
-func (c *caller) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+func (c *caller) Release(ctx context.Context, req wire.ReleaseRequest) (released bool, err error) {
 	released, maybeApplied, err := c.release(ctx, req)
 	if maybeApplied && req.Token != 0 && (err == nil || errors.Is(err, sema.ErrNotHeld)) {
 		return true, nil
@@ -116,7 +116,7 @@ func (c *caller) Release(ctx context.Context, req transport.ReleaseRequest) (rel
 
 // ReleaseStrict is like Release, but returns [sema.ErrOutcomeUnknown] where Release assumes success. It is for
 // "semanode ui".
-func (c *caller) ReleaseStrict(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+func (c *caller) ReleaseStrict(ctx context.Context, req wire.ReleaseRequest) (released bool, err error) {
 	released, maybeApplied, err := c.release(ctx, req)
 	if maybeApplied && !released && (err == nil || errors.Is(err, sema.ErrNotHeld)) {
 		return false, &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
@@ -125,8 +125,8 @@ func (c *caller) ReleaseStrict(ctx context.Context, req transport.ReleaseRequest
 }
 
 // release returns the response to the last try, and whether an earlier try may have been applied.
-func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (released, maybeApplied bool, err error) {
-	call := newCall(transport.Call{Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
+func (c *caller) release(ctx context.Context, req wire.ReleaseRequest) (released, maybeApplied bool, err error) {
+	call := newCall(wire.Call{Method: wire.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 	defer calls.Put(call)
 	maybeApplied, err = c.do(ctx, writeCall, call, nil)
 	return call.Released, maybeApplied, err
@@ -134,32 +134,32 @@ func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (rel
 
 // ForceRelease treats "not held" and "not found" as success if an earlier try may have been applied.
 // The result then has only the lock's name and token.
-func (c *caller) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
+func (c *caller) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest) (sema.Info, error) {
 	m := &semav1.ForceReleaseRequest{Name: req.Name, Token: req.Token}
 	resp, maybeApplied, err := unary(ctx, c, writeCall, m, semav1.SemaClient.ForceRelease)
 	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
 		return sema.Info{Status: sema.ForcedReleased, Name: req.Name, Token: req.Token}, nil
 	}
-	return transport.InfoFromWire(resp.GetInfo()), err
+	return wire.InfoFromWire(resp.GetInfo()), err
 }
 
-func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (c *caller) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
 	if req.Holders > 0 {
 		resp, _, err := unary(ctx, c, readCall, wire.GetRequestToWire(req), semav1.SemaClient.Get)
-		return transport.GetResultFromWire(resp), err
+		return wire.GetResultFromWire(resp), err
 	}
-	call := &transport.Call{Method: transport.MethodGet, Name: req.Name, Stale: req.Stale, Line: req.Line, Token: req.Token}
+	call := &wire.Call{Method: wire.MethodGet, Name: req.Name, Stale: req.Stale, Line: req.Line, Token: req.Token}
 	_, err := c.do(ctx, readCall, call, nil)
-	return transport.GetResult{Info: call.Info, Line: call.Tickets}, err
+	return wire.GetResult{Info: call.Info, Line: call.Tickets}, err
 }
 
 // List retries with smaller pages if a response is too large, which only older nodes send.
-func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
+func (c *caller) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
 	m := wire.ListRequestToWire(req)
 	resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {
 		m = proto.CloneOf(m) // gRPC may still refer to the last request
-		m.PageSize = max(1, cmp.Or(m.GetPageSize(), transport.DefaultPageSize)/10)
+		m.PageSize = max(1, cmp.Or(m.GetPageSize(), wire.DefaultPageSize)/10)
 		resp, _, err = unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	}
 	return wire.ListResultFromWire(resp), err
@@ -206,12 +206,12 @@ func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeAppli
 }
 
 // do makes a call that the multiplexed stream supports, with retries. It stores the response in call.
-func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosition func(sema.Place)) (maybeApplied bool, err error) {
+func (c *caller) do(ctx context.Context, kind kind, call *wire.Call, onPosition func(sema.Place)) (maybeApplied bool, err error) {
 	isRetry := call.Retry
 	ctx, span := c.startSpan(ctx, call.Method.FullName())
 	if span != nil {
-		call.Trace = transport.TraceOf(ctx)
-		defer func() { transport.EndCall(span, err) }()
+		call.Trace = wire.TraceOf(ctx)
+		defer func() { wire.EndCall(span, err) }()
 	}
 	return c.invoke(ctx, kind, func(ctx context.Context, n *node, maybeApplied bool) (leader string, sent bool, err error) {
 		call.Retry = isRetry || maybeApplied
@@ -223,7 +223,7 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosi
 		if sent = c.send(ctx, n, kind, call, nil); call.Err == nil {
 			leader = call.Leader
 		} else {
-			err = call.ExplainError(n.addr, transport.ErrorFromStatus(call.Err))
+			err = call.ExplainError(n.addr, wire.ErrorFromStatus(call.Err))
 		}
 		if n.conn != nil && (err == nil || errors.Is(err, sema.ErrOverloaded)) {
 			c.observe(n, call, time.Since(began))
@@ -233,9 +233,9 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosi
 }
 
 // observe updates the estimates of the cluster's load with the time until a response.
-func (c *caller) observe(n *node, call *transport.Call, took time.Duration) {
+func (c *caller) observe(n *node, call *wire.Call, took time.Duration) {
 	nodeconn.Responded(n.conn.Conn, took)
-	if call.Err == nil && call.Method == transport.MethodAcquire && call.Info.Status == sema.Acquired {
+	if call.Err == nil && call.Method == wire.MethodAcquire && call.Info.Status == sema.Acquired {
 		c.nodes.slowCalls.ObserveGrant(took)
 	} else {
 		c.nodes.slowCalls.Observe(took)
@@ -244,7 +244,7 @@ func (c *caller) observe(n *node, call *transport.Call, took time.Duration) {
 
 // sendWait is like send for a Wait call. If ctx expires after the node has reported a queue position,
 // it returns a queuedError, because "no response" would be misleading.
-func (c *caller) sendWait(ctx context.Context, n *node, call *transport.Call, onPosition func(sema.Place)) (sent bool, err error) {
+func (c *caller) sendWait(ctx context.Context, n *node, call *wire.Call, onPosition func(sema.Place)) (sent bool, err error) {
 	queued, deadlocked := false, false
 	sent = c.send(ctx, n, waitCall, call, func(p sema.Place) {
 		queued, deadlocked = true, p.Deadlock != nil
@@ -255,7 +255,7 @@ func (c *caller) sendWait(ctx context.Context, n *node, call *transport.Call, on
 		return sent, nil
 	}
 	call.Leader = ""
-	err = call.ExplainError(n.addr, transport.ErrorFromStatus(call.Err))
+	err = call.ExplainError(n.addr, wire.ErrorFromStatus(call.Err))
 	if queued && expired(ctx) {
 		err = &queuedError{err}
 	}
@@ -264,7 +264,7 @@ func (c *caller) sendWait(ctx context.Context, n *node, call *transport.Call, on
 
 // send sends a call to one node over the multiplexed stream, or as a separate gRPC call if the node has
 // no stream.
-func (c *caller) send(ctx context.Context, n *node, kind kind, call *transport.Call, onPosition func(sema.Place)) (sent bool) {
+func (c *caller) send(ctx context.Context, n *node, kind kind, call *wire.Call, onPosition func(sema.Place)) (sent bool) {
 	if n.stream != nil {
 		var deadline time.Time
 		if kind != waitCall {
@@ -292,8 +292,8 @@ func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 
 	if c.tracer != nil {
 		var span trace.Span
-		if ctx, span = c.startSpan(ctx, transport.MethodOf(m)); span != nil {
-			defer func() { transport.EndCall(span, err) }()
+		if ctx, span = c.startSpan(ctx, wire.MethodOf(m)); span != nil {
+			defer func() { wire.EndCall(span, err) }()
 		}
 	}
 	maybeApplied, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
@@ -318,18 +318,18 @@ type rpcFunc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error
 // callUnlimited is like call, but without the timeout of a try.
 func (c *caller) callUnlimited(ctx context.Context, n *node, kind kind, rpc rpcFunc) (leader string, sent bool, err error) {
 	if c.tracer != nil {
-		ctx = transport.WithTraceparent(ctx)
+		ctx = wire.WithTraceparent(ctx)
 	}
-	ctx, watched := transport.WatchSent(ctx)
+	ctx, watched := rpcclient.WatchSent(ctx)
 	var header metadata.MD
 	var opts []grpc.CallOption
 	if kind != waitCall { // a Wait stream may still be writing the request
 		opts = append(opts, grpc.Header(&header))
 	}
 	if err := rpc(ctx, n.client, opts...); err != nil {
-		return "", watched.Maybe() || n.conn == nil, transport.ErrorFromStatus(err)
+		return "", watched.Maybe() || n.conn == nil, wire.ErrorFromStatus(err)
 	}
-	if values := header[transport.LeaderKey]; len(values) > 0 {
+	if values := header[wire.LeaderKey]; len(values) > 0 {
 		leader = values[0]
 	}
 	return leader, true, nil

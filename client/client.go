@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -46,7 +46,7 @@ func New(cfg Config) (*Client, error) {
 }
 
 // NewLocal returns a Client that calls a node in the same process, without a connection. svc is the
-// result of [transport.NewLocal].
+// result of [github.com/semanode/sema/transport.NewLocal].
 func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 	cfg := Config{Logger: logger}.withDefaults()
 	c := newClient(cfg, localNodes(svc))
@@ -61,7 +61,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 		tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax, budget: retry.NewBudget(),
 	}
 	if cfg.TracerProvider != nil {
-		c.tracer = cfg.TracerProvider.Tracer(transport.TracerName)
+		c.tracer = cfg.TracerProvider.Tracer(wire.TracerName)
 	}
 	s := session.New(c, session.NewClientID())
 	keepAlive := newKeepAlive(s, c)
@@ -80,7 +80,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 
 // Backend returns a low-level interface to the cluster, with which the caller manages tokens and
 // attempts itself. Its calls are retried like those of the Client.
-func (c *Client) Backend() transport.Backend { return c.caller }
+func (c *Client) Backend() wire.Backend { return c.caller }
 
 // Close closes all connections. Pending calls fail with [sema.ErrClosed], or with
 // [sema.ErrOutcomeUnknown] if they may have taken effect. Close does not release locks: they stay
@@ -131,16 +131,16 @@ func (c *Client) GetStale(ctx context.Context, name string) (sema.Info, error) {
 // Line is like Get or GetStale, but also returns the first waiters in the queue and a page of
 // holders. If req.Token is zero and this Client holds the semaphore, the result's Info describes
 // the Client's own lock.
-func (c *Client) Line(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (c *Client) Line(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
 	if err := req.Validate(); err != nil {
-		return transport.GetResult{}, err
+		return wire.GetResult{}, err
 	}
 	if req.Token == 0 {
 		req.Token = c.session.Token(req.Name)
 	}
 	got, err := c.caller.Get(ctx, req)
 	if err != nil {
-		return transport.GetResult{}, err
+		return wire.GetResult{}, err
 	}
 	c.session.Label(&got.Info)
 	for i := range got.Holders {
@@ -152,7 +152,7 @@ func (c *Client) Line(ctx context.Context, req transport.GetRequest) (transport.
 // TouchToken renews the lock with the given token, regardless of which client acquired it. Use it
 // for a lock that another process has handed over.
 func (c *Client) TouchToken(ctx context.Context, name string, token uint64) (sema.Info, error) {
-	req := transport.TouchRequest{Name: name, Token: token}
+	req := wire.TouchRequest{Name: name, Token: token}
 	if err := validateToken(req, token); err != nil {
 		return sema.Info{}, err
 	}
@@ -163,7 +163,7 @@ func (c *Client) TouchToken(ctx context.Context, name string, token uint64) (sem
 // returns false and no error if the semaphore was already free, and [sema.ErrNotHeld] if it is held
 // with a different token.
 func (c *Client) ReleaseToken(ctx context.Context, name string, token uint64) (released bool, err error) {
-	req := transport.ReleaseRequest{Name: name, Token: token}
+	req := wire.ReleaseRequest{Name: name, Token: token}
 	if err := validateToken(req, token); err != nil {
 		return false, err
 	}
@@ -178,7 +178,7 @@ func (c *Client) ReleaseToken(ctx context.Context, name string, token uint64) (r
 // held with a different token. If the response to a successful request was lost, the returned Info
 // has the name and token but no other details.
 func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) (sema.Info, error) {
-	req := transport.ForceReleaseRequest{Name: name, Token: token}
+	req := wire.ForceReleaseRequest{Name: name, Token: token}
 	if err := req.Validate(); err != nil {
 		return sema.Info{}, err
 	}
@@ -188,9 +188,9 @@ func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) (s
 // List returns one page of the held semaphores whose names start with a prefix. For a semaphore
 // with several holders, it reports this Client's own lock if that is among the requested Holders,
 // and the oldest lock otherwise.
-func (c *Client) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
+func (c *Client) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
 	if err := req.Validate(); err != nil {
-		return transport.ListResult{}, err
+		return wire.ListResult{}, err
 	}
 	page, err := c.caller.List(ctx, req)
 	for i := range page.Infos {
@@ -209,8 +209,8 @@ func (c *Client) List(ctx context.Context, req transport.ListRequest) (transport
 // Status queries all endpoints concurrently and combines their views of the cluster. The result's Warnings name each
 // endpoint that disagrees or did not respond within [Config.TryTimeout]. Status works without a leader, and returns an
 // error only if no node reports a status.
-func (c *Client) Status(ctx context.Context) (transport.ClusterStatus, error) {
-	return c.caller.Status(ctx, transport.StatusRequest{})
+func (c *Client) Status(ctx context.Context) (wire.ClusterStatus, error) {
+	return c.caller.Status(ctx, wire.StatusRequest{})
 }
 
 // validateToken validates a request that requires a fencing token.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/text/secret"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // NoLeaderError means that a call received no response and changed nothing. Either no leader was
@@ -63,7 +63,7 @@ func (e EndpointError) reason() string {
 		return e.Err.Error()
 	case st.Code() == codes.DeadlineExceeded || st.Code() == codes.Canceled:
 		return "no response"
-	case transport.Refuses(st.Code()):
+	case wire.Refuses(st.Code()):
 		return st.Code().String() + ": " + st.Message()
 	}
 	for _, hint := range connectionHints {

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -26,7 +26,7 @@ type Holds struct {
 // [sema.ErrUpgrading]: https://pkg.go.dev/github.com/semanode/sema#ErrUpgrading
 func (c *Client) CountHolds(ctx context.Context, prefix string) (Holds, error) {
 	holds := Holds{Prefix: prefix}
-	if err := (transport.HoldsRequest{Prefix: prefix}).Validate(); err != nil {
+	if err := (wire.HoldsRequest{Prefix: prefix}).Validate(); err != nil {
 		return holds, err
 	}
 	for after := ""; ; {
@@ -60,7 +60,7 @@ type Ended struct {
 func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(Ended) (proceed bool)) (Ended, error) {
 	var ended Ended
 	if holds.LastToken == 0 { // nothing was ever granted
-		return ended, (transport.HoldsRequest{Prefix: holds.Prefix}).Validate()
+		return ended, (wire.HoldsRequest{Prefix: holds.Prefix}).Validate()
 	}
 	for after := ""; ; {
 		m := &semav1.EndHoldsRequest{Prefix: holds.Prefix, After: after, UpTo: holds.LastToken}
@@ -80,7 +80,7 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(E
 func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 	rpc func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, maybeApplied bool, err error) {
 
-	return callOptional(ctx, c, kind, m, semav1.NewForceClient, rpc, transport.TooOldToForce)
+	return callOptional(ctx, c, kind, m, semav1.NewForceClient, rpc, wire.TooOldToForce)
 }
 
 // callOptional makes a call, with retries, to a service that older nodes do not have. tooOld returns the

@@ -13,7 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -24,9 +24,9 @@ var errTryLeftOpen = status.Error(codes.DeadlineExceeded, "timed out waiting for
 // response wins. A busy node responds to the oldest try first, and starting over at the end of its queue could cost
 // the locks. Repeating a renewal is harmless, and the caller counts the leases from before the first try.
 func (c *caller) renewHedged(ctx context.Context, m *semav1.TouchAllRequest) (resp *semav1.TouchAllResponse, err error) {
-	ctx, span := c.startSpan(ctx, transport.MethodOf(m))
+	ctx, span := c.startSpan(ctx, wire.MethodOf(m))
 	if span != nil {
-		defer func() { transport.EndCall(span, err) }()
+		defer func() { wire.EndCall(span, err) }()
 	}
 	var tries sync.WaitGroup
 	defer tries.Wait()

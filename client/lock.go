@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/lease/autorenew"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // LockOptions configures [Client.Lock] and [Client.TryLock]. The zero value is ready to use.
@@ -128,7 +128,7 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		waiting, mark = autorenew.WithMark(waiting)
 	}
 	granted, err := c.session.Obtain(waiting, session.ObtainRequest{Wait: wait, OnPosition: opts.Notify,
-		AcquireRequest: transport.AcquireRequest{
+		AcquireRequest: wire.AcquireRequest{
 			Name: name, Owner: opts.Owner, Timeout: opts.Timeout, Positions: opts.Notify != nil, Terms: opts.terms().Pointer(),
 		}})
 	if err != nil {
@@ -313,7 +313,7 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.info.Timeout)
 	defer cancel()
-	released, maybeApplied, err := l.client.caller.release(ctx, transport.ReleaseRequest{Name: l.Name(), Token: l.Token()})
+	released, maybeApplied, err := l.client.caller.release(ctx, wire.ReleaseRequest{Name: l.Name(), Token: l.Token()})
 	switch {
 	case err != nil && !errors.Is(err, sema.ErrNotHeld):
 		l.releaseUnknown = l.releaseUnknown || errors.Is(err, sema.ErrOutcomeUnknown)

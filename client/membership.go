@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -26,7 +26,7 @@ import (
 // [sema.ErrMembership]. A leader that runs an older version removes whichever member has the ID at
 // the time.
 func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
-	if err := (transport.RemoveRequest{ID: id}).Validate(); err != nil {
+	if err := (wire.RemoveRequest{ID: id}).Validate(); err != nil {
 		return err
 	}
 	member, err := c.member(ctx, id)

@@ -18,9 +18,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/retry"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -37,9 +37,9 @@ const (
 // node is the address of a node together with its connection.
 type node struct {
 	addr   string
-	conn   *transport.Conn // nil for an in-process node
+	conn   *rpcclient.Conn // nil for an in-process node
 	client semav1.SemaClient
-	stream *transport.Stream // nil if each call is a separate gRPC call
+	stream *rpcclient.Stream // nil if each call is a separate gRPC call
 
 	endpoint, resolved string // the arguments of newNode
 
@@ -121,8 +121,8 @@ func newNodes(cfg Config) (*nodes, error) {
 		grpc.WithStaticStreamWindowSize(1 << 20), grpc.WithStaticConnWindowSize(1 << 20),
 		grpc.WithReadBufferSize(wire.ReadBufferBytes),
 		grpc.WithConnectParams(reconnectParams),
-		transport.SentOption(),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxMessageBytes)),
+		rpcclient.SentOption(),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes)),
 		// Detect a vanished host within 15 s even if no call is pending.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
 	}}
@@ -161,13 +161,13 @@ func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
 		options = append(options, grpc.WithResolvers(addressOf(addr)))
 	}
 	var err error
-	if n.conn, err = transport.NewConn(target+url.PathEscape(endpoint), ns.creds, append(options, ns.token.option(n.addr))...); err != nil {
+	if n.conn, err = rpcclient.NewConn(target+url.PathEscape(endpoint), ns.creds, append(options, ns.token.option(n.addr))...); err != nil {
 		return nil, err
 	}
 	nodeconn.ShareSlowCalls(n.conn.Conn, &ns.slowCalls)
 	n.client = semav1.NewSemaClient(n.conn)
 	if !ns.unary {
-		n.stream = transport.NewStream(n.conn)
+		n.stream = rpcclient.NewStream(n.conn)
 	}
 	return n, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -109,7 +109,7 @@ func (p *poolRequest) lock(ctx context.Context) (*Lock, error) {
 // enter acquires the queue lock. That is not a [Lock], which would count as lost after a long failover and send the
 // head to the back. The queue lock protects no work, so the head keeps it until the cluster rejects a renewal.
 func (p *poolRequest) enter(ctx context.Context) (session.Granted, error) {
-	s, req := p.client.session, transport.AcquireRequest{Name: p.queue, Owner: p.opts.Owner, Timeout: queueTTL}
+	s, req := p.client.session, wire.AcquireRequest{Name: p.queue, Owner: p.opts.Owner, Timeout: queueTTL}
 	try, wait := session.ObtainRequest{AcquireRequest: req}, session.ObtainRequest{AcquireRequest: req, Wait: true}
 	if p.wait {
 		if wait.Positions = p.opts.Notify != nil; wait.Positions { // the holder of the queue lock is position 1

@@ -11,12 +11,12 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/host/boottime"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
 	// maxRenewalBytes limits the names and tokens in one request, well below the message size limit.
-	maxRenewalBytes = transport.MaxMessageBytes * 3 / 4
+	maxRenewalBytes = wire.MaxMessageBytes * 3 / 4
 	// bytesPerLock is the maximum encoded size of a lock in a request, without its name.
 	bytesPerLock = 24
 	// minBatch is the initial and smallest limit on the locks in one request. They fit into one log
@@ -93,9 +93,9 @@ func (k *keepAlive) skipDoomed(due []*Lock) []*Lock {
 
 // batchSize returns how many of the locks go into the next request.
 func (k *keepAlive) batchSize(due []*Lock) (n int) {
-	limit := min(k.batch, transport.MaxTouches)
+	limit := min(k.batch, wire.MaxTouches)
 	if failpoint.On(failpoint.WholeRenewal) {
-		limit = transport.MaxTouches
+		limit = wire.MaxTouches
 	}
 	for size := 0; n < len(due) && n < limit && size < maxRenewalBytes; n++ {
 		size += len(due[n].info.Name) + bytesPerLock
@@ -106,9 +106,9 @@ func (k *keepAlive) batchSize(due []*Lock) (n int) {
 // renew renews locks with one request. It returns the locks that must be sent again, in order, and
 // whether the client lacks the permission to renew any of the others.
 func (k *keepAlive) renew(ctx context.Context, locks []*Lock) (retry []*Lock, denied bool) {
-	req := transport.TouchAllRequest{Attempt: k.session.Ack(), Holds: make([]transport.HoldID, len(locks))}
+	req := wire.TouchAllRequest{Attempt: k.session.Ack(), Holds: make([]wire.HoldID, len(locks))}
 	for i, l := range locks {
-		req.Holds[i] = transport.HoldID{Name: l.info.Name, Token: l.info.Token}
+		req.Holds[i] = wire.HoldID{Name: l.info.Name, Token: l.info.Token}
 	}
 	ctx, cancel := k.requestContext(ctx, len(locks))
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // maxHops limits the number of consecutive redirects. Without it, two nodes that each report the
@@ -210,7 +210,7 @@ func classify(err error, sent bool) (action retryAction, applied bool) {
 	if !ok {
 		return giveUp, true // an error from a newer version
 	}
-	if failpoint.On(failpoint.AnyWord) && transport.Refuses(st.Code()) {
+	if failpoint.On(failpoint.AnyWord) && wire.Refuses(st.Code()) {
 		return giveUp, false
 	}
 	return tryAnother, sent
@@ -257,7 +257,7 @@ func (t *retryState) countRejection(err error) bool {
 		t.rejections++
 	case !ok, t.kind == waitCall && time.Since(t.began) > minAcceptedWait: // a node responded, or accepted the call
 		t.rejections = 0
-	case transport.Refuses(st.Code()):
+	case wire.Refuses(st.Code()):
 		t.rejections++
 	}
 	return t.rejections >= maxRejections

@@ -7,7 +7,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -43,7 +42,7 @@ func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info,
 		info.SetCutoff(sema.Cutoff{Reason: sema.Revoked})
 		return info, nil
 	}
-	return transport.InfoFromWire(resp.GetInfo()), err
+	return wire.InfoFromWire(resp.GetInfo()), err
 }
 
 // AwaitEnd waits until the lock with the given token has been released or reclaimed. Other clients may
@@ -53,7 +52,7 @@ func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info,
 // If notify is not nil, AwaitEnd calls it with the state of the lock at the start and then about once per
 // second, on the calling goroutine. It returns the same errors as [Client.Get], except [sema.ErrNotFound].
 func (c *Client) AwaitEnd(ctx context.Context, name string, token uint64, notify func(sema.Info)) error {
-	req := transport.GetRequest{Name: name, Token: token}
+	req := wire.GetRequest{Name: name, Token: token}
 	if err := validateToken(req, token); err != nil {
 		return err
 	}

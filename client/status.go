@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -24,21 +24,21 @@ var (
 )
 
 // Status combines the views of all endpoints, unless req is for one node or the node is in this process.
-func (c *caller) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
+func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (wire.ClusterStatus, error) {
 	if req.NodeOnly || c.nodes.local {
 		resp, _, err := unary(ctx, c, readCall, &semav1.StatusRequest{NodeOnly: req.NodeOnly}, semav1.SemaClient.Status)
-		return transport.StatusFromWire(resp), err
+		return wire.StatusFromWire(resp), err
 	}
 	ctx, span := c.startSpan(ctx, semav1.Sema_Status_FullMethodName)
 	views, err := c.awaitViews(ctx)
 	if span != nil {
-		transport.EndCall(span, err)
+		wire.EndCall(span, err)
 	}
 	if failed := (*NoLeaderError)(nil); errors.As(err, &failed) {
 		failed.Cause = apierror.WithKind(errNoStatus, failed.Cause)
 	}
 	if err != nil {
-		return transport.ClusterStatus{}, err
+		return wire.ClusterStatus{}, err
 	}
 	st, best := combine(views)
 	if st.HasLeader() {
@@ -50,7 +50,7 @@ func (c *caller) Status(ctx context.Context, req transport.StatusRequest) (trans
 
 // A view is the result of a status request to one endpoint.
 type view struct {
-	transport.ClusterStatus
+	wire.ClusterStatus
 	node *node
 	err  error
 }
@@ -105,7 +105,7 @@ func (c *caller) survey(ctx context.Context, views []view) []view {
 					return err
 				}
 				resp, err := sc.Status(ctx, &semav1.StatusRequest{}, opts...)
-				v.ClusterStatus = transport.StatusFromWire(resp)
+				v.ClusterStatus = wire.StatusFromWire(resp)
 				return err
 			})
 		})
@@ -116,7 +116,7 @@ func (c *caller) survey(ctx context.Context, views []view) []view {
 
 // combine returns the best view, completed from other views of the same cluster. At least one view must be valid.
 // The Python and TypeScript clients follow the same rules, and all three are tested with conformance/status.json.
-func combine(views []view) (_ transport.ClusterStatus, source *node) {
+func combine(views []view) (_ wire.ClusterStatus, source *node) {
 	valid := slices.DeleteFunc(slices.Clone(views), view.failed)
 	rank := func(v view) []uint64 {
 		var endpoints, leaderTerm, reachable, versions uint64
@@ -136,7 +136,7 @@ func combine(views []view) (_ transport.ClusterStatus, source *node) {
 	for _, v := range valid {
 		st.Queried = append(st.Queried, v.node.addr)
 		for _, n := range v.Nodes {
-			i := slices.IndexFunc(st.Nodes, func(own transport.NodeStatus) bool { return own.ID == n.ID })
+			i := slices.IndexFunc(st.Nodes, func(own wire.NodeStatus) bool { return own.ID == n.ID })
 			if v.ClusterID == st.ClusterID && i >= 0 && st.Nodes[i].Err != "" && n.Err == "" {
 				n.Voter = st.Nodes[i].Voter
 				st.Nodes[i] = n
@@ -160,12 +160,12 @@ func count(b bool) uint64 {
 }
 
 // disagreement describes how v differs from the combined status, or returns "".
-func (v view) disagreement(st transport.ClusterStatus) string {
+func (v view) disagreement(st wire.ClusterStatus) string {
 	var reached, missed []string
 	for _, n := range v.Nodes {
 		if n.Err == "" {
 			reached = append(reached, n.ID)
-		} else if slices.ContainsFunc(st.Nodes, func(own transport.NodeStatus) bool { return own.ID == n.ID && own.Err == "" }) {
+		} else if slices.ContainsFunc(st.Nodes, func(own wire.NodeStatus) bool { return own.ID == n.ID && own.Err == "" }) {
 			missed = append(missed, n.ID)
 		}
 	}
@@ -182,7 +182,7 @@ func (v view) disagreement(st transport.ClusterStatus) string {
 		return who + " belongs to no cluster: it has lost its disk, or waits for a new cluster to form"
 	case v.ClusterID != st.ClusterID:
 		return fmt.Sprintf("%s belongs to another cluster, %s: two clients could hold the same lock, so correct the endpoints", who, v.ClusterID)
-	case !slices.EqualFunc(v.Nodes, st.Nodes, func(a, b transport.NodeStatus) bool { return a.ID == b.ID }):
+	case !slices.EqualFunc(v.Nodes, st.Nodes, func(a, b wire.NodeStatus) bool { return a.ID == b.ID }):
 		return who + " has a different list of members: it is behind, or was removed"
 	case len(missed) > 0:
 		return fmt.Sprintf("%s cannot reach running nodes (%s): check the network between the Raft ports", who, strings.Join(missed, ", "))

@@ -20,7 +20,7 @@ import (
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/textfile"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -127,7 +127,7 @@ func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) 
 
 // unauthenticated returns the error for a call that was not sent because its token is unavailable.
 func unauthenticated(cause error) error {
-	return transport.ErrorToStatus(apierror.WithKind(sema.ErrUnauthenticated, cause))
+	return wire.ErrorToStatus(apierror.WithKind(sema.ErrUnauthenticated, cause))
 }
 
 // RequireTransportSecurity implements [credentials.PerRPCCredentials]. It returns false, because

@@ -7,7 +7,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // startSpan starts the span that covers all tries of a call. The span is nil if the call is not traced.
@@ -16,7 +16,7 @@ func (c *caller) startSpan(ctx context.Context, fullMethod string) (context.Cont
 		return ctx, nil
 	}
 	ctx, span := c.tracer.Start(ctx, "sema/"+path.Base(fullMethod),
-		trace.WithSpanKind(trace.SpanKindClient), transport.CallAttributes(fullMethod))
+		trace.WithSpanKind(trace.SpanKindClient), wire.CallAttributes(fullMethod))
 	if !span.SpanContext().IsSampled() {
 		return ctx, nil
 	}

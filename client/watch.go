@@ -12,7 +12,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -40,7 +41,7 @@ import (
 //   - [sema.ErrClosed], if the Client or its in-process node is closed.
 func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[sema.Change, error] {
 	return func(yield func(sema.Change, error) bool) {
-		w := watch{caller: c.caller, req: transport.WatchRequest{Prefix: prefix}, yield: yield}
+		w := watch{caller: c.caller, req: wire.WatchRequest{Prefix: prefix}, yield: yield}
 		if err := w.run(ctx); err != nil {
 			yield(sema.Change{}, err)
 		}
@@ -50,7 +51,7 @@ func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[sema.Change
 // watch is the state of one loop over [Client.Watch].
 type watch struct {
 	*caller
-	req        transport.WatchRequest
+	req        wire.WatchRequest
 	yield      func(sema.Change, error) bool
 	everSynced bool // a node has sent the full state at least once
 	yielded    bool // state was yielded since the last Restart
@@ -127,7 +128,7 @@ func (w *watch) emit(change sema.Change) bool {
 func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (synced, sent bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx) // gRPC requires canceling a stream that is not read to its end
 	defer cancel(nil)
-	ctx, left := transport.WatchSent(ctx)
+	ctx, left := rpcclient.WatchSent(ctx)
 	if n.conn == nil { // an in-process node has no connection for Close to break
 		defer context.AfterFunc(w.life, func() { cancel(sema.ErrClosed) })()
 	}
@@ -138,7 +139,7 @@ func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (sy
 		if context.Cause(ctx) == silent {
 			err = silent
 		}
-		return synced, left.Maybe() || n.conn == nil, transport.ErrorFromStatus(err)
+		return synced, left.Maybe() || n.conn == nil, wire.ErrorFromStatus(err)
 	}
 	client, err := serviceOf(n, semav1.NewWatcherClient)
 	if err != nil {
@@ -158,7 +159,7 @@ func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (sy
 			synced, w.everSynced = true, true
 			w.nodes.markHealthy(n)
 		}
-		if !w.emit(transport.ChangeFromWire(m)) {
+		if !w.emit(wire.ChangeFromWire(m)) {
 			return synced, true, nil
 		}
 		if !synced {

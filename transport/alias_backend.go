@@ -350,6 +350,8 @@ type WatchRequest = wire.WatchRequest
 func ChangeFromWire(m *semav1.WatchResponse) sema.Change { return wire.ChangeFromWire(m) }
 
 // ChangeToWire is the inverse of ChangeFromWire.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func ChangeToWire(c sema.Change) *semav1.WatchResponse { return wire.ChangeToWire(c) }
 
 // The default and maximum page sizes of a [ListRequest]: 100 and 1,000.

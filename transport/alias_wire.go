@@ -87,6 +87,8 @@ type PlaceAsker = wire.PlaceAsker
 
 // ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
 // precede it to onPosition.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest,
 	onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
 	return wire.ReceiveWait(c, ctx, m, onPosition, opts...)
@@ -108,21 +110,31 @@ func InfoToWire(info sema.Info) *semav1.Info { return wire.InfoToWire(info) }
 func InfoFromWire(m *semav1.Info) sema.Info { return wire.InfoFromWire(m) }
 
 // AttemptToWire converts an attempt to its protobuf message. It returns nil if there is no attempt.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func AttemptToWire(a sema.Attempt, retry bool) *semav1.Attempt { return wire.AttemptToWire(a, retry) }
 
 // InfosFromWire converts a list of Info messages.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func InfosFromWire(ms []*semav1.Info) []sema.Info { return wire.InfosFromWire(ms) }
 
 // LineFromWire converts the waiters of one queue.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func LineFromWire(ms []*semav1.Ticket) []sema.Ticket { return wire.LineFromWire(ms) }
 
 // GetResultFromWire converts a Get response.
 func GetResultFromWire(m *semav1.GetResponse) GetResult { return wire.GetResultFromWire(m) }
 
 // LinesFromWire converts the queues in a List response.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func LinesFromWire(ms []*semav1.Line) map[string][]sema.Ticket { return wire.LinesFromWire(ms) }
 
 // HoldersFromWire converts the holders in a List response.
+//
+// Deprecated: Use package client, or the messages of package semav1 directly.
 func HoldersFromWire(ms []*semav1.Holders) map[string][]sema.Info { return wire.HoldersFromWire(ms) }
 
 // TouchAllToWire converts a request to its protobuf message.

@@ -1,4 +1,4 @@
-// Package fakenode provides an in-memory [transport.Backend] for tests. It runs the real state machine
+// Package fakenode provides an in-memory [wire.Backend] for tests. It runs the real state machine
 // without a Raft log or other nodes, and lets tests intercept requests.
 package fakenode
 
@@ -18,7 +18,6 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/lease/autorenew"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // An Intercept handles a request in place of the node. req is one of transport's request types. apply
@@ -47,8 +46,8 @@ type Node struct {
 }
 
 var (
-	_ transport.Backend = (*Node)(nil)
-	_ wire.Revoker      = (*Node)(nil)
+	_ wire.Backend = (*Node)(nil)
+	_ wire.Revoker = (*Node)(nil)
 )
 
 // Intercept sets the function that handles subsequent requests. A nil function removes it.
@@ -157,8 +156,8 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 	return r
 }
 
-// Acquire implements [transport.Backend].
-func (n *Node) Acquire(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
+// Acquire implements [wire.Backend].
+func (n *Node) Acquire(ctx context.Context, req wire.AcquireRequest) (info sema.Info, err error) {
 	err = n.serve(ctx, req, func() error {
 		n.state()
 		if by := attemptKey(req.Attempt); req.Retry && n.waiters[by] != nil { // a non-waiting retry removes the attempt from the queue
@@ -177,7 +176,7 @@ func (n *Node) Acquire(ctx context.Context, req transport.AcquireRequest) (info 
 	return info, err
 }
 
-func acquireCommand(req transport.AcquireRequest) fsm.Command {
+func acquireCommand(req wire.AcquireRequest) fsm.Command {
 	return fsm.Command{Kind: fsm.Acquire, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Attempt: req.Attempt, Terms: req.Terms}
 }
 
@@ -188,25 +187,25 @@ func (n *Node) trackRenewal(r fsm.Result, by *autorenew.Mark) {
 	}
 }
 
-// Touch implements [transport.Backend].
-func (n *Node) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+// Touch implements [wire.Backend].
+func (n *Node) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
 	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.Touch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 }
 
-// TouchAll implements [transport.Backend].
-func (n *Node) TouchAll(ctx context.Context, req transport.TouchAllRequest) (outcomes []transport.TouchOutcome, err error) {
+// TouchAll implements [wire.Backend].
+func (n *Node) TouchAll(ctx context.Context, req wire.TouchAllRequest) (outcomes []wire.TouchOutcome, err error) {
 	err = n.serve(ctx, req, func() error {
 		for _, h := range req.Holds {
 			r := n.command(fsm.Command{Kind: fsm.Touch, Name: h.Name, Token: h.Token, Attempt: req.Attempt})
-			outcomes = append(outcomes, transport.TouchOutcome{ExpiresAt: r.Info.ExpiresAt, Err: r.Err, Cutoff: r.Info.Cutoff().Reason})
+			outcomes = append(outcomes, wire.TouchOutcome{ExpiresAt: r.Info.ExpiresAt, Err: r.Err, Cutoff: r.Info.Cutoff().Reason})
 		}
 		return nil
 	})
 	return outcomes, err
 }
 
-// Release implements [transport.Backend].
-func (n *Node) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+// Release implements [wire.Backend].
+func (n *Node) Release(ctx context.Context, req wire.ReleaseRequest) (released bool, err error) {
 	err = n.serve(ctx, req, func() error {
 		r := n.command(fsm.Command{Kind: fsm.Release, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 		if req.Token == 0 {
@@ -218,8 +217,8 @@ func (n *Node) Release(ctx context.Context, req transport.ReleaseRequest) (relea
 	return released, err
 }
 
-// ForceRelease implements [transport.Backend].
-func (n *Node) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
+// ForceRelease implements [wire.Backend].
+func (n *Node) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest) (sema.Info, error) {
 	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.ForceRelease, Name: req.Name, Token: req.Token})
 }
 
@@ -228,8 +227,8 @@ func (n *Node) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info, e
 	return n.serveCommand(ctx, req, fsm.Command{Kind: fsm.Revoke, Name: req.Name, Token: req.Token, Timeout: req.Grace})
 }
 
-// Get implements [transport.Backend].
-func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport.GetResult, err error) {
+// Get implements [wire.Backend].
+func (n *Node) Get(ctx context.Context, req wire.GetRequest) (got wire.GetResult, err error) {
 	err = n.serve(ctx, req, func() error {
 		n.sweep(req.Name)
 		wanted := fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders, HoldersAfter: req.HoldersAfter}
@@ -237,7 +236,7 @@ func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport
 		if !held {
 			return sema.ErrNotFound
 		}
-		got = transport.GetResult{Info: d.Info, Line: d.Line, Holders: d.Holders, Reservations: d.Reservations, Reserved: d.Reserved}
+		got = wire.GetResult{Info: d.Info, Line: d.Line, Holders: d.Holders, Reservations: d.Reservations, Reserved: d.Reserved}
 		if req.Holders > 0 && n.Ages { // without Ages, an acquire never reclaims an expired lock
 			got.ExpiresIn = &d.ExpiresIn
 		}
@@ -246,15 +245,15 @@ func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport
 	return got, err
 }
 
-// List implements [transport.Backend].
-func (n *Node) List(ctx context.Context, req transport.ListRequest) (page transport.ListResult, err error) {
+// List implements [wire.Backend].
+func (n *Node) List(ctx context.Context, req wire.ListRequest) (page wire.ListResult, err error) {
 	err = n.serve(ctx, req, func() error {
-		limit := cmp.Or(req.Limit, transport.DefaultPageSize)
+		limit := cmp.Or(req.Limit, wire.DefaultPageSize)
 		for _, d := range n.deadlines() {
 			n.sweep(d.Name)
 		}
 		got := n.state().ListHolders(req.Prefix, req.After, limit, req.Line, req.Holders)
-		page = transport.ListResult{Infos: got.Infos, Lines: got.Lines, Holders: got.Holders, Reservations: got.Reservations}
+		page = wire.ListResult{Infos: got.Infos, Lines: got.Lines, Holders: got.Holders, Reservations: got.Reservations}
 		if got.More {
 			page.Next = got.Infos[len(got.Infos)-1].Name
 		}
@@ -272,31 +271,31 @@ func (n *Node) List(ctx context.Context, req transport.ListRequest) (page transp
 	return page, err
 }
 
-// Status implements [transport.Backend].
-func (n *Node) Status(ctx context.Context, req transport.StatusRequest) (st transport.ClusterStatus, err error) {
+// Status implements [wire.Backend].
+func (n *Node) Status(ctx context.Context, req wire.StatusRequest) (st wire.ClusterStatus, err error) {
 	err = n.serve(ctx, req, func() error {
-		st = transport.ClusterStatus{ClusterID: "fake", Nodes: []transport.NodeStatus{{ID: "fake", State: "leader", Leader: true}}}
+		st = wire.ClusterStatus{ClusterID: "fake", Nodes: []wire.NodeStatus{{ID: "fake", State: "leader", Leader: true}}}
 		return nil
 	})
 	return st, err
 }
 
-// Join implements [transport.Membership]. It succeeds without doing anything.
-func (n *Node) Join(ctx context.Context, req transport.JoinRequest) (index uint64, err error) {
+// Join implements [wire.Membership]. It succeeds without doing anything.
+func (n *Node) Join(ctx context.Context, req wire.JoinRequest) (index uint64, err error) {
 	return 1, n.serve(ctx, req, func() error { return nil })
 }
 
-// Member implements [transport.Membership]. It treats every ID as a member.
+// Member implements [wire.Membership]. It treats every ID as a member.
 func (n *Node) Member(ctx context.Context, id string) (name string, err error) {
 	return id, n.serve(ctx, id, func() error { return nil })
 }
 
-// Remove implements [transport.Membership]. It succeeds without doing anything.
-func (n *Node) Remove(ctx context.Context, req transport.RemoveRequest) error {
+// Remove implements [wire.Membership]. It succeeds without doing anything.
+func (n *Node) Remove(ctx context.Context, req wire.RemoveRequest) error {
 	return n.serve(ctx, req, func() error { return nil })
 }
 
-// TransferLeadership implements [transport.Membership]. It succeeds without doing anything.
+// TransferLeadership implements [wire.Membership]. It succeeds without doing anything.
 func (n *Node) TransferLeadership(ctx context.Context, id string) (leader string, err error) {
 	return id, n.serve(ctx, id, func() error { return nil })
 }

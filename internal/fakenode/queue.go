@@ -7,12 +7,12 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/lease/autorenew"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Wait is a waiting acquire, as an [Intercept] and Requests see it. apply either grants the lock or
 // queues the request. The call blocks only after the Intercept has returned.
-type Wait struct{ transport.AcquireRequest }
+type Wait struct{ wire.AcquireRequest }
 
 // waiter is a queued attempt. It exists until the attempt is granted or released, even while no call is
 // waiting for it.
@@ -34,9 +34,9 @@ func (n *Node) Line(name string) (owners []string) {
 	return owners
 }
 
-// Wait implements [transport.Backend]. If ctx is done first, the waiter stays queued until its attempt
+// Wait implements [wire.Backend]. If ctx is done first, the waiter stays queued until its attempt
 // is released.
-func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+func (n *Node) Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	var info sema.Info
 	var w *waiter
 	var place sema.Place
@@ -89,7 +89,7 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPositio
 
 // queueOf returns the name in whose queue req waits, which for a multi-lock need not be its first name.
 // n.mu must be held.
-func (n *Node) queueOf(req transport.AcquireRequest) string {
+func (n *Node) queueOf(req wire.AcquireRequest) string {
 	return cmp.Or(n.machine.QueueOf(attemptKey(req.Attempt)), req.Name)
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // now returns the node's time. n.mu must be held.
@@ -46,7 +46,7 @@ func (n *Node) expire(name string) {
 
 // expireBlockers reclaims the expired locks that block a waiter. It returns a channel that fires when the
 // next of the remaining locks expires, or nil if none will.
-func (n *Node) expireBlockers(req transport.AcquireRequest) <-chan time.Time {
+func (n *Node) expireBlockers(req wire.AcquireRequest) <-chan time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	name := n.queueOf(req)

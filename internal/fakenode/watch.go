@@ -8,7 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // maxListed limits the holders and waiters that a watch reports for one semaphore.
@@ -23,10 +23,10 @@ type watcher struct {
 	wake    chan struct{} // capacity 1; signals pending changes
 }
 
-var _ transport.Watcher = (*Node)(nil)
+var _ wire.Watcher = (*Node)(nil)
 
-// Watch implements [transport.Watcher].
-func (n *Node) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
+// Watch implements [wire.Watcher].
+func (n *Node) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.EncodedChange) error) error {
 	w := &watcher{prefix: req.Prefix, wake: make(chan struct{}, 1)}
 	started := false
 	err := n.serve(ctx, req, func() error {
@@ -46,7 +46,7 @@ func (n *Node) Watch(ctx context.Context, req transport.WatchRequest, send func(
 	all := n.semaphores(w.prefix)
 	n.mu.Unlock()
 	for change := (sema.Change{Semaphores: all, Synced: true}); ; change = n.takeChange(w) {
-		if err := send(transport.AppendChange(nil, change)); err != nil {
+		if err := send(wire.AppendChange(nil, change)); err != nil {
 			return err
 		}
 		select {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // acquireRequest is the body of an acquire. Only the name is required.
@@ -114,7 +114,7 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 
 // grantedAs reports whether a lock has the TTL and options of a request. They differ if an earlier request with the
 // same attempt acquired it with others.
-func grantedAs(req transport.AcquireRequest, hold sema.Info) bool {
+func grantedAs(req wire.AcquireRequest, hold sema.Info) bool {
 	var terms sema.Terms
 	if req.Terms != nil {
 		terms = *req.Terms
@@ -131,11 +131,11 @@ func (op *operation) acquired(info sema.Info, undo func() error) response {
 }
 
 // toTransport converts the request, except for a text attempt. It returns all validation errors, joined.
-func (req *acquireRequest) toTransport(caller, from string) (in transport.AcquireRequest, err error) {
+func (req *acquireRequest) toTransport(caller, from string) (in wire.AcquireRequest, err error) {
 	also, alsoErr := req.Also.toParts()
 	terms := sema.Terms{Permits: req.Permits, Weight: req.Weight, Shared: req.Shared,
 		AtLeast: time.Duration(req.AtLeast), AtMost: time.Duration(req.AtMost), Also: also}
-	in = transport.AcquireRequest{Name: req.Name, Owner: req.Owner, Timeout: sema.DefaultTimeout}
+	in = wire.AcquireRequest{Name: req.Name, Owner: req.Owner, Timeout: sema.DefaultTimeout}
 	if in.Owner == "" {
 		in.Owner = defaultOwner(caller, from)
 	}

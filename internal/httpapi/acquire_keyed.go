@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // An acquire with an attempt can arrive several times, at any nodes and in any order, and a proxy repeats it without
@@ -20,7 +20,7 @@ import (
 // An attempt that reclaims an expired lock is thereby decided, without a grant. The request then continues with the
 // next sequence number of the text's client ID. The log repeats that outcome to every copy, so all copies reach the
 // same number.
-func (op *operation) acquireText(ctx context.Context, req transport.AcquireRequest, wait time.Duration) (info sema.Info, err error) {
+func (op *operation) acquireText(ctx context.Context, req wire.AcquireRequest, wait time.Duration) (info sema.Info, err error) {
 	until := time.Now().Add(wait)
 	for ; req.Attempt.Seq <= maxRounds; req.Attempt.Seq++ {
 		info, err = op.decide(ctx, req, until)
@@ -32,7 +32,7 @@ func (op *operation) acquireText(ctx context.Context, req transport.AcquireReque
 }
 
 // decide waits until the given time, and returns the log's decision on the attempt.
-func (op *operation) decide(ctx context.Context, req transport.AcquireRequest, until time.Time) (sema.Info, error) {
+func (op *operation) decide(ctx context.Context, req wire.AcquireRequest, until time.Time) (sema.Info, error) {
 	if time.Now().Before(until) {
 		info, over, err := op.wait(ctx, req, until, nil)
 		switch {
@@ -55,7 +55,7 @@ func (op *operation) decide(ctx context.Context, req transport.AcquireRequest, u
 
 // acquireNumbered serves an acquire whose attempt is a number. Without a wait, its response is final. After a wait, the
 // attempt stays queued, so that the caller can continue the wait with another request.
-func (op *operation) acquireNumbered(ctx context.Context, req transport.AcquireRequest, wait time.Duration) (sema.Info, error) {
+func (op *operation) acquireNumbered(ctx context.Context, req wire.AcquireRequest, wait time.Duration) (sema.Info, error) {
 	if wait == 0 {
 		req.Retry = true
 		return op.acquire(ctx, req)
@@ -76,11 +76,11 @@ func (op *operation) acquireNumbered(ctx context.Context, req transport.AcquireR
 
 // checkQueued returns the current holder after a wait has ended, or the attempt's grant if that was in flight at the
 // time. The leader considers such a grant delivered, and would not revoke it.
-func (op *operation) checkQueued(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (op *operation) checkQueued(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
 	if req.Terms != nil && req.Terms.Also.Len() > 0 {
 		return op.enqueue(ctx, req) // only the log knows which name blocks a multi-lock
 	}
-	got, err := invoke(ctx, op, op.backend.Get, transport.GetRequest{Name: req.Name, Holders: maxHolders})
+	got, err := invoke(ctx, op, op.backend.Get, wire.GetRequest{Name: req.Name, Holders: maxHolders})
 	if transient(err) {
 		return sema.Info{}, err
 	}
@@ -92,7 +92,7 @@ func (op *operation) checkQueued(ctx context.Context, req transport.AcquireReque
 }
 
 // enqueue waits only until the log returns the attempt's grant or confirms its queue position.
-func (op *operation) enqueue(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
+func (op *operation) enqueue(ctx context.Context, req wire.AcquireRequest) (info sema.Info, err error) {
 	req.Retry = false // so that the position is reported
 	err = op.call(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -109,7 +109,7 @@ func (op *operation) enqueue(ctx context.Context, req transport.AcquireRequest) 
 }
 
 // mayHold reports whether one of a semaphore's holders, listed or not, may have the given owner.
-func mayHold(got transport.GetResult, owner string) bool {
+func mayHold(got wire.GetResult, owner string) bool {
 	return got.Info.Owner == owner || got.Info.Sharing().Holders > max(1, len(got.Holders)) ||
 		slices.ContainsFunc(got.Holders, func(h sema.Info) bool { return h.Owner == owner })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // An acquire without an attempt gets one from this node. No other node can receive a copy of it, and its caller cannot
@@ -49,7 +49,7 @@ func (n *numberersByIdentity) get(identity string) numberers {
 }
 
 // acquireUnkeyed serves an acquire without an attempt. It returns the attempt that it used last.
-func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req transport.AcquireRequest,
+func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req wire.AcquireRequest,
 	wait time.Duration) (info sema.Info, used sema.Attempt, err error) {
 
 	until, waiting := time.Now().Add(wait), wait > 0
@@ -89,7 +89,7 @@ func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req tra
 }
 
 // waitAndRenew is [operation.wait], but renews a grant if the wait took more than a third of the TTL.
-func (op *operation) waitAndRenew(ctx context.Context, req transport.AcquireRequest,
+func (op *operation) waitAndRenew(ctx context.Context, req wire.AcquireRequest,
 	until time.Time) (info sema.Info, over bool, err error) {
 	sent := boottime.Now()
 	info, over, err = op.wait(ctx, req, until, nil)
@@ -103,7 +103,7 @@ func (op *operation) waitAndRenew(ctx context.Context, req transport.AcquireRequ
 func (op *operation) undo(ctx context.Context, name string, attempt sema.Attempt) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTime)
 	defer cancel()
-	_, err := invoke(ctx, op, op.backend.Release, transport.ReleaseRequest{Name: name, Attempt: attempt})
+	_, err := invoke(ctx, op, op.backend.Release, wire.ReleaseRequest{Name: name, Attempt: attempt})
 	if errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrAttemptFinished) {
 		return nil
 	}

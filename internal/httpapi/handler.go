@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // responseTime limits a call that does not wait in a queue, including its retries.
@@ -24,7 +24,7 @@ const responseTime = 10 * time.Second
 // taken effect, the error must match [sema.ErrOutcomeUnknown]. The handler retries where that is safe.
 // To serve revocations and the history, it must also implement wire.Revoker and wire.Historian.
 type Backend interface {
-	transport.Watcher
+	wire.Watcher
 	// Identity returns the sender's identity, or "" if it is unknown. It keeps the idempotency keys of
 	// different callers separate.
 	Identity() string

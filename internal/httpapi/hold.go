@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // holdRequest identifies a held lock by its name and fencing token.
@@ -45,7 +45,7 @@ func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {
 	}
 	op := a.newOperation(a.Backend(r))
 	op.budget = nil
-	info, err := invoke(r.Context(), &op, op.backend.Touch, transport.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
+	info, err := invoke(r.Context(), &op, op.backend.Touch, wire.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
 	return response{status: http.StatusOK, body: heldToJSON(info)}, op.result(err)
 }
 
@@ -105,8 +105,8 @@ func (op *operation) release(ctx context.Context, try func(context.Context) erro
 }
 
 // toTransport converts the request. It returns all validation errors, joined.
-func (req *releaseRequest) toTransport(backend Backend) (in transport.ReleaseRequest, err error) {
-	in = transport.ReleaseRequest{Name: req.Name, Token: uint64(req.Token)}
+func (req *releaseRequest) toTransport(backend Backend) (in wire.ReleaseRequest, err error) {
+	in = wire.ReleaseRequest{Name: req.Name, Token: uint64(req.Token)}
 	by := clientAttempt{client: req.Client, attempt: req.Attempt, lowestOpen: req.LowestOpen}
 	if !by.given() {
 		return in, validateHold(req.Name, req.Token)
@@ -133,7 +133,7 @@ type endedJSON struct {
 }
 
 func (a *api) forceRelease(r *http.Request, req *holdRequest) (response, error) {
-	in := transport.ForceReleaseRequest{Name: req.Name, Token: uint64(req.Token)}
+	in := wire.ForceReleaseRequest{Name: req.Name, Token: uint64(req.Token)}
 	if err := in.Validate(); err != nil {
 		return response{}, err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // maxSearchPages bounds the work of one search request. The caller continues from the returned position.
@@ -25,13 +25,13 @@ type pageJSON struct {
 }
 
 func (a *api) list(r *http.Request, req *listRequest) (response, error) {
-	in := transport.ListRequest{Prefix: req.Prefix, After: req.After, Line: req.Line, Holders: maxHolders}
+	in := wire.ListRequest{Prefix: req.Prefix, After: req.After, Line: req.Line, Holders: maxHolders}
 	if err := in.Validate(); err != nil {
 		return response{}, err
 	}
 	search, reads := strings.ToLower(req.Search), 1
 	if search != "" {
-		in.Limit, reads = transport.MaxPageSize, maxSearchPages
+		in.Limit, reads = wire.MaxPageSize, maxSearchPages
 	}
 	op := a.newOperation(a.Backend(r))
 	page := pageJSON{Semaphores: []semaphoreJSON{}}
@@ -51,7 +51,7 @@ func (a *api) list(r *http.Request, req *listRequest) (response, error) {
 }
 
 // addMatches adds the semaphores that match search until the page is full, and sets Next.
-func (p *pageJSON) addMatches(got transport.ListResult, search string) {
+func (p *pageJSON) addMatches(got wire.ListResult, search string) {
 	p.Next = got.Next
 	for _, info := range got.Infos {
 		s := semaphoreOf(info, got.Holders[info.Name], got.Lines[info.Name])
@@ -60,7 +60,7 @@ func (p *pageJSON) addMatches(got transport.ListResult, search string) {
 		if search != "" && !matches(s, search) {
 			continue
 		}
-		if len(p.Semaphores) == transport.DefaultPageSize {
+		if len(p.Semaphores) == wire.DefaultPageSize {
 			p.Next = p.Semaphores[len(p.Semaphores)-1].Name
 			return
 		}

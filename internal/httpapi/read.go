@@ -6,7 +6,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // maxHolders is the maximum number of holders reported for one semaphore.
@@ -22,12 +21,12 @@ type getRequest struct {
 type getJSON struct {
 	semaphoreJSON
 	Free      *bool          `json:"free,omitempty"`      // an exclusive acquire would succeed
-	ExpiresIn *duration      `json:"expiresIn,omitempty"` // see [transport.GetResult]
+	ExpiresIn *duration      `json:"expiresIn,omitempty"` // see [wire.GetResult]
 	Deadlocks []deadlockJSON `json:"deadlocks,omitempty"`
 }
 
 func (a *api) get(r *http.Request, req *getRequest) (response, error) {
-	in := transport.GetRequest{Name: req.Name, Line: req.Line, Holders: maxHolders}
+	in := wire.GetRequest{Name: req.Name, Line: req.Line, Holders: maxHolders}
 	if err := in.Validate(); err != nil {
 		return response{}, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/retry"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -167,7 +167,7 @@ func (op *operation) sleep(ctx context.Context, budget *retry.Budget, pause, lon
 }
 
 // acquire sends an acquire that does not wait.
-func (op *operation) acquire(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
+func (op *operation) acquire(ctx context.Context, req wire.AcquireRequest) (info sema.Info, err error) {
 	err = op.call(ctx, func(ctx context.Context) (err error) {
 		req.Retry = req.Retry || op.submitted
 		info, err = checkStatus(op.backend.Acquire(ctx, req))
@@ -178,7 +178,7 @@ func (op *operation) acquire(ctx context.Context, req transport.AcquireRequest) 
 
 // wait waits in the queue until the given time, and keeps its position across leader changes. If that time passes
 // first, over is true, err is the last try's error, and the attempt may still be queued or already granted.
-func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, until time.Time,
+func (op *operation) wait(ctx context.Context, req wire.AcquireRequest, until time.Time,
 	onPlace func(sema.Place)) (info sema.Info, over bool, err error) {
 
 	// The context has no deadline. The leader would drop the waiter at the deadline, and revoke a last-moment grant.
@@ -209,7 +209,7 @@ func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, unt
 func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
 	op.submitted = true // if the renewal fails, the lock is still held
 	op.budget = nil
-	info, err := invoke(ctx, op, op.backend.Touch, transport.TouchRequest{Name: grant.Name, Token: grant.Token})
+	info, err := invoke(ctx, op, op.backend.Touch, wire.TouchRequest{Name: grant.Name, Token: grant.Token})
 	if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
 		err = grantCutOffError{cutoff.Reason}
 	} else if errors.Is(err, sema.ErrNotHeld) {

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // StatusJSON is the status of a cluster. Term and CommitIndex are the leader's, or 0 if there is no
@@ -47,7 +47,7 @@ type statusRequest struct{}
 
 func (a *api) status(r *http.Request, _ *statusRequest) (response, error) {
 	op := a.newOperation(a.Backend(r))
-	st, err := invoke(r.Context(), &op, op.backend.Status, transport.StatusRequest{})
+	st, err := invoke(r.Context(), &op, op.backend.Status, wire.StatusRequest{})
 	if err != nil {
 		return response{}, err
 	}
@@ -55,7 +55,7 @@ func (a *api) status(r *http.Request, _ *statusRequest) (response, error) {
 }
 
 // StatusToJSON converts a cluster's status to the value that the HTTP API encodes as JSON.
-func StatusToJSON(st transport.ClusterStatus) StatusJSON {
+func StatusToJSON(st wire.ClusterStatus) StatusJSON {
 	out := StatusJSON{ClusterID: st.ClusterID, Nodes: []nodeJSON{}, Warnings: st.Warnings(), FeatureLevel: st.FeatureLevel()}
 	for _, n := range st.Nodes {
 		if n.Leader && n.Term >= out.Term { // a deposed node may still believe that it leads, in an earlier term
@@ -69,8 +69,8 @@ func StatusToJSON(st transport.ClusterStatus) StatusJSON {
 	return out
 }
 
-func roomToJSON(r transport.Room) *roomJSON {
-	if r == (transport.Room{}) {
+func roomToJSON(r wire.Room) *roomJSON {
+	if r == (wire.Room{}) {
 		return nil
 	}
 	return &roomJSON{r.State, r.StateMost, r.Waits, r.WaitsMost, r.DiskFree, r.DiskNeeded}

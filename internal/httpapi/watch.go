@@ -13,7 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -60,7 +60,7 @@ func ChangeToJSON(c sema.Change) any {
 
 // watch sends changes as server-sent events until the caller disconnects or the node stops.
 func (a *api) watch(w http.ResponseWriter, r *http.Request, req *watchRequest) {
-	in := transport.WatchRequest{Prefix: req.Prefix}
+	in := wire.WatchRequest{Prefix: req.Prefix}
 	if err := in.Validate(); err != nil {
 		errorResponse(err).write(w, r)
 		return
@@ -91,15 +91,15 @@ type change struct {
 // watch sends changes until ctx is done or the backend rejects the watch. It starts again if the backend only
 // interrupts the watch, as it does when the caller's permissions change. Each start is sent as a restart, so that the
 // reader discards its state. That includes the first one, because browsers reconnect by themselves.
-func (op *operation) watch(ctx context.Context, req transport.WatchRequest, changes chan<- change) error {
+func (op *operation) watch(ctx context.Context, req wire.WatchRequest, changes chan<- change) error {
 	for {
 		first := true
-		err := op.backend.Watch(ctx, req, func(encoded transport.EncodedChange) error {
+		err := op.backend.Watch(ctx, req, func(encoded wire.EncodedChange) error {
 			var m semav1.WatchResponse
 			if err := proto.Unmarshal(encoded, &m); err != nil {
 				return err
 			}
-			c := transport.ChangeFromWire(&m)
+			c := wire.ChangeFromWire(&m)
 			c.Restart, first = c.Restart || first, false
 			changes <- change{Change: c}
 			return nil

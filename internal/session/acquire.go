@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // maxFinished limits the attempts of one Acquire whose locks were already gone when the response
@@ -20,7 +20,7 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 	if err := s.validate(name, owner, timeout); err != nil {
 		return sema.Info{}, err
 	}
-	req := transport.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Terms: s.terms}
+	req := wire.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Terms: s.terms}
 	a, resumed, err := s.resume(ctx, name, &req)
 	if err != nil {
 		return sema.Info{}, err
@@ -72,7 +72,7 @@ func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, 
 	if err != nil || !resumed || info.Status != sema.Acquired {
 		return info, err
 	}
-	renewed, err := s.backend.Touch(ctx, transport.TouchRequest{Name: req.Name, Token: info.Token, Attempt: s.attempts.ack(a.from)})
+	renewed, err := s.backend.Touch(ctx, wire.TouchRequest{Name: req.Name, Token: info.Token, Attempt: s.attempts.ack(a.from)})
 	if errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrRevoked) {
 		return sema.Info{}, sema.ErrAttemptFinished
 	}
@@ -108,7 +108,7 @@ func (s *Session) recordResult(name string, info sema.Info, by Attempt) {
 // resume returns an earlier acquire of name with an unknown outcome whose request equals same, and
 // undoes all others. If same is nil, it undoes all of them. If an undo fails, the remaining acquires
 // stay in the session.
-func (s *Session) resume(ctx context.Context, name string, same *transport.AcquireRequest) (a acquire, found bool, err error) {
+func (s *Session) resume(ctx context.Context, name string, same *wire.AcquireRequest) (a acquire, found bool, err error) {
 	_, open := s.takeUnknown(name)
 	for i, old := range open {
 		if !found && same != nil && old.request == *same {
@@ -131,7 +131,7 @@ func (s *Session) resume(ctx context.Context, name string, same *transport.Acqui
 // succeeds if the lock is already gone. A release by token would not be enough, because the lock would remain for
 // its minimum hold time.
 func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error {
-	_, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Attempt: a.toRequest()})
+	_, err := s.backend.Release(ctx, wire.ReleaseRequest{Name: name, Attempt: a.toRequest()})
 	if err != nil && !errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrAttemptFinished) {
 		return err
 	}

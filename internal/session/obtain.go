@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // undoTimeout limits the undo of an acquire whose caller has given up. If the undo fails, the cluster
@@ -25,7 +25,7 @@ func undoContext(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // ObtainRequest is the request of [Session.Obtain].
 type ObtainRequest struct {
-	transport.AcquireRequest // Attempt and Retry are ignored
+	wire.AcquireRequest // Attempt and Retry are ignored
 	// Wait makes the call wait in the queue while another client holds the semaphore.
 	Wait bool
 	// OnPosition, if set, is called with the initial queue position and, if Positions is set, with each
@@ -53,7 +53,7 @@ func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout t
 		return sema.Info{}, err
 	}
 	granted, err := s.obtain(ctx, ObtainRequest{Wait: true, OnPosition: onPosition,
-		AcquireRequest: transport.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Positions: onPosition != nil, Terms: s.terms}})
+		AcquireRequest: wire.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Positions: onPosition != nil, Terms: s.terms}})
 	if err != nil {
 		return sema.Info{}, err
 	}
@@ -91,7 +91,7 @@ func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 	sent := boottime.Now()
 	ctx, cancel := context.WithTimeout(ctx, hold.Info.Timeout)
 	defer cancel()
-	req := transport.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.By.from)}
+	req := wire.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.By.from)}
 	info, err := s.backend.Touch(ctx, req)
 	return Granted{info, sent, hold.By}, err
 }
@@ -179,7 +179,7 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, A
 
 // giveUpError returns the error for a caller that did not get the lock. If ctx is done, the error names
 // the holder where possible; otherwise it is cause. last is the last known queue position, or zero.
-func (s *Session) giveUpError(ctx, lookupCtx context.Context, req transport.AcquireRequest, last sema.Place, cause error) error {
+func (s *Session) giveUpError(ctx, lookupCtx context.Context, req wire.AcquireRequest, last sema.Place, cause error) error {
 	late := errors.Is(ctx.Err(), context.DeadlineExceeded)
 	holder, known := last.Holder, last.Position != 0
 	// Without Positions, only the initial position was reported, so the holder may have changed. A
@@ -201,7 +201,7 @@ func (s *Session) giveUpError(ctx, lookupCtx context.Context, req transport.Acqu
 }
 
 // findHolder describes the first name of req that is not free.
-func (s *Session) findHolder(ctx context.Context, req transport.AcquireRequest) (holder sema.Info, found bool) {
+func (s *Session) findHolder(ctx context.Context, req wire.AcquireRequest) (holder sema.Info, found bool) {
 	names := []string{req.Name}
 	if req.Terms != nil {
 		for p := range req.Terms.Also.All() {
@@ -209,7 +209,7 @@ func (s *Session) findHolder(ctx context.Context, req transport.AcquireRequest) 
 		}
 	}
 	for _, name := range names {
-		if got, err := s.backend.Get(ctx, transport.GetRequest{Name: name}); !errors.Is(err, sema.ErrNotFound) {
+		if got, err := s.backend.Get(ctx, wire.GetRequest{Name: name}); !errors.Is(err, sema.ErrNotFound) {
 			s.Label(&got.Info)
 			return got.Info, err == nil
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Release implements [sema.Service]. It releases everything that this session holds, or may hold, under
@@ -74,7 +74,7 @@ func (s *Session) end(ctx context.Context, name string,
 // release releases the lock by its token. Without a lock, the request checks whether another client
 // holds the semaphore.
 func (s *Session) release(ctx context.Context, name string, held hold) (wasHeld bool, err error) {
-	released, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
+	released, err := s.backend.Release(ctx, wire.ReleaseRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
 	switch {
 	case err == nil && released && s.terms != nil && s.terms.AtLeast > 0:
 		s.markReleasing(name, held.token) // the lock may remain for its minimum hold time, and releasing it again must succeed

@@ -37,17 +37,17 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
-// Backend is the part of [transport.Backend] that a Session needs. Its methods are called concurrently,
+// Backend is the part of [wire.Backend] that a Session needs. Its methods are called concurrently,
 // and never with a mutex held.
 type Backend interface {
-	Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error)
-	Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error)
-	Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error)
-	Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error)
-	Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error)
+	Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Info, error)
+	Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error)
+	Release(ctx context.Context, req wire.ReleaseRequest) (released bool, err error)
+	Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error)
+	Wait(ctx context.Context, req wire.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error)
 }
 
 // Session implements [sema.Service] on top of a Backend. It is safe for concurrent use and does not
@@ -124,7 +124,7 @@ func (s *Session) Touch(ctx context.Context, name string) (sema.Info, error) {
 	if held.token == 0 {
 		return sema.Info{}, sema.ErrNotHeld
 	}
-	info, err := s.backend.Touch(ctx, transport.TouchRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
+	info, err := s.backend.Touch(ctx, wire.TouchRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
 	if errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrRevoked) { // after a cutoff, Release still needs the token
 		s.forget(first, held.token)
 	}
@@ -136,16 +136,16 @@ func (s *Session) Touch(ctx context.Context, name string) (sema.Info, error) {
 
 // Get implements [sema.Service].
 func (s *Session) Get(ctx context.Context, name string) (sema.Info, error) {
-	return s.get(ctx, transport.GetRequest{Name: name})
+	return s.get(ctx, wire.GetRequest{Name: name})
 }
 
 // GetStale is like Get, but reads the local state of any node. It needs no leader, and the result may
 // be out of date.
 func (s *Session) GetStale(ctx context.Context, name string) (sema.Info, error) {
-	return s.get(ctx, transport.GetRequest{Name: name, Stale: true})
+	return s.get(ctx, wire.GetRequest{Name: name, Stale: true})
 }
 
-func (s *Session) get(ctx context.Context, req transport.GetRequest) (sema.Info, error) {
+func (s *Session) get(ctx context.Context, req wire.GetRequest) (sema.Info, error) {
 	if err := req.Validate(); err != nil {
 		return sema.Info{}, err
 	}

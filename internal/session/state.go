@@ -1,8 +1,6 @@
 package session
 
-import (
-	"github.com/semanode/sema/transport"
-)
+import "github.com/semanode/sema/internal/wire"
 
 type nameState struct {
 	held    hold
@@ -22,7 +20,7 @@ type hold struct {
 // unknown and no call is using it.
 type acquire struct {
 	Attempt
-	request transport.AcquireRequest // without Attempt and Retry
+	request wire.AcquireRequest // without Attempt and Retry
 }
 
 // firstName returns the name under which the session stores its state for name. For one of the other names

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // PollPeriod is the interval at which the leader polls the members for their capacity.
@@ -51,7 +51,7 @@ type Tracker struct {
 }
 
 type memberReport struct {
-	transport.Room
+	wire.Room
 	missedPolls int // polls without a response since then
 }
 
@@ -77,7 +77,7 @@ func (t *Tracker) Least() (limit uint64, member string) {
 }
 
 // RecordPoll records the capacity that a member reported to this leader, or that it did not respond.
-func (t *Tracker) RecordPoll(member string, report transport.Room, responded bool) {
+func (t *Tracker) RecordPoll(member string, report wire.Room, responded bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.members == nil {
@@ -92,17 +92,17 @@ func (t *Tracker) RecordPoll(member string, report transport.Room, responded boo
 }
 
 // SetFromLeader replaces the members' reports with the smallest limit that the leader knows.
-func (t *Tracker) SetFromLeader(leader transport.Room) {
+func (t *Tracker) SetFromLeader(leader wire.Room) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.members = map[string]memberReport{}
 	if leader.LeastOf != "" {
-		t.members[leader.LeastOf] = memberReport{Room: transport.Room{StateMost: leader.Least}}
+		t.members[leader.LeastOf] = memberReport{Room: wire.Room{StateMost: leader.Least}}
 	}
 }
 
 // Update computes the cluster's limits from this node's own capacity and the other members' reports.
-func (t *Tracker) Update(self string, own transport.Room, servers []raft.Server) {
+func (t *Tracker) Update(self string, own wire.Room, servers []raft.Server) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	limit, by := own.StateMost, self

@@ -6,7 +6,6 @@ import (
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport"
 )
 
 // Admission is what the leader does with an acquire, wait, renewal, release or swap before it reaches the
@@ -38,14 +37,14 @@ type preparation struct {
 }
 
 // ValidateCall checks the arguments of a call that [Leader.admit] handles.
-func ValidateCall(call *transport.Call) error {
+func ValidateCall(call *wire.Call) error {
 	switch call.Method {
-	case transport.MethodWait:
+	case wire.MethodWait:
 		return call.AcquireRequest().ValidateWait()
-	case transport.MethodTouch:
-		return transport.TouchRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
-	case transport.MethodRelease:
-		return transport.ReleaseRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
+	case wire.MethodTouch:
+		return wire.TouchRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
+	case wire.MethodRelease:
+		return wire.ReleaseRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
 	case wire.MethodSwap:
 		return call.SwapRequest().Validate()
 	default:
@@ -54,18 +53,18 @@ func ValidateCall(call *transport.Call) error {
 }
 
 // admit decides how to serve a valid call, and overwrites a. It never blocks.
-func (l *Leader) admit(call *transport.Call, done preparation, a *admission) decision {
+func (l *Leader) admit(call *wire.Call, done preparation, a *admission) decision {
 	*a = admission{command: fsm.Command{Name: call.Name, Attempt: call.Attempt}}
 	c := &a.command
 	switch call.Method {
-	case transport.MethodTouch:
+	case wire.MethodTouch:
 		c.Kind = fsm.Touch
-	case transport.MethodRelease:
+	case wire.MethodRelease:
 		c.Kind = fsm.Release
 	case wire.MethodSwap:
 		return l.admitSwap(call, done, a)
 	default:
-		c.Kind, c.Wait = fsm.Acquire, call.Method == transport.MethodWait
+		c.Kind, c.Wait = fsm.Acquire, call.Method == wire.MethodWait
 		c.Owner, c.Timeout, c.Terms, c.Account = call.Owner, call.Timeout, call.Terms, (*fsm.Account)(call.Account)
 		return l.admitAcquire(call, done, a)
 	}
@@ -79,7 +78,7 @@ func (l *Leader) admit(call *transport.Call, done preparation, a *admission) dec
 // The leader rejects an acquire from memory if the lock is busy or the cluster is full. It must not do so if another
 // copy of the attempt was or may yet be granted. Retry does not identify all such copies, because a proxy can
 // duplicate a request, so the leader also looks for the attempt among its pending commands and in the state machine.
-func (l *Leader) admitAcquire(call *transport.Call, done preparation, a *admission) decision {
+func (l *Leader) admitAcquire(call *wire.Call, done preparation, a *admission) decision {
 	c, machine := &a.command, l.env.Machine
 	var view fsm.View
 	if !c.Wait && (c.Terms == nil || c.Level() <= l.Level()) { // unsupported options are an error even if the lock is busy
@@ -117,7 +116,7 @@ func (l *Leader) admitAcquire(call *transport.Call, done preparation, a *admissi
 }
 
 // proposeUnless returns proposeCommand if err is nil. Otherwise it makes err the call's response.
-func proposeUnless(call *transport.Call, err error) decision {
+func proposeUnless(call *wire.Call, err error) decision {
 	if err == nil {
 		return proposeCommand
 	}
@@ -126,7 +125,7 @@ func proposeUnless(call *transport.Call, err error) decision {
 }
 
 // admitBlocking is like admit, but takes the blocking steps itself. It returns respondNow or proposeCommand.
-func (l *Leader) admitBlocking(ctx context.Context, call *transport.Call, a *admission) decision {
+func (l *Leader) admitBlocking(ctx context.Context, call *wire.Call, a *admission) decision {
 	var done preparation
 	for {
 		switch d := l.admit(call, done, a); d {

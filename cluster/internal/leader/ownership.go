@@ -2,7 +2,7 @@ package leader
 
 import (
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // restrictToOwn prevents a caller from renewing or releasing another identity's lock, and reports whether the command
@@ -11,7 +11,7 @@ import (
 // A restricted command is changed to name no lock but still goes through the log. If checkTerm then succeeds, the
 // caller gets the response for a lock that has ended. A response from memory could be wrong, because another leader
 // may have granted that lock to the caller in the meantime.
-func (l *Leader) restrictToOwn(c *fsm.Command, by *transport.Account) (restricted bool) {
+func (l *Leader) restrictToOwn(c *fsm.Command, by *wire.Account) (restricted bool) {
 	if by == nil || l.env.Machine.Owned(c, by.Identity) {
 		return false
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A TouchAll request that is too large for one proposal is a bulk renewal. It bypasses the proposal queue and gets log
@@ -89,13 +89,13 @@ func (l *Leader) enqueueBulk(ctx context.Context, p *proposal, cutoff <-chan tim
 	}
 }
 
-// TouchAll implements [transport.Backend] for a valid request. It renews the locks in request order.
+// TouchAll implements [wire.Backend] for a valid request. It renews the locks in request order.
 // After half of the time until the deadline it rejects the remaining ones with [sema.ErrOverloaded], so
 // that the caller learns in time which locks were renewed.
-func (l *Leader) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
-	r := renewal{leader: l, req: &req, outcomes: make([]transport.TouchOutcome, 0, len(req.Holds))}
+func (l *Leader) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
+	r := renewal{leader: l, req: &req, outcomes: make([]wire.TouchOutcome, 0, len(req.Holds))}
 	r.run(ctx)
-	tried := func(o transport.TouchOutcome) bool {
+	tried := func(o wire.TouchOutcome) bool {
 		return !errors.Is(o.Err, sema.ErrNotLeader) || errors.Is(o.Err, sema.ErrOutcomeUnknown)
 	}
 	if len(r.outcomes) > 0 && !slices.ContainsFunc(r.outcomes, tried) {
@@ -105,7 +105,7 @@ func (l *Leader) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 		if err := l.checkTerm(); err != nil {
 			for i, restricted := range r.restricted {
 				if restricted {
-					r.outcomes[i] = transport.TouchOutcome{Err: err}
+					r.outcomes[i] = wire.TouchOutcome{Err: err}
 				}
 			}
 		}
@@ -116,9 +116,9 @@ func (l *Leader) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 // renewal is a TouchAll request in progress.
 type renewal struct {
 	leader     *Leader
-	req        *transport.TouchAllRequest
+	req        *wire.TouchAllRequest
 	pending    []*proposal // submitted but not yet in outcomes, oldest first
-	outcomes   []transport.TouchOutcome
+	outcomes   []wire.TouchOutcome
 	restricted []bool // the result of restrictToOwn for each command; empty if the caller has no account
 }
 
@@ -152,12 +152,12 @@ func (r *renewal) run(ctx context.Context) {
 		r.collect(ctx)
 	}
 	for len(r.outcomes) < len(r.req.Holds) {
-		r.outcomes = append(r.outcomes, transport.TouchOutcome{Err: err})
+		r.outcomes = append(r.outcomes, wire.TouchOutcome{Err: err})
 	}
 }
 
 // commands returns the commands that renew holds.
-func (r *renewal) commands(holds []transport.HoldID) []fsm.Command {
+func (r *renewal) commands(holds []wire.HoldID) []fsm.Command {
 	commands := make([]fsm.Command, len(holds))
 	for i, h := range holds {
 		commands[i] = fsm.Command{Kind: fsm.Touch, Name: h.Name, Token: h.Token, Attempt: r.req.Attempt}
@@ -175,9 +175,9 @@ func (r *renewal) collect(ctx context.Context) {
 	r.pending = slices.Delete(r.pending, 0, 1)
 	results, err := r.leader.awaitResults(ctx, p)
 	for i := range p.commands {
-		outcome := transport.TouchOutcome{Err: err}
+		outcome := wire.TouchOutcome{Err: err}
 		if err == nil {
-			outcome = transport.TouchOutcome{ExpiresAt: results[i].Info.ExpiresAt, Err: results[i].Err}
+			outcome = wire.TouchOutcome{ExpiresAt: results[i].Info.ExpiresAt, Err: results[i].Err}
 			if info := &results[i].Info; info.HasDetails() {
 				outcome.Cutoff = info.Cutoff().Reason
 			}

@@ -8,12 +8,12 @@ import (
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Start admits and submits a call without blocking. It returns false, and does nothing, if admission
 // would block.
-func (l *Leader) Start(s *transport.Started) bool {
+func (l *Leader) Start(s *wire.Started) bool {
 	var a admission
 	d := respondNow
 	if s.Err = ValidateCall(&s.Call); s.Err == nil {
@@ -24,7 +24,7 @@ func (l *Leader) Start(s *transport.Started) bool {
 		s.By.Answered()
 	case d != proposeCommand:
 		return false
-	case s.Method == transport.MethodWait:
+	case s.Method == wire.MethodWait:
 		w := new(waitCall)
 		s.Handle = w
 		w.start(l, s, &a, false)
@@ -38,7 +38,7 @@ func (l *Leader) Start(s *transport.Started) bool {
 }
 
 // Abandon cancels a call that [Leader.Start] accepted, unless it is already in a log entry.
-func Abandon(s *transport.Started) {
+func Abandon(s *wire.Started) {
 	if r, ok := s.Handle.(*request); ok {
 		r.reject(context.Canceled)
 	}
@@ -46,18 +46,18 @@ func Abandon(s *transport.Started) {
 
 // A blockingCall is an acquire, renewal, release or swap for which a goroutine waits.
 type blockingCall struct {
-	transport.Started
+	wire.Started
 	request request
 	done    chan struct{} // receives one value when the call completes
 }
 
-// Answered implements [transport.Asker].
+// Answered implements [wire.Asker].
 func (c *blockingCall) Answered() { c.done <- struct{}{} }
 
 // Call serves a valid acquire, renewal, release or swap, and waits for its response or until ctx is done.
 // It stores the response to a swap in call. It recycles the call's memory only if the proposer can no longer
 // refer to it.
-func (l *Leader) Call(ctx context.Context, call *transport.Call) (info sema.Info, released bool, err error) {
+func (l *Leader) Call(ctx context.Context, call *wire.Call) (info sema.Info, released bool, err error) {
 	c, _ := l.env.blockingCalls.Get().(*blockingCall)
 	if c == nil {
 		c = &blockingCall{done: make(chan struct{}, 1)}
@@ -90,7 +90,7 @@ func (l *Leader) Call(ctx context.Context, call *transport.Call) (info sema.Info
 }
 
 // prepare admits a valid blocking call. It returns false if the call's response is already set.
-func (l *Leader) prepare(ctx context.Context, s *transport.Started, a *admission) bool {
+func (l *Leader) prepare(ctx context.Context, s *wire.Started, a *admission) bool {
 	if l.admitBlocking(ctx, &s.Call, a) == respondNow {
 		return false
 	}
@@ -107,7 +107,7 @@ func (l *Leader) prepare(ctx context.Context, s *transport.Started, a *admission
 type request struct {
 	proposal
 	leader *Leader
-	call   *transport.Started
+	call   *wire.Started
 	wait   *waitCall // nil unless the call is a Wait
 
 	full       *capacity.Shortage // see [admission]
@@ -121,7 +121,7 @@ type request struct {
 // and the Acquire records the outcome, so no later copy of the attempt can be granted. If the attempt holds the lock,
 // the Cancel does nothing because it names no token, and the Acquire returns the grant. That also marks the lock as
 // claimed, after which the state machine refuses to revoke it.
-func (r *request) init(l *Leader, call *transport.Started, a *admission) {
+func (r *request) init(l *Leader, call *wire.Started, a *admission) {
 	r.leader, r.call, r.full, r.restricted = l, call, a.full, a.restricted
 	r.request = r
 	if c := &a.command; a.withdraw {

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // maxLinks limits the number of calls that an entry's span links to.
@@ -91,7 +91,7 @@ func (t *tracer) endEntrySpan(e *entry, err error) {
 			span.End(trace.WithTimestamp(a.to))
 		}
 	}
-	transport.EndSpan(e.span, err)
+	wire.EndSpan(e.span, err)
 	t.entries.Add(-1)
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A waitCall is a request that continues as a waiter once its acquire is queued.
@@ -18,7 +18,7 @@ type waitCall struct {
 }
 
 // start registers an admitted Wait and submits its acquire. See [waiters.Call.Init] for blocking.
-func (w *waitCall) start(l *Leader, s *transport.Started, a *admission, blocking bool) {
+func (w *waitCall) start(l *Leader, s *wire.Started, a *admission, blocking bool) {
 	w.init(l, s, a)
 	w.wait = w
 	w.waiter.Init(s, blocking)
@@ -51,7 +51,7 @@ func (r *request) waitRejection(result *fsm.Result, err error) error {
 }
 
 // EndWait ends a Wait that [Leader.Start] accepted, because its caller has disconnected or timed out.
-func EndWait(s *transport.Started, cause error) {
+func EndWait(s *wire.Started, cause error) {
 	if w, ok := s.Handle.(*waitCall); ok {
 		w.end(cause, errors.Is(cause, context.DeadlineExceeded))
 	}
@@ -59,16 +59,16 @@ func EndWait(s *transport.Started, cause error) {
 
 // A blockingWait is a Wait for which a goroutine waits.
 type blockingWait struct {
-	transport.Started
+	wire.Started
 	wait   waitCall
 	done   chan struct{}   // closed when the call completes
 	places chan sema.Place // holds the latest position; nil if the caller wants none
 }
 
-// Answered implements [transport.Asker].
+// Answered implements [wire.Asker].
 func (c *blockingWait) Answered() { close(c.done) }
 
-// Placed implements [transport.PlaceAsker]. Calls are serialized by the registry's lock, so the send never blocks.
+// Placed implements [wire.PlaceAsker]. Calls are serialized by the registry's lock, so the send never blocks.
 func (c *blockingWait) Placed(p sema.Place) {
 	if c.places == nil {
 		return
@@ -82,7 +82,7 @@ func (c *blockingWait) Placed(p sema.Place) {
 
 // Wait serves a valid Wait, and blocks until the lock is granted or ctx is done. If onPlace is not nil,
 // it is called with the queue position.
-func (l *Leader) Wait(ctx context.Context, call *transport.Call, onPlace func(sema.Place)) (sema.Info, error) {
+func (l *Leader) Wait(ctx context.Context, call *wire.Call, onPlace func(sema.Place)) (sema.Info, error) {
 	c := &blockingWait{done: make(chan struct{})}
 	c.Call, c.By = *call, c
 	if onPlace != nil {

@@ -7,14 +7,14 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // A Call is a Wait in progress at the leader. It needs no goroutine: whichever event ends the wait,
 // such as the grant or a disconnection, completes the call while holding Registry.mu, so the call gets
 // exactly one response.
 type Call struct {
-	started        *transport.Started
+	started        *wire.Started
 	id             sema.Attempt // see AttemptID
 	wantsPositions bool         // the caller wants every change of its queue position
 	multi          bool         // the call is for a multi-lock, which can be in the queue of any of its names
@@ -46,7 +46,7 @@ const (
 
 // Init prepares an unused Call to respond to s. blocking is true if a goroutine waits for the response
 // and calls [Registry.Finish] before it returns a grant.
-func (c *Call) Init(s *transport.Started, blocking bool) {
+func (c *Call) Init(s *wire.Started, blocking bool) {
 	c.started, c.id, c.blocking = s, AttemptID(s.Attempt), blocking
 	c.wantsPositions, c.forwarder = s.Positions, s.Forwarder
 	c.multi = s.Terms != nil && s.Terms.Also.Len() > 0
@@ -63,7 +63,7 @@ func (c *Call) enterQueue(tracer trace.Tracer) {
 // reportPosition reports a queue position to the caller. Registry.mu must be held.
 func (c *Call) reportPosition(p sema.Place) {
 	c.position, c.queue = p.Position, p.Holder.Name
-	if by, ok := c.started.By.(transport.PlaceAsker); ok {
+	if by, ok := c.started.By.(wire.PlaceAsker); ok {
 		by.Placed(p)
 	}
 }
@@ -72,7 +72,7 @@ func (c *Call) reportPosition(p sema.Place) {
 func (c *Call) respond(info sema.Info, err error) {
 	c.state = waitCompleted
 	if c.queueSpan != nil {
-		transport.EndSpan(c.queueSpan, err)
+		wire.EndSpan(c.queueSpan, err)
 	}
 	if c.started.Err = err; err == nil {
 		c.started.Info = info

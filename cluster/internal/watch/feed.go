@@ -7,7 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -28,8 +28,8 @@ const (
 	// changeBytes is the size at which a message is sent.
 	changeBytes = 64 << 10
 	// statePageBytes is the size at which a page of the initial state ends. One semaphore takes at
-	// most about 700 kB, so a page and the changes sent with it fit in [transport.MaxMessageBytes].
-	statePageBytes = transport.MaxMessageBytes / 8
+	// most about 700 kB, so a page and the changes sent with it fit in [wire.MaxMessageBytes].
+	statePageBytes = wire.MaxMessageBytes / 8
 )
 
 // A changeFeed distributes changes to all subscribers. At each flush it reads the state of every
@@ -54,7 +54,7 @@ type changeFeed struct {
 
 // A changeMessage holds the changes of one flush, or a part of them. It is immutable.
 type changeMessage struct {
-	encoded transport.EncodedChange
+	encoded wire.EncodedChange
 	parts   []changePart
 }
 
@@ -133,7 +133,7 @@ func (f *changeFeed) flush() {
 		}
 	}
 	for i, e := range changes.Ended {
-		m.encoded = transport.AppendChange(m.encoded, sema.Change{Ended: changes.Ended[i : i+1]})
+		m.encoded = wire.AppendChange(m.encoded, sema.Change{Ended: changes.Ended[i : i+1]})
 		add(e.Name, true)
 	}
 	addStates := func(names []string, wereHeld bool) {
@@ -156,15 +156,15 @@ func (f *changeFeed) flush() {
 }
 
 // appendState encodes a semaphore that was just read. f.reading is held.
-func (f *changeFeed) appendState(dst transport.EncodedChange, s sema.Semaphore) transport.EncodedChange {
+func (f *changeFeed) appendState(dst wire.EncodedChange, s sema.Semaphore) wire.EncodedChange {
 	if !s.Free() && (len(s.Holders) == 0 || s.Holders[0].Token > f.lastToken) {
 		f.early[s.Name] = true
 	}
-	return transport.AppendChange(dst, sema.Change{Semaphores: []sema.Semaphore{s}})
+	return wire.AppendChange(dst, sema.Change{Semaphores: []sema.Semaphore{s}})
 }
 
 type statePage struct {
-	encoded transport.EncodedChange
+	encoded wire.EncodedChange
 	last    string // the last name
 	more    bool   // more names may follow
 	next    uint64 // the sequence number of the first newer message

@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // MaxWatches limits the watches per node, because each takes memory and increases the notification
@@ -40,7 +40,7 @@ type subscriber chan struct{}
 
 // Watch sends the current state and then each change, until ctx is done or send fails. It returns
 // [sema.ErrClosed] when the node stops.
-func (h *Hub) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
+func (h *Hub) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.EncodedChange) error) error {
 	feed, w, err := h.join()
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // allNames sorts after every name, because valid UTF-8 never contains this byte.
@@ -17,11 +17,11 @@ const allNames = "\xff"
 type reader struct {
 	feed     *changeFeed
 	prefixes []string // of the watched names; see watchedPrefixes
-	send     func(transport.EncodedChange) error
+	send     func(wire.EncodedChange) error
 
-	next   uint64                  // the sequence number of the next message to read
-	upTo   string                  // the state of names above this one has not been sent yet
-	unsent transport.EncodedChange // buffers changes until the full state has been sent
+	next   uint64             // the sequence number of the next message to read
+	upTo   string             // the state of names above this one has not been sent yet
+	unsent wire.EncodedChange // buffers changes until the full state has been sent
 }
 
 // sendChanges sends the new messages, or restarts from the full state if some were dropped.
@@ -50,7 +50,7 @@ func (r *reader) sendState(ctx context.Context, restart bool) error {
 func (r *reader) sendPages(ctx context.Context, restart bool) (kept bool, err error) {
 	r.next, r.upTo, r.unsent = r.feed.end(), "", nil
 	if restart {
-		r.unsent = transport.AppendChange(nil, sema.Change{Restart: true})
+		r.unsent = wire.AppendChange(nil, sema.Change{Restart: true})
 	}
 	for _, prefix := range r.prefixes {
 		for end := prefix + allNames; r.upTo < end; {
@@ -74,7 +74,7 @@ func (r *reader) sendPages(ctx context.Context, restart bool) (kept bool, err er
 		}
 	}
 	r.upTo = allNames
-	last := transport.AppendChange(r.unsent, sema.Change{Synced: true})
+	last := wire.AppendChange(r.unsent, sema.Change{Synced: true})
 	r.unsent = nil
 	return true, r.send(last)
 }
@@ -97,7 +97,7 @@ func (r *reader) sendBefore(end uint64) (kept bool, err error) {
 
 // partOf returns the part of a message that this subscriber needs. If it watches all names, that is the
 // message itself.
-func (r *reader) partOf(m *changeMessage) (needed transport.EncodedChange) {
+func (r *reader) partOf(m *changeMessage) (needed wire.EncodedChange) {
 	if r.prefixes[0] == "" && r.upTo == allNames {
 		return m.encoded
 	}
@@ -120,7 +120,7 @@ func (r *reader) watches(name string) bool {
 
 // emit sends a change. Until the full state has been sent, it combines small changes into larger
 // messages.
-func (r *reader) emit(c transport.EncodedChange) error {
+func (r *reader) emit(c wire.EncodedChange) error {
 	if r.upTo != allNames {
 		if r.unsent = append(r.unsent, c...); len(r.unsent) < changeBytes {
 			return nil
@@ -135,7 +135,7 @@ func (r *reader) emit(c transport.EncodedChange) error {
 
 // watchedPrefixes returns the prefixes of all names that a request covers, in ascending order. None is
 // a prefix of another.
-func watchedPrefixes(req transport.WatchRequest) (prefixes []string) {
+func watchedPrefixes(req wire.WatchRequest) (prefixes []string) {
 	if len(req.Within) == 0 {
 		return []string{req.Prefix}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cmd/semanode/internal/child"
 	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // errSelfDeadlock means that a command would wait for a lock that an enclosing lock command holds. That
@@ -108,9 +108,9 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 
 // checkName is check for one name of the acquire.
 func (h holds) checkName(ctx context.Context, c *client.Client, name string, terms sema.Terms, waits bool) error {
-	req := transport.GetRequest{Name: name}
+	req := wire.GetRequest{Name: name}
 	if waits {
-		req.Line = transport.MaxPageSize
+		req.Line = wire.MaxPageSize
 	}
 	var active []sema.Terms
 	var line []sema.Ticket

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func NewList() *cobra.Command {
@@ -36,7 +36,7 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	var req transport.ListRequest
+	var req wire.ListRequest
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
 	wide := output.AddWide(cmd)
 	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
@@ -91,7 +91,7 @@ func markDeadlocks(r *connect.Flags, cmd *cobra.Command, c *connect.Conn, prefix
 
 // describeAll converts a list result for printing. Where an enclosing lock command is among the
 // holders, it comes first.
-func describeAll(list transport.ListResult, holders, detailed bool) []description {
+func describeAll(list wire.ListResult, holders, detailed bool) []description {
 	all, enclosing := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
 	for i, info := range list.Infos {
 		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], detailed: detailed}
@@ -109,12 +109,12 @@ func describeAll(list transport.ListResult, holders, detailed bool) []descriptio
 }
 
 // listAll reads all pages. --rpc-timeout applies to each.
-func listAll(r *connect.Flags, cmd *cobra.Command, c *connect.Conn, req transport.ListRequest) (transport.ListResult, error) {
-	all := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{},
+func listAll(r *connect.Flags, cmd *cobra.Command, c *connect.Conn, req wire.ListRequest) (wire.ListResult, error) {
+	all := wire.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{},
 		Reservations: map[string][]sema.Reservation{}}
-	req.Limit = transport.MaxPageSize
+	req.Limit = wire.MaxPageSize
 	for {
-		var next transport.ListResult
+		var next wire.ListResult
 		err := r.Request(cmd, func(ctx context.Context) (err error) {
 			next, err = c.List(ctx, req)
 			return err
