@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/suggest"
 	"github.com/semanode/sema/internal/text/textfile"
@@ -23,10 +24,10 @@ import (
 const (
 	MaxFileBytes     = 1 << 20
 	MaxIdentities    = 4096
-	MaxIdentityBytes = 64   // length of an identity's name, which is stored in log entries
-	MaxPrefixes      = 1024 // per identity and permission; they are sent with each List
-	maxTokens        = 16   // per identity; rotating a token needs only two
-	maxErrors        = 100  // errors reported at once
+	MaxIdentityBytes = identity.MaxNameBytes // length of an identity's name, which is stored in log entries
+	MaxPrefixes      = identity.MaxPrefixes  // per identity and permission; they are sent with each List
+	maxTokens        = 16                    // per identity; rotating a token needs only two
+	maxErrors        = 100                   // errors reported at once
 	maxGrants        = 1 << 20
 )
 

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/text/secret"
 )
 
@@ -98,14 +99,7 @@ func (p *parser) newName(n *yaml.Node, path, what string) string {
 
 // ValidName reports whether name is a valid identity or group name: 1 to [MaxIdentityBytes]
 // characters from a-z A-Z 0-9 . _ - @ / :
-func ValidName(name string) bool {
-	for _, r := range name {
-		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-@/:", r) {
-			return false
-		}
-	}
-	return name != "" && len(name) <= MaxIdentityBytes
-}
+func ValidName(name string) bool { return identity.ValidName(name) }
 
 func (p *parser) certificate(n *yaml.Node, path, kind string, id *Identity) {
 	value, ok := p.text(n, path)

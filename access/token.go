@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/text/secret"
 )
 
@@ -25,11 +25,8 @@ func NewToken() Token {
 // ParseToken checks that text is a well-formed token. The error omits text, because errors are
 // logged and a mistyped token reveals most of the real one.
 func ParseToken(text string) (Token, error) {
-	if secret.IsToken(text) {
-		return Token(text), nil
-	}
-	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden,
-		Limit: `a complete token from "semanode token new": sema_ followed by 48 characters`}
+	token, err := identity.ParseToken(text)
+	return Token(token), err
 }
 
 // Hash returns the token's hash, which the access file stores instead of the token.

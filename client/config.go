@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -113,7 +113,7 @@ func (c Config) Validate() error {
 			Limit: "either Token or TokenSource, not both"})
 	}
 	if c.Token != "" {
-		if _, err := access.ParseToken(c.Token); err != nil {
+		if _, err := identity.ParseToken(c.Token); err != nil {
 			errs = append(errs, err)
 		}
 	}

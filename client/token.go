@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/textfile"
@@ -59,7 +59,7 @@ func (f *tokenFile) read() (string, error) {
 	token, err := readToken(f.path)
 	now := time.Now()
 	if err == nil {
-		f.token, f.lastRead, f.lastValid = string(token), now, now
+		f.token, f.lastRead, f.lastValid = token, now, now
 		return f.token, nil
 	}
 	if f.lastValid.IsZero() || now.Sub(f.lastValid) >= tokenGrace {
@@ -69,7 +69,7 @@ func (f *tokenFile) read() (string, error) {
 	return f.token, nil
 }
 
-func readToken(path string) (access.Token, error) {
+func readToken(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return "", fmt.Errorf("token file: %w", secret.FileError(err))
@@ -79,7 +79,7 @@ func readToken(path string) (access.Token, error) {
 	if err != nil {
 		return "", fmt.Errorf("token file: %w", err)
 	}
-	token, err := access.ParseToken(strings.TrimSpace(string(textfile.Plain(data))))
+	token, err := identity.ParseToken(strings.TrimSpace(string(textfile.Plain(data))))
 	if err != nil {
 		return "", fmt.Errorf("token file %s: %w", secret.Hide(path), err)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/dispatch"
-	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -74,7 +73,7 @@ func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*se
 	req.Positions, req.Under = m.GetPositions(), wire.UnderFromWire(m.GetUnder())
 	call := req.Call(MethodWait)
 	call.Err = err
-	if n := proto.Size(m); n > clientport.SmallRequest { // the message stays in memory while the call waits
+	if n := proto.Size(m); n > wire.SmallRequest { // the message stays in memory while the call waits
 		call.Err = &sema.InvalidError{Field: "request", Value: fmt.Sprint(n, " bytes"), Limit: "at most 4096 bytes"}
 	}
 	c.Do(ctx, &call, func(p sema.Place) {

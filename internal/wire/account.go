@@ -3,14 +3,14 @@ package wire
 import (
 	"encoding/binary"
 
-	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/identity"
 )
 
 // Account identifies the quota that a lock or waiter counts toward, and its limits. The limits come
 // from the access rules of the node that the client called, at the time of the call. Zero means no
 // limit.
 type Account struct {
-	Identity string // 1 to [access.MaxIdentityBytes]
+	Identity string // 1 to [identity.MaxNameBytes]
 	Holds    uint32 // the identity's locks and waiters combined
 	Tickets  uint32 // the identity's waiters
 	AllHolds uint32 // all locks in the cluster
@@ -33,7 +33,7 @@ func EncodeAccount(a *Account) string {
 
 // DecodeAccount returns nil if value is not an account.
 func DecodeAccount(value string) *Account {
-	if len(value) <= 16 || !access.ValidName(value[16:]) {
+	if len(value) <= 16 || !identity.ValidName(value[16:]) {
 		return nil
 	}
 	limit := func(i int) uint32 { return binary.LittleEndian.Uint32([]byte(value[4*i : 4*i+4])) }

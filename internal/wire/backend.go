@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/identity"
 )
 
 // Backend is the interface that a node provides to its clients. It resembles [sema.Service], but
@@ -191,7 +191,7 @@ type ListRequest struct {
 }
 
 // MaxWithin is the maximum length of ListRequest.Within.
-const MaxWithin = access.MaxPrefixes
+const MaxWithin = identity.MaxPrefixes
 
 // Validate checks the request and returns all errors, joined.
 func (r ListRequest) Validate() error {

@@ -6,8 +6,6 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
-
-	"github.com/semanode/sema/internal/network/clientport"
 )
 
 // ReadBufferBytes is the size of gRPC's read buffer at both ends of a client connection. gRPC keeps
@@ -28,13 +26,18 @@ type Encoded []byte
 // Undecoded receives an Exchange message without decoding it. It shares no memory with gRPC.
 type Undecoded []byte
 
+// selfEncoder is a message that provides its own buffers, such as CountedAnswer in package clientport.
+type selfEncoder interface {
+	Marshal() (mem.BufferSlice, error)
+}
+
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case Encoded:
 		return mem.BufferSlice{mem.Copy(m, mem.DefaultBufferPool())}, nil
 	case EncodedChange:
 		return mem.BufferSlice{mem.SliceBuffer(m)}, nil // immutable, so it needs no copy
-	case clientport.CountedAnswer:
+	case selfEncoder:
 		return m.Marshal()
 	}
 	return c.CodecV2.Marshal(v)
@@ -56,7 +59,10 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 }
 
 // MaxMessageBytes is the maximum size of a message: 1 MiB.
-const MaxMessageBytes = clientport.MaxMessageBytes
+const MaxMessageBytes = 1 << 20
+
+// SmallRequest is the size in bytes up to which a request does not count toward the limits of its connection.
+const SmallRequest = 4 << 10
 
 // FullMessage is the size at which a message is sent. It can be exceeded by one queue position
 // (55 kB) and one response (360 kB with a thousand tickets), which still fits in MaxMessageBytes.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -15,7 +14,7 @@ func addUnder(m *semav1.WaitRequest, under *nesting.List) {
 	if under == nil {
 		return
 	}
-	space := clientport.SmallRequest - proto.Size(m)
+	space := SmallRequest - proto.Size(m)
 	for _, l := range under.Locks() {
 		lock := &semav1.EnclosingLock{Name: l.Name, Token: l.Token, Owner: l.Owner}
 		if space -= itemBytes(lock); space < 0 {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/nesting"
-	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -23,7 +22,7 @@ func TestEnclosingLocksFitInWait(t *testing.T) {
 	}
 	m := waitToWire(&c)
 	got := UnderFromWire(m.GetUnder()).Locks()
-	if size := proto.Size(m); size > clientport.SmallRequest || len(got) == 0 || !slices.Equal(got, c.Under.Locks()[:len(got)]) {
+	if size := proto.Size(m); size > SmallRequest || len(got) == 0 || !slices.Equal(got, c.Under.Locks()[:len(got)]) {
 		t.Errorf("the request has %d bytes and %d locks, want the innermost ones that fit", size, len(got))
 	}
 }

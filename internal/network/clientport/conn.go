@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
+
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
@@ -35,7 +37,7 @@ const (
 
 	// maxUnfinished limits the total bytes of incomplete messages, which gRPC buffers for every open
 	// call. maxAnonymousUnfinished is the limit for an unauthenticated connection.
-	maxUnfinished          = 8 * MaxMessageBytes
+	maxUnfinished          = 8 * wire.MaxMessageBytes
 	maxAnonymousUnfinished = 64 << 10
 	// Once an incomplete message is nextBytesTime old, more data must arrive every second. The message
 	// must be complete within messageTime.

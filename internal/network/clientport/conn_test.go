@@ -20,6 +20,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fuzz"
 	"github.com/semanode/sema/internal/testutil/pkitest"
+	"github.com/semanode/sema/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -121,8 +122,8 @@ func TestUnfinishedMessagesCloseTheConnection(t *testing.T) {
 	}{
 		{"unauthenticated, stalled", partial(1, maxAnonymousUnfinished-100), false, errStalled, nextBytesTime},
 		{"unauthenticated, too large", partial(2, maxAnonymousUnfinished-100), false, errUnfinished, 0},
-		{"authenticated, stalled", partial(7, MaxMessageBytes), true, errStalled, nextBytesTime},
-		{"authenticated, too large", partial(9, MaxMessageBytes), true, errUnfinished, 0},
+		{"authenticated, stalled", partial(7, wire.MaxMessageBytes), true, errStalled, nextBytesTime},
+		{"authenticated, too large", partial(9, wire.MaxMessageBytes), true, errUnfinished, 0},
 		{"authenticated, too many", partial(maxPartial+1, 6), true, errUnfinished, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -10,24 +10,21 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// MaxLargeAnswers limits the potentially large responses, of up to about [MaxMessageBytes] each, that a
+// MaxLargeAnswers limits the potentially large responses, of up to about [wire.MaxMessageBytes] each, that a
 // connection may have in progress. A response counts from before it is built until gRPC has written it,
 // which requires the client to read. Otherwise a client could request many pages, read none, and make
 // the node buffer them all.
 const MaxLargeAnswers = 16
 
-const (
-	// SmallRequest is the size in bytes up to which requests are not counted.
-	SmallRequest = 4 << 10
-	// MaxRequested limits the total bytes of a connection's larger requests in progress. A TouchAll
-	// request counts until its response, which is about as large, has been written. Further calls are
-	// rejected rather than queued: their requests are already in memory, and a delayed renewal could
-	// cost the client its lock.
-	MaxRequested = 16 * MaxMessageBytes
-)
+// MaxRequested limits the total bytes of a connection's requests in progress above [wire.SmallRequest]. A TouchAll
+// request counts until its response, which is about as large, has been written. Further calls are
+// rejected rather than queued: their requests are already in memory, and a delayed renewal could
+// cost the client its lock.
+const MaxRequested = 16 * wire.MaxMessageBytes
 
 // LimitLargeRequests returns an interceptor that fails calls beyond [MaxRequested] with the error from
 // reject.
@@ -38,7 +35,7 @@ func LimitLargeRequests(reject func(ctx context.Context, method string) error) g
 			return handle(ctx, m)
 		}
 		size := int64(proto.Size(m.(proto.Message)))
-		if size <= SmallRequest {
+		if size <= wire.SmallRequest {
 			return handle(ctx, m)
 		}
 		done := func() { conn.requested.Add(-size) }

@@ -30,13 +30,8 @@ import (
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
-const (
-	// MaxMessageBytes is the largest message that the server accepts.
-	MaxMessageBytes = 1 << 20
-	// MaxStreams limits the concurrent calls on one connection. A multiplexed stream counts as one
-	// call.
-	MaxStreams = 10_000
-)
+// MaxStreams limits the concurrent calls on one connection. A multiplexed stream counts as one call.
+const MaxStreams = 10_000
 
 // Config configures a [Port].
 type Config struct {
