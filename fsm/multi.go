@@ -31,8 +31,9 @@ func newMultiLock(name string, terms *sema.Terms) *multiLock {
 
 // termsAt returns the lock options for the i-th name, or nil if it is a plain exclusive lock.
 func (ml *multiLock) termsAt(i int) *sema.Terms {
-	t := ml.parts[i].Terms()
-	if t.AtLeast, t.AtMost = ml.terms.AtLeast, ml.terms.AtMost; t == (sema.Terms{}) {
+	t, part := ml.terms, ml.parts[i].Terms()
+	t.Permits, t.Weight, t.Shared, t.Also = part.Permits, part.Weight, part.Shared, sema.Parts{}
+	if t == (sema.Terms{}) {
 		return nil
 	}
 	own := t // allocated only here

@@ -44,7 +44,7 @@ type refusalJSON struct {
 	Waiting         int           `json:"waiting"`
 	Cutoff          *cutoffJSON   `json:"cutoff,omitempty"`
 	WaitingFor      string        `json:"waitingFor,omitempty"` // set if Holder has only reserved the name
-	Deadlock        *deadlockJSON `json:"deadlock,omitempty"`   // set if the wait ended in a suspected deadlock
+	Deadlock        *DeadlockJSON `json:"deadlock,omitempty"`   // set if the wait ended in a suspected deadlock
 }
 
 func refused(info sema.Info, deadlock *sema.Deadlock) response {
@@ -55,7 +55,7 @@ func refused(info sema.Info, deadlock *sema.Deadlock) response {
 		HolderCreatedAt: info.CreatedAt.UTC(), HolderUpdatedAt: info.UpdatedAt.UTC(),
 		Waiting: info.Waiting, Cutoff: cutoffToJSON(info), WaitingFor: info.WaitingFor()}
 	if deadlock != nil {
-		shown := deadlockToJSON(*deadlock)
+		shown := DeadlockToJSON(*deadlock)
 		body.Deadlock = &shown
 	}
 	return response{status: http.StatusConflict, body: body}

@@ -93,10 +93,10 @@ type deadlocksRequest struct {
 }
 
 type deadlocksJSON struct {
-	Deadlocks []deadlockJSON `json:"deadlocks"`
+	Deadlocks []DeadlockJSON `json:"deadlocks"`
 }
 
 func (a *api) deadlocks(r *http.Request, req *deadlocksRequest) (response, error) {
 	deadlocks, err := queryHistorian(a, r, wire.DeadlocksRequest{Prefix: req.Prefix}, wire.Historian.Deadlocks)
-	return response{status: http.StatusOK, body: deadlocksJSON{allToJSON(deadlocks, deadlockToJSON)}}, err
+	return response{status: http.StatusOK, body: deadlocksJSON{allToJSON(deadlocks, DeadlockToJSON)}}, err
 }

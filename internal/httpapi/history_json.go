@@ -118,7 +118,8 @@ func RankingToJSON(r sema.Ranking) RankingJSON {
 	return RankingJSON{names, r.Approximate, coverageToJSON(r.Coverage)}
 }
 
-type deadlockJSON struct {
+// DeadlockJSON is the JSON form of a suspected deadlock.
+type DeadlockJSON struct {
 	Since   time.Time            `json:"since"`
 	Waiters []deadlockWaiterJSON `json:"waiters"`
 	Message string               `json:"message"`
@@ -130,9 +131,10 @@ type deadlockWaiterJSON struct {
 	WaitingFor string   `json:"waitingFor"`
 }
 
-func deadlockToJSON(d sema.Deadlock) deadlockJSON {
+// DeadlockToJSON converts a suspected deadlock to its JSON form.
+func DeadlockToJSON(d sema.Deadlock) DeadlockJSON {
 	waiters := allToJSON(d.Waiters, func(w sema.DeadlockWaiter) deadlockWaiterJSON {
 		return deadlockWaiterJSON{w.Owner, append([]string{}, w.Holds...), w.WaitingFor}
 	})
-	return deadlockJSON{d.Since.UTC(), waiters, d.String()}
+	return DeadlockJSON{d.Since.UTC(), waiters, d.String()}
 }

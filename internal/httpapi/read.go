@@ -22,7 +22,7 @@ type getJSON struct {
 	semaphoreJSON
 	Free      *bool          `json:"free,omitempty"`      // an exclusive acquire would succeed
 	ExpiresIn *duration      `json:"expiresIn,omitempty"` // see [wire.GetResult]
-	Deadlocks []deadlockJSON `json:"deadlocks,omitempty"`
+	Deadlocks []DeadlockJSON `json:"deadlocks,omitempty"`
 }
 
 func (a *api) get(r *http.Request, req *getRequest) (response, error) {
@@ -42,7 +42,7 @@ func (a *api) get(r *http.Request, req *getRequest) (response, error) {
 	}
 	s := semaphoreOf(got.Info, got.Holders, got.Line)
 	s.Reservations, s.Reserved = got.Reservations, got.Reserved
-	body := getJSON{semaphoreJSON: semaphoreToJSON(s), Deadlocks: allToJSON(got.Deadlocks, deadlockToJSON)}
+	body := getJSON{semaphoreJSON: semaphoreToJSON(s), Deadlocks: allToJSON(got.Deadlocks, DeadlockToJSON)}
 	switch {
 	case s.Holding == 0, wire.NeverExpires(got.Info): // no deadline: only reserved or awaited, or held without a TTL
 		body.Free = new(bool)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/httpapi"
 	"github.com/semanode/sema/internal/text/escape"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -40,37 +41,17 @@ type infoJSON struct {
 	PermitsInUse int `json:"permitsInUse,omitempty"`
 	PermitLimit  int `json:"permitLimit,omitempty"`
 
-	AtMost       string            `json:"atMost,omitempty"`
-	Cutoff       *cutoffJSON       `json:"cutoff,omitempty"`
-	Also         []partJSON        `json:"also,omitempty"`         // the other names of a multi-lock
-	WaitingFor   string            `json:"waitingFor,omitempty"`   // set if there is no holder, and owner has a reservation
-	Reserved     int               `json:"reserved,omitempty"`     // number of reservations; not in a list
-	Reservations []reservationJSON `json:"reservations,omitempty"` // the oldest ones
-	Deadlocks    []deadlockJSON    `json:"deadlocks,omitempty"`
+	AtMost       string                 `json:"atMost,omitempty"`
+	Cutoff       *cutoffJSON            `json:"cutoff,omitempty"`
+	Also         []partJSON             `json:"also,omitempty"`         // the other names of a multi-lock
+	WaitingFor   string                 `json:"waitingFor,omitempty"`   // set if there is no holder, and owner has a reservation
+	Reserved     int                    `json:"reserved,omitempty"`     // number of reservations; not in a list
+	Reservations []reservationJSON      `json:"reservations,omitempty"` // the oldest ones
+	Deadlocks    []httpapi.DeadlockJSON `json:"deadlocks,omitempty"`
 
 	// Only in a list.
 	HeldSince         time.Time `json:"heldSince,omitzero"` // unlike createdAt, omitted for a name that is only reserved
 	SuspectedDeadlock bool      `json:"suspectedDeadlock,omitempty"`
-}
-
-type deadlockJSON struct {
-	Since   time.Time            `json:"since"`
-	Waiters []deadlockWaiterJSON `json:"waiters"`
-	Message string               `json:"message"`
-}
-
-type deadlockWaiterJSON struct {
-	Owner      string   `json:"owner"`
-	Holds      []string `json:"holds"`
-	WaitingFor string   `json:"waitingFor"`
-}
-
-func deadlockToJSON(d sema.Deadlock) deadlockJSON {
-	out := deadlockJSON{Since: d.Since.UTC(), Message: d.String()}
-	for _, w := range d.Waiters {
-		out.Waiters = append(out.Waiters, deadlockWaiterJSON{w.Owner, append([]string{}, w.Holds...), w.WaitingFor})
-	}
-	return out
 }
 
 type holderJSON struct {
@@ -165,7 +146,7 @@ func (s description) toJSON() infoJSON {
 		out.Reservations = append(out.Reservations, reservationJSON{r.Owner, r.Since.UTC(), r.WaitingFor, output.TermsToJSON(r.Terms)})
 	}
 	for _, d := range s.deadlocks {
-		out.Deadlocks = append(out.Deadlocks, deadlockToJSON(d))
+		out.Deadlocks = append(out.Deadlocks, httpapi.DeadlockToJSON(d))
 	}
 	switch token := strconv.FormatUint(info.Token, 10); {
 	case info.Status == sema.Acquired:
