@@ -113,7 +113,7 @@ func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 		for _, reportsExpiry := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/reportsExpiry=%v", test.name, reportsExpiry), virtual(func(t *testing.T) {
 				node := serve(t, nil)
-				node.Ages = reportsExpiry
+				node.ReclaimExpired = reportsExpiry
 				c := dial(t, node.addr)
 				test.setUp(t, c)
 				began, requests := time.Now(), len(node.Requests())

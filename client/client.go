@@ -50,7 +50,7 @@ func New(cfg Config) (*Client, error) {
 func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 	cfg := Config{Logger: logger}.withDefaults()
 	c := newClient(cfg, localNodes(svc))
-	_, c.markRenewed = svc.(interface{ KeptAreMarked() })
+	_, c.markRenewed = svc.(interface{ MarkRenewedLocks() })
 	return c
 }
 

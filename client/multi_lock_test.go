@@ -77,7 +77,7 @@ func TestHeldErrorDescribesBlockingName(t *testing.T) {
 
 func TestReservedNameIsNeitherFreeNorOwn(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		node.Ages = true
+		node.ReclaimExpired = true
 		lock(t, c, "b", client.LockOptions{})
 		began := time.Now()
 		go func() {

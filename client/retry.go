@@ -210,7 +210,7 @@ func classify(err error, sent bool) (action retryAction, applied bool) {
 	if !ok {
 		return giveUp, true // an error from a newer version
 	}
-	if failpoint.On(failpoint.AnyWord) && wire.Refuses(st.Code()) {
+	if failpoint.On(failpoint.TrustedProxyError) && wire.Refuses(st.Code()) {
 		return giveUp, false
 	}
 	return tryAnother, sent

@@ -122,7 +122,7 @@ func TestSwapAtOlderNodeReturnsUpgrading(t *testing.T) {
 
 func TestAwaitFreeWaitsForLockWithoutTTL(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		node.Ages = true
+		node.ReclaimExpired = true
 		got, err := swap(t.Context(), c, grantForever)
 		if err != nil {
 			t.Fatal(err)

@@ -25,7 +25,7 @@ type Founding struct {
 // ReadFounding returns the bootstrap record of a data directory. If the directory has not been used
 // yet, the error matches [fs.ErrNotExist].
 func ReadFounding(dir string) (Founding, error) {
-	f, err := datadir.ReadFounding(dir)
+	f, err := datadir.ReadRecord(dir)
 	if err != nil {
 		return Founding{}, err
 	}

@@ -13,16 +13,16 @@ import (
 // bootstrapRecord holds the bootstrap record of a running node.
 type bootstrapRecord struct {
 	mu    sync.Mutex
-	value datadir.Founding
+	value datadir.BootstrapRecord
 }
 
-func (r *bootstrapRecord) get() datadir.Founding {
+func (r *bootstrapRecord) get() datadir.BootstrapRecord {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.value
 }
 
-func (r *bootstrapRecord) set(value datadir.Founding) {
+func (r *bootstrapRecord) set(value datadir.BootstrapRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.value = value
@@ -30,11 +30,11 @@ func (r *bootstrapRecord) set(value datadir.Founding) {
 
 // bootstrapKey is the key of the bootstrap record on a disk from Config.Host, where it is stored with
 // the votes. In a data directory the record is a separate file.
-var bootstrapKey = []byte(datadir.FoundingFile)
+var bootstrapKey = []byte(datadir.RecordFile)
 
 // openDisk verifies that the disk belongs to this node, or claims it if it is new. It returns the
 // bootstrap record.
-func (n *Node) openDisk() (datadir.Founding, error) {
+func (n *Node) openDisk() (datadir.BootstrapRecord, error) {
 	owner := datadir.Owner{NodeID: n.cfg.ID, ClusterName: n.cfg.ClusterName, Peers: toMembers(n.cfg.Peers), Join: n.cfg.Join}
 	if n.cfg.Host.OpenDisk == nil {
 		owner.LogStore = datadir.LogStore(n.cfg.LogStore)
@@ -42,20 +42,20 @@ func (n *Node) openDisk() (datadir.Founding, error) {
 	}
 	var err error
 	if n.disk, err = n.cfg.Host.OpenDisk(); err != nil {
-		return datadir.Founding{}, fmt.Errorf("disk: %w", err)
+		return datadir.BootstrapRecord{}, fmt.Errorf("disk: %w", err)
 	}
 	data, err := n.disk.Get(bootstrapKey)
 	if err != nil && err.Error() != consensus.KeyNotFound {
-		return datadir.Founding{}, fmt.Errorf("disk: %w", err)
+		return datadir.BootstrapRecord{}, fmt.Errorf("disk: %w", err)
 	}
 	if len(data) == 0 {
-		record, err := datadir.NewFounding(owner)
+		record, err := datadir.NewRecord(owner)
 		if err != nil || record.Joined { // a joining node claims the disk once it has found its cluster
 			return record, err
 		}
 		return record, n.writeRecord(record)
 	}
-	record, err := datadir.ParseFounding(data, datadir.FoundingFile)
+	record, err := datadir.ParseRecord(data, datadir.RecordFile)
 	if err != nil {
 		return record, err
 	}
@@ -63,12 +63,12 @@ func (n *Node) openDisk() (datadir.Founding, error) {
 }
 
 // openLog opens the log, votes and snapshots in the data directory.
-func (n *Node) openLog(record datadir.Founding) error {
+func (n *Node) openLog(record datadir.BootstrapRecord) error {
 	if n.disk != nil {
 		return nil // a disk from Config.Host is already open
 	}
 	disk, err := datadir.Open(datadir.Options{
-		Dir: n.cfg.DataDir, Founding: record, Level: n.ownLevel(), MaxState: n.memory.StartLimit(),
+		Dir: n.cfg.DataDir, Record: record, Level: n.ownLevel(), MaxState: n.memory.StartLimit(),
 		SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
 		Short: n.space.TooFullForLog,
 	})
@@ -85,7 +85,7 @@ func (n *Node) openLog(record datadir.Founding) error {
 
 // claimDisk writes the bootstrap record of a joining node. If the disk is not open, it had no record at
 // startup and must still have none, because another process may have claimed it since.
-func (n *Node) claimDisk(record datadir.Founding) error {
+func (n *Node) claimDisk(record datadir.BootstrapRecord) error {
 	if n.disk == nil {
 		return datadir.Create(n.cfg.DataDir, record)
 	}
@@ -93,7 +93,7 @@ func (n *Node) claimDisk(record datadir.Founding) error {
 }
 
 // writeRecord replaces the bootstrap record.
-func (n *Node) writeRecord(record datadir.Founding) error {
+func (n *Node) writeRecord(record datadir.BootstrapRecord) error {
 	if n.cfg.Host.OpenDisk == nil {
 		return datadir.Write(n.cfg.DataDir, record)
 	}
@@ -120,7 +120,7 @@ func (n *Node) logSlowDisk(operation string, ended bool) {
 
 // setRecord stores the bootstrap record. If the cluster ID is known, the Raft port accepts that
 // cluster's members from now on.
-func (n *Node) setRecord(record datadir.Founding) {
+func (n *Node) setRecord(record datadir.BootstrapRecord) {
 	n.record.set(record)
 	if id, known := record.Cluster(); known {
 		n.mux.Found(id)

@@ -97,7 +97,7 @@ func (n *Node) HandOver() { n.resign() }
 
 // LogEntries returns the log of a stopped node, from either log store.
 func LogEntries(dir string) (entries []*raft.Log, err error) {
-	founding, err := datadir.ReadFounding(dir)
+	founding, err := datadir.ReadRecord(dir)
 	if err != nil {
 		return nil, err
 	}

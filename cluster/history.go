@@ -15,7 +15,7 @@ import (
 const historyFlushTimeout = time.Second
 
 // openHistory starts the recorder and connects it to the state machine. It must be called before Raft starts.
-func (n *Node) openHistory(record datadir.Founding) error {
+func (n *Node) openHistory(record datadir.BootstrapRecord) error {
 	snapshots, err := n.disk.List()
 	if err != nil {
 		return err

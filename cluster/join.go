@@ -241,7 +241,7 @@ func (n *Node) bootstrap(ctx context.Context) error {
 }
 
 // becomeMember durably records that this node is a member.
-func (n *Node) becomeMember(r datadir.Founding) error {
+func (n *Node) becomeMember(r datadir.BootstrapRecord) error {
 	r.Bootstrapped = true
 	if err := n.writeRecord(r); err != nil {
 		return &permanentError{fmt.Errorf("write bootstrap record: %w", err)}
@@ -321,7 +321,7 @@ func (n *Node) findLeader(ctx context.Context, addrs []string) (string, error) {
 }
 
 // findCluster discovers the cluster that a new node joins, and claims the disk for it.
-func (n *Node) findCluster(ctx context.Context, r datadir.Founding) (datadir.Founding, error) {
+func (n *Node) findCluster(ctx context.Context, r datadir.BootstrapRecord) (datadir.BootstrapRecord, error) {
 	n.record.set(r)
 	discover := func(ctx context.Context) error {
 		var errs []error
@@ -344,7 +344,7 @@ func (n *Node) findCluster(ctx context.Context, r datadir.Founding) (datadir.Fou
 }
 
 // recordForJoin returns the bootstrap record for joining the cluster of the node at addr.
-func recordForJoin(r datadir.Founding, i transport.Identity, addr string) (datadir.Founding, error) {
+func recordForJoin(r datadir.BootstrapRecord, i transport.Identity, addr string) (datadir.BootstrapRecord, error) {
 	if !i.Founded || i.ClusterID == [16]byte{} {
 		return r, fmt.Errorf("the node at %s is not a member of a cluster yet", addr)
 	}

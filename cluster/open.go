@@ -144,7 +144,7 @@ func (n *Node) open(ctx context.Context) error {
 
 // startRaft starts Raft, which restores the newest snapshot. If the store is empty, it first writes the
 // initial membership, which is the same on every initial member.
-func (n *Node) startRaft(record datadir.Founding) error {
+func (n *Node) startRaft(record datadir.BootstrapRecord) error {
 	conf := consensus.Config{
 		Member: n.serverID(), InCluster: func() bool { return n.record.get().IsMember() },
 		Store: n.store, Snapshots: countedSnapshots{n.space.Guard(n.disk), n.counters}, Machine: replicatedMachine{n.machine, n},
@@ -194,7 +194,7 @@ func (n *Node) startRaft(record datadir.Founding) error {
 }
 
 // checkAdmitted returns an error if the node joined the cluster earlier and has since lost its votes.
-func (n *Node) checkAdmitted(record datadir.Founding) error {
+func (n *Node) checkAdmitted(record datadir.BootstrapRecord) error {
 	admitted, err := n.store.GetUint64(admittedKey)
 	if err != nil && err.Error() != consensus.KeyNotFound {
 		return err

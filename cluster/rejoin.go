@@ -43,7 +43,7 @@ var errDiskLost = errors.New("the cluster already exists and recorded a differen
 
 // rejoinIfDiskIsLost returns the bootstrap record with which a new node continues: r itself, or the
 // record of a joining node if this is an initial member that has lost its disk.
-func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.Founding) (datadir.Founding, error) {
+func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.BootstrapRecord) (datadir.BootstrapRecord, error) {
 	if r.Joined || r.IsMember() || !n.diskIsLost(ctx, r) {
 		return r, nil
 	}
@@ -72,7 +72,7 @@ func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.Founding) (data
 // for this node. One such response is enough, unless another node has recorded the current disk. A disk
 // that was restored from a backup is never considered lost, because the other nodes may be left over
 // from the previous cluster.
-func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
+func (n *Node) diskIsLost(ctx context.Context, r datadir.BootstrapRecord) bool {
 	if len(n.cfg.Join) == 0 || r.Restored != "" {
 		return false
 	}

@@ -36,7 +36,7 @@ type servers struct {
 }
 
 // listen opens the node's ports and sets up the transports to other nodes.
-func (n *Node) listen(ctx context.Context, record datadir.Founding) error {
+func (n *Node) listen(ctx context.Context, record datadir.BootstrapRecord) error {
 	network := n.cfg.Host.Network
 	lis, err := network.Listen(ctx, n.cfg.RaftAddr)
 	if err != nil {

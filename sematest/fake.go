@@ -49,12 +49,12 @@ type Fake struct {
 // markedLocal makes clients mark the locks that they renew, so that Advance does not expire them.
 type markedLocal struct{ *transport.Local }
 
-// KeptAreMarked is the marker method by which package client recognizes this type.
-func (markedLocal) KeptAreMarked() {}
+// MarkRenewedLocks is the marker method by which package client recognizes this type.
+func (markedLocal) MarkRenewedLocks() {}
 
 // New returns a Fake that is shut down when the test ends.
 func New(tb testing.TB) *Fake {
-	node := &fakenode.Node{Ages: true}
+	node := &fakenode.Node{ReclaimExpired: true}
 	f := &Fake{tb: tb, node: node, local: markedLocal{transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})}}
 	tb.Cleanup(f.local.Stop)
 	f.Client = f.NewClient()

@@ -29,7 +29,7 @@ func TestFailpointsAreCaught(t *testing.T) {
 		{name: "time without a leader counts against TTLs", what: failpoint.TimeTaken, caught: []string{"time given"}},
 		{name: "a token reset on restore", what: failpoint.TokenReset, caught: []string{"tokens rise", "replicas equal"}},
 		{name: "a retry that acquires twice", what: failpoint.RetryAcquires, free: true, faults: []string{"lost-answers", "late-copies", "overtaken"}, caught: []string{"genuine", "linearizable"}},
-		{name: "a proxy's error is treated as a node's rejection", what: failpoint.AnyWord, free: true, faults: []string{"lost-answers"}, caught: []string{"nothing lost", "linearizable"}},
+		{name: "a proxy's error is treated as a node's rejection", what: failpoint.TrustedProxyError, free: true, faults: []string{"lost-answers"}, caught: []string{"nothing lost", "linearizable"}},
 		{name: "a consistent read returns stale data", what: failpoint.StaleReads, caught: []string{"linearizable"}},
 		{name: "a release that ignores the token", what: failpoint.AnyRelease, caught: []string{"nothing lost", "exclusion", "linearizable"}},
 		{name: "locks last twenty times their TTL", what: failpoint.LongHolds, caught: []string{"by the log"}},

@@ -35,7 +35,7 @@ const (
 	SlewedClock                // cluster time is measured by a clock that can be slewed
 	BlockingLog                // logging blocks if the output is not read
 	UnreachedLeader            // a leader that no other node can reach does not hand over
-	AnyWord                    // a client mistakes a proxy's response for a node's
+	TrustedProxyError          // a client mistakes a proxy's response for a node's
 	ExtraPermit                // the permit limit is exceeded by one
 	Overtaking                 // a request that fits bypasses the queue
 	LongLeast                  // a released lock is kept an hour beyond its minimum hold time

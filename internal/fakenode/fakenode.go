@@ -27,10 +27,10 @@ type Intercept func(ctx context.Context, req any, apply func() error) error
 
 // Node is a fake node. The zero value is ready to use.
 type Node struct {
-	// Ages makes the node reclaim an expired lock as soon as another client requests it. Otherwise
+	// ReclaimExpired makes the node reclaim an expired lock as soon as another client requests it. Otherwise
 	// locks never expire, except for released locks at the end of their minimum hold time. It must be
 	// set before the Node is used.
-	Ages bool
+	ReclaimExpired bool
 
 	mu        sync.Mutex
 	ahead     time.Duration // offset from real time; see Advance
@@ -165,7 +165,7 @@ func (n *Node) Acquire(ctx context.Context, req wire.AcquireRequest) (info sema.
 			delete(n.waiters, by)
 		}
 		c := acquireCommand(req)
-		if v := n.state().LookAs(req.Name, req.Terms, n.now()); n.Ages && v.Held && v.Deadline <= n.now() {
+		if v := n.state().LookAs(req.Name, req.Terms, n.now()); n.ReclaimExpired && v.Held && v.Deadline <= n.now() {
 			c.Token, c.Deadline = v.Token, v.Deadline
 		}
 		r := n.command(c)
@@ -237,7 +237,7 @@ func (n *Node) Get(ctx context.Context, req wire.GetRequest) (got wire.GetResult
 			return sema.ErrNotFound
 		}
 		got = wire.GetResult{Info: d.Info, Line: d.Line, Holders: d.Holders, Reservations: d.Reservations, Reserved: d.Reserved}
-		if req.Holders > 0 && n.Ages { // without Ages, an acquire never reclaims an expired lock
+		if req.Holders > 0 && n.ReclaimExpired { // without ReclaimExpired, an acquire never reclaims an expired lock
 			got.ExpiresIn = &d.ExpiresIn
 		}
 		return nil

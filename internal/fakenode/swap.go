@@ -9,13 +9,13 @@ import (
 
 var _ wire.Swapper = (*Node)(nil)
 
-// Swap implements [wire.Swapper]. It reclaims expired locks only if Ages is set.
+// Swap implements [wire.Swapper]. It reclaims expired locks only if ReclaimExpired is set.
 func (n *Node) Swap(ctx context.Context, req wire.SwapRequest) (result wire.SwapResult, err error) {
 	if err := req.Validate(); err != nil {
 		return result, err
 	}
 	err = n.serve(ctx, req, func() error {
-		args := &fsm.SwapArgs{Reclaim: n.Ages}
+		args := &fsm.SwapArgs{Reclaim: n.ReclaimExpired}
 		for _, s := range req.Steps {
 			args.Steps = append(args.Steps, fsm.SwapStep{Name: s.Name, Token: s.Token, Deadline: fsm.Time(s.Deadline),
 				Action: fsm.SwapAction(s.Action), Owner: s.Owner, TTL: s.TTL})

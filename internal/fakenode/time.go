@@ -21,7 +21,7 @@ func (n *Node) now() fsm.Time {
 // leader, it also reclaims the expired locks that can no longer be renewed. n.mu must be held.
 func (n *Node) sweep(name string) {
 	n.command(fsm.Command{Kind: fsm.Query, Name: name})
-	if !n.Ages {
+	if !n.ReclaimExpired {
 		return
 	}
 	d, _ := n.machine.Describe(name, fsm.Wanted{Holders: sema.MaxPermits})
@@ -35,7 +35,7 @@ func (n *Node) sweep(name string) {
 // expire reclaims the expired locks on name that block a waiter. n.mu must be held.
 func (n *Node) expire(name string) {
 	n.sweep(name)
-	for n.Ages {
+	for n.ReclaimExpired {
 		v := n.machine.LookAs(name, nil, n.now())
 		if v.Info.Waiting == 0 || v.Token == 0 || v.Deadline > n.now() {
 			return
@@ -54,7 +54,7 @@ func (n *Node) expireBlockers(req wire.AcquireRequest) <-chan time.Time {
 	next, now := time.Duration(0), n.began.Add(time.Duration(n.now()))
 	d, _ := n.machine.Describe(name, fsm.Wanted{Holders: 1000})
 	for _, h := range d.Holders {
-		if left := h.ExpiresAt.Sub(now); left > 0 && (next == 0 || left < next) && (n.Ages || h.Sharing().Finished) {
+		if left := h.ExpiresAt.Sub(now); left > 0 && (next == 0 || left < next) && (n.ReclaimExpired || h.Sharing().Finished) {
 			next = left
 		}
 	}

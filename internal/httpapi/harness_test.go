@@ -27,7 +27,7 @@ type fakeBackend struct {
 func (b fakeBackend) Identity() string { return b.identity }
 
 func newHarness(t *testing.T, cfg Config) *harness {
-	h := &harness{t: t, node: &fakenode.Node{Ages: true}}
+	h := &harness{t: t, node: &fakenode.Node{ReclaimExpired: true}}
 	return h.otherNode(cfg)
 }
 

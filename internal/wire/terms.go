@@ -21,9 +21,9 @@ import (
 // node that is too old to support terms then rejects the request as invalid. Otherwise it would ignore
 // the terms, and grant an exclusive lock to a reader.
 
-// ErrTimeoutBesideTerms rejects a request that has both terms and the usual timeout field, because an
+// ErrTimeoutWithTerms rejects a request that has both terms and the usual timeout field, because an
 // old node would grant it as an exclusive lock.
-var ErrTimeoutBesideTerms = &sema.InvalidError{Field: "terms", Value: "set together with timeout", Limit: "the timeout only inside terms"}
+var ErrTimeoutWithTerms = &sema.InvalidError{Field: "terms", Value: "set together with timeout", Limit: "the timeout only inside terms"}
 
 // termsToWire returns either the TTL of an acquire or its terms, which then contain the TTL.
 func termsToWire(c *Call) (*durationpb.Duration, *semav1.Terms) {
@@ -161,7 +161,7 @@ func checkTerms(m *semav1.Terms, outside bool) error {
 
 func checkOutside(outside bool) error {
 	if outside {
-		return ErrTimeoutBesideTerms
+		return ErrTimeoutWithTerms
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func checkNoOtherLog(dir string, bolt *boltStore) error {
 		last, err = other.LastIndex()
 	}
 	if err != nil || last > 0 {
-		return errors.Join(fmt.Errorf("it is empty, but %s contains a log: %s was replaced with another copy", walDir, FoundingFile), err)
+		return errors.Join(fmt.Errorf("it is empty, but %s contains a log: %s was replaced with another copy", walDir, RecordFile), err)
 	}
 	return nil
 }

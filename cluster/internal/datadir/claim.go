@@ -32,12 +32,12 @@ type Owner struct {
 // Claim verifies that a directory belongs to owner, or claims it if it is empty. It never overwrites
 // data. A joining node does not know its cluster yet, so Claim returns a record without a cluster ID
 // and does not write it. The node calls [Create] later.
-func Claim(dir string, owner Owner) (f Founding, err error) {
+func Claim(dir string, owner Owner) (f BootstrapRecord, err error) {
 	defer func() { err = explainPermission(dir, err) }()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return Founding{}, fmt.Errorf("data directory: %w", err)
+		return BootstrapRecord{}, fmt.Errorf("data directory: %w", err)
 	}
-	f, err = ReadFounding(dir)
+	f, err = ReadRecord(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return claimEmpty(dir, owner)
 	}
@@ -51,7 +51,7 @@ func Claim(dir string, owner Owner) (f Founding, err error) {
 }
 
 // BelongsTo returns an error if the record does not match owner.
-func (f Founding) BelongsTo(owner Owner, dir string) error {
+func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 	if f.NodeID != owner.NodeID {
 		return fmt.Errorf("data directory %s belongs to node %q, not %q: start with --id %s, or use another directory",
 			dir, f.NodeID, owner.NodeID, f.NodeID)
@@ -72,22 +72,22 @@ func (f Founding) BelongsTo(owner Owner, dir string) error {
 	return nil
 }
 
-func claimEmpty(dir string, owner Owner) (Founding, error) {
+func claimEmpty(dir string, owner Owner) (BootstrapRecord, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return Founding{}, fmt.Errorf("data directory: %w", err)
+		return BootstrapRecord{}, fmt.Errorf("data directory: %w", err)
 	}
 	for _, e := range entries {
 		if e.Name() == restoreMark {
-			return Founding{}, incompleteRestoreError(dir)
+			return BootstrapRecord{}, incompleteRestoreError(dir)
 		}
 		if name := e.Name(); name != "lost+found" && name != nodesocket.Name && name != snapshotDir &&
-			!strings.HasPrefix(name, FoundingFile) {
-			return Founding{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: "+
-				"use an empty directory", dir, name, FoundingFile)
+			!strings.HasPrefix(name, RecordFile) {
+			return BootstrapRecord{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: "+
+				"use an empty directory", dir, name, RecordFile)
 		}
 	}
-	f, err := NewFounding(owner)
+	f, err := NewRecord(owner)
 	if err != nil {
 		return f, err
 	}
@@ -98,38 +98,38 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 	return f, Write(dir, f)
 }
 
-// NewFounding returns the record for a node's first start. It is also used for disks without a
+// NewRecord returns the record for a node's first start. It is also used for disks without a
 // directory.
-func NewFounding(owner Owner) (Founding, error) {
-	f := Founding{Format: boltFormat, NodeID: owner.NodeID, ClusterName: owner.ClusterName,
+func NewRecord(owner Owner) (BootstrapRecord, error) {
+	f := BootstrapRecord{Format: boltFormat, NodeID: owner.NodeID, ClusterName: owner.ClusterName,
 		Incarnation: member.NewIncarnation(), Peers: member.FormatPeers(owner.Peers)}
 	isInitialMember := slices.ContainsFunc(owner.Peers, func(p member.Peer) bool { return p.ID == owner.NodeID })
 	switch {
 	// After a disk loss, it would bootstrap a second cluster if no other node responded.
 	case len(owner.Join) > 0 && isInitialMember && len(owner.Peers) == 1:
-		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, "+
+		return BootstrapRecord{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, "+
 			"on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
 	case len(owner.Join) > 0 && !isInitialMember:
 		f.Format, f.Joined = joinedFormat, true
 		return f, nil
 	case len(owner.Peers) == 0:
-		return Founding{}, member.Invalid("peers", "", "the initial members, or nodes to join, on a node's first start")
+		return BootstrapRecord{}, member.Invalid("peers", "", "the initial members, or nodes to join, on a node's first start")
 	}
 	return f.WithClusterID(), nil
 }
 
 // Rejoining returns the record for an initial member that lost the disk it was bootstrapped with, and
 // must join as a new node. As for any joining node, the cluster ID is not known yet.
-func (f Founding) Rejoining() Founding {
-	joining := Founding{NodeID: f.NodeID, ClusterName: f.ClusterName, Incarnation: member.NewIncarnation(), Peers: f.Peers, Joined: true}
+func (f BootstrapRecord) Rejoining() BootstrapRecord {
+	joining := BootstrapRecord{NodeID: f.NodeID, ClusterName: f.ClusterName, Incarnation: member.NewIncarnation(), Peers: f.Peers, Joined: true}
 	return joining.withStore(f.Store())
 }
 
 // Write replaces node.json atomically and durably.
-func Write(dir string, f Founding) error { return publish(dir, f, os.Rename) }
+func Write(dir string, f BootstrapRecord) error { return publish(dir, f, os.Rename) }
 
 // Create is like [Write], but fails if node.json already exists.
-func Create(dir string, f Founding) error {
+func Create(dir string, f BootstrapRecord) error {
 	return publish(dir, f, func(from, to string) error {
 		if err := os.Link(from, to); err != nil { // fails if the target exists
 			return err
@@ -138,19 +138,19 @@ func Create(dir string, f Founding) error {
 	})
 }
 
-func publish(dir string, f Founding, put func(from, to string) error) error {
+func publish(dir string, f BootstrapRecord, put func(from, to string) error) error {
 	data, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(dir, FoundingFile+".*")
+	file, err := os.CreateTemp(dir, RecordFile+".*")
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	_, err = file.Write(append(data, '\n'))
 	err = errors.Join(err, file.Sync(), file.Close())
 	if err == nil {
-		err = put(file.Name(), filepath.Join(dir, FoundingFile))
+		err = put(file.Name(), filepath.Join(dir, RecordFile))
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("data directory: %w", err), os.Remove(file.Name()))

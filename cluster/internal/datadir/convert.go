@@ -27,11 +27,11 @@ const convertBatch = 512
 // far, and the total.
 func Convert(ctx context.Context, dir string, to LogStore, progress func(done, all uint64)) (err error) {
 	c := conversion{dir: dir, to: to, progress: progress}
-	if c.founding, c.bolt, err = openStopped(dir, false, "start its node with --log-store "+string(to)); err != nil {
+	if c.record, c.bolt, err = openStopped(dir, false, "start its node with --log-store "+string(to)); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.bolt.Close()) }()
-	if from := c.founding.Store(); from != to {
+	if from := c.record.Store(); from != to {
 		if err := c.move(ctx, from); err != nil {
 			return fmt.Errorf("conversion failed, the log in %s is still stored in %s: %w", dir, from, err)
 		}
@@ -44,7 +44,7 @@ type conversion struct {
 	dir      string
 	to       LogStore
 	progress func(done, all uint64)
-	founding Founding
+	record   BootstrapRecord
 	bolt     *boltStore
 }
 
@@ -61,7 +61,7 @@ func (c *conversion) move(ctx context.Context, store LogStore) error {
 	if err = errors.Join(err, closeFrom()); err != nil {
 		return err
 	}
-	return Write(c.dir, c.founding.withStore(c.to))
+	return Write(c.dir, c.record.withStore(c.to))
 }
 
 // openLog opens one of the two logs for writing.

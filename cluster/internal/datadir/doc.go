@@ -1,7 +1,7 @@
 // Package datadir manages a node's data directory: its ownership, its integrity checks, and the
 // operations that run while the node is stopped.
 //
-//	node.json   the node and cluster that the directory belongs to; see [Founding]
+//	node.json   the node and cluster that the directory belongs to; see [BootstrapRecord]
 //	raft.db     term and vote, and the log if it is stored in BoltDB; the process
 //	            that has this file open owns the directory
 //	wal/        the log, if it is stored in a WAL: segments <first index>-<id>.wal,

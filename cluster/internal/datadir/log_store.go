@@ -89,7 +89,7 @@ func openBolt(dir string, readOnly bool) (*boltStore, error) {
 // openLog opens the log for writing. covered is the index up to which there is a snapshot. bolt must stay open as
 // long as the log: close closes both.
 func openLog(o Options, bolt *boltStore, covered uint64) (log raft.LogStore, close func() error, err error) {
-	if o.Founding.Store() == BoltDB {
+	if o.Record.Store() == BoltDB {
 		return bolt, bolt.Close, nil
 	}
 	dir := filepath.Join(o.Dir, walDir)

@@ -49,13 +49,13 @@ func BackupMembers(c raft.Configuration) []backup.Member {
 // If progress is not nil, it is called periodically with the number of log entries applied so far, and
 // the total.
 func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, all uint64)) (err error) {
-	founding, bolt, err := openStopped(dir, true, "there is nothing to back up")
+	record, bolt, err := openStopped(dir, true, "there is nothing to back up")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, bolt.Close()) }()
 	b := offlineBackup{dir: dir, machine: fsm.New(), progress: progress}
-	if b.log, err = readLog(dir, bolt, founding.Store()); err != nil {
+	if b.log, err = readLog(dir, bolt, record.Store()); err != nil {
 		return err
 	}
 	if err := b.replay(ctx); err != nil {
@@ -66,11 +66,11 @@ func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, a
 		return err
 	}
 	defer state.Release()
-	h := backup.Header{ClusterName: founding.ClusterName, NodeID: founding.NodeID, Source: backup.Directory,
+	h := backup.Header{ClusterName: record.ClusterName, NodeID: record.NodeID, Source: backup.Directory,
 		Members: BackupMembers(b.members), Taken: time.Now(), Facts: state.Facts()}
 	h.Facts.Index, h.Facts.Term = b.index, b.term
 	founded := false
-	if h.ClusterID, founded = founding.Cluster(); !founded {
+	if h.ClusterID, founded = record.Cluster(); !founded {
 		return fmt.Errorf("data directory %s was never used: its cluster was not bootstrapped", dir)
 	}
 	return backup.Write(to, h, state.WriteSnapshot)

@@ -17,8 +17,8 @@ import (
 
 // Options configures [Open].
 type Options struct {
-	Dir      string
-	Founding Founding // as read from Dir
+	Dir    string
+	Record BootstrapRecord // as read from Dir
 	// Level is the highest feature level that the node supports; see package fsm.
 	Level int
 	// MaxState limits the memory of the state, in bytes. Zero means no limit.
@@ -58,11 +58,11 @@ func (d *Disk) Reusable() uint64 {
 // Open opens a claimed directory for its node. It first checks everything in it, and removes what an interrupted
 // restore, conversion or snapshot has left behind.
 func Open(o Options) (*Disk, error) {
-	if err := endRestore(o.Dir, o.Founding); err != nil {
+	if err := endRestore(o.Dir, o.Record); err != nil {
 		return nil, err
 	}
-	if o.Founding.Bootstrapped {
-		if err := check(o.Dir, o.Founding.Store(), o.Level, o.MaxState); err != nil {
+	if o.Record.Bootstrapped {
+		if err := check(o.Dir, o.Record.Store(), o.Level, o.MaxState); err != nil {
 			return nil, err
 		}
 	}
@@ -79,10 +79,10 @@ func Open(o Options) (*Disk, error) {
 
 // open opens everything except d.bolt, which is open already.
 func (d *Disk) open(o Options) error {
-	if err := checkFoundingUnchanged(o.Dir, o.Founding); err != nil {
+	if err := checkRecordUnchanged(o.Dir, o.Record); err != nil {
 		return err
 	}
-	if err := finishConversion(o.Dir, d.bolt, o.Founding.Store(), o.Logger); err != nil {
+	if err := finishConversion(o.Dir, d.bolt, o.Record.Store(), o.Logger); err != nil {
 		return fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
 	snapshots, covered, err := openSnapshots(o)
@@ -103,10 +103,10 @@ func (d *Disk) open(o Options) error {
 
 // openStopped checks the directory of a stopped node and opens its raft.db. No node can start there
 // until that is closed. ifUnused ends the error for a directory that was never used.
-func openStopped(dir string, readOnly bool, ifUnused string) (Founding, *boltStore, error) {
-	f, err := ReadFounding(dir)
+func openStopped(dir string, readOnly bool, ifUnused string) (BootstrapRecord, *boltStore, error) {
+	f, err := ReadRecord(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return f, nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dir, FoundingFile)
+		return f, nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dir, RecordFile)
 	}
 	if err != nil {
 		return f, nil, err
@@ -121,16 +121,16 @@ func openStopped(dir string, readOnly bool, ifUnused string) (Founding, *boltSto
 	if err != nil {
 		return f, nil, err
 	}
-	if err := checkFoundingUnchanged(dir, f); err != nil {
+	if err := checkRecordUnchanged(dir, f); err != nil {
 		return f, nil, errors.Join(err, bolt.Close())
 	}
 	return f, bolt, nil
 }
 
-// checkFoundingUnchanged verifies that node.json has not changed since it was read, which happened
+// checkRecordUnchanged verifies that node.json has not changed since it was read, which happened
 // before the directory was locked. A conversion may have run in between.
-func checkFoundingUnchanged(dir string, f Founding) error {
-	now, err := ReadFounding(dir)
+func checkRecordUnchanged(dir string, f BootstrapRecord) error {
+	now, err := ReadRecord(dir)
 	if err == nil && now != f {
 		return fmt.Errorf("data directory %s was just modified by another process: try again", dir)
 	}

@@ -18,7 +18,7 @@ func TestPermissionIsExplained(t *testing.T) {
 		t.Skip("changing a file's owner requires root")
 	}
 	dir := t.TempDir()
-	file := filepath.Join(dir, FoundingFile)
+	file := filepath.Join(dir, RecordFile)
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

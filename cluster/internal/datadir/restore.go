@@ -35,7 +35,7 @@ type RestoreOptions struct {
 // Restored is the result of [Restore].
 type Restored struct {
 	Backup     backup.Summary
-	Founding   Founding
+	Record     BootstrapRecord
 	Generation uint64
 	LastToken  uint64 // all tokens of the new cluster are higher
 	Holds      int    // number of holds that the new cluster starts with
@@ -72,13 +72,13 @@ func Restore(ctx context.Context, o RestoreOptions, from io.Reader) (restored Re
 	machine.Drop(o.DropPrefixes...)
 	facts := machine.Facts()
 	r := restoration{options: o, summary: summary, machine: machine}
-	if r.founding, err = r.newFounding(); err != nil {
+	if r.record, err = r.newRecord(); err != nil {
 		return Restored{}, err
 	}
 	if err := r.write(ctx, lock); err != nil {
 		return Restored{}, fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
-	return Restored{Backup: summary, Founding: r.founding, Generation: o.Generation, LastToken: facts.LastToken,
+	return Restored{Backup: summary, Record: r.record, Generation: o.Generation, LastToken: facts.LastToken,
 		Holds: facts.Holds, Dropped: summary.Header.Facts.Holds - facts.Holds}, nil
 }
 
@@ -107,17 +107,17 @@ func (r contextReader) Read(p []byte) (int, error) {
 }
 
 type restoration struct {
-	options  RestoreOptions
-	summary  backup.Summary
-	machine  *fsm.Machine // the state; nil once it is written
-	founding Founding
+	options RestoreOptions
+	summary backup.Summary
+	machine *fsm.Machine // the state; nil once it is written
+	record  BootstrapRecord
 }
 
-// newFounding returns the record of the new cluster. Everything that affects the cluster's initial
+// newRecord returns the record of the new cluster. Everything that affects the cluster's initial
 // state becomes part of its identity.
-func (r *restoration) newFounding() (Founding, error) {
+func (r *restoration) newRecord() (BootstrapRecord, error) {
 	o := r.options
-	f, err := NewFounding(Owner{NodeID: o.NodeID, ClusterName: *o.ClusterName, Peers: o.Peers})
+	f, err := NewRecord(Owner{NodeID: o.NodeID, ClusterName: *o.ClusterName, Peers: o.Peers})
 	if err != nil {
 		return f, err
 	}
@@ -142,14 +142,14 @@ func (r *restoration) write(ctx context.Context, lock *restoreLock) error {
 		return err
 	}
 	r.machine = nil // frees the memory, because check reads the state into memory again
-	if err := check(r.options.Dir, r.founding.Store(), fsm.Level, 0); err != nil {
+	if err := check(r.options.Dir, r.record.Store(), fsm.Level, 0); err != nil {
 		return err
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	lock.ownIncarnation = r.founding.Incarnation
-	if err := Create(r.options.Dir, r.founding); err != nil {
+	lock.ownIncarnation = r.record.Incarnation
+	if err := Create(r.options.Dir, r.record); err != nil {
 		return err
 	}
 	return lock.release()
@@ -166,7 +166,7 @@ func (r *restoration) writeLog() error {
 		return err
 	}
 	err = bolt.SetUint64([]byte(consensus.CurrentTermKey), r.term())
-	_, closeLog, openErr := openLog(Options{Dir: r.options.Dir, Founding: r.founding, Logger: nullLogger}, bolt, 0)
+	_, closeLog, openErr := openLog(Options{Dir: r.options.Dir, Record: r.record, Logger: nullLogger}, bolt, 0)
 	if openErr != nil {
 		return errors.Join(err, openErr, bolt.Close())
 	}
@@ -182,7 +182,7 @@ func (r *restoration) writeSnapshot() error {
 	if err := restrictPermissions(r.options.Dir); err != nil { // before there is anything to read
 		return err
 	}
-	members, err := r.founding.Membership()
+	members, err := r.record.Membership()
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func lockForRestore(dir string) (l *restoreLock, err error) {
 	if err := errors.Join(l.file.Sync(), disklog.SyncDir(dir)); err != nil {
 		return nil, err
 	}
-	if found && !exists(filepath.Join(dir, FoundingFile)) {
+	if found && !exists(filepath.Join(dir, RecordFile)) {
 		if err := l.clear(); err != nil {
 			return nil, err
 		}
@@ -93,8 +93,8 @@ func (l *restoreLock) abandon() error {
 		return nil
 	}
 	var errs []error
-	if f, err := ReadFounding(l.dir); err == nil && l.ownIncarnation != (member.Incarnation{}) && f.Incarnation == l.ownIncarnation {
-		errs = append(errs, os.Remove(filepath.Join(l.dir, FoundingFile)))
+	if f, err := ReadRecord(l.dir); err == nil && l.ownIncarnation != (member.Incarnation{}) && f.Incarnation == l.ownIncarnation {
+		errs = append(errs, os.Remove(filepath.Join(l.dir, RecordFile)))
 	}
 	return errors.Join(append(errs, l.clear(), l.removeMark())...)
 }
@@ -107,7 +107,7 @@ func (l *restoreLock) clear() error {
 	}
 	entries, err := os.ReadDir(l.dir)
 	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), FoundingFile+".") { // a temporary file of publish
+		if strings.HasPrefix(entry.Name(), RecordFile+".") { // a temporary file of publish
 			errs = append(errs, os.Remove(filepath.Join(l.dir, entry.Name())))
 		}
 	}
@@ -126,7 +126,7 @@ func (l *restoreLock) removeMark() error {
 // checkEmptyForRestore refuses a directory that is not empty, unless all in it is left over from a restore that was
 // killed.
 func checkEmptyForRestore(dir string) error {
-	if exists(filepath.Join(dir, restoreMark)) && !exists(filepath.Join(dir, FoundingFile)) {
+	if exists(filepath.Join(dir, restoreMark)) && !exists(filepath.Join(dir, RecordFile)) {
 		return nil
 	}
 	err := checkContainsOnly(dir)
@@ -155,7 +155,7 @@ func checkContainsOnly(dir string, files ...string) error {
 // endRestore is called by the node that has claimed the directory. It returns an error if a restore is
 // in progress or was interrupted. If the restore completed, or the node has run since, it removes the
 // leftover marker.
-func endRestore(dir string, founding Founding) (err error) {
+func endRestore(dir string, record BootstrapRecord) (err error) {
 	path := filepath.Join(dir, restoreMark)
 	mark, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -168,7 +168,7 @@ func endRestore(dir string, founding Founding) (err error) {
 	switch {
 	case lockFile(mark) != nil:
 		return fmt.Errorf("a backup is being restored into data directory %s: start the node after the restore has finished", dir)
-	case !founding.Bootstrapped:
+	case !record.Bootstrapped:
 		return incompleteRestoreError(dir)
 	case !isSameFile(mark, path):
 		return nil // the restore has just ended and removed the mark

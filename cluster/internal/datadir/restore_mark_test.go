@@ -36,7 +36,7 @@ func restoreEmpty(t *testing.T) Options {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Options{Dir: dir, Founding: r.Founding, Level: fsm.Level, Logger: hclog.NewNullLogger()}
+	return Options{Dir: dir, Record: r.Record, Level: fsm.Level, Logger: hclog.NewNullLogger()}
 }
 
 // If a restore is killed at its very end, its mark stays in a complete directory. The directory can be opened, and

@@ -16,8 +16,8 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
-// FoundingFile is the name of the file that stores a [Founding].
-const FoundingFile = "node.json"
+// RecordFile is the name of the file that stores a [BootstrapRecord].
+const RecordFile = "node.json"
 
 // HistoryDir is the subdirectory for the lock history. This package neither checks nor copies it.
 const HistoryDir = "history"
@@ -29,13 +29,13 @@ const (
 	joinedFormat = 3 // like storesFormat, with Joined set
 )
 
-// Founding is the content of node.json, which records the node and cluster that a directory belongs to.
+// BootstrapRecord is the content of node.json, which records the node and cluster that a directory belongs to.
 // It is written on the node's first start and is authoritative on every later one.
-type Founding struct {
+type BootstrapRecord struct {
 	Format      int    `json:"format"`
 	NodeID      string `json:"nodeId"`
 	ClusterName string `json:"clusterName,omitempty"`
-	// ClusterID is derived from ClusterName, Peers and Restored; see [Founding.Cluster].
+	// ClusterID is derived from ClusterName, Peers and Restored; see [BootstrapRecord.Cluster].
 	ClusterID string `json:"clusterId"`
 	Peers     string `json:"peers"` // the initial members, formatted by [member.FormatPeers]
 	// LogStore is empty for BoltDB. Any other store also changes Format, so that a build that supports
@@ -58,20 +58,20 @@ type Founding struct {
 	Restored string `json:"restored,omitempty"`
 }
 
-// ReadFounding reads a directory's node.json. For an unused directory, the error matches
+// ReadRecord reads a directory's node.json. For an unused directory, the error matches
 // [fs.ErrNotExist].
-func ReadFounding(dir string) (Founding, error) {
-	path := filepath.Join(dir, FoundingFile)
+func ReadRecord(dir string) (BootstrapRecord, error) {
+	path := filepath.Join(dir, RecordFile)
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return Founding{}, err
+		return BootstrapRecord{}, err
 	}
-	return ParseFounding(data, path)
+	return ParseRecord(data, path)
 }
 
-// ParseFounding decodes and validates the content of node.json. path is used only in errors.
-func ParseFounding(data []byte, path string) (Founding, error) {
-	var f Founding
+// ParseRecord decodes and validates the content of node.json. path is used only in errors.
+func ParseRecord(data []byte, path string) (BootstrapRecord, error) {
+	var f BootstrapRecord
 	var version struct{ Format int } // decoded first, because other formats may have other fields
 	if err := json.Unmarshal(data, &version); err != nil {
 		return f, fmt.Errorf("%s is damaged: %w; %s", path, err, RecoveryAdvice)
@@ -91,7 +91,7 @@ func ParseFounding(data []byte, path string) (Founding, error) {
 }
 
 // Check returns an error if the parts of the record contradict each other.
-func (f Founding) Check() error {
+func (f BootstrapRecord) Check() error {
 	peers, err := member.ParsePeers(f.Peers)
 	if err != nil {
 		return fmt.Errorf("peers %q: %v", f.Peers, err) // not wrapped, so that it is not mistaken for an invalid setting
@@ -117,7 +117,7 @@ func (f Founding) Check() error {
 // WithClusterID returns the record with ClusterID computed from its other fields, so that all initial
 // members get the same ID without coordination. The ID covers Restored. A restored cluster therefore
 // cannot be mixed with the original, or with one restored from another backup or with other options.
-func (f Founding) WithClusterID() Founding {
+func (f BootstrapRecord) WithClusterID() BootstrapRecord {
 	peers, _ := member.ParsePeers(f.Peers) // Check reports the error
 	identity := f.ClusterName + "\n" + member.FormatPeers(peers)
 	if f.Restored != "" {
@@ -131,7 +131,7 @@ func (f Founding) WithClusterID() Founding {
 // Cluster returns the ID by which the nodes of a cluster recognize each other. It depends on the
 // incarnations of all initial members, so a member that lost its disk cannot bootstrap the same cluster
 // again, even if no other node is there to reject it. founded is false until bootstrapping is complete.
-func (f Founding) Cluster() (id [16]byte, founded bool) {
+func (f BootstrapRecord) Cluster() (id [16]byte, founded bool) {
 	if f.ClusterID == "" || f.Founders == "" && !f.IsMember() {
 		return id, false
 	}
@@ -148,7 +148,7 @@ func (f Founding) Cluster() (id [16]byte, founded bool) {
 
 // IsMember reports whether the node may take part in its cluster: vote, and acknowledge
 // entries.
-func (f Founding) IsMember() bool {
+func (f BootstrapRecord) IsMember() bool {
 	if f.Joined {
 		return f.Bootstrapped
 	}
@@ -156,7 +156,7 @@ func (f Founding) IsMember() bool {
 }
 
 // ServerID returns this node's ID in raft's configuration.
-func (f Founding) ServerID() raft.ServerID {
+func (f BootstrapRecord) ServerID() raft.ServerID {
 	if f.Joined {
 		return f.Incarnation.ServerID(f.NodeID)
 	}
@@ -165,7 +165,7 @@ func (f Founding) ServerID() raft.ServerID {
 
 // Membership returns the initial membership sorted by ID, so that it is encoded identically on every
 // node.
-func (f Founding) Membership() (members raft.Configuration, err error) {
+func (f BootstrapRecord) Membership() (members raft.Configuration, err error) {
 	peers, err := member.ParsePeers(f.Peers)
 	for _, p := range peers {
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
@@ -175,12 +175,12 @@ func (f Founding) Membership() (members raft.Configuration, err error) {
 
 // Incarnations returns the incarnations of the initial members by node ID. It is empty until the
 // cluster is bootstrapped.
-func (f Founding) Incarnations() map[string]member.Incarnation {
+func (f BootstrapRecord) Incarnations() map[string]member.Incarnation {
 	founders, _ := f.parseFounders() // Check reports the error
 	return founders
 }
 
-func (f Founding) parseFounders() (map[string]member.Incarnation, error) {
+func (f BootstrapRecord) parseFounders() (map[string]member.Incarnation, error) {
 	founders := map[string]member.Incarnation{}
 	if f.Founders == "" {
 		return founders, nil
@@ -197,7 +197,7 @@ func (f Founding) parseFounders() (map[string]member.Incarnation, error) {
 }
 
 // WithIncarnations returns the record with Founders set to the given incarnations.
-func (f Founding) WithIncarnations(founders map[string]member.Incarnation) Founding {
+func (f BootstrapRecord) WithIncarnations(founders map[string]member.Incarnation) BootstrapRecord {
 	var items []string
 	for _, id := range slices.Sorted(maps.Keys(founders)) {
 		items = append(items, id+"="+founders[id].String())
@@ -207,14 +207,14 @@ func (f Founding) WithIncarnations(founders map[string]member.Incarnation) Found
 }
 
 // Store returns the log store of the directory.
-func (f Founding) Store() LogStore {
+func (f BootstrapRecord) Store() LogStore {
 	if f.Format == boltFormat {
 		return BoltDB
 	}
 	return f.LogStore
 }
 
-func (f Founding) withStore(s LogStore) Founding {
+func (f BootstrapRecord) withStore(s LogStore) BootstrapRecord {
 	switch f.LogStore = s; {
 	case f.Joined:
 		f.Format = joinedFormat
