@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -35,7 +34,7 @@ func TestRecordedDirectoryOpens(t *testing.T) {
 		record(t)
 	}
 	dir := t.TempDir()
-	unpack(t, recorded, dir)
+	testutil.Unpack(t, recorded, dir)
 	n, err := cluster.Open(context.Background(), recordedConfig(dir))
 	if err != nil {
 		t.Fatal(err)
@@ -132,38 +131,5 @@ func pack(t *testing.T, dir, file string) {
 	})
 	if err := errors.Join(err, to.Close(), zip.Close(), out.Close()); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func unpack(t *testing.T, file, dir string) {
-	t.Helper()
-	in, err := os.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer in.Close()
-	zip, err := gzip.NewReader(in)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for from := tar.NewReader(zip); ; {
-		h, err := from.Next()
-		if err == io.EOF {
-			return
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(dir, filepath.FromSlash(h.Name))
-		data, err := io.ReadAll(from)
-		if err == nil {
-			err = os.MkdirAll(filepath.Dir(path), 0o700)
-		}
-		if err == nil {
-			err = os.WriteFile(path, data, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
 }

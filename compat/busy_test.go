@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestBusyNamesAreNotFree reads names that cannot be acquired and have no deadline, with the clients of every release.
@@ -32,13 +34,13 @@ func makeBusyNames(t *testing.T, addr string) {
 	command(t, program, "acquire", "pool", "--permits", "2", "--ttl", "100ms", "--endpoints", addr)
 	command(t, program, "acquire", "blocker", "--ttl", "1h", "--endpoints", addr)
 	waiter := launch(t, program, "lock", "reserved", "--also", "pool", "--permits", "2", "--also", "blocker", "--ttl", "1s", "--endpoints", addr, "--", "true")
-	eventually(t, "the multi-lock is queued", func() bool { return strings.Contains(waiter.stderr.String(), "position 1") })
+	testutil.Until(t, "the multi-lock is queued", func() bool { return strings.Contains(waiter.Stderr.String(), "position 1") })
 }
 
 func checkBusyNames(t *testing.T, client release, addr string) {
 	program := client.program(t)
 	list := command(t, program, "list", "--endpoints", addr)
-	var watches []*process
+	var watches []*testutil.Process
 	for _, name := range []string{"forever", "reserved", "pool"} {
 		var got struct {
 			Status, Timeout string
@@ -62,9 +64,9 @@ func checkBusyNames(t *testing.T, client release, addr string) {
 		command(t, python, pythonArgs("busy.py", client.pythonPath(t), addr)...)
 	}
 	for _, p := range watches {
-		eventually(t, "the watch has exited", func() bool { return !p.running() })
-		if code := p.cmd.ProcessState.ExitCode(); code != 3 {
-			t.Errorf("%s exited with %d, want 3 for a busy lock", p.cmd, code)
+		testutil.Until(t, "the watch has exited", func() bool { return !p.Running() })
+		if code := p.Cmd.ProcessState.ExitCode(); code != 3 {
+			t.Errorf("%s exited with %d, want 3 for a busy lock", p.Cmd, code)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestRevocationStopsReleasedClients revokes the locks of released clients, even if they predate revocation. Each holds
@@ -22,17 +23,17 @@ func TestRevocationStopsReleasedClients(t *testing.T) {
 	start(t, program, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", raft, "--grpc-addr", addr, "--peers", "n1="+raft)
 
 	type holder struct {
-		*process
+		*testutil.Process
 		name, file string
 		code       int
-		next       *process
+		next       *testutil.Process
 	}
 	var holders []*holder
 	for _, r := range releases {
 		add := func(kind string, code int, commandLine func(name, file string) []string) {
 			h := &holder{name: r.commit + "/" + kind, file: filepath.Join(t.TempDir(), "work"), code: code}
 			args := commandLine(h.name, h.file)
-			h.process = start(t, args[0], args[1:]...)
+			h.Process = start(t, args[0], args[1:]...)
 			holders = append(holders, h)
 		}
 		for kind, trap := range map[string]string{"lock": "trap 'sleep 1; exit' TERM", "lock-ignoring-SIGTERM": "trap '' TERM"} {
@@ -56,17 +57,17 @@ func TestRevocationStopsReleasedClients(t *testing.T) {
 			t.Fatalf("%s does not hold its flock", h.name)
 		}
 		h.next = launch(t, program, "lock", h.name, "--endpoints", addr, "--", "flock", "-n", "-E", "99", h.file, "true")
-		eventually(t, "the next holder is queued", func() bool { return strings.Contains(h.next.stderr.String(), "position 1") })
-		eventually(t, "the lock is revoked", func() bool { // fails until the leader has enabled the feature
+		testutil.Until(t, "the next holder is queued", func() bool { return strings.Contains(h.next.Stderr.String(), "position 1") })
+		testutil.Until(t, "the lock is revoked", func() bool { // fails until the leader has enabled the feature
 			return exec.Command(program, "revoke", h.name, "--endpoints", addr, "--wait", "0").Run() == nil
 		})
 	}
 	for _, h := range holders {
-		eventually(t, "both holders of "+h.name+" have exited", func() bool { return !h.running() && !h.next.running() })
-		if got := h.cmd.ProcessState.ExitCode(); got != h.code {
+		testutil.Until(t, "both holders of "+h.name+" have exited", func() bool { return !h.Running() && !h.next.Running() })
+		if got := h.Cmd.ProcessState.ExitCode(); got != h.code {
 			t.Errorf("%s: the revoked holder exited with %d, want %d", h.name, got, h.code)
 		}
-		if got := h.next.cmd.ProcessState.ExitCode(); got != 0 {
+		if got := h.next.Cmd.ProcessState.ExitCode(); got != 0 {
 			t.Errorf("%s: the next holder exited with %d, where 99 means that they overlapped", h.name, got)
 		}
 	}
@@ -112,7 +113,7 @@ func TestMixedClusterRejectsNewRequests(t *testing.T) {
 				c.advance(step)
 			}
 			for _, request := range requests {
-				eventually(t, request+" succeeds", func() bool {
+				testutil.Until(t, request+" succeeds", func() bool {
 					_, err := send(request, c.grpc[0])
 					return err == nil
 				})

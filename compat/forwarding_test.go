@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Flags for TLS and access control with the recorded certificates, access file and token.
@@ -51,7 +52,7 @@ func (via route) start(t *testing.T, secure bool) string {
 	_, port, _ := net.SplitHostPort(followerAddr)
 	endpoint := net.JoinHostPort("localhost", port) // a name in the recorded certificate
 
-	serve := func(r release, id, raftAddr, clientAddr string) *process {
+	serve := func(r release, id, raftAddr, clientAddr string) *testutil.Process {
 		return launch(t, r.program(t), append([]string{"serve", "--id", id, "--data-dir", t.TempDir(),
 			"--raft-addr", raftAddr, "--grpc-addr", clientAddr, "--grpc-advertise", endpoint,
 			"--election-timeout", "2s", // a busy machine must not cause an election, which extends all TTLs
@@ -59,18 +60,18 @@ func (via route) start(t *testing.T, secure bool) string {
 	}
 	leader := serve(via.leader, "leader", leaderRaft, loopback.FreeAddr())
 	follower := serve(via.follower, "follower", followerRaft, followerAddr)
-	leader.ready()
-	follower.ready()
+	leader.AwaitOutput()
+	follower.AwaitOutput()
 
 	succeeds := func(command string, args ...string) func() bool {
 		args = slices.Concat([]string{command, "--endpoints", endpoint}, clientFlags, args)
 		return func() bool { return exec.Command(currentProgram(t), args...).Run() == nil }
 	}
-	eventually(t, "the intended node leads", succeeds("transfer-leadership", "leader"))
+	testutil.Until(t, "the intended node leads", succeeds("transfer-leadership", "leader"))
 	if via.follower.sharing && via.leader.sharing {
-		eventually(t, "the leader has enabled feature level 3", succeeds("lock", "probe", "--shared", "--", "true"))
+		testutil.Until(t, "the leader has enabled feature level 3", succeeds("lock", "probe", "--shared", "--", "true"))
 	} else {
-		eventually(t, "the leader grants locks", succeeds("lock", "probe", "--", "true"))
+		testutil.Until(t, "the leader grants locks", succeeds("lock", "probe", "--", "true"))
 	}
 	return endpoint
 }

@@ -23,14 +23,14 @@ func TestRecordedHistory(t *testing.T) {
 	t.Parallel()
 	forMultiReleases(t, func(t *testing.T, r release) {
 		dir := t.TempDir()
-		unpack(t, filepath.Join(r.testdata, "history.tar.gz"), dir)
+		testutil.Unpack(t, filepath.Join(r.testdata, "history.tar.gz"), dir)
 		var want semav1.HistoryResponse
 		readMessage(t, filepath.Join(r.testdata, "history.json"), &want)
 
 		// A node replays the log if it cannot read the files. A snapshot prevents that.
 		synctest.Test(t, func(t *testing.T) {
 			openNode(t, cluster.Config{ID: "n1", DataDir: dir, NoHistory: true, SnapshotThreshold: 1, SnapshotInterval: time.Second})
-			eventually(t, "the node has taken a snapshot", func() bool {
+			testutil.Until(t, "the node has taken a snapshot", func() bool {
 				finished, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]")) // the pattern is valid
 				return len(finished) > 0
 			})
@@ -71,7 +71,7 @@ func recordHistory(t *testing.T, r release) {
 		"maximum": {Extra: &semav1.ExtraTerms{Timeout: short, AtMost: short}},
 	} {
 		c.as(name, options).mustAcquire(name, 1, false)
-		eventually(t, name+" is reclaimed", func() bool {
+		testutil.Until(t, name+" is reclaimed", func() bool {
 			other := c.dave
 			other.name = time.Now().Format("05.000000000") // a new client for each try
 			info, err := other.acquire(name, 1, false)
@@ -84,7 +84,7 @@ func recordHistory(t *testing.T, r release) {
 	}
 
 	// A node writes its history files when it stops. It then reports the times as they are stored.
-	n.process.stop(syscall.SIGTERM)
+	n.process.Stop(syscall.SIGTERM)
 	n.pack("history")
 	n.serve("--peers", "n1="+n.raft, "--log-store", "boltdb")
 	writeMessage(t, filepath.Join(r.testdata, "history.json"), c.history())

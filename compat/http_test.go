@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // httpCall is one request of httpScenario.
@@ -138,7 +139,7 @@ func TestHTTPResponses(t *testing.T) {
 	forHTTPReleases(t, func(t *testing.T, r release) {
 		oldNode, newNode := "http://"+startNode(t, r.program(t)), "http://"+startNode(t, currentProgram(t))
 		for _, node := range []string{oldNode, newNode} {
-			eventually(t, "the leader has enabled feature level 3", func() bool {
+			testutil.Until(t, "the leader has enabled feature level 3", func() bool {
 				// This attempt was canceled in advance, so it does not use up a token.
 				const attempt = `"name":"probe","client":"probe","attempt":"1","lowestOpen":1`
 				send(t, node, httpCall{identity: "operator", request: `POST /v1/release {` + attempt + `}`})

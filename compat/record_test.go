@@ -9,19 +9,18 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 var record = flag.String("record", "", "regenerate the test data of the release with this `commit`")
@@ -48,7 +47,7 @@ func TestRecord(t *testing.T) {
 	first, joined := newOldNode(t, r, "n1"), newOldNode(t, r, "n2")
 	first.serve("--peers", "n1="+first.raft)
 	joined.serve("--join", first.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
-	eventually(t, "n2 is a voter", func() bool {
+	testutil.Until(t, "n2 is a voter", func() bool {
 		return strings.Count(command(t, oldProgram, "members", "--endpoints", first.grpc, "-o", "json"), `"voter":true`) == 2
 	})
 	operator := []string{"--endpoints", joined.grpc, "--token-file", "testdata/operator.token"}
@@ -161,7 +160,7 @@ type oldNode struct {
 	t                   *testing.T
 	release             release
 	id, dir, raft, grpc string
-	process             *process
+	process             *testutil.Process
 }
 
 func newOldNode(t *testing.T, r release, id string) *oldNode {
@@ -193,7 +192,7 @@ func (n *oldNode) awaitLimits() {
 	n.t.Helper()
 	ci := newCallers(n.t, dial(n.t, n.grpc)).ci
 	seq := uint64(100)
-	eventually(n.t, "a third lock of ci is rejected", func() bool {
+	testutil.Until(n.t, "a third lock of ci is rejected", func() bool {
 		held := map[string]uint64{}
 		for _, name := range []string{"ci/a", "ci/b", "ci/c"} {
 			seq++
@@ -236,7 +235,7 @@ func readMessage(t *testing.T, file string, m proto.Message) {
 // pack kills the node, if it still runs, and records its data directory.
 func (n *oldNode) pack(name string) {
 	n.t.Helper()
-	n.process.stop(os.Kill)
+	n.process.Stop(os.Kill)
 	err := filepath.WalkDir(n.dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type() == fs.ModeSocket { // tar cannot store sockets
 			return os.Remove(path)
@@ -254,47 +253,5 @@ func (n *oldNode) pack(name string) {
 	to := tar.NewWriter(zip)
 	if err := errors.Join(to.AddFS(os.DirFS(n.dir)), to.Close(), zip.Close(), out.Close()); err != nil {
 		n.t.Fatal(err)
-	}
-}
-
-func unpack(t *testing.T, file, dir string) {
-	t.Helper()
-	in, err := os.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer in.Close()
-	zip, err := gzip.NewReader(in)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for from := tar.NewReader(zip); ; {
-		h, err := from.Next()
-		if err == io.EOF {
-			return
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(dir, filepath.FromSlash(h.Name))
-		if h.FileInfo().IsDir() {
-			err = os.MkdirAll(path, 0o700)
-		} else if data, readErr := io.ReadAll(from); readErr != nil {
-			err = readErr
-		} else if err = os.MkdirAll(filepath.Dir(path), 0o700); err == nil {
-			err = os.WriteFile(path, data, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func eventually(t *testing.T, condition string, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(waitTimeout); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out after %v waiting until %s", waitTimeout, condition)
-		}
 	}
 }

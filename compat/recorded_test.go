@@ -42,7 +42,7 @@ func TestRecordedDirectories(t *testing.T) {
 			t.Run(from.commit+"/"+r.name, func(t *testing.T) {
 				t.Parallel()
 				dir := t.TempDir()
-				unpack(t, filepath.Join(from.testdata, r.name+".tar.gz"), dir)
+				testutil.Unpack(t, filepath.Join(from.testdata, r.name+".tar.gz"), dir)
 				synctest.Test(t, func(t *testing.T) { checkDirectory(t, from, dir, r.node, r.name, r.identities) })
 			})
 		}

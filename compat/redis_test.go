@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A transcript, redis.txt, has comments and lines of the form COMMAND => REPLY. To add a case, add its command and
@@ -82,7 +83,7 @@ func startOpenNode(t *testing.T, r release) string {
 // awaitMultiLocks waits until the leader has raised the feature level, which it does in one step.
 func awaitMultiLocks(t *testing.T, r release, endpoints string) {
 	t.Helper()
-	eventually(t, "the leader has enabled multi-locks", func() bool {
+	testutil.Until(t, "the leader has enabled multi-locks", func() bool {
 		code, _ := run(t, r.program(t), "lock", "probe", "--at-most", "1h", "--endpoints", endpoints, "--", "true")
 		return code == 0
 	})
@@ -101,7 +102,7 @@ func startGateway(t *testing.T, r release, endpoints string) redisConn {
 	addr := loopback.FreeAddr()
 	launch(t, r.program(t), "redis-gateway", "--listen", addr, "--endpoints", endpoints, "--rpc-timeout", "1m")
 	var conn net.Conn
-	eventually(t, "the gateway accepts connections", func() bool {
+	testutil.Until(t, "the gateway accepts connections", func() bool {
 		var err error
 		conn, err = net.Dial("tcp", addr)
 		return err == nil

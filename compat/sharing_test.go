@@ -3,6 +3,7 @@ package compat_test
 import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -28,7 +29,7 @@ func shared() *semav1.Terms {
 // needs two, and a released lock whose minimum hold time has not passed.
 func (c callers) fillSharing() {
 	c.t.Helper()
-	eventually(c.t, "the leader has enabled feature level 3", func() bool {
+	testutil.Until(c.t, "the leader has enabled feature level 3", func() bool {
 		_, err := c.as("reader-1", shared()).acquire("doc", 1, false)
 		return err == nil
 	})

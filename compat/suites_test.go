@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The tests in this file run the test suites of the releases against current nodes. They take minutes, and the suites
@@ -66,7 +68,7 @@ func TestSuiteGoDuringUpgrade(t *testing.T) {
 			c.advance(step)
 			// Let the clients work with this combination of versions before the next step.
 			want := rounds.Load() + 2
-			eventually(t, "the clients finish a round", func() bool { return rounds.Load() >= want || t.Failed() })
+			testutil.Until(t, "the clients finish a round", func() bool { return rounds.Load() >= want || t.Failed() })
 		}
 	})
 }

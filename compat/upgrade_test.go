@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestRollingUpgrade replaces each release with this version on three nodes, one node at a time, while
@@ -37,15 +38,15 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	c := startMixed(t, from, node, client)
 
 	// The lock commands renew their locks, and exit if they lose them.
-	locks := []*process{c.lock(oldProgram, "old"), c.lock(program, "new")}
-	waiters := []*process{c.lock(oldProgram, "turn")}
+	locks := []*testutil.Process{c.lock(oldProgram, "old"), c.lock(program, "new")}
+	waiters := []*testutil.Process{c.lock(oldProgram, "turn")}
 	for i, by := range []string{program, oldProgram, program} {
 		waiters = append(waiters, c.queue(by, "turn"))
-		eventually(t, "the new waiter is queued", func() bool { return c.get("turn").Waiting == i+1 })
+		testutil.Until(t, "the new waiter is queued", func() bool { return c.get("turn").Waiting == i+1 })
 	}
 	held := []string{"old", "new", "turn"}
 	if from.sharing {
-		eventually(t, "the leader has enabled feature level 3", func() bool {
+		testutil.Until(t, "the leader has enabled feature level 3", func() bool {
 			return exec.Command(oldProgram, c.args("lock", "pool", "--permits", "2", "--", "true")...).Run() == nil
 		})
 		locks = append(locks, c.lock(oldProgram, "pool", "--permits", "2"), c.lock(program, "pool", "--permits", "2"))
@@ -53,10 +54,10 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	}
 	if from.http && client == nil { // The recorded certificate is not valid for the nodes' IP address.
 		holder := c.queuePython("python")
-		holder.ready()
+		holder.AwaitOutput()
 		locks, held = append(locks, holder), append(held, "python")
 		waiters = append(waiters, c.queuePython("turn"))
-		eventually(t, "the Python client is queued", func() bool { return c.get("turn").Waiting == len(waiters)-1 })
+		testutil.Until(t, "the Python client is queued", func() bool { return c.get("turn").Waiting == len(waiters)-1 })
 	}
 	before := map[string]hold{}
 	for _, name := range held {
@@ -92,25 +93,25 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 		}
 	}
 	for _, p := range locks {
-		if !p.running() {
-			t.Errorf("%s has lost its lock", p.cmd)
+		if !p.Running() {
+			t.Errorf("%s has lost its lock", p.Cmd)
 		}
 	}
 	reader := launch(t, program, c.args("lock", "doc", "--shared", "--", "sh", "-c", "echo mine; exec sleep 600")...)
-	reader.ready()
+	reader.AwaitOutput()
 	if c.get("doc").token() == 0 {
 		t.Error("the released binary does not report the shared lock")
 	}
 	if out, err := exec.Command(oldProgram, c.args("lock", "doc", "--wait", "0", "--", "echo", "mine")...).CombinedOutput(); err == nil {
 		t.Errorf("the released binary got an exclusive lock while a reader held it: %s", out)
 	}
-	reader.stop(syscall.SIGTERM)
+	reader.Stop(syscall.SIGTERM)
 	for i, p := range waiters { // each waiter gets the lock, in FIFO order
-		p.ready()
+		p.AwaitOutput()
 		if i+1 < len(waiters) && c.get("turn").Waiting != len(waiters)-i-1 {
 			t.Errorf("got %d waiters behind holder %d, want %d", c.get("turn").Waiting, i, len(waiters)-i-1)
 		}
-		p.stop(syscall.SIGTERM)
+		p.Stop(syscall.SIGTERM)
 	}
 }
 
@@ -124,7 +125,7 @@ func TestRollingUpgradeKeepsMultiLocks(t *testing.T) {
 		awaitMultiLocks(t, from, endpoints)
 		holder := c.lock(oldProgram, "env", "--also", "pool", "--permits", "2", "--at-most", "1h")
 		waiter := c.queue(oldProgram, "reserved", "--also", "env")
-		eventually(t, "the multi-lock is queued", func() bool { return c.get("env").Waiting == 1 })
+		testutil.Until(t, "the multi-lock is queued", func() bool { return c.get("env").Waiting == 1 })
 		gateways := []redisConn{startGateway(t, from, endpoints), startGateway(t, current, endpoints)}
 		gateways[0].expect("SET forever value NX", "+OK")
 		before := map[string]hold{}
@@ -152,11 +153,11 @@ func TestRollingUpgradeKeepsMultiLocks(t *testing.T) {
 				gateways[1-i].expect("DELIFEQ key value", ":1")
 			}
 		}
-		if !holder.running() {
-			t.Errorf("%s has lost its lock", holder.cmd)
+		if !holder.Running() {
+			t.Errorf("%s has lost its lock", holder.Cmd)
 		}
-		holder.stop(syscall.SIGTERM)
-		waiter.ready()
+		holder.Stop(syscall.SIGTERM)
+		waiter.AwaitOutput()
 		if out := c.run(oldProgram, "history", "key", "--exact", "-o", "json"); strings.Count(out, `"released"`) != 2*len(upgradeSteps) {
 			t.Errorf("want %d released locks in the history, got\n%s", 2*len(upgradeSteps), out)
 		}
@@ -170,7 +171,7 @@ type mixed struct {
 	node, client     []string // flags
 	dirs, raft, grpc [3]string
 	programs         [3]string
-	processes        [3]*process
+	processes        [3]*testutil.Process
 }
 
 // startMixed starts three nodes of a release.
@@ -184,7 +185,7 @@ func startMixed(t *testing.T, from release, node, client []string) *mixed {
 		c.launch(i, from.program(t))
 	}
 	for _, p := range c.processes {
-		p.ready()
+		p.AwaitOutput()
 	}
 	return c
 }
@@ -203,9 +204,9 @@ func (c *mixed) advance(step upgradeStep) {
 	c.t.Helper()
 	program := currentProgram(c.t)
 	if c.programs[step.upgraded] != program {
-		c.processes[step.upgraded].stop(syscall.SIGTERM)
+		c.processes[step.upgraded].Stop(syscall.SIGTERM)
 		c.launch(step.upgraded, program)
-		c.processes[step.upgraded].ready()
+		c.processes[step.upgraded].AwaitOutput()
 	}
 	c.makeLeader(step.leader)
 }
@@ -233,14 +234,14 @@ func (c *mixed) run(program string, args ...string) string {
 
 // queue starts a lock command that waits for the lock, prints a line when it is granted, and then keeps
 // it.
-func (c *mixed) queue(program, name string, flags ...string) *process {
+func (c *mixed) queue(program, name string, flags ...string) *testutil.Process {
 	c.t.Helper()
 	args := slices.Concat([]string{"lock", name, "--timeout", "20s"}, flags, []string{"--", "sh", "-c", "echo mine; exec sleep 600"})
 	return launch(c.t, program, c.args(args...)...)
 }
 
 // queuePython is like queue, but uses the Python package of the release.
-func (c *mixed) queuePython(name string) *process {
+func (c *mixed) queuePython(name string) *testutil.Process {
 	c.t.Helper()
 	return launch(c.t, python, pythonArgs("hold.py", c.from.pythonPath(c.t), strings.Join(c.grpc[:], ","), name)...)
 }
@@ -249,7 +250,7 @@ func (c *mixed) queuePython(name string) *process {
 func (c *mixed) watch(program string) {
 	c.t.Helper()
 	p := start(c.t, program, c.args("watch", "old")...)
-	p.stop(syscall.SIGTERM)
+	p.Stop(syscall.SIGTERM)
 }
 
 // advisesUpgrade reports whether an error mentions upgrading in any form. The exit code does not
@@ -258,10 +259,10 @@ func advisesUpgrade(output []byte) bool {
 	return strings.Contains(strings.ToLower(string(output)), "upgrad")
 }
 
-func (c *mixed) lock(program, name string, flags ...string) *process {
+func (c *mixed) lock(program, name string, flags ...string) *testutil.Process {
 	c.t.Helper()
 	p := c.queue(program, name, flags...)
-	p.ready()
+	p.AwaitOutput()
 	return p
 }
 
@@ -280,7 +281,7 @@ func (c *mixed) share(program string) {
 		args = append(args, c.args("lock", "doc", "--shared", "--wait", "0", "--", "echo", "both hold")...)
 		if len(old) == 0 {
 			// The leader notices within a second that the last old node was upgraded.
-			eventually(c.t, fmt.Sprintf("two shared locks are granted through n%d", i+1), func() bool {
+			testutil.Until(c.t, fmt.Sprintf("two shared locks are granted through n%d", i+1), func() bool {
 				out, err := exec.Command(program, args...).CombinedOutput()
 				return err == nil && strings.TrimSpace(string(out)) == "both hold"
 			})
@@ -299,7 +300,7 @@ func (c *mixed) share(program string) {
 func (c *mixed) makeLeader(i int) {
 	c.t.Helper()
 	id := fmt.Sprint("n", i+1)
-	eventually(c.t, id+" leads", func() bool {
+	testutil.Until(c.t, id+" leads", func() bool {
 		out, err := exec.Command(c.programs[i], c.args("transfer-leadership", id)...).CombinedOutput()
 		if err != nil {
 			c.t.Logf("retrying the leadership transfer: %s", out)

@@ -7,14 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testutil.Must
 
 // expectContains checks that text has each of the parts.
 func expectContains(t testing.TB, text string, parts ...string) {

@@ -57,19 +57,7 @@ func run(t *testing.T, path string, args ...string) (string, int) {
 // start runs a server until the test ends, and logs its output if the test fails.
 func start(t *testing.T, path string, args ...string) *os.Process {
 	t.Helper()
-	var out testutil.Buffer
-	cmd := command(t.Context(), path, args...)
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Wait() // killed when the test's context ended
-		if t.Failed() && testing.Verbose() {
-			t.Logf("%v:\n%s", cmd.Args, out.String())
-		}
-	})
-	return cmd.Process
+	return testutil.Start(t, command(t.Context(), path, args...)).Cmd.Process
 }
 
 // cluster is a set of node processes.

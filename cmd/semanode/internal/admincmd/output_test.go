@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -119,9 +120,4 @@ func TestStatusReturnsWriteError(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testutil.Must

@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestNearestNameCorrectsMisspellings(t *testing.T) {
@@ -87,12 +88,7 @@ func TestChoiceIgnoresCase(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testutil.Must
 
 func expectContains(t testing.TB, text string, parts ...string) {
 	t.Helper()
