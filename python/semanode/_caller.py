@@ -7,13 +7,10 @@ import sys
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from semanode import _native
 from semanode._lease import Lease
-
-if TYPE_CHECKING:
-    from semanode._lock import Lock
 
 
 class _Thread:
@@ -69,7 +66,8 @@ _entered: ContextVar[tuple[Entry, ...]] = ContextVar("semanode entries", default
 class Entry:
     """One `with` block, `acquire()` call or `to_thread` call of a lock. Nested entries may share a lease."""
 
-    lock: Lock
+    lock: object
+    """The `Lock` that was entered."""
     lease: Lease
     caller: Caller
     frame: FrameType | None

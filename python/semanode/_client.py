@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, cast, get_args
+from typing import Any, Self, TypeVar, cast, get_args
 
 from semanode import _arguments, _caller, _decorator, _names, _process, _settings
 from semanode._arguments import Seconds, Time
@@ -19,12 +19,9 @@ from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
 from semanode._history import MAX_PAGE, History, Query, RankBy, Ranking
 from semanode._lock import Lock, Options
-from semanode._model import Part, Terms, blocker, describe_blocker
+from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Terms, blocker, describe_blocker
 from semanode._results import Answer, Stream
 from semanode._session import Deadline, Session
-
-if TYPE_CHECKING:
-    from semanode._model import Change, ClusterStatus, Deadlock, Hold, Semaphore
 
 F = TypeVar("F", bound=Callable[..., Any])
 Also = Iterable[Part | str] | Callable[..., Iterable[Part | str]]

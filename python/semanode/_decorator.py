@@ -8,12 +8,12 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
+from types import FrameType
+from typing import Any, ParamSpec, Protocol, TypeVar, cast, overload
 
+from semanode._caller import Entry
 from semanode._errors import LockHeld, SelfDeadlock
-
-if TYPE_CHECKING:
-    from semanode._lock import Lock
+from semanode._promise import Promise
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -22,6 +22,14 @@ LockFor = Callable[[tuple[Any, ...], dict[str, Any]], "Lock"]
 """Returns the lock for a call with these arguments."""
 
 _CONTEXT_MANAGERS = (contextlib.AbstractContextManager, contextlib.AbstractAsyncContextManager)
+
+
+class Lock(contextlib.AbstractAsyncContextManager[object], Protocol):
+    """The part of `semanode.Lock` that decorators use."""
+
+    def _enter_block(self, frame: FrameType) -> Entry: ...
+    def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None: ...
+    def _abandon(self, entry: Entry) -> Promise[bool]: ...
 
 
 class Once(Protocol):
@@ -63,7 +71,7 @@ def decorate(function: F, lock_for: LockFor, *, skip: bool = False) -> F:
 
 def _call(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> Any:
     try:
-        entry = lock._enter(lock._options.wait, sys._getframe())
+        entry = lock._enter_block(sys._getframe())
     except LockHeld as held:
         if skip and not isinstance(held, SelfDeadlock):
             return None

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from semanode._backend import Outcome, Request
+from semanode._client import Client
 from semanode._deadlock import Enclosing
 from semanode._errors import OutcomeUnknown, SemaError, Unavailable
 from semanode._lease import Lease
 from semanode._lock import Lock, Options
 from semanode._model import Hold, Status, blocker, describe_blocker
 from semanode._session import Deadline, Grant, Session
-
-if TYPE_CHECKING:
-    from semanode._client import Client
 
 MIN_INTERVAL = 0.1
 

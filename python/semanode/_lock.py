@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
 from types import FrameType, TracebackType
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
 from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime
 from semanode._arguments import Seconds
@@ -26,9 +26,6 @@ from semanode._model import HeldPart, Hold
 from semanode._promise import DONE, Promise
 from semanode._results import Answer
 from semanode._session import Deadline, Grant, Session
-
-if TYPE_CHECKING:
-    from semanode._client import Client
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -46,6 +43,10 @@ class Options:
     on_lost: Callable[[LockLost], object] | None = None
 
 
+class _Client(Protocol):
+    def _session(self) -> Session: ...
+
+
 class Lock:
     """A distributed lock, which is renewed for as long as it is held. `Client.lock` creates one.
 
@@ -60,7 +61,7 @@ class Lock:
     In a coroutine, run blocking work with `to_thread`. The thread of `asyncio.to_thread` would outlast a cancelled block.
     """
 
-    def __init__(self, client: Client, options: Options) -> None:
+    def __init__(self, client: _Client, options: Options) -> None:
         self._client = client
         self._options = options
         self._entries: dict[Entry, CancelOnLoss | None] = {}
@@ -231,7 +232,7 @@ class Lock:
     # Blocks and decorators.
 
     def __enter__(self) -> Lock:
-        self._enter(self._options.wait, sys._getframe(1))
+        self._enter_block(sys._getframe(1))
         return self
 
     def __exit__(
@@ -255,6 +256,9 @@ class Lock:
         return _decorator.decorate(function, lambda args, kwargs: self)
 
     # Entering.
+
+    def _enter_block(self, frame: FrameType) -> Entry:
+        return self._enter(self._options.wait, frame)
 
     def _enter(self, wait: float | None, frame: FrameType | None) -> Entry:
         entry = self._new_entry(wait, frame, blocking=True)
@@ -306,8 +310,8 @@ class Lock:
         lease = Lease(session, request, acquire, wind_down=self._options.wind_down, tried=tried)
         return Entry(self, lease, caller, frame, set())
 
-    def _can_reenter(self, outer: Lock) -> bool:
-        if not outer._options.reentrant or outer.name != self.name:
+    def _can_reenter(self, outer: object) -> bool:
+        if not isinstance(outer, Lock) or not outer._options.reentrant or outer.name != self.name:
             return False
         held, wanted = outer._options.request.terms, self._options.request.terms
         if wanted.at_least > held.at_least or wanted.at_most and not timedelta() < held.at_most <= wanted.at_most:
@@ -416,5 +420,5 @@ class Lock:
 def current_lock() -> Lock:
     """Return the lock that the calling code entered last, for example through a decorator. Raises `NotHeld` if none."""
     if entries := _caller.in_context():
-        return entries[-1].lock
+        return cast(Lock, entries[-1].lock)
     raise NotHeld("the calling code holds no lock")
