@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -160,9 +161,6 @@ func (c *Client) watchHolders(ctx context.Context, name string, freed, changed c
 		if held {
 			signal = changed
 		}
-		select {
-		case signal <- struct{}{}:
-		default:
-		}
+		wakeup.Signal(signal)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // maxSleep limits how long keepAlive sleeps, so that it resumes soon after the machine was suspended.
@@ -84,10 +85,7 @@ func (k *keepAlive) remove(l *Lock) {
 
 // wake makes run check its schedule again. k.mu must be held.
 func (k *keepAlive) wake() {
-	select {
-	case k.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(k.changed)
 }
 
 // close stops the goroutines and waits for them to exit. The leases of the remaining locks then detect

@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -175,9 +176,7 @@ func (p *poolRequest) poll(ctx context.Context, token uint64) (*Lock, error) {
 		if round == 0 && p.opts.Notify != nil {
 			p.opts.Notify(sema.Place{Position: 1, Holder: held.Info})
 		}
-		select {
-		case <-time.After(poolPoll):
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, poolPoll) {
 			return nil, ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/diskspace"
 	"github.com/semanode/sema/cluster/internal/leader"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/transport"
 )
 
@@ -87,7 +88,7 @@ const catchUpPollPeriod = 200 * time.Millisecond
 // has applied everything that was committed when it started.
 func (n *Node) liftStartLimit(ctx context.Context) {
 	for n.checkBehind().problem != "" {
-		if !sleep(ctx, catchUpPollPeriod) {
+		if !wakeup.Sleep(ctx, catchUpPollPeriod) {
 			return
 		}
 	}

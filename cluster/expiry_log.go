@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // expiryScanPeriod is the shortest interval at which the leader looks for expired locks. A lock without waiters
@@ -45,7 +46,7 @@ func (e *expiryLog) logIfExpired(l *fsm.Lock) {
 // watchExpiries scans for expired locks while the node leads, until ctx is done. It uses at most 1% of the time.
 func (n *Node) watchExpiries(ctx context.Context) {
 	var previous fsm.Time
-	for pause := expiryScanPeriod; sleep(ctx, pause); {
+	for pause := expiryScanPeriod; wakeup.Sleep(ctx, pause); {
 		began, now := time.Now(), n.machine.Clock()
 		if n.leader.Load() == nil {
 			// A follower stays one period behind, because the leader may fail before its next scan.

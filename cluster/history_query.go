@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -142,7 +143,7 @@ func (n *Node) awaitApplied(ctx context.Context, index uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, peerHistoryTimeout)
 	defer cancel()
 	for n.machine.Progress().Index < index {
-		if !sleep(ctx, appliedPollPeriod) {
+		if !wakeup.Sleep(ctx, appliedPollPeriod) {
 			return context.Cause(ctx)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -117,7 +118,7 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 			}
 			n.log.Log(level, "waiting to join the cluster", "because", logged)
 		}
-		if !sleep(ctx, period) {
+		if !wakeup.Sleep(ctx, period) {
 			return false
 		}
 		period = min(2*period, maxRetryDelay)

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // leaderWatcher tracks the current leader, and notifies goroutines that wait for a change.
@@ -25,10 +26,7 @@ func newLeaderWatcher() *leaderWatcher {
 
 // wake makes watchLeader check the current leader again. It never blocks.
 func (w *leaderWatcher) wake() {
-	select {
-	case w.wakeup <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(w.wakeup)
 }
 
 // set records the current leader, and notifies waiting goroutines if it has changed.

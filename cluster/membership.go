@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/transport"
 )
 
@@ -313,7 +314,7 @@ func (b backend) TransferLeadership(ctx context.Context, id string) (leader stri
 func (n *Node) promoteMembers(ctx context.Context) {
 	b := backend{n}
 	caughtUpBefore := map[raft.ServerID]bool{} // at the previous check
-	for sleep(ctx, promotePeriod) {
+	for wakeup.Sleep(ctx, promotePeriod) {
 		caughtUpNow := map[raft.ServerID]bool{}
 		for _, s := range b.latestMembership().Servers {
 			if s.Suffrage == raft.Nonvoter && b.hasCaughtUp(ctx, s) {

@@ -129,13 +129,3 @@ func (n *Node) Fork() sema.Service { return n.session.Fork() }
 
 // WithTerms implements [sema.Sharer].
 func (n *Node) WithTerms(terms sema.Terms) sema.Service { return n.session.WithTerms(terms) }
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -125,7 +126,7 @@ func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
 			return
 		}
 		n.log.Warn("leadership transfer failed", "triedAgainAfter", retry.String(), "error", err)
-		if !sleep(ctx, retry) {
+		if !wakeup.Sleep(ctx, retry) {
 			return
 		}
 		behind = 0

@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 const (
@@ -51,7 +52,7 @@ func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
 		if silent == 0 && lowest <= l.Level() || time.Now().After(responseDeadline) {
 			l.SetOutdated(outdated)
 		}
-		if !sleep(ctx, period) {
+		if !wakeup.Sleep(ctx, period) {
 			return
 		}
 		period = min(2*period, levelPeriod)

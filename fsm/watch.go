@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 const (
@@ -96,10 +97,7 @@ func (w *Watch) Lost() bool {
 }
 
 func (w *Watch) signal() {
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(w.changed)
 }
 
 // markLost discards the buffered changes and signals that anything may have changed.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // Each term must begin after the previous one has ended, under all faults, revocations and resignations.
@@ -63,7 +64,7 @@ func TestElectionTermsNeverOverlap(t *testing.T) {
 						return
 					}
 					begin(term, token)
-					if !sleep(term, time.Duration(chance.Int64N(int64(time.Minute)))) {
+					if !wakeup.Sleep(term, time.Duration(chance.Int64N(int64(time.Minute)))) {
 						count(&lost)
 					} else if e.Resign(work, token) == nil {
 						count(&resigned)
@@ -75,7 +76,7 @@ func TestElectionTermsNeverOverlap(t *testing.T) {
 		running.Go(func() { nemesis.run(DrawSchedule(c.Seed(), length, 5*time.Second, Faults()), work.Done()) })
 		admin := c.Client()
 		running.Go(func() {
-			for sleep(work, 40*time.Second) {
+			for wakeup.Sleep(work, 40*time.Second) {
 				_, _ = admin.revokeOldest(work, "leader", 0) // fails if there is no holder or no leader
 			}
 		})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/internal/bubble"
 )
 
@@ -226,7 +227,7 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 // revokeHolders revokes the oldest holder at random times, until ctx is done.
 func (e *exercise) revokeHolders(ctx context.Context, admin *Client) {
 	chance := rand.New(rand.NewPCG(e.opts.Seed, 6))
-	for sleep(ctx, time.Duration(chance.ExpFloat64()*float64(e.opts.RevokeEvery))) {
+	for wakeup.Sleep(ctx, time.Duration(chance.ExpFloat64()*float64(e.opts.RevokeEvery))) {
 		if info, err := admin.revokeOldest(ctx, e.opts.Name, 0); err == nil { // fails if there is no holder or no leader
 			e.checker.fault(fmt.Sprintf("token %d is revoked", info.Token))
 		}
@@ -296,7 +297,7 @@ func (w *sectionWorker) draw(n int64) int64 {
 }
 
 func (w *sectionWorker) run(work context.Context) {
-	for sleep(work, time.Duration(w.draw(int64(w.opts.Timeout/2)))) {
+	for wakeup.Sleep(work, time.Duration(w.draw(int64(w.opts.Timeout/2)))) {
 		w.runOnce()
 	}
 }
@@ -401,7 +402,7 @@ func (h *Held) stall(length time.Duration) {
 	w := h.worker
 	w.checker.stalled(h.run, length)
 	w.client.gate.Shut()
-	if !sleep(w.sections, length) {
+	if !wakeup.Sleep(w.sections, length) {
 		<-time.After(100 * time.Millisecond) // a section that ignores its context must not spin
 	}
 	w.client.gate.Open()

@@ -167,15 +167,6 @@ func undoWith(lift func()) func() error {
 
 func undone() error { return nil }
 
-// sleep waits for d, and reports whether ctx is still not done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // background runs each task in a goroutine. stop cancels the tasks and waits for them.
 func background(tasks ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // The names of the faults that the healthMonitor treats specially.
@@ -69,7 +70,7 @@ func repeatStep(what string, chance *rand.Rand, step func(context.Context, *rand
 
 // transferOnce pauses, and then transfers leadership to a random follower.
 func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transferred bool, _ error) {
-	sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
+	wakeup.Sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
 	leader := c.currentLeader()
 	if leader == nil || ctx.Err() != nil {
 		return false, nil
@@ -86,7 +87,7 @@ func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transfer
 // killLeaderOnce kills the leader and restarts it after a few seconds. It returns so soon afterwards
 // that the other nodes' connections to that node may still be in their reconnect backoff.
 func (c *Cluster) killLeaderOnce(ctx context.Context, chance *rand.Rand) (killed bool, err error) {
-	defer sleep(ctx, 200*time.Millisecond+4*c.opts.MaxLatency)
+	defer wakeup.Sleep(ctx, 200*time.Millisecond+4*c.opts.MaxLatency)
 	leader := c.currentLeader()
 	if leader == nil || !allHealthy(c, "") {
 		return false, nil
@@ -146,7 +147,7 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 	}
 	follower.kill(true)
 	injury := Injury{Undo: func() error { return c.ensureRunning(follower) }}
-	sleep(ctx, silence)
+	wakeup.Sleep(ctx, silence)
 	if direct.Release(ctx, name) != nil {
 		return injury
 	}
@@ -188,7 +189,7 @@ func handoverFaults() []Fault {
 						}
 						cancel()
 					}
-					sleep(ctx, time.Duration(own.Int64N(int64(2*time.Second))))
+					wakeup.Sleep(ctx, time.Duration(own.Int64N(int64(2*time.Second))))
 				}
 			})
 			return Injury{
@@ -209,10 +210,10 @@ func (c *Cluster) stallFollowers(ctx context.Context, chance *rand.Rand) {
 			m := c.machine(pick(chance, c.others(n.ID())))
 			m.diskFaults.Add(1)
 			m.disk.Stall()
-			sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(8*time.Second))))
+			wakeup.Sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(8*time.Second))))
 			m.disk.Unstall()
 			m.diskFaults.Add(-1)
 		}
-		sleep(ctx, time.Duration(chance.Int64N(int64(4*time.Second))))
+		wakeup.Sleep(ctx, time.Duration(chance.Int64N(int64(4*time.Second))))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // tinyMemoryLimit is a memory limit that leaves no capacity for new locks. A limit of 0 would mean
@@ -43,7 +44,7 @@ func (c *Cluster) countFullRejections(ctx context.Context, refused *atomic.Int64
 		if c.isFull(ctx) {
 			refused.Add(1)
 		}
-		sleep(ctx, time.Second)
+		wakeup.Sleep(ctx, time.Second)
 	}
 }
 
@@ -53,7 +54,7 @@ func (c *Cluster) awaitCapacity() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	for c.isFull(ctx) {
-		sleep(ctx, 100*time.Millisecond)
+		wakeup.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/transport"
 )
 
@@ -163,7 +164,7 @@ func (c *Cluster) waitToRetry(m *machine, tryErr error) error {
 	m.mu.Lock()
 	m.lastErr = tryErr
 	m.mu.Unlock()
-	sleep(c.operatorCtx, retryPeriod)
+	wakeup.Sleep(c.operatorCtx, retryPeriod)
 	return c.operatorCtx.Err()
 }
 

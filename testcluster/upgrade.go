@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
 
@@ -125,7 +126,7 @@ func (r *chaosRun) beforeRaise(id string) func(context.Context, int) {
 		// Wait until the leader has stored the writer's release, which then takes a round trip to commit.
 		ctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
-		for began := time.Now(); r.c.journal.NewestOn(id).Created.Before(began) && sleep(ctx, 50*time.Microsecond); {
+		for began := time.Now(); r.c.journal.NewestOn(id).Created.Before(began) && wakeup.Sleep(ctx, 50*time.Microsecond); {
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/testcluster/internal/workload"
@@ -175,7 +176,7 @@ func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
 	for life := 1; work.Err() == nil; life++ {
 		node := m.running()
 		if node == nil {
-			sleep(work, time.Second)
+			wakeup.Sleep(work, time.Second)
 			continue
 		}
 		r.runUntilExit(node, fmt.Sprintf("%s-life%d", m.id, life), work, seed+uint64(life)<<32)

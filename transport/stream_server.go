@@ -17,6 +17,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -206,7 +207,7 @@ func (call *serverCall) Completed() {
 	} else {
 		s.completed = append(s.completed, call)
 	}
-	signal(s.wake) // even without a response: send frees capacity, and returns after the last call
+	wakeup.Signal(s.wake) // even without a response: send frees capacity, and returns after the last call
 }
 
 // Queued implements [dispatch.Receiver]. The position replaces an older one that is not sent yet.
@@ -218,7 +219,7 @@ func (call *serverCall) Queued(p sema.Place) {
 		s.moved = append(s.moved, call)
 	}
 	call.position = &p
-	signal(s.wake)
+	wakeup.Signal(s.wake)
 }
 
 func (s *serverStream) cancelCall(id uint64) {
@@ -247,7 +248,7 @@ func (s *serverStream) halfClose() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.halfClosed = true
-	signal(s.wake)
+	wakeup.Signal(s.wake)
 }
 
 // send sends responses and queue positions until the client has half-closed the stream and every call
@@ -303,7 +304,7 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 	for i, call := range s.moved {
 		if len(message) >= wire.FullMessage {
 			left = copy(s.moved, s.moved[i:])
-			signal(s.wake)
+			wakeup.Signal(s.wake)
 			break
 		}
 		if !call.canceled && s.open[call.id] == call {
@@ -315,7 +316,7 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 	s.moved = s.moved[:left]
 	batch, s.completed = s.completed, spare
 	s.sending = len(batch)
-	signal(s.capacity)
+	wakeup.Signal(s.capacity)
 	return message, batch, s.halfClosed && len(s.open) == 0 && left == 0
 }
 
@@ -329,13 +330,5 @@ func (s *serverStream) sent(batch []*serverCall) {
 			s.tickets -= call.tickets()
 		}
 	}
-	signal(s.capacity)
-}
-
-// signal wakes the goroutine that receives from c, now or at its next receive. It does not block.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(s.capacity)
 }

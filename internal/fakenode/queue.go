@@ -7,6 +7,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/lease/autorenew"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -120,7 +121,7 @@ func (n *Node) notifyWaiters(name string) {
 		if w == nil {
 			return
 		}
-		signal(w.changed)
+		wakeup.Signal(w.changed)
 		if w.moved == nil {
 			return
 		}

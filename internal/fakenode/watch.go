@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -63,7 +64,7 @@ func (n *Node) RestartWatches() {
 	defer n.mu.Unlock()
 	for w := range n.watchers {
 		w.restart = true
-		signal(w.wake)
+		wakeup.Signal(w.wake)
 	}
 }
 
@@ -72,14 +73,6 @@ func (n *Node) Watching() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.watchers)
-}
-
-// signal sends on c, which has capacity 1, unless a signal is already pending.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // takeChange returns and clears the pending changes of w.
@@ -131,7 +124,7 @@ func (n *Node) notifyWatchers(changed []string, ended []sema.EndedHold) {
 				w.changed = map[string]bool{}
 			}
 			w.changed[name] = true
-			signal(w.wake)
+			wakeup.Signal(w.wake)
 		}
 		for _, e := range ended {
 			if strings.HasPrefix(e.Name, w.prefix) {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // Limits on the unfinished commands of a connection. At a limit, the gateway stops reading from the connection.
@@ -32,10 +34,7 @@ type queue struct {
 type signal chan struct{}
 
 func (s signal) notify() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(s)
 }
 
 // sizeOf estimates the memory of a command.

@@ -13,6 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -205,7 +206,7 @@ func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err err
 	if cs.claimDirect() {
 		return cs, true, nil
 	}
-	signal(cs.wake)
+	wakeup.Signal(cs.wake)
 	return cs, false, nil
 }
 
@@ -250,7 +251,7 @@ func (cs *clientStream) remove(p *pendingCall) {
 	delete(cs.open, p.id)
 	if p.sent {
 		cs.canceled = append(cs.canceled, p.id)
-		signal(cs.wake)
+		wakeup.Signal(cs.wake)
 		return
 	}
 	// The queue does not drain while the node is not reading, so compact it to keep finished calls from
@@ -303,7 +304,7 @@ func (cs *clientStream) sweep() {
 			p.call.Err = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 			cs.remove(p)
 			p.abandoned = false // the caller is still waiting and receives this error
-			signal(p.changed)
+			wakeup.Signal(p.changed)
 		case next.IsZero() || p.deadline.Before(next):
 			next = p.deadline
 		}
@@ -314,13 +315,5 @@ func (cs *clientStream) sweep() {
 	}
 	if !next.IsZero() {
 		cs.scheduleSweep(next)
-	}
-}
-
-// signal sends on c, which has capacity 1, unless a signal is already pending.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

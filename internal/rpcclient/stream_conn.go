@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -171,7 +172,7 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 		woken = cs.assign(answers, draining, woken[:0])
 		// Wake the callers only after assign has released the mutex, which the first would need for its next call.
 		for _, p := range woken {
-			signal(p.changed)
+			wakeup.Signal(p.changed)
 		}
 		clear(answers)
 		clear(woken)
@@ -208,7 +209,7 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 	if draining {
 		cs.draining = true
 		cs.retire()
-		signal(cs.wake)
+		wakeup.Signal(cs.wake)
 	}
 	return woken
 }
@@ -249,7 +250,7 @@ func (cs *clientStream) fail(err error) {
 	for id, p := range cs.open {
 		delete(cs.open, id)
 		p.call.Err, p.done = err, true
-		signal(p.changed)
+		wakeup.Signal(p.changed)
 	}
 	cs.queue, cs.canceled = nil, nil
 }

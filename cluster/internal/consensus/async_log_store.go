@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // maxDeferredEntries is how many entries the leader may treat as committed, because a quorum of followers has them,
@@ -74,10 +75,7 @@ func (l *asyncLogStore) attach(r *raft.Raft) {
 	// Raft calls observer filters synchronously, in the goroutine that changes its state.
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if state, ok := o.Data.(raft.RaftState); ok && (state == raft.Follower || state == raft.Candidate) {
-			select {
-			case l.deposed <- struct{}{}:
-			default:
-			}
+			wakeup.Signal(l.deposed)
 			if l.flush() != nil {
 				runtime.Goexit() // the node is shutting down, and raft must not continue with entries that are not on disk
 			}

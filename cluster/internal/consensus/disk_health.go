@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/telemetry/histogram"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // quickProbes is the number of consecutive fast probe writes after which a slow disk is fit for a
@@ -33,10 +34,7 @@ func (s *Store) timed(h *histogram.Histogram, write func() error) error {
 	h.Observe(int64(took))
 	if took > s.cfg.SlowWrite {
 		s.health.slow.Store(true) // set here so that it is visible before the write returns
-		select {
-		case s.health.slowed <- struct{}{}:
-		default:
-		}
+		wakeup.Signal(s.health.slowed)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // turnsPerTimeout is the number of candidates that may campaign within one election timeout. They take
@@ -64,7 +65,7 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 func (r *Raft) campaign(ctx context.Context, leader raft.ServerAddress, id raft.ServerID) bool {
 	c, term := r.candidacy(id), r.CurrentTerm()
 	turn := r.electionTimeout() / turnsPerTimeout
-	if c.ahead < 0 || !wait(ctx, time.Duration(c.ahead)*turn) || r.CurrentTerm() != term || !r.isLeaderGone(ctx, leader) {
+	if c.ahead < 0 || !wakeup.Sleep(ctx, time.Duration(c.ahead)*turn) || r.CurrentTerm() != term || !r.isLeaderGone(ctx, leader) {
 		return true
 	}
 	last := r.lastHeard()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // Raft checks for a silent leader at random intervals of one to two election timeouts, and grants no
@@ -90,11 +92,11 @@ func (r *Raft) isLeaderGone(ctx context.Context, leader raft.ServerAddress) bool
 			if r.refusesConnections(ctx, leader) {
 				return true
 			}
-			wait(ctx, min(silence, timeout-silent)) // a packet may have been lost
+			wakeup.Sleep(ctx, min(silence, timeout-silent)) // a packet may have been lost
 		case disconnected:
-			wait(ctx, silence-silent)
+			wakeup.Sleep(ctx, silence-silent)
 		case silent >= almost:
-			wait(ctx, timeout-silent)
+			wakeup.Sleep(ctx, timeout-silent)
 		default:
 			return false
 		}
@@ -130,16 +132,6 @@ func (r *Raft) lostLeader(ctx context.Context, candidate raft.ServerID) []byte {
 		return nil
 	}
 	return r.trans.EncodePeer(id, addr)
-}
-
-// wait sleeps for d. It returns false if ctx is canceled first.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // atomicTime is a time that is safe for concurrent use. The zero value is unset.

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // rpcFilter sits between the network and raft's main loop, which handles requests from other nodes one
@@ -220,7 +221,7 @@ func (f *rpcFilter) amendAppend(req *raft.AppendEntriesRequest) {
 // candidate's suffrage, term and log.
 func (f *rpcFilter) filterVoteRequest(rpc raft.RPC, candidate []byte, rewrite func(lost []byte)) {
 	f.wg.Go(func() {
-		if wait(f.ctx, time.Until(f.cfg.votesFrom)) {
+		if wakeup.Sleep(f.ctx, time.Until(f.cfg.votesFrom)) {
 			if node := f.node.Load(); node != nil && node.lostLeader != nil {
 				if lost := node.lostLeader(f.ctx, raft.ServerID(candidate)); lost != nil {
 					rewrite(lost)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // streamLayer gives raft its connections, over the port that it shares with gRPC. It implements [raft.StreamLayer].
@@ -102,10 +103,7 @@ func newDisconnects() *disconnects { return &disconnects{signal: make(chan struc
 
 func (d *disconnects) note() {
 	d.last.setNow()
-	select {
-	case d.signal <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(d.signal)
 }
 
 func (d *disconnects) since(t time.Time) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/host/files"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // A reader reads blocks for one query, and collects its gaps.
@@ -59,7 +60,7 @@ func (rd *reader) selectBlocks(f *filter) []*block {
 		rd.found = withGap(rd.found, gap{To: r.cfg.Now().UnixNano(), Reason: reasonRestore})
 	}
 	if r.pending.size() >= blockSize {
-		signal(r.wake)
+		wakeup.Signal(r.wake)
 	}
 	r.mu.Unlock()
 	blocks := slices.DeleteFunc(slices.Concat(stored[quiet], stored[busy], writing[:], pending[:]),

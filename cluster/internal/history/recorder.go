@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/host/files"
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 const (
@@ -162,7 +163,7 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 	in.position, in.pauses = position(after), in.pauses.with(in.position, position(after))
 	if in.atBackup {
 		in.gaps, in.atBackup = withGap(in.gaps, gap{To: after.Wall, Reason: reasonRestore}), false
-		signal(r.wake)
+		wakeup.Signal(r.wake)
 	}
 	if failpoint.On(failpoint.HistoryDrops) && after.Index%20 == 0 {
 		return
@@ -172,7 +173,7 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 		return
 	}
 	if in.locks = append(in.locks, ended...); len(in.locks) >= wakeAt {
-		signal(r.wake)
+		wakeup.Signal(r.wake)
 	}
 }
 
@@ -226,18 +227,11 @@ func (r *Recorder) Restored(index uint64, earliestEnd int64) {
 	}
 	in.atBackup = now.startsGeneration()
 	in.position, in.pauses = now, in.pauses.with(in.position, now)
-	signal(r.wake)
+	wakeup.Signal(r.wake)
 }
 
 // FreeSpace makes the writer delete files until Config.Spare is no longer negative. It does not block.
-func (r *Recorder) FreeSpace() { signal(r.lowSpace) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (r *Recorder) FreeSpace() { wakeup.Signal(r.lowSpace) }
 
 // Flush writes everything that was observed, unless ctx is done first. Call it before a snapshot is stored,
 // because a restart does not replay the entries that the snapshot covers.

@@ -10,6 +10,7 @@ import (
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host/files"
 	"github.com/semanode/sema/internal/testutil/fuzz"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 func TestRestart(t *testing.T) {
@@ -150,7 +151,7 @@ type faultyDir struct {
 }
 
 func (d *faultyDir) Append(name string, data []byte) error {
-	signal(d.entered)
+	wakeup.Signal(d.entered)
 	if err := <-d.results; err != nil {
 		return err
 	}

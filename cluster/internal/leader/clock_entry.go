@@ -5,6 +5,7 @@ import (
 
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // A new leader continues cluster time from the last log entry, so the time since that entry is lost in a leader change.
@@ -36,7 +37,7 @@ func (l *Leader) requestClockEntry() time.Duration {
 	if wait := time.Duration(due - l.clock.now()); wait > 0 {
 		return min(ClockTick, max(time.Millisecond, wait))
 	}
-	signal(l.clockEntryDue)
+	wakeup.Signal(l.clockEntryDue)
 	return ClockTick
 }
 

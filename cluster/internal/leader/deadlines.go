@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // deadlines is a heap of locks, ordered by deadline. A new leader builds it from the state and updates
@@ -55,7 +56,7 @@ func (ds *deadlines) set(d fsm.Deadline, postpone bool) {
 }
 
 // wake makes watchDeadlines check the deadlines immediately.
-func (ds *deadlines) wake() { signal(ds.changed) }
+func (ds *deadlines) wake() { wakeup.Signal(ds.changed) }
 
 // next returns the earliest deadline, or false if the heap is empty.
 func (ds *deadlines) next() (at fsm.Time, ok bool) {

@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // A Leader serves requests for one term.
@@ -113,10 +114,7 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 			return nil, err
 		}
 		if !busy {
-			select {
-			case <-ctx.Done():
-			case <-time.After(ClockTick):
-			}
+			wakeup.Sleep(ctx, ClockTick)
 		}
 	}
 }
@@ -142,11 +140,3 @@ func (l *Leader) StartTime() fsm.Time { return l.clock.base }
 
 // Waiters returns the term's registry of waiters.
 func (l *Leader) Waiters() *waiters.Registry { return l.waiters }
-
-// signal notifies the receiver of a channel with capacity 1, unless a signal is already pending.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // enqueueTimeout is how long Raft may take to accept an entry.
@@ -53,7 +54,7 @@ func (l *Leader) push(p *proposal) error {
 	l.countPending(p, +1)
 	l.queue.add(p)
 	if l.queue.len() >= l.wakeProposerAt.Load() {
-		signal(l.queueFilled)
+		wakeup.Signal(l.queueFilled)
 	}
 	select {
 	case <-l.ended: // the proposer may have drained the queue before this proposal arrived

@@ -6,6 +6,7 @@ import (
 
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // MaxQueued is the capacity of each lane of the proposal queue, in commands. Further commands get
@@ -89,7 +90,7 @@ func (q *queue) add(p *proposal) {
 	ln.last = p
 	q.mu.Unlock()
 	if wasEmpty {
-		signal(q.ready)
+		wakeup.Signal(q.ready)
 	}
 }
 
@@ -109,7 +110,7 @@ func (q *queue) take(space int) *proposal {
 	case p == nil:
 		return nil
 	case p.weight() > space:
-		signal(q.ready)
+		wakeup.Signal(q.ready)
 		return nil
 	case p.priority:
 		q.lead += p.weight()

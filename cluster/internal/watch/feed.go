@@ -7,6 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -94,10 +95,7 @@ func (f *changeFeed) wakeAll() {
 	next := time.After(max(flushInterval, time.Duration(len(subscribers))*flushPerWatch))
 	for some := range slices.Chunk(subscribers, wakeGroupSize) {
 		for _, w := range some {
-			select {
-			case w <- struct{}{}:
-			default:
-			}
+			wakeup.Signal(w)
 		}
 		select {
 		case <-time.After(wakePause):

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // conn is one end of a connection. The data in flight is in two streams, one for each direction.
@@ -170,14 +172,14 @@ func (c *conn) SetDeadline(t time.Time) error {
 
 func (c *conn) SetReadDeadline(t time.Time) error {
 	if c.readDeadline.set(t) {
-		signal(c.in.readable)
+		wakeup.Signal(c.in.readable)
 	}
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if c.writeDeadline.set(t) {
-		signal(c.peer.in.writable)
+		wakeup.Signal(c.peer.in.writable)
 	}
 	return nil
 }

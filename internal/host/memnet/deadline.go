@@ -69,10 +69,3 @@ func (d *deadline) wait(changed <-chan struct{}, due time.Time) {
 	case <-over:
 	}
 }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // window is the maximum number of bytes in flight in one direction of a connection.
@@ -36,8 +38,8 @@ func newStream(from, to *Host) *stream {
 }
 
 func (s *stream) wake() {
-	signal(s.readable)
-	signal(s.writable)
+	wakeup.Signal(s.readable)
+	wakeup.Signal(s.writable)
 }
 
 // put sends as much of p as fits in the window. After the receiver closes its end, writes keep filling
@@ -73,7 +75,7 @@ func (s *stream) connected() bool {
 func (s *stream) send(p packet) {
 	p.due = time.Now().Add(s.from.net.delay(s.from.name, s.to.name))
 	s.packets = append(s.packets, p)
-	signal(s.readable)
+	wakeup.Signal(s.readable)
 }
 
 // take reads the data that has arrived. If there is none, due is when the next packet arrives, or zero
@@ -105,7 +107,7 @@ func (s *stream) take(p []byte) (n int, due time.Time, err error) {
 	}
 	if n > 0 {
 		s.size -= n
-		signal(s.writable)
+		wakeup.Signal(s.writable)
 		return n, due, nil
 	}
 	if len(s.packets) == 0 {

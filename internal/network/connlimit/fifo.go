@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // MaxPending is how many unauthenticated connections a port may have.
@@ -98,10 +100,7 @@ func (f *FIFO) remove(elem *list.Element) bool {
 	if f.conns.Remove(elem); f.conns.Len() == before {
 		return false
 	}
-	select {
-	case f.freed <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(f.freed)
 	return true
 }
 

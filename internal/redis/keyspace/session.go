@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -221,10 +222,7 @@ func (s *Session) fence(ctx context.Context, name string) error {
 
 // pause sleeps for a random time up to limit, or until ctx is done.
 func pause(ctx context.Context, limit time.Duration) {
-	select {
-	case <-time.After(rand.N(limit)):
-	case <-ctx.Done():
-	}
+	wakeup.Sleep(ctx, rand.N(limit))
 }
 
 // causedByOneStep reports whether err is a rejection that may apply to only one job of a batch.

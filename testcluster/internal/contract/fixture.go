@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // fixture is the environment of one check: a private prefix for lock names, and two users.
@@ -92,9 +93,7 @@ func (s *fixture) start(part func()) { s.running.Go(part) }
 // sleep waits for d, and fails the test if the check times out first.
 func (s *fixture) sleep(d time.Duration) {
 	s.Helper()
-	select {
-	case <-time.After(d):
-	case <-s.ctx.Done():
+	if !wakeup.Sleep(s.ctx, d) {
 		s.Fatalf("the check took longer than %v", checkTimeout)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // isolateChecks test [sema.Isolate] on top of the Service.
@@ -163,9 +164,7 @@ func (u *user) pollUntilAcquired(name string) hold {
 		if u.trackGrant(info); info.Status == sema.Acquired {
 			return hold{info, sent}
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-u.s.ctx.Done():
+		if !wakeup.Sleep(u.s.ctx, pollInterval) {
 			return hold{}
 		}
 	}

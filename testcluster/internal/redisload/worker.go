@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // worker holds what both kinds of client need. It makes one call at a time.
@@ -37,10 +39,7 @@ func (w *worker) oneIn(n int) bool { return w.chance.IntN(n) == 0 }
 
 // pause sleeps for a random time with the given mean, and reports whether to continue.
 func (w *worker) pause(ctx context.Context, mean time.Duration) bool {
-	select {
-	case <-time.After(time.Duration(w.chance.ExpFloat64() * float64(mean))):
-	case <-ctx.Done():
-	}
+	wakeup.Sleep(ctx, time.Duration(w.chance.ExpFloat64()*float64(mean)))
 	return ctx.Err() == nil
 }
 

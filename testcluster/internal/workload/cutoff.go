@@ -7,6 +7,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 )
 
@@ -47,7 +48,7 @@ func (w *Worker) recordEnd(work context.Context, lock *client.Lock, held *histor
 		held.Stop(sema.Revoked)
 	}
 	for time.Until(lock.Deadline()) > 0 { // renewals continue during a grace period
-		if !sleep(w.stop, time.Until(lock.Deadline())) {
+		if !wakeup.Sleep(w.stop, time.Until(lock.Deadline())) {
 			break
 		}
 	}

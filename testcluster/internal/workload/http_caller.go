@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/callfault"
 )
@@ -113,7 +114,7 @@ func (h *httpCaller) send(ctx context.Context, req httpRequest) httpResponse {
 func (h *httpCaller) sendCopy(req httpRequest, delay time.Duration) {
 	req.copy = true
 	h.copies.Go(func() {
-		if sleep(h.stop, delay) {
+		if wakeup.Sleep(h.stop, delay) {
 			ctx, cancel := context.WithTimeout(h.stop, req.wait+h.timeout)
 			defer cancel()
 			h.exchange(ctx, req)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/feature"
 )
@@ -65,7 +66,7 @@ func (w *httpWorker) crashAndRestart() {
 	defer func() { w.private = "" }()
 	op := w.newAcquire(history.Acquire, w.Name(0), w.Timeout)
 	op.Client, op.Protocol, op.Patience = w.id, history.OverHTTP, w.caller.timeout
-	if w.acquire(op, history.TextAttempt, 0); sleep(w.stop, max(op.Timeout, op.Terms.AtLeast)+w.upTo(w.Timeout)) {
+	if w.acquire(op, history.TextAttempt, 0); wakeup.Sleep(w.stop, max(op.Timeout, op.Terms.AtLeast)+w.upTo(w.Timeout)) {
 		kinds := []history.AttemptKind{history.NoAttempt, history.TextAttempt, history.TextAttempt, history.NumberedAttempt}
 		w.lock(op.Name, kinds[w.chance.IntN(len(kinds))])
 	}
@@ -147,7 +148,7 @@ func (w *httpWorker) retry(ctx context.Context, req *httpRequest) httpResponse {
 		if res.outlasting() {
 			return httpResponse{Code: res.Code, body: res.body} // a copy may still be granted
 		}
-		if !sleep(ctx, res.backoff()) {
+		if !wakeup.Sleep(ctx, res.backoff()) {
 			return httpResponse{} // even after a 503, because an earlier request may have taken effect
 		}
 	}
@@ -190,7 +191,7 @@ func (w *httpWorker) hold(op history.Op, sent time.Time) {
 	if op.Terms.AtMost > 0 && w.chance.IntN(2) == 0 { // hangs until a renewal is rejected
 		done = done.Add(op.Terms.AtMost + op.Timeout)
 	}
-	for renewal.Before(done) && sleep(w.stop, time.Until(renewal)) {
+	for renewal.Before(done) && wakeup.Sleep(w.stop, time.Until(renewal)) {
 		sent = time.Now()
 		switch res := w.call(history.Op{Kind: history.Touch, Name: op.Name, Token: op.Token}); {
 		case res.Status == http.StatusOK:
@@ -205,12 +206,12 @@ func (w *httpWorker) hold(op history.Op, sent time.Time) {
 			}
 		}
 	}
-	if !sleep(w.stop, time.Until(done)) || w.chance.IntN(10) == 0 {
+	if !wakeup.Sleep(w.stop, time.Until(done)) || w.chance.IntN(10) == 0 {
 		return
 	}
 	for range 3 {
 		res := w.call(history.Op{Kind: history.Release, Name: op.Name, Token: op.Token})
-		if res.definite() || !sleep(w.stop, res.backoff()) {
+		if res.definite() || !wakeup.Sleep(w.stop, res.backoff()) {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 )
 
@@ -28,7 +29,7 @@ func (w *Worker) idleRound(name string) {
 	} else if op, ok := w.acquireUntilGranted(history.Acquire, name, time.Minute, sema.Terms{AtLeast: w.Timeout}); ok {
 		w.release(op, op.Token)
 	}
-	sleep(w.stop, w.Timeout)
+	wakeup.Sleep(w.stop, w.Timeout)
 	kind := history.Acquire
 	if w.chance.IntN(3) == 0 {
 		kind = history.Wait
@@ -41,7 +42,7 @@ func (w *Worker) idleRound(name string) {
 // acquireUntilGranted acquires a lock by polling once per second or by waiting. It returns false if the run ends
 // first.
 func (w *Worker) acquireUntilGranted(kind history.Kind, name string, ttl time.Duration, terms sema.Terms) (history.Op, bool) {
-	for ; w.stop.Err() == nil; sleep(w.stop, time.Second) {
+	for ; w.stop.Err() == nil; wakeup.Sleep(w.stop, time.Second) {
 		op := w.newAcquire(kind, name, ttl)
 		op.Terms = terms
 		ctx, cancel, call := w.begin(op)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 )
 
@@ -28,7 +29,7 @@ func RunLargeClient(ctx context.Context, w Config, machine string, cl *client.Cl
 		wg.Go(func() {
 			for try := 0; ctx.Err() == nil; try++ {
 				l.hold(ctx, fmt.Sprintf("large/%d", i), fmt.Sprintf("%s-%d", machine, try))
-				sleep(ctx, l.ttl) // until a lost lock has expired
+				wakeup.Sleep(ctx, l.ttl) // until a lost lock has expired
 			}
 		})
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster/history"
 	"github.com/semanode/sema/testcluster/internal/feature"
 	"github.com/semanode/sema/transport"
@@ -63,7 +64,7 @@ func (w *Worker) Run(exited <-chan struct{}) {
 
 // pause sleeps for a random time with the given mean, and reports whether to continue.
 func (w *Worker) pause(mean time.Duration) bool {
-	return sleep(w.stop, time.Duration(w.chance.ExpFloat64()*float64(mean)))
+	return wakeup.Sleep(w.stop, time.Duration(w.chance.ExpFloat64()*float64(mean)))
 }
 
 // cycle performs one randomly chosen operation.
@@ -358,13 +359,4 @@ func recordTakeAway(call *history.Call, info sema.Info, err error) {
 		info = sema.Info{}
 	}
 	RecordResult(call, info, err)
-}
-
-// sleep waits for d, and reports whether ctx is still not done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
