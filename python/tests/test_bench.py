@@ -11,7 +11,8 @@ CHECKOUT = Path(__file__).parents[2]
 
 def test_benchmark_reports_every_client_and_workload(semanode: Path) -> None:
     require(modules=["redis"], programs=["redis-server"])
-    options = ["--semanode", semanode, "--baseline", CHECKOUT / "compat/aff331e.tar.gz", "--rounds=1", "--seconds=0"]
+    baseline = CHECKOUT / "compat/releases/aff331e.tar.gz"
+    options = ["--semanode", semanode, "--baseline", baseline, "--rounds=1", "--seconds=0"]
     # With many workers, a slow machine would let locks expire and calls time out.
     options += ["--processes=2", "--threads=2", "--tasks=2"]
     output = subprocess.check_output([sys.executable, CHECKOUT / "python/bench/compare.py", *options], text=True)
