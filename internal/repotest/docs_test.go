@@ -1,4 +1,4 @@
-package sema_test
+package repotest
 
 import (
 	"go/ast"
@@ -25,9 +25,9 @@ var (
 // Every file, package and exported name that the documentation mentions exists. A test in cmd/semanode
 // checks commands, flags and variables.
 func TestDocumentedFilesAndNames(t *testing.T) {
+	t.Chdir(root)
 	testutil.SkipRace(t)
 	testutil.Slow(t)
-	testutil.SkipRace(t)
 	sources := make(map[string]bool) // by base name
 	exported := make(map[string]map[string]bool)
 	walk(t, func(path string) {
@@ -69,9 +69,9 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 
 // Every page of the documentation that source files, comments or deployment files mention exists.
 func TestMentionedPagesExist(t *testing.T) {
+	t.Chdir(root)
 	testutil.SkipRace(t)
 	testutil.Slow(t)
-	testutil.SkipRace(t)
 	walk(t, func(path string) {
 		switch filepath.Ext(path) {
 		case ".go", ".py", ".ts", ".proto", ".yaml", ".json", ".service", ".tmpl":
@@ -92,6 +92,7 @@ func TestMentionedPagesExist(t *testing.T) {
 
 // The code blocks on TLS and access tokens in docs/go.md are excerpts of example programs, which have tests.
 func TestGoGuideExcerpts(t *testing.T) {
+	t.Chdir(root)
 	_, section, _ := strings.Cut(read(t, "docs/go.md"), "\n## TLS and access tokens\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := codeBlock.FindAllString(section, -1)
@@ -112,6 +113,7 @@ var packageRow = regexp.MustCompile("(?m)^\\| ((?:`[a-z/]+`(?:, | ))+)(?:\\(root
 // In the package table of docs/architecture.md, each package is listed above the packages that it
 // imports.
 func TestImportsFollowPackageOrder(t *testing.T) {
+	t.Chdir(root)
 	_, list, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## Packages\n")
 	list, _, _ = strings.Cut(list, "\n## ")
 	const module = "github.com/semanode/sema"

@@ -1,4 +1,5 @@
-package sema_test
+// Package repotest checks the repository as a whole: its layout, and that the documentation matches the code.
+package repotest
 
 import (
 	"go/parser"
@@ -13,8 +14,13 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
+// root is the repository's root. Each test changes to it, because the test cache does not track a change of directory
+// in TestMain.
+const root = "../.."
+
 // Test support is not linked into programs. Examples and the conformance suite are tests themselves.
 func TestProductCodeDoesNotImportTestutil(t *testing.T) {
+	t.Chdir(root)
 	testutil.SkipRace(t)
 	allowed := regexp.MustCompile(`_test\.go$|^(internal/testutil|examples/internal|conformance|deploy/internal)/|/testdata/`)
 	walk(t, func(path string) {
@@ -36,6 +42,7 @@ func TestProductCodeDoesNotImportTestutil(t *testing.T) {
 // "go test -run" succeeds if no test matches, so a renamed test would silently drop out of a CI step
 // or a documented command.
 func TestNamedTestsExist(t *testing.T) {
+	t.Chdir(root)
 	testutil.SkipRace(t)
 	testutil.Slow(t)
 	declaration := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -69,6 +76,7 @@ func withoutGoExamples(page string) string {
 // Go omits a directory with its own go.mod from the module's zip, so "go get" does not download the sources of
 // earlier releases.
 func TestArchivesAreOutsideModule(t *testing.T) {
+	t.Chdir(root)
 	archives := 0
 	walk(t, func(path string) {
 		if !strings.HasSuffix(path, ".tar.gz") || !strings.HasPrefix(path, "compat/") {

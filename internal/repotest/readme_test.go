@@ -1,4 +1,4 @@
-package sema_test
+package repotest
 
 import (
 	"os"
@@ -12,6 +12,7 @@ import (
 
 // The programs in the README and the docs are copies of files that the compiler checks.
 func TestReadmePrograms(t *testing.T) {
+	t.Chdir(root)
 	for _, p := range []struct{ page, path, begin string }{
 		{"docs/getting-started.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
@@ -41,6 +42,7 @@ var (
 
 // Every relative link points to an existing file and heading.
 func TestLinks(t *testing.T) {
+	t.Chdir(root)
 	testutil.SkipRace(t)
 	testutil.Slow(t)
 	for _, page := range documentation(t) {
