@@ -311,7 +311,7 @@ func (w *sectionWorker) runOnce() {
 	if err != nil {
 		return // for example, no leader was elected in time
 	}
-	held := &Held{worker: w, lock: lock, ctx: lock.Context()}
+	held := &Held{worker: w, lock: lock, ctx: lock.Context(), realTimeState: new(realTimeState)}
 	if w.opts.RealTime {
 		held.detachContext()
 	}
@@ -346,7 +346,11 @@ type Held struct {
 	run    *sectionRun
 	ctx    context.Context // passed to the section
 
-	// Only real time uses these fields.
+	*realTimeState // a pointer, so that Held stays comparable
+}
+
+// realTimeState holds the fields of a Held that only real time uses.
+type realTimeState struct {
 	cancel    context.CancelCauseFunc // cancels ctx
 	paused    atomic.Int32            // number of pauses that delay the cancellation of ctx
 	firstLate sync.Map                // by goroutine ID, the time of the first Do after ctx was canceled
