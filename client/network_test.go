@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -27,25 +28,24 @@ func virtual(test func(t *testing.T)) func(t *testing.T) {
 
 // runVirtual runs a test in virtual time on an in-memory network.
 func runVirtual(t *testing.T, test func(t *testing.T)) {
-	synctest.Test(t, func(t *testing.T) {
-		network = &memNetwork{listeners: map[string]*bufconn.Listener{}}
-		t.Cleanup(func() { network = nil })
-		test(t)
-	})
+	network.Store(&memNetwork{listeners: map[string]*bufconn.Listener{}})
+	defer network.Store(nil) // not earlier: gRPC may dial after Close, until the bubble's goroutines have exited
+	synctest.Test(t, test)
 }
 
 // network is the current test's in-memory network. If it is nil, nodes listen on loopback.
-var network *memNetwork
+var network atomic.Pointer[memNetwork]
 
 func listen(addr string) (net.Listener, string, error) {
-	if network == nil {
+	m := network.Load()
+	if m == nil {
 		lis, err := net.Listen("tcp", addr)
 		if err != nil {
 			return nil, "", err
 		}
 		return lis, lis.Addr().String(), nil
 	}
-	lis, at := network.listen(addr)
+	lis, at := m.listen(addr)
 	return lis, at, nil
 }
 
@@ -64,12 +64,13 @@ func (m *memNetwork) listen(addr string) (*bufconn.Listener, string) {
 // dialNode connects to a test node. On the in-memory network, it fails immediately if nothing is
 // listening.
 func dialNode(ctx context.Context, addr string) (net.Conn, error) {
-	if network == nil {
+	m := network.Load()
+	if m == nil {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
-	network.mu.Lock()
-	lis := network.listeners[addr]
-	network.mu.Unlock()
+	m.mu.Lock()
+	lis := m.listeners[addr]
+	m.mu.Unlock()
 	if lis != nil {
 		if conn, err := lis.DialContext(ctx); err == nil || ctx.Err() != nil {
 			return conn, err
