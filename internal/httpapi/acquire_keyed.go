@@ -60,13 +60,15 @@ func (op *operation) acquireNumbered(ctx context.Context, req wire.AcquireReques
 		req.Retry = true
 		return op.acquire(ctx, req)
 	}
-	queued := req.Retry // the position of a retry is not reported
+	queued := false // even for a retry, whose earlier copies may never have reached the log
 	info, over, err := op.wait(ctx, req, time.Now().Add(wait), func(sema.Place) { queued = true })
 	switch {
 	case over && queued && op.submitted:
 		info, err = op.checkQueued(ctx, req)
 	case over && op.submitted:
-		info, err = op.enqueue(ctx, req)
+		if info, err = op.enqueue(ctx, req); req.Retry && errors.Is(err, sema.ErrFull) {
+			info, err = op.checkQueued(ctx, req) // a full node accepts only retries, whose position is not reported
+		}
 	}
 	if err == nil && info.Status == sema.ReleasedInTheMeanTime { // the attempt was canceled
 		err = sema.ErrAttemptFinished

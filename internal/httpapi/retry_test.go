@@ -353,6 +353,39 @@ func TestNumberedWaitStaysQueuedBehindTheSameOwner(t *testing.T) {
 	})
 }
 
+// After a 409, a client library lets its next waiter join the queue. That waiter would overtake one that is not queued.
+func TestNumberedWaitIsQueuedEvenIfItEndsBeforeReachingTheLog(t *testing.T) {
+	inBubbles(t, []string{numberedAttempt, numberedAttempt + `, "retry": true`}, func(h *harness, options string) {
+		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
+		h.node.Intercept(func(ctx context.Context, _ any, _ func() error) error {
+			h.node.Intercept(nil)
+			<-ctx.Done()
+			return &sema.OutcomeUnknownError{Cause: ctx.Err()}
+		})
+		h.want(409, "POST", "/v1/acquire", `{"name": "a", "owner": "me", "wait": "50ms"`+options+`}`)
+		if queue := h.node.Line("a"); len(queue) != 1 {
+			h.t.Errorf("got the queue %q, want the caller in it", queue)
+		}
+	})
+}
+
+func TestRetriedNumberedWaitReportsTheHolderAtAFullNode(t *testing.T) {
+	inBubble(t, Config{}, func(h *harness) {
+		const wait = `{"name": "a", "owner": "me", "wait": "50ms"` + numberedAttempt
+		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
+		h.want(409, "POST", "/v1/acquire", wait+`}`)
+		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+			if !req.Retry {
+				return sema.Info{}, &sema.FullError{}
+			}
+			return h.node.Wait(ctx, req, onPlace)
+		})
+		if r := h.want(409, "POST", "/v1/acquire", wait+`, "retry": true}`); r.str("holderToken") != "1" {
+			t.Errorf("got %s, want the holder", r.text)
+		}
+	})
+}
+
 func TestWaitWithAttemptEndsWithTheNode(t *testing.T) {
 	inBubbles(t, []string{textAttempt, numberedAttempt}, func(h *harness, attempt string) {
 		stopping, stop := context.WithCancel(h.t.Context())
