@@ -19,7 +19,25 @@
 // notes that in the document. The same applies to the Python and TypeScript clients and their peers,
 // redis-py and redlock. On Debian, ".ci/setup redis postgres python" installs them all.
 //
-// The commands in size and overload measure a million locks and thousands of busy clients.
+// # Other measurements
+//
+// The document omits these cases. Run them with -cases, or as in "make bench BENCH='-cases idle'":
+//
+//	cycle/each/64        a client per worker in one process
+//	cycle/tls/64         mutual TLS
+//	readers/each/64      read-write locks
+//	transfers/shared/64  multi-locks
+//	poll/each/64         polling a busy lock
+//	idle                 10,000 idle clients that renew their locks
+//	rolling              200 leader kills in a row
+//
+// Run these commands in the root of the repository:
+//
+//	make size                                                    # a million locks: memory, latency, restarts
+//	make overload                                                # thousands of busy clients
+//	go test -run xxx -bench 'HandOver|Watched' ./cmd/semanode    # 10,000 waiters; 1,000 watchers
+//	go test -run xxx -bench 'Apply|Queue' ./fsm                  # the state machine alone
+//	SEMA_LONG=1 go test ./transport ./cluster -run 'Latency$' -v # latency during denial-of-service attacks
 //
 // # Method
 //

@@ -75,7 +75,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		var names []string
 		for _, label := range slices.Sorted(maps.Keys(labels)) {
 			switch values := slices.Sorted(slices.Values(labels[label])); label {
-			case "method", "code", "version", "go":
+			case "method", "code", "version", "go", "from":
 				names = append(names, "`"+label+"`")
 			default:
 				names = append(names, "`"+label+"`: "+strings.Join(values, ", "))
@@ -83,7 +83,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		}
 		help := f.GetHelp()
 		if follower[name] == nil {
-			help += " **Leader only.**"
+			help += " †"
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), strings.Join(names, "; "), help)
 	}

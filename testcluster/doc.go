@@ -3,9 +3,9 @@
 //
 // A test cluster consists of real nodes from package cluster, with real Raft, the real client and
 // gRPC. Only the machines are simulated. They have an in-memory network with partitions, delays and
-// packet loss, clocks that drift, and in-memory disks that lose unsynced data in a power cut (or
-// real files, with [Options.OnDisk]). Inside a [testing/synctest] bubble, time is virtual too:
-// five minutes of renewals, elections and partitions take a second or two.
+// packet loss, clocks that drift (Raft's timers ignore them), and in-memory disks that lose unsynced data
+// in a power cut (or real files, which keep it, with [Options.OnDisk]). Inside a [testing/synctest] bubble,
+// time is virtual too: five minutes of renewals, elections and partitions take a second or two.
 //
 // # Testing a critical section
 //
@@ -36,10 +36,21 @@
 // # Faults and schedules
 //
 // A [Fault] has a name, a precondition, functions that inject and undo it, and a way to show that
-// it had an effect. [Faults] lists the built-in faults. A [Schedule] is a sequence of faults,
-// generated from a seed. A failing run saves its schedule so that it can be replayed. Raft's timers
-// and goroutine scheduling remain random, so it may take several runs to reproduce a failure; see
-// [Options.Seed].
+// it had an effect, without which it does not count. [Faults] describes the built-in faults:
+//
+//   - Network: isolate, halves, one-way, chain, firewall-rejects, rejects-new, delay, loss, reset, duplicate, reorder.
+//   - Process: kill, pause-short, pause-long, log-stuck, full.
+//   - Machine: power-cut, power-cut-mid-write, power-cut-all, host-vanishes, silent-follower.
+//   - Leader: transfer, transfer-series, handover, rolling-kill, sender-stalled, snapshot-paused, leader-disk-slow,
+//     leader-disk-hangs.
+//   - Clock: clock-fast, clock-slow, clock-slewed, wall-jump.
+//   - Disk: disk-slow, disk-stalled, disk-full, disk-error, disk-lost. A simulated operator replaces a node that lost
+//     its disk while other faults continue, and the run fails if the replacement never becomes a voter.
+//   - Client: lost-answers, late-copies, overtaken, client-isolated, client-paused, client-reset, client-one-node.
+//
+// A [Schedule] is a sequence of faults, generated from a seed. A failing run saves its schedule so that it
+// can be replayed. Raft's timers and goroutine scheduling remain random, so it may take several runs to
+// reproduce a failure; see [Options.Seed].
 //
 // [Chaos] injects the faults of a schedule while clients run a workload. It records every call,
 // undoes all faults, and checks the history with package history. A run is conclusive only if

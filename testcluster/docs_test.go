@@ -8,15 +8,16 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// docs/testing.md lists every fault.
+// The package comment lists every fault.
 func TestDocumentationListsAllFaults(t *testing.T) {
-	doc, err := os.ReadFile("../docs/testing.md")
+	doc, err := os.ReadFile("doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, list, _ := strings.Cut(string(doc), "built-in faults:")
 	for _, f := range testcluster.Faults() {
-		if !strings.Contains(string(doc), "`"+f.Name+"`") {
-			t.Errorf("docs/testing.md does not list the fault %s: %s", f.Name, f.About)
+		if !strings.Contains(list, " "+f.Name+",") && !strings.Contains(list, " "+f.Name+".") {
+			t.Errorf("doc.go does not list the fault %s: %s", f.Name, f.About)
 		}
 	}
 }

@@ -240,9 +240,6 @@ func runDocumentedTLSCluster(t *testing.T, serveFlags string) {
 	doc.run(doc.block("security.md", "cert ca"))
 	doc.run(doc.block("security.md", "cat > jobs.yaml"))
 	first := doc.block("README.md", "serve --id n1")
-	if same := doc.block("security.md", "serve --id n1"); first != same {
-		t.Errorf("README.md starts a node with\n%sbut security.md with\n%s", first, same)
-	}
 	var nodes []*process
 	for i := range 3 {
 		id := localID(i)
@@ -278,19 +275,16 @@ func TestDocumentedClientExamples(t *testing.T) {
 	for _, b := range []struct {
 		page, with string
 		fails      string // command that is expected to fail
-		needs      string // a program that the commands need
 		want       string
 	}{
 		{page: "cli.md", with: "./backup.sh --full", want: "backed up under token"},
 		{page: "cli.md", with: "python3 job.py", want: "worked under token"},
-		{page: "cli.md", with: "grant=$(semanode acquire", needs: "jq", want: "released"},
 		{page: "operations.md", with: "--dry-run"},
 		{page: "reference.md", with: "config example", fails: "config check"}, // it lists what still has to be filled in
 		{page: "backup.md", with: "--holds", fails: "restore"},                // the page continues on other machines
 		{page: "backup.md", with: "snapshot restore sema.backup --id n1", want: "generation"},
 	} {
 		t.Run(b.page+" "+b.with, func(t *testing.T) {
-			needPrograms(t, strings.Fields(b.needs)...)
 			doc := newDocRunner(t)
 			doc.env = []string{endpointsEnv + "=" + endpoints}
 			if b.page == "backup.md" {

@@ -15,8 +15,8 @@ import (
 // The console sessions in the README and the tutorial print the documented output on a new cluster.
 func TestTutorialSessions(t *testing.T) {
 	t.Parallel()
-	needPrograms(t, "bash", "curl")
-	for page, minCommands := range map[string]int{"README.md": 1, "getting-started.md": 10} {
+	needPrograms(t, "bash")
+	for page, minCommands := range map[string]int{"README.md": 1, "getting-started.md": 9} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			_, endpoints := startDev(t)

@@ -102,8 +102,12 @@ func commandTable(root *cobra.Command) string {
 		}
 		path := strings.TrimPrefix(cmd.CommandPath(), "semanode ")
 		name := "`" + path + "`"
+		omitted := []string{"timeout"} // another name for --ttl
 		if callsCluster(cmd) {
-			name += "*"
+			name, omitted = name+"*", append(omitted, connectionFlags...)
+			if hasDefault(cmd, "rpc-timeout", "10s") && hasDefault(cmd, "output", "text") {
+				name, omitted = name+"‡", append(omitted, "rpc-timeout", "output")
+			}
 		}
 		var flags []string
 		hasNodeSettings := path == "serve" || path == "config check"
@@ -111,7 +115,7 @@ func commandTable(root *cobra.Command) string {
 			flags = append(flags, "[node settings](#node-settings)")
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if hasNodeSettings && f.Name != "output" || callsCluster(cmd) && slices.Contains(connectionFlags, f.Name) {
+			if hasNodeSettings && f.Name != "output" || slices.Contains(omitted, f.Name) {
 				return
 			}
 			text := "`--" + f.Name + "`"
@@ -126,6 +130,12 @@ func commandTable(root *cobra.Command) string {
 		fmt.Fprintf(&b, "\n| %s | %s | %s |", name, escapeCell(cmd.Short), strings.Join(flags, " "))
 	}
 	return b.String()
+}
+
+// hasDefault reports whether cmd has the named flag with the given default.
+func hasDefault(cmd *cobra.Command, name, value string) bool {
+	f := cmd.Flags().Lookup(name)
+	return f != nil && f.DefValue == value
 }
 
 func flagWithPlaceholder(f *pflag.Flag) string {

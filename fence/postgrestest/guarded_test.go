@@ -22,20 +22,15 @@ WHERE r.token <= excluded.token`
 
 // The documentation has the same statements as these tests.
 func TestDocumentation(t *testing.T) {
-	for file, parts := range map[string][]string{
-		"../../docs/fencing.md": {fence.Schema, reports, guardedUpdate, guardedUpsert, selectForUpdate,
-			fencedReports, fencedUpdate, fencedUpsert, addFence, mixedUpdate},
-		"../../docs/concepts.md": {guardedUpdate},
-	} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-		for _, part := range parts {
-			if !strings.Contains(squeeze(string(text)), squeeze(part)) {
-				t.Errorf("%s does not show\n%s", file, part)
-			}
+	text, err := os.ReadFile("../../docs/fencing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
+	for _, part := range []string{fence.Schema, reports, guardedUpdate, guardedUpsert, selectForUpdate,
+		fencedReports, fencedUpdate, fencedUpsert, addFence, mixedUpdate} {
+		if !strings.Contains(squeeze(string(text)), squeeze(part)) {
+			t.Errorf("docs/fencing.md does not show\n%s", part)
 		}
 	}
 }

@@ -90,13 +90,13 @@ func TestMentionedPagesExist(t *testing.T) {
 	})
 }
 
-// The code blocks on TLS and access tokens in docs/go.md are excerpts of example programs, which have tests.
+// The code blocks on TLS in docs/go.md are excerpts of example programs, which have tests.
 func TestGoGuideExcerpts(t *testing.T) {
 	t.Chdir(root)
 	_, section, _ := strings.Cut(read(t, "docs/go.md"), "\n## TLS and access tokens\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := codeBlock.FindAllString(section, -1)
-	programs := []string{"examples/tls/main.go", "examples/token/main.go"}
+	programs := []string{"examples/tls/main.go"}
 	if len(blocks) != len(programs) {
 		t.Fatalf("found %d code blocks, want %d", len(blocks), len(programs))
 	}
@@ -108,33 +108,39 @@ func TestGoGuideExcerpts(t *testing.T) {
 	}
 }
 
-var packageRow = regexp.MustCompile("(?m)^\\| ((?:`[a-z/]+`(?:, | ))+)(?:\\(root\\) )?\\| ")
+// nodePackages orders the packages in cluster/internal, which docs/architecture.md does not list.
+var nodePackages = []string{"metrics", "diskspace", "leader", "history", "waiters", "watch", "capacity", "datadir",
+	"consensus", "disklog"}
 
-// In the package table of docs/architecture.md, each package is listed above the packages that it
+// In the package table of docs/architecture.md, each package is listed before the packages that it
 // imports.
 func TestImportsFollowPackageOrder(t *testing.T) {
 	t.Chdir(root)
 	_, list, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## Packages\n")
-	list, _, _ = strings.Cut(list, "\n## ")
+	list, _, _ = strings.Cut(list, "|\n\n")
 	const module = "github.com/semanode/sema"
-	row := make(map[string]int) // by import path
-	for i, cells := range packageRow.FindAllStringSubmatch(list, -1) {
-		for _, name := range inlineCode.FindAllString(cells[1], -1) {
-			row[strings.TrimSuffix(module+"/"+strings.Trim(name, "`"), "/sema")] = i
+	order := make(map[string]int) // by import path
+	add := func(dir string) { order[strings.TrimSuffix(module+"/"+dir, "/sema")] = len(order) }
+	for _, name := range inlineCode.FindAllString(list, -1) {
+		add(strings.Trim(name, "`"))
+		if name == "`cluster`" {
+			for _, inner := range nodePackages {
+				add("cluster/internal/" + inner)
+			}
 		}
 	}
-	if len(row) < 10 {
-		t.Fatalf("only %d packages were found", len(row))
+	if len(order) < 10+len(nodePackages) {
+		t.Fatalf("only %d packages were found", len(order))
 	}
-	for path, from := range row {
+	for path, from := range order {
 		pkg, err := build.ImportDir("."+strings.TrimPrefix(path, module), 0)
 		if err != nil {
 			t.Error(err)
 			continue
 		}
 		for _, imported := range pkg.Imports {
-			if to, listed := row[imported]; listed && to < from {
-				t.Errorf("%s imports %s, which is listed above it", path, imported)
+			if to, listed := order[imported]; listed && to < from {
+				t.Errorf("%s imports %s, which is listed before it", path, imported)
 			}
 		}
 	}

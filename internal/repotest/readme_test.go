@@ -14,10 +14,10 @@ import (
 func TestReadmePrograms(t *testing.T) {
 	t.Chdir(root)
 	for _, p := range []struct{ page, path, begin string }{
-		{"docs/getting-started.md", "examples/lock/main.go", "func main("},
+		{"docs/go.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
 		{"README.md", "examples/faults_test.go", "func TestFencedWrite("},
-		{"docs/recipes.md", "examples/switchover_test.go", "func withBothLocks("},
+
 		{"docs/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/testing.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
 		{"docs/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
@@ -29,6 +29,27 @@ func TestReadmePrograms(t *testing.T) {
 		}
 		if !found || !strings.Contains(read(t, p.page), "```go\n"+p.begin+program+"```\n") {
 			t.Errorf("%s does not contain the code of %s that starts at %q", p.page, p.path, p.begin)
+		}
+	}
+}
+
+// Each figure in the README's summary of the benchmarks is a median on the benchmark page.
+func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
+	t.Chdir(root)
+	_, summary, _ := strings.Cut(read(t, "README.md"), "\nThe [benchmarks]")
+	summary, _, _ = strings.Cut(summary, "\n## ")
+	figures := regexp.MustCompile(`\d+(?:[.,]\d+)*`).FindAllString(summary, -1)
+	if len(figures) == 0 {
+		t.Fatal("found no figures")
+	}
+	page := read(t, "docs/benchmarks.md")
+	for _, figure := range figures {
+		cell := `\| ` + regexp.QuoteMeta(figure)
+		if strings.Contains(figure, ".") {
+			cell += "0*"
+		}
+		if !regexp.MustCompile(cell + "[ ×]").MatchString(page) {
+			t.Errorf("README.md quotes %s, which docs/benchmarks.md does not have", figure)
 		}
 	}
 }

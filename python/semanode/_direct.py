@@ -1,6 +1,8 @@
 """Sends one try of a call on the caller's thread, which saves the two thread switches of the I/O thread.
 
-It never retries or fails over. Without a response, the caller hands the call to `Failover`.
+It never retries or fails over. Without a response, the caller hands the call to `Failover`. Blocking acquires use it,
+and so do their releases until the I/O thread takes over the lock (see `_lease`). It is not used by coroutines, under
+gevent or eventlet, on Windows, with a token function or a TTL below 1 s, or while the node needs over 125 ms.
 """
 
 from __future__ import annotations

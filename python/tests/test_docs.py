@@ -33,6 +33,8 @@ EXPECTED_OUTPUT = {
 }
 """The output of the complete program under each heading."""
 FRAMEWORKS = {"Servers": ["fastapi", "httpx"], "Scheduled jobs": ["celery"]}
+PRELUDE = "import semanode\nclient = semanode.Client()\n"
+"""What the examples after the first omit."""
 CALL_FASTAPI = """
 from fastapi.testclient import TestClient
 response = TestClient(app).post("/accounts/1/close")
@@ -45,8 +47,8 @@ def programs() -> Iterator[tuple[str, str]]:
     text = (CHECKOUT / "docs/python.md").read_text("utf-8")
     for heading, section in re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", text, re.M | re.S):
         for program in re.findall(r"^```python\n(.*?)^```", section, re.M | re.S):
-            if re.search("^(import|from) ", program, re.M):
-                yield heading, program
+            if heading != "Connecting":  # its nodes do not exist
+                yield heading, program if heading == "Quick start" else PRELUDE + program
     for program in re.findall(r"^```python\n(.*?)^```", (CHECKOUT / "README.md").read_text("utf-8"), re.M | re.S):
         yield "README", program
 

@@ -208,24 +208,24 @@ func (SwapAction) EnumDescriptor() ([]byte, []int) {
 	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
 }
 
-// ErrorCode enumerates Sema's errors. Values may only be appended.
+// ErrorCode enumerates Sema's errors. Values may only be appended. The comments give their gRPC codes.
 type ErrorCode int32
 
 const (
 	ErrorCode_ERROR_CODE_UNSPECIFIED ErrorCode = 0
-	ErrorCode_INVALID                ErrorCode = 1
-	ErrorCode_NOT_HELD               ErrorCode = 2
-	ErrorCode_NOT_FOUND              ErrorCode = 3
-	ErrorCode_NOT_LEADER             ErrorCode = 4
-	ErrorCode_OVERLOADED             ErrorCode = 5
-	ErrorCode_OUTCOME_UNKNOWN        ErrorCode = 6
-	ErrorCode_ATTEMPT_FINISHED       ErrorCode = 7
-	ErrorCode_CLOSED                 ErrorCode = 8
-	ErrorCode_MEMBERSHIP             ErrorCode = 9
-	ErrorCode_DENIED                 ErrorCode = 10
-	ErrorCode_UNAUTHENTICATED        ErrorCode = 11
-	ErrorCode_LIMIT                  ErrorCode = 12
-	ErrorCode_UPGRADING              ErrorCode = 13
+	ErrorCode_INVALID                ErrorCode = 1  // INVALID_ARGUMENT
+	ErrorCode_NOT_HELD               ErrorCode = 2  // FAILED_PRECONDITION
+	ErrorCode_NOT_FOUND              ErrorCode = 3  // NOT_FOUND
+	ErrorCode_NOT_LEADER             ErrorCode = 4  // UNAVAILABLE
+	ErrorCode_OVERLOADED             ErrorCode = 5  // RESOURCE_EXHAUSTED
+	ErrorCode_OUTCOME_UNKNOWN        ErrorCode = 6  // UNKNOWN
+	ErrorCode_ATTEMPT_FINISHED       ErrorCode = 7  // ABORTED
+	ErrorCode_CLOSED                 ErrorCode = 8  // UNAVAILABLE
+	ErrorCode_MEMBERSHIP             ErrorCode = 9  // FAILED_PRECONDITION
+	ErrorCode_DENIED                 ErrorCode = 10 // PERMISSION_DENIED
+	ErrorCode_UNAUTHENTICATED        ErrorCode = 11 // UNAUTHENTICATED
+	ErrorCode_LIMIT                  ErrorCode = 12 // RESOURCE_EXHAUSTED
+	ErrorCode_UPGRADING              ErrorCode = 13 // FAILED_PRECONDITION
 )
 
 // Enum value maps for ErrorCode.
