@@ -17,17 +17,24 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 # The strings of [project], the first table. tomllib needs Python 3.11.
-PROJECT = dict(re.findall(r'^([\w-]+) = "(.*)"$', (HERE / "pyproject.toml").read_text("utf-8").split("\n\n")[0], re.M))
+PROJECT = dict(re.findall(r'^(\S+) = "(.*)"$', (HERE / "pyproject.toml").read_text("utf-8").split("\n\n")[0], re.M))
 NAME = f"{PROJECT['name']}-{PROJECT['version']}"
-METADATA = f"""\
-Metadata-Version: 2.2
-Name: {PROJECT["name"]}
-Version: {PROJECT["version"]}
-Summary: {PROJECT["description"]}
-Requires-Python: {PROJECT["requires-python"]}
-""".encode()
+# The release build adds this file, and the license field of [project].
+LICENSES = {file.name: file.read_bytes() for file in HERE.glob("LICENSE")}
+FIELDS = {
+    "Metadata-Version": "2.4",
+    "Name": PROJECT["name"],
+    "Version": PROJECT["version"],
+    "Summary": PROJECT["description"],
+    "Project-URL": f"Homepage, {PROJECT['urls.Homepage']}",
+    "License-Expression": PROJECT.get("license"),
+    "License-File": "LICENSE" if LICENSES else None,
+    "Requires-Python": PROJECT["requires-python"],
+    "Description-Content-Type": "text/markdown",
+}
+HEADER = "".join(f"{name}: {value}\n" for name, value in FIELDS.items() if value)
+METADATA = f"{HEADER}\n".encode() + (HERE / PROJECT["readme"]).read_bytes()
 WHEEL = b"Wheel-Version: 1.0\nGenerator: semanode\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
-LICENSES = {file.name: file.read_bytes() for file in HERE.glob("LICENSE")}  # the release build copies it here
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: object = None) -> str:
@@ -43,7 +50,7 @@ def build_editable(wheel_directory: str, config_settings: object = None, metadat
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
     """Write the source distribution, and return its name."""
     files = {"PKG-INFO": METADATA, **LICENSES, **_package()}
-    for name in ("build_backend.py", "pyproject.toml"):
+    for name in ("build_backend.py", "pyproject.toml", PROJECT["readme"]):
         files[name] = (HERE / name).read_bytes()
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w", format=tarfile.PAX_FORMAT) as tar:
@@ -64,7 +71,7 @@ def _package() -> dict[str, bytes]:
 def _write_wheel(directory: str, files: dict[str, bytes]) -> str:
     about = f"{NAME}.dist-info"
     files = {**dict(sorted(files.items())), f"{about}/METADATA": METADATA, f"{about}/WHEEL": WHEEL}
-    files.update({f"{about}/{name}": text for name, text in LICENSES.items()})
+    files.update({f"{about}/licenses/{name}": text for name, text in LICENSES.items()})
     record = [f"{name},sha256={_digest(content)},{len(content)}\n" for name, content in files.items()]
     files[f"{about}/RECORD"] = "".join([*record, f"{about}/RECORD,,\n"]).encode()
     wheel = Path(directory, f"{NAME}-py3-none-any.whl")

@@ -8,7 +8,9 @@ import os
 import subprocess
 import sys
 import tarfile
+import tomllib
 import venv
+import zipfile
 from collections.abc import Callable
 from pathlib import Path
 
@@ -79,12 +81,36 @@ build_backend.build_wheel(sys.argv[1])
 
 
 def test_sdist_metadata_version(tmp_path: Path) -> None:
-    """The source distribution format requires metadata version 2.2 or later."""
+    """The source distribution format requires metadata version 2.2 or later, and the license fields require 2.4."""
     with tarfile.open(tmp_path / build_backend.build_sdist(str(tmp_path))) as sdist:
         file = sdist.extractfile(f"{build_backend.NAME}/PKG-INFO")
         assert file is not None
         version = email.message_from_bytes(file.read())["Metadata-Version"]
-    assert tuple(map(int, version.split("."))) >= (2, 2)
+    assert tuple(map(int, version.split("."))) >= (2, 4)
+
+
+def test_metadata_has_readme_and_url() -> None:
+    project = tomllib.loads((PACKAGE / "pyproject.toml").read_text("utf-8"))["project"]
+    metadata = email.message_from_string(build_backend.METADATA.decode())
+    assert metadata["Description-Content-Type"] == "text/markdown"
+    assert metadata.get_payload() == (PACKAGE / project["readme"]).read_text("utf-8")
+    assert metadata.get_all("Project-URL") == [f"{label}, {url}" for label, url in project["urls"].items()]
+
+
+def test_wheel_has_the_license_of_a_release(tmp_path: Path) -> None:
+    """deploy/release/build adds the file and the field to a copy of the sources."""
+    subprocess.run(["tar", "-xf", build_backend.build_sdist(str(tmp_path))], cwd=tmp_path, check=True)
+    copy = tmp_path / build_backend.NAME
+    (copy / "LICENSE").write_text("terms")
+    project = copy / "pyproject.toml"
+    project.write_text(project.read_text().replace("[project]\n", '[project]\nlicense = "LicenseRef-Test"\n'))
+    subprocess.run([sys.executable, "-c", "import build_backend; build_backend.build_wheel('.')"], cwd=copy, check=True)
+
+    with zipfile.ZipFile(next(copy.glob("*.whl"))) as wheel:
+        about = f"{build_backend.NAME}.dist-info"
+        metadata = email.message_from_bytes(wheel.read(f"{about}/METADATA"))
+        assert metadata["License-Expression"] == "LicenseRef-Test"
+        assert wheel.read(f"{about}/licenses/{metadata['License-File']}") == b"terms"
 
 
 def test_metadata_is_available_without_tomllib(tmp_path: Path) -> None:

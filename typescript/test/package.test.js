@@ -194,6 +194,13 @@ test("the manifest for Git URLs describes the same package", () => {
   assert.deepEqual(withoutTools(read("../package.json")), withoutTools(read("package.json")));
 });
 
+test("the tarball has a project URL and a README with the quick start", async () => {
+  const [{ files }] = JSON.parse(await run(source, ["npm", "pack", "--dry-run", "--json", "--ignore-scripts"]));
+  assert.ok(files.some(({ path }) => path === "README.md"));
+  assert.ok(readFileSync(join(source, "README.md"), "utf8").includes(quickStart));
+  assert.match(JSON.parse(readFileSync(join(source, "package.json"), "utf8")).homepage, /^https:/);
+});
+
 test("the lockfile names no registry", () => {
   assert.doesNotMatch(readFileSync(join(source, "package-lock.json"), "utf8"), /"resolved"/);
 });
