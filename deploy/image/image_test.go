@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/deploy/internal/dockertest"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // hardened holds the "docker run" flags for a container with minimal privileges.
@@ -159,6 +160,7 @@ func TestDataDirectoryOwnership(t *testing.T) {
 
 // The same binary produces the same OCI layout, and writing a layout replaces the previous one.
 func TestLayoutIsReproducible(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "semanode")

@@ -28,6 +28,7 @@ type controlPlane struct {
 // startControlPlane starts etcd and the API server, which run until the test ends. If a program is missing, it
 // skips the test, or fails it if $SEMA_REQUIRE_KUBERNETES is set.
 func startControlPlane(t *testing.T) *controlPlane {
+	testutil.Slow(t)
 	for _, program := range []string{"etcd", "kube-apiserver", "kube-scheduler", "kubectl"} {
 		if _, err := exec.LookPath(program); err != nil {
 			testutil.Missing(t, "KUBERNETES", "%v: .ci/setup installs it", err)

@@ -100,6 +100,7 @@ type host struct {
 }
 
 func newHost(t *testing.T) *host {
+	testutil.Slow(t)
 	registry := os.Getenv("REGISTRY")
 	if registry == "" {
 		testutil.Missing(t, "KUBERNETES", "no Kubernetes cluster: try deploy/with-kubernetes")

@@ -15,9 +15,10 @@ import (
 )
 
 // Need calls [testutil.Missing] unless a Docker engine is reachable and the given programs are
-// installed.
+// installed. It skips the test in -short mode.
 func Need(t testing.TB, programs ...string) {
 	t.Helper()
+	testutil.Slow(t)
 	if out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput(); err != nil {
 		testutil.Missing(t, "DOCKER", "no Docker engine: try deploy/with-docker: %v\n%s", err, out)
 	}
