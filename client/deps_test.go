@@ -13,18 +13,21 @@ import (
 func TestClientDoesNotImportServer(t *testing.T) {
 	testutil.SkipRace(t)
 	testutil.Slow(t)
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").CombinedOutput()
-	const module = "github.com/semanode/sema/"
-	deps := strings.Fields(string(out))
-	if err != nil || !slices.Contains(deps, module+"internal/wire") {
-		t.Fatalf("go list: %v\n%s", err, out)
-	}
-	for _, server := range []string{
+	const module = "github.com/semanode/sema"
+	server := []string{
 		"access", "cluster", "fsm", "transport", "internal/dispatch", "internal/httpapi",
 		"internal/network/clientport", "internal/network/connlimit", "internal/network/raftport",
-	} {
-		if slices.Contains(deps, module+server) {
-			t.Errorf("package client depends on %s", server)
+	}
+	for _, pkg := range []string{"client", "fence", "examples/leader", "examples/lock", "examples/tls", "examples/token"} {
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", module+"/"+pkg).CombinedOutput()
+		deps := strings.Fields(string(out))
+		if err != nil || !slices.Contains(deps, module) {
+			t.Fatalf("go list %s: %v\n%s", pkg, err, out)
+		}
+		for _, dep := range server {
+			if slices.Contains(deps, module+"/"+dep) {
+				t.Errorf("package %s depends on %s", pkg, dep)
+			}
 		}
 	}
 }

@@ -8,16 +8,17 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/raftport"
 )
 
 // NodeName is the DNS name that every node certificate must have among its subject alternative
 // names. Nodes verify it instead of a host name, so that their addresses can change.
-const NodeName = raftport.NodeName
+const NodeName = identity.NodeName
 
 // CheckNode returns an error if cert is not a valid node certificate. It does not verify the
 // issuer.
-func CheckNode(cert *x509.Certificate) error { return raftport.CheckNode(cert) }
+func CheckNode(cert *x509.Certificate) error { return identity.CheckNode(cert) }
 
 // CheckNodeTLS returns an error if nodes cannot connect to each other with this configuration.
 func CheckNodeTLS(c *tls.Config) error { return raftport.CheckNodeTLS(c) }

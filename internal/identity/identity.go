@@ -1,7 +1,11 @@
-// Package identity holds the rules for identities and tokens that clients share with package access.
+// Package identity holds the rules for identities, tokens and certificates that clients share with the server.
 package identity
 
 import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/semanode/sema"
@@ -31,4 +35,34 @@ func ParseToken(text string) (string, error) {
 	}
 	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden,
 		Limit: `a complete token from "semanode token new": sema_ followed by 48 characters`}
+}
+
+// NodeName is the DNS name that every node certificate has among its subject alternative names. Nodes
+// verify it instead of a host name. This lets their addresses change, and keeps client certificates
+// from the same CA out of the raft port. (Consul does the same with server.<datacenter>.consul.)
+const NodeName = "node.sema"
+
+// CheckNode returns an error if cert is not a valid node certificate. It does not verify the signature.
+func CheckNode(cert *x509.Certificate) error {
+	var errs []error
+	if err := cert.VerifyHostname(NodeName); err != nil {
+		errs = append(errs, fmt.Errorf("its subject alternative names do not include %s", NodeName))
+	}
+	if !HasUsage(cert, x509.ExtKeyUsageServerAuth) {
+		errs = append(errs, errors.New("it is not valid for server authentication"))
+	}
+	if !HasUsage(cert, x509.ExtKeyUsageClientAuth) {
+		errs = append(errs, errors.New("it is not valid for client authentication"))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("the certificate of %q is not a node certificate (create one with semanode cert node): %w", cert.Subject, err)
+	}
+	return nil
+}
+
+// HasUsage reports whether cert allows the given usage. A certificate without extended key usages
+// allows all of them.
+func HasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
+	return len(cert.ExtKeyUsage) == 0 && len(cert.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(cert.ExtKeyUsage, usage) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
 }

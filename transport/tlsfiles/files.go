@@ -39,7 +39,7 @@ const (
 	// requires one.
 	Client
 	// Node is for mutual TLS between nodes. The certificate must contain the node name; see
-	// [transport.CheckNode].
+	// [github.com/semanode/sema/transport.CheckNode].
 	Node
 )
 
@@ -173,7 +173,8 @@ func (f *Files) Server() *tls.Config {
 
 // Credentials returns client credentials. The files must have been opened with Use set to [Client].
 // Every handshake uses the current files. If serverName is not empty, the node's certificate is
-// verified against it instead of the host name. [transport.NodeName] is valid for every node.
+// verified against it instead of the host name. [github.com/semanode/sema/transport.NodeName] is valid
+// for every node.
 func (f *Files) Credentials(serverName string) credentials.TransportCredentials {
 	return &fileCredentials{files: f, serverName: serverName}
 }

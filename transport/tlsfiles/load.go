@@ -10,13 +10,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/textfile"
-	"github.com/semanode/sema/transport"
 )
 
 // maxFileBytes limits how much of a file is read, in case a path names the wrong file.
@@ -176,7 +175,7 @@ func parseKeyPair(cfg Config, cert, key []byte, now time.Time) (tls.Certificate,
 	errs := []error{checkValidity(leaf, now)}
 	switch cfg.Use {
 	case Node:
-		errs = append(errs, transport.CheckNode(leaf))
+		errs = append(errs, identity.CheckNode(leaf))
 	case Server:
 		errs = append(errs, checkUsage(leaf, x509.ExtKeyUsageServerAuth, "server"))
 	case Client:
@@ -189,8 +188,7 @@ func parseKeyPair(cfg Config, cert, key []byte, now time.Time) (tls.Certificate,
 }
 
 func checkUsage(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) error {
-	if len(leaf.ExtKeyUsage) == 0 && len(leaf.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(leaf.ExtKeyUsage, usage) || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny) {
+	if identity.HasUsage(leaf, usage) {
 		return nil
 	}
 	return fmt.Errorf("the certificate of %q is not valid for %s authentication", leaf.Subject, what)

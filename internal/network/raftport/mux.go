@@ -37,7 +37,7 @@ type MuxConfig struct {
 	Listener net.Listener // owned by the Mux from now on
 	// TLS, if set, is called before every handshake, so that renewed certificates and CAs take effect.
 	// Only Certificates, RootCAs and VerifyConnection of the result are used. Both sides of every
-	// connection must present a certificate that is signed by one of RootCAs and passes [CheckNode].
+	// connection must present a certificate that is signed by one of RootCAs and passes [identity.CheckNode].
 	// TLS must be safe for concurrent use.
 	TLS func() *tls.Config
 	// Dial connects to another node's port. TCP if nil.

@@ -4,44 +4,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
-	"slices"
-)
 
-// NodeName is the DNS name that every node certificate has among its subject alternative names. Nodes
-// verify it instead of a host name. This lets their addresses change, and keeps client certificates
-// from the same CA out of the raft port. (Consul does the same with server.<datacenter>.consul.)
-const NodeName = "node.sema"
+	"github.com/semanode/sema/internal/identity"
+)
 
 // nodeProtocol is the ALPN protocol that nodes negotiate. It rules out connections to or from another
 // service that uses the same certificate.
 const nodeProtocol = "sema-node"
-
-// CheckNode returns an error if cert is not a valid node certificate. It does not verify the signature.
-func CheckNode(cert *x509.Certificate) error {
-	var errs []error
-	if err := cert.VerifyHostname(NodeName); err != nil {
-		errs = append(errs, fmt.Errorf("its subject alternative names do not include %s", NodeName))
-	}
-	if !hasUsage(cert, x509.ExtKeyUsageServerAuth) {
-		errs = append(errs, errors.New("it is not valid for server authentication"))
-	}
-	if !hasUsage(cert, x509.ExtKeyUsageClientAuth) {
-		errs = append(errs, errors.New("it is not valid for client authentication"))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("the certificate of %q is not a node certificate (create one with semanode cert node): %w", cert.Subject, err)
-	}
-	return nil
-}
-
-// hasUsage reports whether cert allows the given usage. A certificate without extended key usages
-// allows all of them.
-func hasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
-	return len(cert.ExtKeyUsage) == 0 && len(cert.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(cert.ExtKeyUsage, usage) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
-}
 
 // CheckNodeTLS returns an error if nodes could not connect to each other with this configuration. See
 // [MuxConfig.TLS].
@@ -61,7 +31,7 @@ func CheckNodeTLS(c *tls.Config) error {
 			leaf, err = x509.ParseCertificate(c.Certificates[0].Certificate[0])
 		}
 		if err == nil && leaf != nil {
-			err = CheckNode(leaf)
+			err = identity.CheckNode(leaf)
 		}
 		errs = append(errs, err)
 	case c.GetCertificate == nil || c.GetClientCertificate == nil:
@@ -85,13 +55,13 @@ func mutualTLS(current func() *tls.Config) (*tls.Config, error) {
 	c.InsecureSkipVerify = false
 	c.GetConfigForClient = nil
 	c.ClientCAs, c.ClientAuth = c.RootCAs, tls.RequireAndVerifyClientCert
-	c.ServerName = NodeName
+	c.ServerName = identity.NodeName
 	more := c.VerifyConnection
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
 		if cs.NegotiatedProtocol != nodeProtocol {
 			return errors.New("the peer did not negotiate Sema's peer protocol")
 		}
-		if err := CheckNode(cs.PeerCertificates[0]); err != nil || more == nil {
+		if err := identity.CheckNode(cs.PeerCertificates[0]); err != nil || more == nil {
 			return err
 		}
 		return more(cs)

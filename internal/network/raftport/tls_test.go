@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/network/raftport"
 	"github.com/semanode/sema/internal/testutil"
@@ -51,7 +52,7 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 	})
 	tryHandshake := func(t *testing.T, change func(*tls.Config)) error {
 		c := ca.Config(nil)
-		c.ServerName, c.NextProtos = raftport.NodeName, []string{"sema-node"}
+		c.ServerName, c.NextProtos = identity.NodeName, []string{"sema-node"}
 		change(c)
 		conn, err := tls.Dial("tcp", m.Addr().String(), c)
 		if err != nil {
