@@ -152,7 +152,7 @@ func (d dev) run(ctx context.Context) (err error) {
 func (d dev) welcome(dir string, local *localcluster.Cluster) string {
 	open := !net.ParseIP(d.listen).IsLoopback()
 	if open && d.container != "" {
-		return d.welcomeToContainer(dir)
+		return d.welcomeToContainer(dir, local.Addrs[0])
 	}
 	var b strings.Builder
 	b.WriteString("A cluster is running in this process. Press Ctrl-C to stop it. Nodes:\n\n")
@@ -198,18 +198,23 @@ var devExamples = []string{
 
 // welcomeToContainer returns the startup message for a container, whose ports are reachable only if
 // they are published. One port is enough, because its node forwards requests to the leader.
-func (d dev) welcomeToContainer(dir string) string {
+func (d dev) welcomeToContainer(dir, addr string) string {
+	_, port, _ := net.SplitHostPort(addr) // not d.port, which may be 0
+	var portFlag, endpoints string
+	if addr != connect.DefaultEndpoint {
+		portFlag, endpoints = " --port "+port, " --endpoints "+addr
+	}
 	var b strings.Builder
 	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
 	if d.dataDir == "" {
 		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n"+
-			"  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, d.port)
+			"  docker run --rm -p %s:%s -v sema-dev:/data semanode dev --data-dir /data%s\n", connect.DefaultEndpoint, port, portFlag)
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
 	fmt.Fprintf(&b, `
 Programs on your machine can connect to %[1]s if the container was
-started with -p %[1]s:%[2]d. Keep the IP address in that option: there is
+started with -p %[1]s:%[2]s. Keep the IP address in that option: there is
 no TLS, and any client that can reach the port has full access. Web UI:
 
   http://%[1]s/
@@ -217,9 +222,9 @@ no TLS, and any client that can reach the port has full access. Web UI:
 Try in another terminal:
 
   curl -d '{"name": "nightly", "timeout": "1m"}' %[1]s/v1/acquire
-`, connect.DefaultEndpoint, d.port)
+`, connect.DefaultEndpoint, port)
 	for _, try := range devExamples {
-		fmt.Fprintf(&b, "  docker exec %s semanode %s\n", d.container, try)
+		fmt.Fprintf(&b, "  docker exec %s semanode %s%s\n", d.container, try, endpoints)
 	}
 	return b.String()
 }

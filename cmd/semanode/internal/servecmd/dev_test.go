@@ -1,0 +1,27 @@
+package servecmd
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
+)
+
+func TestDevContainerCommandsUseBoundPort(t *testing.T) {
+	for _, c := range []struct {
+		port                     int
+		bound, runFlag, execFlag string
+	}{
+		{7362, "7362", "", ""},
+		{8000, "8000", " --port 8000", " --endpoints 127.0.0.1:8000"},
+		{0, "41234", " --port 41234", " --endpoints 127.0.0.1:41234"},
+	} {
+		t.Run(fmt.Sprint(c.port), func(t *testing.T) {
+			d := dev{listen: "0.0.0.0", port: c.port, container: "box"}
+			expectContains(t, d.welcome("", &localcluster.Cluster{Addrs: []string{"127.0.0.1:" + c.bound}}),
+				"docker run --rm -p 127.0.0.1:7362:"+c.bound+" -v sema-dev:/data semanode dev --data-dir /data"+c.runFlag+"\n",
+				"started with -p 127.0.0.1:7362:"+c.bound+".",
+				"docker exec box semanode status"+c.execFlag+"\n")
+		})
+	}
+}
