@@ -73,7 +73,7 @@ func (b backend) start(s *transport.Started) bool {
 // Start implements [transport.Starter].
 func (b backend) Start(s *transport.Started) bool {
 	switch s.Method {
-	case transport.MethodAcquire, transport.MethodTouch, transport.MethodRelease, wire.MethodSwap:
+	case wire.MethodAcquire, wire.MethodTouch, wire.MethodRelease, wire.MethodSwap:
 		return b.start(s)
 	default:
 		return false
@@ -85,7 +85,7 @@ func (backend) Abandon(s *transport.Started) { leader.Abandon(s) }
 
 // StartWait implements [transport.WaitStarter].
 func (b backend) StartWait(s *transport.Started) bool {
-	return s.Method == transport.MethodWait && b.start(s)
+	return s.Method == wire.MethodWait && b.start(s)
 }
 
 // EndWait implements [transport.WaitStarter].
@@ -93,13 +93,13 @@ func (backend) EndWait(s *transport.Started, cause error) { leader.EndWait(s, ca
 
 // Acquire implements [transport.Backend]. A busy lock may be reported without a log entry.
 func (b backend) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
-	call := req.Call(transport.MethodAcquire)
+	call := req.Call(wire.MethodAcquire)
 	info, _, err := b.call(ctx, &call)
 	return info, err
 }
 
 func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
-	call := req.Call(transport.MethodWait)
+	call := req.Call(wire.MethodWait)
 	l, err := b.leadingFor(&call)
 	if err != nil {
 		return sema.Info{}, err
@@ -108,8 +108,8 @@ func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace
 }
 
 func (b backend) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
-	info, _, err := b.call(ctx, &transport.Call{
-		Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
+	info, _, err := b.call(ctx, &wire.Call{
+		Method: wire.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
 	})
 	return info, err
 }
@@ -127,8 +127,8 @@ func (b backend) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 }
 
 func (b backend) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
-	_, released, err = b.call(ctx, &transport.Call{
-		Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
+	_, released, err = b.call(ctx, &wire.Call{
+		Method: wire.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
 	})
 	return released, err
 }
@@ -168,20 +168,20 @@ func (b backend) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 
 func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	if err := req.Validate(); err != nil {
-		return transport.GetResult{}, err
+		return wire.GetResult{}, err
 	}
 	if !req.Stale && !failpoint.On(failpoint.StaleReads) {
 		info, err := b.propose(ctx, fsm.Command{Kind: fsm.Query, Name: req.Name, Token: req.Token})
 		if err != nil || req.Line == 0 && req.Holders == 0 {
-			return transport.GetResult{Info: info}, b.readError(ctx, err)
+			return wire.GetResult{Info: info}, b.readError(ctx, err)
 		}
 	}
 	desc, held := b.machine.Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders,
 		HoldersAfter: req.HoldersAfter})
 	if !held {
-		return transport.GetResult{}, sema.ErrNotFound
+		return wire.GetResult{}, sema.ErrNotFound
 	}
-	got := transport.GetResult{Info: desc.Info, Line: desc.Line, Holders: desc.Holders, Reservations: desc.Reservations,
+	got := wire.GetResult{Info: desc.Info, Line: desc.Line, Holders: desc.Holders, Reservations: desc.Reservations,
 		Reserved: desc.Reserved}
 	if req.Holders > 0 {
 		if l := b.leader.Load(); l != nil && !l.MayExpire() { // an acquire would not reclaim anything yet
@@ -196,19 +196,19 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 // command that was committed before the call. The same holds for a Get that includes the queue.
 func (b backend) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
 	if err := req.Validate(); err != nil {
-		return transport.ListResult{}, err
+		return wire.ListResult{}, err
 	}
 	if !req.Stale {
 		if _, err := b.barrier(ctx); err != nil {
-			return transport.ListResult{}, err
+			return wire.ListResult{}, err
 		}
 	}
-	limit := cmp.Or(req.Limit, transport.DefaultPageSize)
+	limit := cmp.Or(req.Limit, wire.DefaultPageSize)
 	if len(req.Within) > 0 {
 		return b.listWithin(req, limit), nil
 	}
 	read := b.machine.ListHolders(req.Prefix, req.After, limit, req.Line, req.Holders)
-	page := transport.ListResult{Infos: read.Infos, Lines: read.Lines, Holders: read.Holders, Reservations: read.Reservations}
+	page := wire.ListResult{Infos: read.Infos, Lines: read.Lines, Holders: read.Holders, Reservations: read.Reservations}
 	if read.More {
 		page.Next = read.Infos[len(read.Infos)-1].Name
 	}
