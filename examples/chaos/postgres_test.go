@@ -28,8 +28,8 @@ func startPostgres(t *testing.T) *postgres {
 	}
 	// Under root, the server runs as another user, who cannot enter t.TempDir.
 	sockets, err := os.MkdirTemp("", "chaos-postgres")
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(sockets)) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, os.RemoveAll(sockets)) })
 	if os.Getuid() == 0 {
 		mustRun(t, "chown", "postgres", sockets)
 	}
@@ -42,13 +42,13 @@ func startPostgres(t *testing.T) *postgres {
 		"sh", "-c", `echo "ready host=$0 port=$PGPORT user=$PGUSER"; cat`, sockets)
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testutil.Must(t, err)
+	testutil.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = in.Close()
-		must(t, cmd.Wait())
+		testutil.Must(t, cmd.Wait())
 	})
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if params, ok := strings.CutPrefix(lines.Text(), "ready "); ok {

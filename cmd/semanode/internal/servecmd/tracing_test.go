@@ -31,7 +31,7 @@ func TestTracingFollowsOTELVariables(t *testing.T) {
 	} {
 		t.Run(tc.variables, func(t *testing.T) {
 			lis, err := net.Listen("tcp", "127.0.0.1:0")
-			must(t, err)
+			testutil.Must(t, err)
 			defer lis.Close()
 			requests := make(chan string, 1)
 			go func() {
@@ -48,7 +48,7 @@ func TestTracingFollowsOTELVariables(t *testing.T) {
 				t.Setenv(name, value)
 			}
 			provider, end, err := openTracing(t.Context(), os.Getenv, "n1", hclog.NewNullLogger())
-			must(t, err)
+			testutil.Must(t, err)
 			if (provider != nil) != (tc.want != "") {
 				t.Fatalf("tracing enabled: got %v, want %v", provider != nil, tc.want != "")
 			}
@@ -67,14 +67,14 @@ func TestTracingFollowsOTELVariables(t *testing.T) {
 
 func TestTracingHidesPasswords(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	defer lis.Close()
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+lis.Addr().String()) // no span is sent there
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "correct-horse-battery")
 	var log testutil.Buffer // exporters of other tests may still write here, as the error handler is global
 	_, end, err := openTracing(t.Context(), os.Getenv, "n1", hclog.New(&hclog.LoggerOptions{Output: &log}))
-	must(t, err)
+	testutil.Must(t, err)
 	end()
 	if got := log.String(); !strings.Contains(got, "parse headers") || strings.Contains(got, "horse") {
 		t.Errorf("got log %q, want the error without the value", got)
