@@ -167,7 +167,7 @@ func (d dev) welcome(dir string, local *localcluster.Cluster) string {
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
-	if conflicting := conflictingVariables(); len(conflicting) > 0 {
+	if conflicting := conflictingVariables(local.Addrs); len(conflicting) > 0 {
 		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n",
 			strings.Join(conflicting, " "))
 	}
@@ -229,10 +229,11 @@ Try in another terminal:
 	return b.String()
 }
 
-// conflictingVariables returns the variables that are set and would direct commands to another cluster.
-func conflictingVariables() (names []string) {
+// conflictingVariables returns the variables that are set and would keep commands from reaching addrs.
+func conflictingVariables(addrs []string) (names []string) {
+	foreign := func(value string) bool { return value != "" && !slices.Contains(addrs, value) }
 	for _, flag := range []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file"} {
-		if name := settings.EnvName(flag); os.Getenv(name) != "" && os.Getenv(name) != connect.DefaultEndpoint {
+		if name := settings.EnvName(flag); slices.ContainsFunc(strings.Split(os.Getenv(name), ","), foreign) {
 			names = append(names, name)
 		}
 	}

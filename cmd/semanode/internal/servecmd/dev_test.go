@@ -2,6 +2,7 @@ package servecmd
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/localcluster"
@@ -23,5 +24,21 @@ func TestDevContainerCommandsUseBoundPort(t *testing.T) {
 				"started with -p 127.0.0.1:7362:"+c.bound+".",
 				"docker exec box semanode status"+c.execFlag+"\n")
 		})
+	}
+}
+
+func TestDevWarnsOnlyAboutEndpointsOfOtherClusters(t *testing.T) {
+	local := &localcluster.Cluster{Addrs: []string{"127.0.0.1:8000", "127.0.0.1:8001"}}
+	for value, want := range map[string]bool{
+		"":                              false,
+		"127.0.0.1:8000":                false,
+		"127.0.0.1:8001,127.0.0.1:8000": false,
+		"127.0.0.1:7362":                true,
+		"127.0.0.1:8000,127.0.0.1:9000": true,
+	} {
+		t.Setenv("SEMANODE_ENDPOINTS", value)
+		if got := strings.Contains(dev{listen: "127.0.0.1"}.welcome("", local), "unset SEMANODE_ENDPOINTS"); got != want {
+			t.Errorf("SEMANODE_ENDPOINTS=%s: warned = %v, want %v", value, got, want)
+		}
 	}
 }
