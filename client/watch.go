@@ -20,7 +20,8 @@ import (
 // Watch yields the current holders and waiters of all names with the given prefix, and then each
 // change. See [sema.Change], and use a [View] to maintain the current state. Renewals are not
 // reported, so ExpiresAt is only as recent as the last other change. Status is always
-// [sema.OwnedBySomeoneElse]; compare tokens to recognize your own locks.
+// [sema.OwnedBySomeoneElse]; compare tokens to recognize your own locks. Watch omits the names that the
+// caller has no permission to read.
 //
 // Watch connects to any node, and uses the leader only as a last resort. The node reports its local
 // state, which is usually a few milliseconds behind, and reports nothing new while it is

@@ -40,7 +40,7 @@ func TestLockProgramAcquiresLock(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	runProgram(t, "lock", t.TempDir(), `"127.0.0.1:7362"`, node.GRPCAddr(), "writing under token 1\n")
+	runProgram(t, "lock", t.TempDir(), "", node.GRPCAddr(), "writing under token 1\n")
 }
 
 func TestTLSProgramAcquiresAndReleasesLock(t *testing.T) {
@@ -67,19 +67,23 @@ rules:
 }
 
 // runProgram builds an example program, runs it in dir and checks that its output starts with want. The
-// only change to the source is that addr replaces the address literal.
+// only change to the source is that addr replaces the address literal. A program without one gets addr from its
+// environment.
 func runProgram(t *testing.T, name, dir, literal, addr, want string) {
 	t.Helper()
 	source, err := os.ReadFile(filepath.Join(name, "main.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, after, found := strings.Cut(string(source), literal)
-	if !found {
-		t.Fatalf("%s/main.go does not contain %s", name, literal)
+	if literal != "" {
+		before, after, found := strings.Cut(string(source), literal)
+		if !found {
+			t.Fatalf("%s/main.go does not contain %s", name, literal)
+		}
+		source = []byte(before + strconv.Quote(addr) + after)
 	}
 	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, name+".exe") // Windows needs the suffix
-	if err := os.WriteFile(file, []byte(before+strconv.Quote(addr)+after), 0o600); err != nil {
+	if err := os.WriteFile(file, source, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, file).CombinedOutput(); err != nil {
@@ -91,6 +95,7 @@ func runProgram(t *testing.T, name, dir, literal, addr, want string) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, program)
 	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Env = append(cmd.Environ(), "SEMANODE_ENDPOINTS="+addr)
 	if out, err := cmd.Output(); err != nil || !strings.HasPrefix(string(out), want) {
 		t.Fatalf("%s printed %q with error %v, want %q\n%s", name, out, err, want, &stderr)
 	}

@@ -9,10 +9,8 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-var endpoints = []string{"127.0.0.1:7362"} // one reachable node is enough
-
 func main() {
-	c, err := client.New(client.Config{Endpoints: endpoints})
+	c, err := client.New(client.Config{Endpoints: client.EndpointsFromEnv()})
 	if err != nil {
 		log.Fatal(err)
 	}
