@@ -44,7 +44,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [scripts unit long, python typescript conformance, webui postgres redis examples]
+        steps: [scripts unit long deploy, python typescript conformance, webui postgres redis examples]
     steps:
       - uses: actions/checkout@v4
         with:

@@ -22,7 +22,7 @@ jobs:
       contents: read
     container:
       image: node:22-bookworm
-      options: --privileged --init --shm-size=2g # deploy/packages/machine builds in /dev/shm
+      options: --privileged --init
       volumes: [/tmp]
     steps:
       - uses: actions/checkout@v4
@@ -37,8 +37,7 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update -q && apt-get install -qy --no-install-recommends jq python3-venv
-      - run: .ci/setup docker
+      - run: .ci/setup release
       - run: deploy/release/build "$GITHUB_REF_NAME"
       - run: deploy/release/check "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
