@@ -231,9 +231,10 @@ Try in another terminal:
 
 // conflictingVariables returns the variables that are set and would keep commands from reaching addrs.
 func conflictingVariables(addrs []string) (names []string) {
+	normalize := strings.NewReplacer(" ", ",", "localhost:", "127.0.0.1:").Replace
 	foreign := func(value string) bool { return value != "" && !slices.Contains(addrs, value) }
 	for _, flag := range []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file"} {
-		if name := settings.EnvName(flag); slices.ContainsFunc(strings.Split(os.Getenv(name), ","), foreign) {
+		if name := settings.EnvName(flag); slices.ContainsFunc(strings.Split(normalize(os.Getenv(name)), ","), foreign) {
 			names = append(names, name)
 		}
 	}

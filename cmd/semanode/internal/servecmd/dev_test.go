@@ -33,6 +33,7 @@ func TestDevWarnsOnlyAboutEndpointsOfOtherClusters(t *testing.T) {
 		"":                              false,
 		"127.0.0.1:8000":                false,
 		"127.0.0.1:8001,127.0.0.1:8000": false,
+		"localhost:8000 127.0.0.1:8001": false,
 		"127.0.0.1:7362":                true,
 		"127.0.0.1:8000,127.0.0.1:9000": true,
 	} {
