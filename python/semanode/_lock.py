@@ -351,7 +351,7 @@ class Lock:
 
     def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None:
         released = self._leave(entry, blocking=True)
-        if not released.done and _runtime.can_wait():
+        if released is not DONE and _runtime.can_wait():
             released.wait()
         if kind is None and not entry.lease.was_intact:
             raise entry.lease.loss()

@@ -24,6 +24,8 @@ EXIT_PATIENCE = 2.0
 """How long an exiting process waits for releases that are still in progress, in seconds."""
 SWEEP_INTERVAL = 0.1
 """How late a deferred function may run."""
+IDLE_PATIENCE = 5.0
+"""How long uWSGI's master process waits for the I/O thread to become idle after a call."""
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -78,6 +80,11 @@ class _Loop(asyncio.SelectorEventLoop):
         if self._deferred:
             self._schedule_sweep()
 
+    def is_idle(self) -> bool:
+        """Report whether the I/O thread sleeps in its selector, with no callback to run."""
+        frame = sys._current_frames().get(self.thread_id)
+        return frame is not None and frame.f_code.co_name == "select" and not self._ready  # type: ignore[attr-defined]
+
     def run(self) -> None:
         self.thread_id = _native.get_ident()
         self.run_forever()
@@ -107,7 +114,23 @@ def can_wait() -> bool:
     return not sys.is_finalizing() and loop().thread_id != _native.get_ident()
 
 
-class Job(Promise[T]):
+class _IOPromise(Promise[T]):
+    """A result of the I/O thread. In uWSGI's master process, `wait` also waits until that thread is idle.
+
+    uWSGI forks without resetting the GIL. If the thread is waiting for the GIL at that moment, the worker later hangs.
+    """
+
+    __slots__ = ()
+
+    def wait(self, timeout: float | None = None) -> bool:
+        if super().wait(timeout) and _process.is_uwsgi_master():
+            deadline = _clock.monotonic() + IDLE_PATIENCE
+            while not loop().is_idle() and _clock.monotonic() < deadline:
+                Promise().wait(0.001)  # a sleep that ignores a patched time module
+        return self.done
+
+
+class Job(_IOPromise[T]):
     """A coroutine function that runs on the I/O thread, and its result. Any thread may start or cancel one."""
 
     __slots__ = ("_loop", "_task", "_work")
@@ -165,7 +188,7 @@ def clean_up(work: Callable[[], Awaitable[None]], patience: float) -> Promise[bo
     The promise resolves with True when the work has finished, or with False after `patience` seconds.
     """
     io = loop()
-    finished: Promise[bool] = Promise()
+    finished: Promise[bool] = _IOPromise()
 
     async def run() -> None:
         timer = io.call_later(patience, finished.resolve, False)

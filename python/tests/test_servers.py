@@ -90,6 +90,14 @@ def test_workers_exclude_each_other(sandbox: Sandbox, config: Config, name: str)
     stop(server)
 
 
+def test_uwsgi_forks_only_after_the_io_thread_is_idle(sandbox: Sandbox, name: str) -> None:
+    sandbox.environment["SLOW_IO_THREAD"] = "1"
+    config = Config(UWSGI, "--hook-post-app exec:./pause", preloads=True)  # The master keeps the GIL during the hook.
+    (sandbox.directory / "pause").write_text("sleep 0.2\n")
+    (sandbox.directory / "pause").chmod(0o700)
+    test_workers_exclude_each_other(sandbox, config, name)
+
+
 @every_server
 def test_lock_is_renewed_while_worker_sleeps_or_computes(sandbox: Sandbox, config: Config, name: str) -> None:
     server = start(sandbox, config, workers=2)

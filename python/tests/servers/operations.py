@@ -6,6 +6,7 @@ Workers and the test coordinate through files in the working directory, which wo
 from __future__ import annotations
 
 import os
+import sys
 import time
 import traceback
 from pathlib import Path
@@ -21,6 +22,12 @@ client = semanode.Client()
 
 interruptible = False
 """The server's signal handler may raise an exception in the running operation."""
+
+if os.environ.get("SLOW_IO_THREAD"):  # It lags behind its caller, and waits for the GIL without demanding it.
+    io = semanode._runtime.loop()
+    run_once = io._run_once
+    io._run_once = lambda: (time.sleep(0.02), run_once())
+    sys.setswitchinterval(1)
 
 if name := os.environ.get("LOCK_AT_IMPORT"):
     with client.lock(name):  # as an application does to run its migrations
