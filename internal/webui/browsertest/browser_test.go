@@ -3,18 +3,13 @@ package browsertest_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"testing"
-	"time"
 
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
-
-	"github.com/semanode/sema/internal/testutil"
 )
 
 var (
@@ -62,84 +57,4 @@ func find(names ...string) (string, error) {
 		}
 	}
 	return "", errors.New("no Chromium in PATH (apt-get install chromium)")
-}
-
-// patience is how long anything may take on a busy machine.
-const patience = 30 * time.Second
-
-type action = chromedp.Action[chromedp.Void]
-
-// tab is a page of the browser in a test.
-type tab struct {
-	*testing.T
-	ctx   context.Context
-	close func()
-}
-
-// open opens url in a new tab. An uncaught exception in the page fails the test.
-func open(t *testing.T, url string, before ...action) tab {
-	t.Helper()
-	if noBrowser != nil {
-		testutil.Missing(t, "CHROMIUM", "%v", noBrowser)
-	}
-	ctx, cancel := chromedp.NewContext(browser)
-	t.Cleanup(cancel)
-	p := tab{t, ctx, cancel}
-	if err := chromedp.Listen(ctx, func(event any) {
-		if thrown, ok := event.(*runtime.EventExceptionThrown); ok {
-			t.Errorf("the page has thrown: %v", thrown.ExceptionDetails)
-		}
-	}); err != nil {
-		t.Fatal(err)
-	}
-	p.do(append(before, chromedp.Navigate(url))...)
-	return p
-}
-
-func (p tab) do(actions ...action) {
-	p.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
-	defer cancel()
-	if err := chromedp.Do(ctx, actions...); err != nil {
-		p.Fatal(err)
-	}
-}
-
-// until waits until an expression is true in the page.
-func (p tab) until(expression string) {
-	p.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
-	defer cancel()
-	if _, err := chromedp.Run(ctx, chromedp.Poll[bool](expression, chromedp.WithPollingInterval(20*time.Millisecond), chromedp.WithPollingTimeout(patience))); err != nil {
-		text, _ := chromedp.Run(p.ctx, chromedp.Evaluate[string](`document.body.innerText`))
-		p.Fatalf("never true: %s (%v). Page text:\n%s", expression, err, text)
-	}
-}
-
-// shows waits until the element that a selector finds has all of these texts.
-func (p tab) shows(selector string, texts ...string) {
-	p.Helper()
-	wanted, err := json.Marshal(texts)
-	if err != nil {
-		p.Fatal(err)
-	}
-	p.until(fmt.Sprintf(`%s.every((text) => document.querySelector(%q)?.innerText.includes(text))`, wanted, selector))
-}
-
-// press clicks the first element that matches selector, once it is visible.
-func (p tab) press(selector string) {
-	p.Helper()
-	p.do(chromedp.Click(selector, chromedp.NodeVisible))
-}
-
-// types presses keys, wherever the focus is.
-func (p tab) types(keys string) {
-	p.Helper()
-	p.do(chromedp.KeyEvent(keys))
-}
-
-// focused waits until the element with this id has the focus.
-func (p tab) focused(id string) {
-	p.Helper()
-	p.until(fmt.Sprintf(`document.activeElement.id === %q`, id))
 }

@@ -61,13 +61,13 @@ func TestIncident(t *testing.T) {
 	shared.shows("#records", "stalled-worker")
 
 	// Whose was a token?
-	p.do(chromedp.Navigate(c.url(leader) + "?view=history"))
+	p.navigate(c.url(leader) + "?view=history")
 	p.search("token", fmt.Sprint(next))
 	p.shows("#query-status", "1 lock,")
 	p.shows("#records", "billing", "next-worker", "force-released")
 
 	// Did the job run, on which host, and for how long?
-	p.do(chromedp.Navigate(c.url(leader) + "?view=history"))
+	p.navigate(c.url(leader) + "?view=history")
 	p.search("owner", "cron@", "since", "24h")
 	p.shows("#query-status", "1 lock,")
 	p.shows("#records", "jobs/nightly", "cron@db-7", "released")
@@ -119,7 +119,7 @@ func TestHistoryPages(t *testing.T) {
 	p := open(t, c.url(0)+"?view=history")
 	p.shows("#query-status", "100 locks,", "There are more")
 	p.shows("#timeline-figure", "20 of 100 names", "Locks that have ended are not loaded yet")
-	p.do(chromedp.Focus("#older"))
+	p.focus("#older")
 	p.types(kb.Enter)
 	p.shows("#query-status", "151 locks,")
 	p.until(`document.activeElement === document.querySelector('#records tr:last-child')`)
@@ -219,7 +219,7 @@ func TestSearchedPeriod(t *testing.T) {
 		{"history", "at", "2025-07-01 02:14:00+00:00", "at 2025-07-01 04:14:00 Europe/Berlin (UTC+02:00)."}, // as in older links
 		{"contention", "until", "2025-01-31 2:14am Asia/Tokyo", "until 2025-01-30 18:14:59"},
 	} {
-		p.do(chromedp.Navigate(address + "?" + url.Values{"view": {tt.view}, tt.field: {tt.text}}.Encode()))
+		p.navigate(address + "?" + url.Values{"view": {tt.view}, tt.field: {tt.text}}.Encode())
 		p.shows("#period", tt.want)
 	}
 }
@@ -253,7 +253,7 @@ func TestTimelineFitsLoadedLocks(t *testing.T) {
 func (p tab) search(fields ...string) {
 	p.Helper()
 	for i := 0; i < len(fields); i += 2 {
-		p.do(chromedp.SendKeys(fmt.Sprintf("#query [name=%s]", fields[i]), fields[i+1]))
+		p.fill(fmt.Sprintf("#query [name=%s]", fields[i]), fields[i+1])
 	}
 	p.types(kb.Enter)
 }

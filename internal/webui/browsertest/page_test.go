@@ -92,7 +92,7 @@ func TestHostileNames(t *testing.T) {
 	p.press("#release-confirm")
 	p.shows("#ended", name, owner)
 	p.until(`!window.harm && !document.querySelector('main img, main script, main b, dialog b')`)
-	p.do(chromedp.Navigate(c.url(0)))
+	p.navigate(c.url(0))
 	p.shows("#semaphores", `deploy\u202eyolped`)
 }
 
@@ -105,13 +105,13 @@ func TestSearch(t *testing.T) {
 	}
 	p := open(t, c.url(0))
 	p.shows("#count", "3 locks.")
-	p.do(chromedp.SendKeys("#prefix", "backup/"))
+	p.fill("#prefix", "backup/")
 	p.shows("#count", "2 locks with prefix “backup/”.")
 	c.hold(c.client(0), "backup/c", "alice")
 	c.hold(c.client(0), "elsewhere", "alice")
 	p.shows("#count", "3 locks with prefix “backup/”.")
 	p.until(`!document.getElementById('semaphores').textContent.match('deploy|elsewhere')`)
-	p.do(chromedp.Reload())
+	p.reload()
 	p.shows("#count", "3 locks with prefix “backup/”.")
 }
 
@@ -138,7 +138,8 @@ func TestSortAndSearchByOwner(t *testing.T) {
 	p.types(kb.Enter)
 	order("deploy/web backup gpu")
 	p.shows(`#locks-table [aria-sort="descending"]`, "Held by")
-	p.do(chromedp.SendKeys("#search", "WEB"), chromedp.Reload())
+	p.fill("#search", "WEB")
+	p.reload()
 	order("deploy/web gpu")
 	p.press(row("gpu") + " button")
 	p.press(details("gpu") + " a")
@@ -188,11 +189,12 @@ func TestManyLocks(t *testing.T) {
 	p.shows("#partial", "Only the first 200 locks by name are sorted.")
 	c.hold(c.client(0), "last", "Needle")
 	began := time.Now()
-	p.do(chromedp.SendKeys("#search", "needle"))
+	p.fill("#search", "needle")
 	p.shows("#count", "1 lock matching “needle”.")
 	t.Logf("searched %d locks in %v", *manyLocks, time.Since(began))
 	p.shows("#semaphores", "last", "Needle")
-	p.do(chromedp.Navigate(c.url(0)), chromedp.SendKeys("#prefix", "job/001019"))
+	p.navigate(c.url(0))
+	p.fill("#prefix", "job/001019")
 	p.shows("#count", "10 locks with prefix “job/001019”.")
 	p.shows("#connection", "Live")
 }
