@@ -44,9 +44,9 @@ func forRoutes(t *testing.T, test func(t *testing.T, from release, via route)) {
 // clients cannot find the leader and the follower must forward every call.
 func (via route) start(t *testing.T, secure bool) string {
 	t.Helper()
-	var nodeFlags, clientFlags []string
+	var nodeFlags []string
 	if secure {
-		nodeFlags, clientFlags = secureNodeFlags, secureClientFlags
+		nodeFlags = secureNodeFlags
 	}
 	leaderRaft, followerRaft, followerAddr := loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()
 	_, port, _ := net.SplitHostPort(followerAddr)
@@ -63,17 +63,23 @@ func (via route) start(t *testing.T, secure bool) string {
 	leader.AwaitOutput()
 	follower.AwaitOutput()
 
-	succeeds := func(command string, args ...string) func() bool {
-		args = slices.Concat([]string{command, "--endpoints", endpoint}, clientFlags, args)
-		return func() bool { return exec.Command(currentProgram(t), args...).Run() == nil }
-	}
-	testutil.Until(t, "the intended node leads", succeeds("transfer-leadership", "leader"))
+	testutil.Until(t, "the intended node leads", succeeds(t, endpoint, secure, "transfer-leadership", "leader"))
 	if via.follower.sharing && via.leader.sharing {
-		testutil.Until(t, "the leader has enabled feature level 3", succeeds("lock", "probe", "--shared", "--", "true"))
+		testutil.Until(t, "the leader has enabled feature level 3",
+			succeeds(t, endpoint, secure, "lock", "probe", "--shared", "--", "true"))
 	} else {
-		testutil.Until(t, "the leader grants locks", succeeds("lock", "probe", "--", "true"))
+		testutil.Until(t, "the leader grants locks", succeeds(t, endpoint, secure, "lock", "probe", "--", "true"))
 	}
 	return endpoint
+}
+
+// succeeds returns a function that runs a CLI command as the operator, and reports whether it succeeded.
+func succeeds(t *testing.T, endpoint string, secure bool, command string, args ...string) func() bool {
+	if secure {
+		args = slices.Concat(secureClientFlags, args)
+	}
+	args = slices.Concat([]string{command, "--endpoints", endpoint}, args)
+	return func() bool { return exec.Command(currentProgram(t), args...).Run() == nil }
 }
 
 // realTimeChecks matches the checks of the contract suites that need a response within a fraction of a second. They
@@ -88,11 +94,12 @@ func TestForwardingGoClient(t *testing.T) {
 	forRoutes(t, func(t *testing.T, from release, via route) {
 		t.Run("plain", func(t *testing.T) {
 			t.Parallel()
-			runGoClient(t, from, "-endpoints", via.start(t, false), "-test.skip", realTimeChecks)
+			runGoClient(t, from, "-endpoints", via.startForContract(t, false), "-test.skip", realTimeChecks)
 		})
 		t.Run("TLS", func(t *testing.T) {
 			t.Parallel()
-			runGoClient(t, from, "-endpoints", via.start(t, true), "-ca", recordedCA, "-tokens", "testdata", "-test.skip", realTimeChecks)
+			runGoClient(t, from, "-endpoints", via.startForContract(t, true), "-ca", recordedCA, "-tokens", "testdata",
+				"-test.skip", realTimeChecks)
 		})
 	})
 }

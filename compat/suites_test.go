@@ -38,7 +38,7 @@ func TestSuiteGo(t *testing.T) {
 	forSuites(t, func(t *testing.T, r release) {
 		for _, via := range routes(r) {
 			t.Run(via.String(), func(t *testing.T) {
-				runGoClient(t, r, "-endpoints", via.start(t, true), "-ca", recordedCA, "-tokens", "testdata")
+				runGoClient(t, r, "-endpoints", via.startForContract(t, true), "-ca", recordedCA, "-tokens", "testdata")
 			})
 		}
 	})
