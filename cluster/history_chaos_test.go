@@ -129,6 +129,8 @@ func TestLeaderWithGapUsesHistoryOfAnotherNode(t *testing.T) {
 		}
 
 		// No running node has everything, so the leader keeps its own records and names the other node.
+		// n2 first takes a snapshot, which saves its history. Otherwise its own gap could begin where that of n1 ends.
+		time.Sleep(3 * time.Second)
 		h.missJob("n2", "second")
 		leader := lead("n1")
 		h.kill("n3")
