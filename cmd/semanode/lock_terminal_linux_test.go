@@ -95,7 +95,7 @@ func (s *session) waitForLine(line string) {
 // terminal back.
 func TestTerminalIsHandedToCommandAndBack(t *testing.T) {
 	t.Parallel()
-	s := startSession(t, long, "sh", "-c", `trap : INT; "$RUN" sh -c 'read stat </proc/$$/stat; set -- $stat; test $5 = $8 && echo in front; read a; echo got $a; trap "echo interrupted" INT; echo set; read b; exit 9'
+	s := startSession(t, long, "sh", "-c", `trap : INT; "$RUN" sh -c 'read stat </proc/$$/stat; set -- $stat; test $5 = $8 && echo in front; read a; echo got $a; trap "echo interrupted; exit 9" INT; echo set; while :; do sleep 0.02; done'
 		echo code $?; read c; echo then $c`)
 	s.waitForLine("in front")
 	s.types("one\n")
