@@ -1,0 +1,26 @@
+// Package mutation checks that the tests guard the guarantees. A mutation breaks one line of the product, and names a
+// test of the default CI run that must then fail.
+//
+//	go test ./internal/mutation                    # checks that every mutation still applies
+//	go test ./internal/mutation -v -mutate REGEXP  # runs the mutations whose names match
+//
+// Each mutation is a file testdata/NAME.txt, where NAME begins with the implementation that it breaks:
+//
+//	# An optional comment.
+//	guarantee: a "##" heading of docs/guarantees.md
+//	file: a path from the root of the repository
+//	old: text within one line, which occurs exactly once in the file
+//	new: its replacement, which may be empty
+//	test: go ./client TestName
+//
+// The test has one of these forms:
+//
+//	go PACKAGE TEST[/SUBTEST]
+//	pytest tests/FILE.py::TEST
+//	node test/FILE.test.js THE TEST'S NAME
+//	conformance DRIVER SCENARIO
+//
+// A mutation is caught if its test passes on the original code and fails on the mutated code. A build error, a skipped
+// test and a test that hangs do not count. Tests run in a copy of the checkout, without build tags or SEMA_ variables.
+// The TypeScript client needs "npm ci" in its directory first, and SEMA_PYTHON selects the Python interpreter.
+package mutation

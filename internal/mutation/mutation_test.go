@@ -1,0 +1,136 @@
+package mutation
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const checkout = "../.."
+
+var selected = flag.String("mutate", "", "run the mutations whose names match this regular expression")
+
+type mutation struct {
+	name, guarantee string
+	file, old, new  string
+	test            test
+}
+
+func parseMutation(name, text string) (m mutation, err error) {
+	m.name = name
+	var command string
+	missing := map[string]*string{"guarantee": &m.guarantee, "file": &m.file, "old": &m.old, "new": &m.new, "test": &command}
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		key, value, _ := strings.Cut(line, ":")
+		if missing[key] == nil {
+			return m, fmt.Errorf("unknown or repeated field %q", key)
+		}
+		*missing[key] = strings.TrimSpace(value)
+		delete(missing, key)
+	}
+	for key := range missing {
+		return m, fmt.Errorf("missing field %q", key)
+	}
+	if !filepath.IsLocal(m.file) {
+		return m, fmt.Errorf("file %q is outside the repository", m.file)
+	}
+	m.test, err = parseTest(command)
+	return m, err
+}
+
+// apply returns the mutated form of the file's contents.
+func (m mutation) apply(source string) (string, error) {
+	if n := strings.Count(source, m.old); n != 1 {
+		return "", fmt.Errorf("%s contains %q %d times instead of once: update testdata/%s.txt", m.file, m.old, n, m.name)
+	}
+	return strings.Replace(source, m.old, m.new, 1), nil
+}
+
+func readFile(t *testing.T, path ...string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func loadMutations(t *testing.T) (all []mutation) {
+	files, err := os.ReadDir("testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		m, err := parseMutation(strings.TrimSuffix(file.Name(), ".txt"), readFile(t, "testdata", file.Name()))
+		if err != nil {
+			t.Fatalf("testdata/%s: %v", file.Name(), err)
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+func TestMutationsApply(t *testing.T) {
+	for _, m := range loadMutations(t) {
+		t.Run(m.name, func(t *testing.T) {
+			if _, err := m.apply(readFile(t, checkout, m.file)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestEveryGuaranteeHasMutation(t *testing.T) {
+	mutations := loadMutations(t)
+	for line := range strings.Lines(readFile(t, checkout, "docs/guarantees.md")) {
+		heading, ok := strings.CutPrefix(strings.TrimSpace(line), "## ")
+		if !ok {
+			continue
+		}
+		before := len(mutations)
+		mutations = slices.DeleteFunc(mutations, func(m mutation) bool { return m.guarantee == heading })
+		if len(mutations) == before {
+			t.Errorf("the guarantee %q has no mutation", heading)
+		}
+	}
+	for _, m := range mutations {
+		t.Errorf("%s: docs/guarantees.md has no section %q", m.name, m.guarantee)
+	}
+}
+
+func TestMutationsAreCaught(t *testing.T) {
+	if *selected == "" {
+		t.Skip("no mutation selected: pass -mutate with a regular expression")
+	}
+	pattern, err := regexp.Compile(*selected)
+	if err != nil {
+		t.Fatalf("-mutate: %v", err)
+	}
+	mutations := slices.DeleteFunc(loadMutations(t), func(m mutation) bool { return !pattern.MatchString(m.name) })
+	if len(mutations) == 0 {
+		t.Fatalf("no mutation matches %q", *selected)
+	}
+	w := newWorkspace(t, checkout)
+	for _, m := range mutations {
+		t.Run(m.name, func(t *testing.T) {
+			output, err := w.check(t, m)
+			if err != nil {
+				t.Fatalf("%v\n%s", err, output)
+			}
+			t.Logf("caught by %s:\n%s", m.test, excerpt(output))
+		})
+	}
+}
+
+// excerpt returns the end of a test's output, which usually shows why it failed.
+func excerpt(output string) string {
+	return output[max(0, len(output)-800):]
+}
