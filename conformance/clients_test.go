@@ -31,18 +31,25 @@ type options struct {
 	owner   string // the acquisition's ID if empty
 	object  string
 	block   protocol.Block
+
+	windDown, checkEvery time.Duration
 }
 
 // newClient opens a client in the scene's first driver process.
 func (s *scene) newClient() *client { return s.newClientIn(s.driver) }
 
 func (s *scene) newClientIn(d *driver.Driver) *client {
-	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
-	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: s.cluster.Endpoints()}))
+	c := s.open(d, s.cluster.Endpoints())
 	// With several nodes, a warm client could move to the leader, and a fault at its first endpoint would miss it.
 	if s.config.RequireHTTP2 && len(s.cluster.Endpoints()) == 1 {
 		c.warmUp()
 	}
+	return c
+}
+
+func (s *scene) open(d *driver.Driver, endpoints []string) *client {
+	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
+	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: endpoints}))
 	return c
 }
 
@@ -82,6 +89,9 @@ func (c *client) acquire(name string, opts options) *acquisition {
 		Also:    opts.also,
 		Object:  opts.object,
 		Block:   opts.block,
+
+		WindDown:   protocol.ToMicros(opts.windDown),
+		CheckEvery: protocol.ToMicros(opts.checkEvery),
 	}
 	if opts.tryOnce || opts.wait > 0 {
 		wait := protocol.ToMicros(opts.wait)

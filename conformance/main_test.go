@@ -3,6 +3,8 @@
 package conformance
 
 import (
+	"cmp"
+	"encoding/json"
 	"flag"
 	"math/rand/v2"
 	"os"
@@ -12,18 +14,20 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/conformance/internal/driver"
 	"github.com/semanode/sema/conformance/internal/proc"
 )
 
-var builtIn = []string{"go", "cli", "python-threads", "python-asyncio", "typescript", "typescript-http1"}
+var builtIn = []string{"go", "isolate", "cli", "python-threads", "python-asyncio", "typescript", "typescript-http1"}
 
 var (
 	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of `+strings.Join(builtIn, ", "))
 	driverCommand = flag.String("driver-command", "", "command line of an external driver to test")
 	python        = flag.String("python", "python3", "Python interpreter, 3.11 or later")
-	pythonPath    = flag.String("python-path", "../python", "directory that contains the Python package semanode")
+	pythonPath    = flag.String("python-path", "", "directory that contains the Python package semanode (default: that of -clients)")
+	clients       = flag.String("clients", "", "source tree of the clients under test (default: this tree)")
 	semanode      = flag.String("semanode", "", "semanode executable (default: built from this tree)")
 	seed          = flag.Uint64("seed", rand.Uint64(), "seed for random delays")
 )
@@ -47,6 +51,7 @@ func TestConformance(t *testing.T) {
 		node = build(t, "../cmd/semanode")
 	}
 	drivers := selectDrivers(t, node)
+	t.Run("Generated", func(t *testing.T) { testGenerated(t, node, drivers) }) // alone, so that it can judge most cases
 	for _, sc := range scenarios {
 		for _, d := range drivers {
 			t.Run(sc.name+"/"+d.Name, func(t *testing.T) {
@@ -64,22 +69,29 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 		names = builtIn
 	}
 	env := sync.OnceValue(func() []string { return pythonEnv(t) })
+	goDriver := sync.OnceValue(func() string { return buildGoDriver(t) })
 	var drivers []driver.Config
 	for _, name := range names {
-		d := driver.Config{Name: name}
+		d := driver.Config{Name: name, DriftMargin: driftMargin}
 		switch name {
 		case "go":
-			d.Args = []string{build(t, "./drivers/goclient")}
+			d.Args = []string{goDriver()}
+		case "isolate":
+			d.Args = []string{goDriver(), "-isolate"}
 		case "cli":
-			d.Args = []string{build(t, "./drivers/cli"), semanode}
+			if *clients != "" {
+				semanode = build(t, "./cmd/semanode", "-C", *clients)
+			}
+			d.Args, d.WindsDown = []string{build(t, "./drivers/cli"), semanode}, true
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
 			d.Env = env()
 		case "typescript", "typescript-http1":
-			if _, err := os.Stat("../typescript/dist/index.js"); err != nil {
+			index := clientPath("typescript/dist/index.js")
+			if _, err := os.Stat(index); err != nil {
 				t.Fatalf(`the TypeScript client is not built: %v; run "npm ci && npm run build" in its directory`, err)
 			}
-			d.Args = []string{"node", "drivers/typescript/main.mjs"}
+			d.Args, d.DriftMargin = []string{"node", "drivers/typescript/main.mjs", index}, slewMargin
 			d.RejectHTTP2 = name == "typescript-http1"
 			d.RequireHTTP2 = !d.RejectHTTP2
 		default:
@@ -88,18 +100,50 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 		drivers = append(drivers, d)
 	}
 	if args := strings.Fields(*driverCommand); len(args) > 0 {
-		drivers = append(drivers, driver.Config{Name: "external", Args: args})
+		drivers = append(drivers, driver.Config{Name: "external", Args: args, DriftMargin: slewMargin})
 	}
 	return drivers
+}
+
+// The drift margins of the lease contract. The larger one is for a client whose clock NTP can slew.
+func driftMargin(ttl time.Duration) time.Duration { return ttl/100 + 10*time.Millisecond }
+func slewMargin(ttl time.Duration) time.Duration  { return ttl*11/100 + 20*time.Millisecond }
+
+// clientPath returns the path of a file in the source tree of the clients under test.
+func clientPath(name string) string { return filepath.Join(cmp.Or(*clients, ".."), name) }
+
+// buildGoDriver builds this tree's driver with the Go client under test.
+func buildGoDriver(t *testing.T) string {
+	if *clients == "" {
+		return build(t, "./drivers/goclient")
+	}
+	replace := map[string]string{}
+	for _, pattern := range []string{"protocol/*.go", "drivers/goclient/*.go"} {
+		files, _ := filepath.Glob(pattern) // the pattern is valid
+		for _, file := range files {
+			source, err := filepath.Abs(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			replace[filepath.Join("conformance", file)] = source
+		}
+	}
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	text, _ := json.Marshal(map[string]any{"Replace": replace}) // only strings
+	if err := os.WriteFile(overlay, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return build(t, "./conformance/drivers/goclient", "-C", *clients, "-overlay", overlay)
 }
 
 // pythonEnv selects the package under test, and keeps its bytecode cache out of the source tree. It fills that
 // cache, because otherwise each of the first drivers would compile the standard library.
 func pythonEnv(t *testing.T) []string {
-	if _, err := os.Stat(filepath.Join(*pythonPath, "semanode", "__init__.py")); err != nil {
+	path := cmp.Or(*pythonPath, clientPath("python"))
+	if _, err := os.Stat(filepath.Join(path, "semanode", "__init__.py")); err != nil {
 		t.Fatalf("-python-path does not contain the package: %v", err) // Python could import an installed one instead
 	}
-	env := []string{"PYTHONPATH=" + *pythonPath, "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
+	env := []string{"PYTHONPATH=" + path, "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
 	cmd := proc.Command(*python, "drivers/python/main.py", "threads") // exits at the end of its empty input
 	cmd.Env = append(cmd.Env, env...)
 	if output, err := cmd.CombinedOutput(); err != nil {
@@ -109,9 +153,10 @@ func pythonEnv(t *testing.T) []string {
 }
 
 // build compiles a main package and returns the path of the executable.
-func build(t *testing.T, pkg string) string {
+func build(t *testing.T, pkg string, flags ...string) string {
 	path := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	if output, err := exec.Command("go", "build", "-o", path, pkg).CombinedOutput(); err != nil {
+	args := slices.Concat([]string{"build"}, flags, []string{"-o", path, pkg})
+	if output, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", pkg, err, output)
 	}
 	return path

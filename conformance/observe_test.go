@@ -49,6 +49,12 @@ func (a *acquisition) awaitQueued() *acquisition {
 	return a
 }
 
+// exemptFromFIFO excludes a queued acquisition from the FIFO check, because a fault may rightly cost it its position.
+func (a *acquisition) exemptFromFIFO() *acquisition {
+	a.update(func(o *observations) { o.queued = 0 })
+	return a
+}
+
 // awaitReserved waits until a multi-lock has the only reservation of its first name and is queued for the given name.
 func (a *acquisition) awaitReserved(waitingFor string) *acquisition {
 	a.scene.awaitLock(a.Name, a.ID+" reserving it and waiting for "+waitingFor, func(l nodes.Lock) bool {

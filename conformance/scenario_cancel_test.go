@@ -30,7 +30,8 @@ func cancelAtRandom(atLeast time.Duration) func(*scene) {
 				a.forceRelease() // the block has started, so the minimum hold time rightly applies
 			}
 		}
-		for round := range cancelRounds {
+		// Whether a cancellation arrives in time is a race, so the rounds continue until one has.
+		for round := 0; round < cancelRounds || interrupted == 0 && round < 20*cancelRounds; round++ {
 			// Each round doubles the window, or starts over, to cover both fast and busy machines.
 			window := time.Millisecond << (round % 6)
 

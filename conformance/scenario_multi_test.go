@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 // also returns the options of a multi-lock with these further exclusive names.
@@ -41,12 +42,16 @@ func multiLockAllOrNothing(s *scene) {
 // multiLockLostReclaim: a single try reclaims an expired lock on its second name, and the response is lost. The response
 // to the retry does not describe that lock, and the client must continue nevertheless.
 func multiLockLostReclaim(s *scene) {
-	s.must(s.cluster.Observer().Abandon(s.ctx, "b", marked))
+	const abandoned = "abandoned"
+	s.must(s.cluster.Observer().Abandon(s.ctx, "b", abandoned))
 	s.awaitLock("b", "it expired", func(l nodes.Lock) bool { return len(l.Holders) == 1 && l.Holders[0].Expired })
 	opts := also("b")
-	opts.tryOnce = true
-	fault := s.network().Inject(onlyMarked(stallResponses))
+	opts.tryOnce, opts.owner = true, marked
+	// The fault selects by request. The one response that names the expired lock never reaches the proxy if the client
+	// has already given up on that try.
+	fault := s.network().Inject(proxy.Fault{Responses: proxy.Stall, AfterRequest: marked})
 	a := s.newClient().acquire("a", opts)
+	s.awaitLock("b", "it reclaimed", func(l nodes.Lock) bool { return len(l.Holders) == 0 || l.Holders[0].Owner != abandoned })
 	s.awaitHit(fault)
 	s.dropStalled()
 

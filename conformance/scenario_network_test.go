@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
@@ -71,7 +72,7 @@ func lostGrant(s *scene) {
 // expiredGrant: a waiter does not use a grant that expired on its way. It may fail or wait again.
 func expiredGrant(s *scene) {
 	waiter := s.stallGrant(options{ttl: shortTTL / 2})
-	waiter.update(func(o *observations) { o.queued = 0 }) // it has had its turn, so the rival may overtake it
+	waiter.exemptFromFIFO() // it has had its turn, so the rival may overtake it
 	rival := s.rival(job).awaitAcquired()
 	s.network().Heal()
 
@@ -108,7 +109,8 @@ func lostRelease(stall proxy.Fault) func(*scene) {
 func slowResponses(s *scene) {
 	c := s.newClient()
 	holder := c.acquire(job, options{}).awaitAcquired()
-	fault := s.network().Inject(proxy.Fault{Responses: proxy.Delay})
+	const latency = 2500 * time.Millisecond // longer than a client waits before it tries another node
+	fault := s.network().Inject(proxy.Fault{Responses: proxy.Delay, Latency: latency})
 
 	others := make([]*acquisition, 4)
 	for i := range others {
@@ -123,6 +125,26 @@ func slowResponses(s *scene) {
 	for _, a := range append(others, holder) {
 		a.release()
 	}
+}
+
+// slowRenewals: a holder keeps its lock although every response takes a third of the TTL, or a quarter if the client
+// reserves a third for its wind-down.
+func slowRenewals(s *scene) {
+	const latency = 8 * time.Second
+	ttl := 3 * latency
+	if s.config.WindsDown {
+		ttl = 4 * latency
+	}
+	holder := s.newClient().acquire(job, options{ttl: ttl}).awaitAcquired()
+	fault := s.network().Inject(proxy.Fault{Responses: proxy.Delay, Latency: latency})
+	s.sleep(4*latency + time.Second) // outlasts the first lease and the second
+	s.awaitHit(fault)
+	s.network().Heal()
+
+	if closed(holder.lost) {
+		s.failf("%s lost a lock with a TTL of %v while responses took %v", holder.ID, ttl, latency)
+	}
+	holder.release()
 }
 
 // deadPooledConnections: the client's only endpoint is a load balancer. A burst leaves idle connections to a node that

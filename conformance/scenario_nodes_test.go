@@ -70,9 +70,12 @@ func fullNode(s *scene) {
 
 	s.must(s.cluster.Fill(s.ctx))
 	s.requireQueue(longWait, first, second)
-	if s.network().Disconnect() == 0 {
-		s.failf("%s has no connection to its node", first.ID)
-	}
+	s.eventually(func(context.Context) error { // the client may be between two connections
+		if s.network().Disconnect() == 0 {
+			return fmt.Errorf("%s has no connection to its node", first.ID)
+		}
+		return nil
+	})
 
 	blocker.release()
 	first.release()

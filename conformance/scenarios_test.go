@@ -26,6 +26,7 @@ type features = []protocol.Feature
 
 // scenarios lists the slowest first, so that the others run while those wait.
 var scenarios = []scenario{
+	{name: "SlowRenewals", run: slowRenewals},
 	{name: "FullNode", run: fullNode},
 	{name: "LeaderCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Leader},
 	{name: "FollowerCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Follower},

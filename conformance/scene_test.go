@@ -48,7 +48,7 @@ func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
 	t.Cleanup(func() {
 		s.tasks.Wait()
 		if t.Failed() {
-			s.printLogs()
+			t.Log(logTails(s.dir))
 		}
 	})
 
@@ -146,14 +146,16 @@ func (s *scene) random(limit time.Duration) time.Duration {
 
 func (s *scene) uniqueID(prefix string) string { return fmt.Sprintf("%s-%d", prefix, s.serial.Add(1)) }
 
-// printLogs prints the end of the log of each node and driver.
-func (s *scene) printLogs() {
+// logTails returns the end of the log of each node and driver in a directory.
+func logTails(dir string) string {
 	const maxLines = 15
-	paths, _ := filepath.Glob(filepath.Join(s.dir, "*.log"))
+	var b strings.Builder
+	paths, _ := filepath.Glob(filepath.Join(dir, "*.log"))
 	for _, path := range paths {
 		if log, _ := os.ReadFile(path); len(log) > 0 {
 			lines := strings.Split(strings.TrimSpace(string(log)), "\n")
-			s.t.Logf("%s:\n%s", filepath.Base(path), strings.Join(lines[max(0, len(lines)-maxLines):], "\n"))
+			fmt.Fprintf(&b, "%s:\n%s\n", filepath.Base(path), strings.Join(lines[max(0, len(lines)-maxLines):], "\n"))
 		}
 	}
+	return b.String()
 }

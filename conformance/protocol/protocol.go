@@ -27,6 +27,7 @@ const (
 	OpCancel   Op = "cancel"   // interrupt the acquire, or leave the block; requires FeatureCancel
 	OpSlew     Op = "slew"     // change the rate of the client's clock; requires FeatureSlew
 	OpWatch    Op = "watch"    // watch all locks, and close the watch during a read; requires FeatureWatch
+	OpPing     Op = "ping"     // respond from where the blocks run; requires FeaturePing
 	OpShutdown Op = "shutdown" // run the client's documented shutdown sequence, and exit
 )
 
@@ -51,8 +52,14 @@ type Command struct {
 
 	Block Block `json:"block,omitempty"` // acquire
 
+	WindDown   Micros `json:"windDown,omitempty"`   // acquire: zero is the client's default; requires FeatureWindDown
+	CheckEvery Micros `json:"checkEvery,omitempty"` // acquire: see [Command.Interval]
+
 	PPM int `json:"ppm,omitempty"` // slew: parts per million by which the clock runs slow
 }
+
+// Interval returns how often the block of an acquire checks its lock.
+func (c Command) Interval() time.Duration { return max(c.CheckEvery.Duration(), CheckInterval) }
 
 // Block selects a variant of the code that runs under a lock. The default block only checks its lock.
 type Block string
@@ -85,6 +92,7 @@ const (
 	EventStopping EventType = "stopping" // a BlockGraceful was notified of the shutdown
 	EventEnded    EventType = "ended"    // the last event of every acquisition
 	EventWatched  EventType = "watched"  // the response to OpWatch
+	EventPong     EventType = "pong"     // the response to OpPing
 	EventSlewed   EventType = "slewed"   // the response to OpSlew
 )
 
@@ -145,5 +153,7 @@ const (
 	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
 	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
 	FeatureBlocks     Feature = "blocks"      // the block variants and the shutdown command
+	FeaturePing       Feature = "ping"        // the ping command
+	FeatureWindDown   Feature = "wind-down"   // the client can report a loss early
 	FeaturePromptLoss Feature = "prompt-loss" // after a loss, a block's result does not wait for a slow release
 )

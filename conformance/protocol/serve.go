@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// CheckInterval is how often a block checks its lock.
+// CheckInterval is how often a block checks its lock by default.
 const CheckInterval = 10 * time.Millisecond
 
 // Client adapts a lock client for a [Server].
@@ -112,6 +112,8 @@ func (l *loop) execute(in io.Reader) error {
 				watched.Error = err.Error()
 			}
 			l.emit(watched)
+		case OpPing:
+			l.emit(Event{Type: EventPong})
 		case OpShutdown:
 			go func() { l.result <- l.shutdown() }() // only releases follow, so the maps no longer change
 		default:

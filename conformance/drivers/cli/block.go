@@ -21,13 +21,17 @@ const blockOrphan protocol.Block = "orphan"
 // A command cannot check its lock, so every moment at which it runs counts as a successful check.
 //
 // nested is the command line that a [protocol.BlockReentering] runs first.
-func runBlock(block protocol.Block, nested []string) error {
+func runBlock(block protocol.Block, every string, nested []string) error {
+	interval, err := time.ParseDuration(every)
+	if err != nil {
+		return err
+	}
 	terminated := make(chan os.Signal, 1)
 	switch block {
 	case protocol.BlockGraceful:
 		signal.Notify(terminated, syscall.SIGTERM)
 	case protocol.BlockBackground:
-		orphan := exec.Command(os.Args[0], blockArg, string(blockOrphan))
+		orphan := exec.Command(os.Args[0], blockArg, string(blockOrphan), every)
 		orphan.Stdout = os.Stdout
 		if err := orphan.Start(); err != nil {
 			return err
@@ -54,7 +58,7 @@ func runBlock(block protocol.Block, nested []string) error {
 			return nil
 		case <-terminated:
 			stopping = true
-		case <-time.After(protocol.CheckInterval):
+		case <-time.After(interval):
 		}
 	}
 }

@@ -76,6 +76,9 @@ func (c cli) args(cmd protocol.Command) []string {
 	if cmd.Wait != nil {
 		args = append(args, "--wait", cmd.Wait.Duration().String())
 	}
+	if cmd.WindDown != 0 {
+		args = append(args, "--wind-down", cmd.WindDown.Duration().String())
+	}
 	if cmd.Permits != 0 {
 		args = append(args, "--permits", strconv.Itoa(cmd.Permits))
 	}
@@ -91,7 +94,7 @@ func (c cli) args(cmd protocol.Command) []string {
 			args = append(args, "--permits", strconv.Itoa(part.Permits))
 		}
 	}
-	args = append(args, "--", c.self, blockArg, string(cmd.Block))
+	args = append(args, "--", c.self, blockArg, string(cmd.Block), cmd.Interval().String())
 	if cmd.Block == protocol.BlockReentering {
 		args = append(args, c.semanode, "lock", cmd.Name, "--endpoints", strings.Join(c.endpoints, ","), "--", "true")
 	}

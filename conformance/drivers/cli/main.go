@@ -7,7 +7,7 @@
 //	cli PATH-OF-SEMANODE
 //
 // Each acquisition is one run of "semanode lock". The command that runs under the lock is this program again, with
-// the argument -block and the variant of the block.
+// the argument -block, the variant of the block and the interval of its heartbeats.
 package main
 
 import (
@@ -20,8 +20,8 @@ import (
 const blockArg = "-block"
 
 func main() {
-	if len(os.Args) > 2 && os.Args[1] == blockArg {
-		if err := runBlock(protocol.Block(os.Args[2]), os.Args[3:]); err != nil {
+	if len(os.Args) > 3 && os.Args[1] == blockArg {
+		if err := runBlock(protocol.Block(os.Args[2]), os.Args[3], os.Args[4:]); err != nil {
 			log.Fatal(err)
 		}
 		return
@@ -36,7 +36,7 @@ func main() {
 	server := protocol.Server{
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeaturePromptLoss,
-			protocol.FeatureBlocks,
+			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown,
 		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, endpoints: endpoints}, nil

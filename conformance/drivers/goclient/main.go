@@ -1,11 +1,12 @@
 //go:build linux
 
-// Goclient is the conformance driver for the Go client.
+// Goclient is the conformance driver for the Go client. It tests Client.Lock, or sema.Isolate with the flag -isolate.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -18,15 +19,23 @@ import (
 )
 
 func main() {
+	isolate := flag.Bool("isolate", false, "test sema.Isolate instead of Client.Lock")
+	flag.Parse()
 	server := protocol.Server{
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
-			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks,
+			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks, protocol.FeaturePing,
 		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			c, err := client.New(client.Config{Endpoints: endpoints})
+			if *isolate {
+				return isolateClient{goClient{c}}, err
+			}
 			return goClient{c}, err
 		},
+	}
+	if !*isolate {
+		server.Features = append(server.Features, protocol.FeatureWindDown)
 	}
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)
@@ -64,22 +73,10 @@ func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Eve
 			return protocol.Event{Outcome: protocol.Failed, Error: err.Error()}
 		}
 	}
-	var background sync.WaitGroup
-	var backgroundConfirmed protocol.Micros
-	if a.Block == protocol.BlockBackground {
-		background.Go(func() { backgroundConfirmed, _ = checkUntil(nil, isDone(lock.Context())) })
-	}
-	a.Acquired(lock.Token(), protocol.Now())
-	ended := protocol.Event{Confirmed: work(lock, a), At: protocol.Now()}
-
+	var b block
+	b.run(lock.Context(), lock.Token(), a)
 	// A Go program learns of a loss from the lock's context or from Unlock.
-	err = errors.Join(context.Cause(lock.Context()), lock.Unlock(context.WithoutCancel(ctx)))
-	if ended.Outcome = outcome(err); err != nil {
-		ended.Reason, ended.Error = reason(err), err.Error()
-	}
-	background.Wait()
-	ended.Confirmed = max(ended.Confirmed, backgroundConfirmed)
-	return ended
+	return b.ended(errors.Join(context.Cause(lock.Context()), lock.Unlock(context.WithoutCancel(ctx))))
 }
 
 // reenter waits for a lock under itself, and gives up when the client reports the deadlock.
@@ -100,14 +97,13 @@ func (c goClient) reenter(outer *client.Lock) error {
 
 func (c goClient) acquire(ctx context.Context, cmd protocol.Command) (*client.Lock, error) {
 	opts := client.LockOptions{
-		Owner:   cmd.Owner,
-		Timeout: cmd.TTL.Duration(),
-		Permits: cmd.Permits,
-		AtLeast: cmd.AtLeast.Duration(),
-		AtMost:  cmd.AtMost.Duration(),
-	}
-	for _, part := range cmd.Also {
-		opts.Also = append(opts.Also, sema.Part{Name: part.Name, Permits: part.Permits})
+		Owner:    cmd.Owner,
+		Timeout:  cmd.TTL.Duration(),
+		Permits:  cmd.Permits,
+		AtLeast:  cmd.AtLeast.Duration(),
+		AtMost:   cmd.AtMost.Duration(),
+		Also:     also(cmd),
+		WindDown: cmd.WindDown.Duration(),
 	}
 	if cmd.Wait != nil {
 		if *cmd.Wait == 0 {
@@ -118,14 +114,48 @@ func (c goClient) acquire(ctx context.Context, cmd protocol.Command) (*client.Lo
 	return c.client.Lock(ctx, cmd.Name, opts)
 }
 
+func also(cmd protocol.Command) (parts []sema.Part) {
+	for _, part := range cmd.Also {
+		parts = append(parts, sema.Part{Name: part.Name, Permits: part.Permits})
+	}
+	return parts
+}
+
+// block records what the code under a lock has observed.
+type block struct {
+	confirmed, left protocol.Micros
+
+	background          sync.WaitGroup
+	backgroundConfirmed protocol.Micros
+}
+
+// run runs the block under the lock's context.
+func (b *block) run(ctx context.Context, token uint64, a *protocol.Acquisition) {
+	if a.Block == protocol.BlockBackground {
+		b.background.Go(func() { b.backgroundConfirmed, _ = checkUntil(nil, a.Interval(), isDone(ctx)) })
+	}
+	a.Acquired(token, protocol.Now())
+	b.confirmed = work(ctx, a)
+	b.left = protocol.Now()
+}
+
+// ended waits for the block's background work, and returns the event for the client's result.
+func (b *block) ended(err error) protocol.Event {
+	b.background.Wait()
+	event := protocol.Event{Outcome: outcome(err), Confirmed: max(b.confirmed, b.backgroundConfirmed), At: b.left}
+	if err != nil {
+		event.Reason, event.Error = reason(err), err.Error()
+	}
+	return event
+}
+
 // work checks the lock until the block must end. It returns the time of the last successful check.
-func work(lock *client.Lock, a *protocol.Acquisition) protocol.Micros {
-	ctx := lock.Context()
+func work(ctx context.Context, a *protocol.Acquisition) protocol.Micros {
 	mustStop := func() bool { return ctx.Err() != nil }
 	if a.Block == protocol.BlockSignal {
 		mustStop = isDone(ctx)
 	}
-	confirmed, stopped := checkUntil(a.Leave, mustStop)
+	confirmed, stopped := checkUntil(a.Leave, a.Interval(), mustStop)
 	switch {
 	case !stopped:
 	case errors.Is(context.Cause(ctx), sema.ErrLost):
@@ -138,7 +168,7 @@ func work(lock *client.Lock, a *protocol.Acquisition) protocol.Micros {
 }
 
 // checkUntil calls mustStop until it returns true or leave is closed. It returns the time of the last successful check.
-func checkUntil(leave <-chan struct{}, mustStop func() bool) (confirmed protocol.Micros, stopped bool) {
+func checkUntil(leave <-chan struct{}, interval time.Duration, mustStop func() bool) (confirmed protocol.Micros, stopped bool) {
 	for {
 		now := protocol.Now()
 		if mustStop() {
@@ -148,7 +178,7 @@ func checkUntil(leave <-chan struct{}, mustStop func() bool) (confirmed protocol
 		select {
 		case <-leave:
 			return confirmed, false
-		case <-time.After(protocol.CheckInterval):
+		case <-time.After(interval):
 		}
 	}
 }

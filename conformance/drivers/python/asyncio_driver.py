@@ -8,7 +8,7 @@ from contextlib import suppress
 import semanode
 
 from driver import Driver
-from protocol import CHECK_INTERVAL, READ_TIME, Acquisition
+from protocol import READ_TIME, Acquisition
 
 BUSY_BEFORE_CANCEL = 0.005
 """Seconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed."""
@@ -32,6 +32,9 @@ class AsyncioDriver(Driver):
 
     def cancel(self, id: str) -> None:
         self._loop.call_soon_threadsafe(self._cancel, id)
+
+    def ping(self) -> None:
+        self._loop.call_soon_threadsafe(super().ping)
 
     def stop_blocks(self) -> None:
         for task in self._tasks.values():
@@ -64,7 +67,7 @@ async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
         try:
             while not leave.is_set():
                 acquisition.check()  # only records the time: after a loss, the client has to cancel this task
-                await asyncio.sleep(CHECK_INTERVAL)
+                await asyncio.sleep(acquisition.interval)
         except asyncio.CancelledError:
             if acquisition.block == "graceful":
                 acquisition.stopping()
@@ -78,7 +81,7 @@ async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
 
 async def _work_in_background(acquisition: Acquisition) -> None:
     while acquisition.check():  # noqa: ASYNC110 (polling the lock is the subject)
-        await asyncio.sleep(CHECK_INTERVAL)
+        await asyncio.sleep(acquisition.interval)
 
 
 async def _watch(client: semanode.Client) -> None:

@@ -2,6 +2,7 @@
 
 import abc
 import copy
+import inspect
 import os
 import threading
 from typing import Any
@@ -16,6 +17,9 @@ class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
     features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
+    features += ("ping",)
+    if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
+        features += ("wind-down",)
     if hasattr(semanode, "Part"):  # earlier packages lack both features
         features += ("cutoff", "multi")
 
@@ -44,6 +48,10 @@ class Driver(abc.ABC):
         """Interrupt an acquire or its block. Only drivers with the feature "cancel" implement it."""
         raise NotImplementedError
 
+    def ping(self) -> None:
+        """Respond after any stall that would also delay a block."""
+        emit("pong")
+
     def serve(self) -> None:
         emit("ready", features=self.features)
         for command in commands():
@@ -53,12 +61,14 @@ class Driver(abc.ABC):
                 case "copy":
                     self._clients[command["client"]] = _copy(self._clients[command["from"]])
                 case "acquire":
-                    self._acquisitions.append(Acquisition(command["id"], self._lock(command), command.get("block", "")))
+                    self._acquisitions.append(Acquisition(command, self._lock(command)))
                     self.start(self._acquisitions[-1])
                 case "release":
                     self.release(command["id"])
                 case "cancel":
                     self.cancel(command["id"])
+                case "ping":
+                    self.ping()
                 case "slew":
                     emit("slewed", lag=clock.slew(command.get("ppm", 0)))
                 case "watch":
@@ -81,6 +91,8 @@ class Driver(abc.ABC):
         optional: dict[str, Any] = {}
         if "atMost" in command:
             optional["at_most"] = command["atMost"] / 1e6
+        if "windDown" in command:
+            optional["wind_down"] = command["windDown"] / 1e6
         if "also" in command:
             optional["also"] = [semanode.Part(**part) for part in command["also"]]
         lock = self._clients[command["client"]].lock(

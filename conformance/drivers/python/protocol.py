@@ -14,7 +14,7 @@ import clock
 Command = dict[str, Any]
 
 CHECK_INTERVAL = 0.01
-"""Seconds between two checks of a held lock."""
+"""Seconds between two checks of a held lock, by default."""
 READ_TIME = 0.1
 """Seconds for which the last read of a watch waits before the watch is closed."""
 
@@ -36,10 +36,11 @@ def emit(event: str, **fields: object) -> None:
 class Acquisition:
     """Observes one acquire and its block, and reports them to the suite."""
 
-    def __init__(self, id: str, lock: semanode.Lock, block: str) -> None:
-        self.id = id
+    def __init__(self, command: Command, lock: semanode.Lock) -> None:
+        self.id: str = command["id"]
         self.lock = lock
-        self.block = block
+        self.block: str = command.get("block", "")
+        self.interval: float = max(command.get("checkEvery", 0) / 1e6, CHECK_INTERVAL)
         self._is_lost: Callable[[], bool] = self._check_fails
         self._confirmed = 0
         self._left = 0

@@ -7,7 +7,7 @@ from contextlib import suppress
 import semanode
 
 from driver import Driver
-from protocol import CHECK_INTERVAL, READ_TIME, Acquisition
+from protocol import READ_TIME, Acquisition
 
 
 class ThreadsDriver(Driver):
@@ -59,7 +59,7 @@ class ThreadsDriver(Driver):
             if self._shutdown.is_set():
                 acquisition.stopping()
                 break
-            if leave.wait(CHECK_INTERVAL):
+            if leave.wait(acquisition.interval):
                 return
         else:
             acquisition.lost()
@@ -68,4 +68,4 @@ class ThreadsDriver(Driver):
 
 def _work_in_background(acquisition: Acquisition) -> None:
     while acquisition.check():
-        time.sleep(CHECK_INTERVAL)
+        time.sleep(acquisition.interval)

@@ -1,10 +1,12 @@
-// The conformance driver for the TypeScript client. It tests the build in typescript/dist.
+// The conformance driver for the TypeScript client. Usage: main.mjs PATH-OF-INDEX.JS
 import { createInterface } from "node:readline";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
 import clock from "./clock.cjs";
 
 // The package binds its clock functions when it loads, so it has to load after clock.cjs.
-const semanode = await import("../../../typescript/dist/index.js");
+/** @type {typeof import("../../../typescript/dist/index.js")} */
+const semanode = await import(pathToFileURL(process.argv[2]).href);
 
 /**
  * @typedef {InstanceType<typeof semanode.Client>} Client
@@ -18,6 +20,8 @@ const semanode = await import("../../../typescript/dist/index.js");
  * @property {number} [permits]
  * @property {number} [atLeast]
  * @property {number} [atMost]
+ * @property {number} [windDown]
+ * @property {number} [checkEvery]
  * @property {{ name: string, permits?: number }[]} [also]
  * @property {"signal" | "background" | "graceful" | "reentering"} [block]
  */
@@ -34,8 +38,10 @@ const FEATURES = [
   "prompt-loss",
   "blocks",
   "watch",
+  "ping",
+  "wind-down",
 ];
-/** Milliseconds between two checks of a held lock. */
+/** Milliseconds between two checks of a held lock, by default. */
 const CHECK_INTERVAL = 10;
 /** Milliseconds for which the last read of a watch waits before the watch is closed. */
 const READ_TIME = 100;
@@ -115,7 +121,7 @@ class Acquisition {
    * @param {Acquire} command
    */
   async run(client, command) {
-    const { id, name, owner, ttl, wait, permits, atLeast, atMost, also } = command;
+    const { id, name, owner, ttl, wait, permits, atLeast, atMost, windDown, also } = command;
     const options = {
       owner,
       permits,
@@ -124,6 +130,7 @@ class Acquisition {
       wait: milliseconds(wait),
       atLeast: milliseconds(atLeast),
       atMost: milliseconds(atMost),
+      windDown: milliseconds(windDown),
       signal: this.#controller.signal,
     };
     const result = await client
@@ -151,7 +158,7 @@ class Acquisition {
    * @param {Acquire} command
    * @param {Lock} lock
    */
-  async #block(client, { id, name, block }, { token, signal, check }) {
+  async #block(client, { id, name, block, checkEvery }, { token, signal, check }) {
     if (block === "reentering") await reenter(client, name);
     if (block === "background") this.#background = this.#workInBackground(signal);
     if (block === "signal") check = signalChecks[signalBlocks++ % signalChecks.length].bind(null, signal);
@@ -170,7 +177,7 @@ class Acquisition {
       if (block === "signal") {
         await setImmediate();
         blockEventLoop(CHECK_INTERVAL); // after a pause, the check then runs before any message from the client
-      } else await sleep(CHECK_INTERVAL);
+      } else await sleep(milliseconds(checkEvery) ?? CHECK_INTERVAL);
     }
     signal.removeEventListener("abort", notified); // the release aborts the signal too
     this.#left = clock.now();
@@ -226,6 +233,9 @@ for await (const line of createInterface({ input: process.stdin })) {
       break;
     case "cancel":
       acquisitions[command.id].cancel();
+      break;
+    case "ping":
+      emit("pong", {});
       break;
     case "slew":
       emit("slewed", { lag: clock.slew(command.ppm ?? 0) });

@@ -28,6 +28,10 @@ type Config struct {
 	RequireHTTP2 bool
 	// RejectHTTP2 puts the driver behind proxies that accept only HTTP/1.1.
 	RejectHTTP2 bool
+	// DriftMargin returns the part of a TTL that the client reserves for clock drift.
+	DriftMargin func(ttl time.Duration) time.Duration
+	// WindsDown is for a client whose default wind-down is a third of the TTL instead of zero.
+	WindsDown bool
 }
 
 // Driver is a running driver process. Its methods are safe for concurrent use.
@@ -117,6 +121,15 @@ func (d *Driver) Send(cmd protocol.Command) error {
 func (d *Driver) Acquire(cmd protocol.Command, handle func(protocol.Event)) error {
 	d.handlers.Store(cmd.ID, handle)
 	return d.Send(cmd)
+}
+
+// Ping waits until the driver has responded from the thread that runs its blocks.
+func (d *Driver) Ping(ctx context.Context) error {
+	if err := d.Send(protocol.Command{Op: protocol.OpPing}); err != nil {
+		return err
+	}
+	_, err := d.reply(ctx, protocol.EventPong)
+	return err
 }
 
 // Slew makes the client's clock run slow by ppm parts per million, and returns how far behind it is so far.

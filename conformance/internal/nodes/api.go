@@ -84,6 +84,11 @@ func (n *Node) Abandon(ctx context.Context, name, owner string) error {
 	return n.call(ctx, "acquire", fields{"name": name, "owner": owner, "timeout": "100ms"}, new(struct{}))
 }
 
+// RenewThroughProxy renews a lock once. Unlike all other calls, it is subject to the faults of the client under test.
+func (n *Node) RenewThroughProxy(ctx context.Context, name string, token uint64) error {
+	return n.callAt(ctx, n.Proxy.Addr(), "touch", fields{"name": name, "token": strconv.FormatUint(token, 10)}, nil)
+}
+
 // Release releases a lock. It retries across leader changes, and succeeds if the lock is no longer held.
 func (n *Node) Release(ctx context.Context, name string, token uint64) error {
 	return n.end(ctx, "release", name, token)
@@ -115,20 +120,23 @@ type Status struct {
 	Leader       string // the ID of the leader, or "" if the node can reach none
 	Waiting      int    // number of calls that are waiting at this node
 	WaitingLimit int    // maximum number of waiting calls that fit in its memory
+
+	Advertised map[string]string // the address for clients, by node ID
 }
 
 // Status returns the node's view of the cluster.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	var response struct {
 		Nodes []struct {
-			ID     string
-			Leader bool
-			Room   struct{ Waiting, WaitingLimit int }
+			ID, GRPCAddr string
+			Leader       bool
+			Room         struct{ Waiting, WaitingLimit int }
 		}
 	}
-	var status Status
+	status := Status{Advertised: map[string]string{}}
 	err := n.call(ctx, "status", nil, &response)
 	for _, node := range response.Nodes {
+		status.Advertised[node.ID] = node.GRPCAddr
 		if node.Leader {
 			status.Leader = node.ID
 		}
@@ -143,12 +151,16 @@ type fields map[string]any
 
 // call sends one HTTP request directly to the node, bypassing its proxy. It is a GET if request is nil.
 func (n *Node) call(ctx context.Context, path string, request fields, response any) error {
+	return n.callAt(ctx, n.clientAddr, path, request, response)
+}
+
+func (n *Node) callAt(ctx context.Context, addr, path string, request fields, response any) error {
 	method, body := http.MethodGet, []byte(nil)
 	if request != nil {
 		method = http.MethodPost
 		body, _ = json.Marshal(request) // only strings, numbers and booleans
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.clientAddr+"/v1/"+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

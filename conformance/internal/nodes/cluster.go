@@ -7,6 +7,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,11 +23,16 @@ import (
 	"github.com/semanode/sema/internal/network/proxy"
 )
 
+// maxIdleConns lets concurrent requests of the suite reuse their connections.
+const maxIdleConns = 16
+
 // Config describes a cluster.
 type Config struct {
 	Semanode string // path of the executable
 	Dir      string // for data directories and logs
 	Size     int
+	// MaxMemory is the memory limit of each node. The default is the minimum, so that a few hundred waiters fill a node.
+	MaxMemory string
 	// RejectHTTP2 makes the proxies for the client under test accept only HTTP/1.1.
 	RejectHTTP2 bool
 }
@@ -45,6 +51,8 @@ type Node struct {
 
 	clientAddr, raftAddr string // behind the proxies
 	raftProxy            *proxy.Proxy
+	args                 []string // the command line
+	logPath              string
 	process              *proc.Process
 	transport            http.Transport
 }
@@ -63,6 +71,7 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 	var peers []string
 	for i := range cfg.Size {
 		n := &Node{ID: fmt.Sprint("n", i+1), clientAddr: loopback.FreeAddr(), raftAddr: loopback.FreeAddr()}
+		n.transport.MaxIdleConnsPerHost = maxIdleConns
 		c.nodes = append(c.nodes, n)
 		if err := n.listen(); err != nil {
 			return err
@@ -84,6 +93,20 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
+	return poll.Until(ctx, c.checkAdvertised)
+}
+
+// checkAdvertised verifies that the nodes advertise their proxies, so that a leader hint cannot lead around a fault.
+func (c *Cluster) checkAdvertised(ctx context.Context) error {
+	status, err := c.Observer().Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range c.nodes {
+		if addr := status.Advertised[n.ID]; addr != n.Proxy.Addr() {
+			return fmt.Errorf("%s advertises %q instead of its proxy %s", n.ID, addr, n.Proxy.Addr())
+		}
+	}
 	return nil
 }
 
@@ -95,8 +118,9 @@ func (n *Node) listen() (err error) {
 	return err
 }
 
-func (n *Node) start(cfg Config, peers []string) (err error) {
-	cmd := proc.Command(cfg.Semanode, "serve",
+func (n *Node) start(cfg Config, peers []string) error {
+	n.logPath = filepath.Join(cfg.Dir, n.ID+".log")
+	n.args = []string{cfg.Semanode, "serve",
 		"--id", n.ID,
 		"--data-dir", filepath.Join(cfg.Dir, n.ID),
 		"--peers", strings.Join(peers, ","),
@@ -104,9 +128,13 @@ func (n *Node) start(cfg Config, peers []string) (err error) {
 		"--raft-advertise", n.raftProxy.Addr(),
 		"--grpc-addr", n.clientAddr,
 		"--grpc-advertise", n.Proxy.Addr(), // a client that follows the leader must not bypass the proxy
-		"--max-memory", "64MB", // the minimum, so that a few hundred waiters fill the node
-	)
-	n.process, err = proc.Start(cmd, filepath.Join(cfg.Dir, n.ID+".log"))
+		"--max-memory", cmp.Or(cfg.MaxMemory, "64MB"),
+	}
+	return n.run()
+}
+
+func (n *Node) run() (err error) {
+	n.process, err = proc.Start(proc.Command(n.args[0], n.args[1:]...), n.logPath)
 	return err
 }
 
@@ -125,6 +153,9 @@ func (c *Cluster) Close() {
 	}
 	c.fillers.Wait()
 }
+
+// Nodes returns all nodes, in the order of the Endpoints.
+func (c *Cluster) Nodes() []*Node { return c.nodes }
 
 // Target returns the node that faults apply to. It is the first of the Endpoints.
 func (c *Cluster) Target() *Node { return c.nodes[0] }

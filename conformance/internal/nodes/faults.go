@@ -11,7 +11,8 @@ import (
 	"github.com/semanode/sema/internal/network/proxy"
 )
 
-// Each fault applies to the target, lasts until the cluster is closed, and returns once its effect is observable.
+// Kill, Pause, CutOff and Fill apply to the target, last until the cluster is closed, and return once their effect is
+// observable.
 
 // Kill kills the target with SIGKILL.
 func (c *Cluster) Kill(context.Context) error {
@@ -27,14 +28,7 @@ func (c *Cluster) Pause(ctx context.Context) error { return c.Target().process.P
 // CutOff partitions the target from its peers. Clients can still reach it.
 func (c *Cluster) CutOff(ctx context.Context) error {
 	target := c.Target()
-	for _, n := range c.nodes {
-		fault := proxy.Fault{Requests: proxy.Stall, Responses: proxy.Stall}
-		if n != target {
-			fault.Conn = target.process.Dialed
-		}
-		n.raftProxy.Inject(fault)
-		n.raftProxy.Disconnect() // the leader notices at once, which leaves a waiter the least time to move
-	}
+	c.Separate(target)
 	return poll.Until(ctx, func(ctx context.Context) error {
 		status, err := target.Status(ctx)
 		if err == nil && status.Leader != "" {
@@ -42,6 +36,38 @@ func (c *Cluster) CutOff(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// The following faults apply to any node, and return a function that ends them. On one node, they must not overlap.
+
+// Crash kills the node with SIGKILL. Until the restart, its proxies close each new connection at once.
+func (n *Node) Crash() (restart func() error) {
+	n.process.Kill()
+	return n.run
+}
+
+// Freeze stops the node with SIGSTOP.
+func (n *Node) Freeze(ctx context.Context) (resume func() error, err error) {
+	return n.process.Resume, n.process.Pause(ctx)
+}
+
+// Separate partitions a node from its peers.
+func (c *Cluster) Separate(target *Node) (heal func()) {
+	var injections []*proxy.Injection
+	for _, n := range c.nodes {
+		fault := proxy.Fault{Requests: proxy.Stall, Responses: proxy.Stall}
+		if n != target {
+			fault.Conn = target.process.Dialed
+		}
+		in := n.raftProxy.Inject(fault)
+		in.Disconnect() // the leader notices at once, which leaves a waiter the least time to move
+		injections = append(injections, in)
+	}
+	return func() {
+		for _, in := range injections {
+			in.Heal()
+		}
+	}
 }
 
 const (

@@ -10,6 +10,9 @@ import (
 // headStart is how long a duplicated request is delayed, so that the target handles its copy first.
 const headStart = 300 * time.Millisecond
 
+// maxInTransit limits the reads that are held back in each direction of a connection. The sender then has to wait.
+const maxInTransit = 256
+
 type direction int
 
 const (
@@ -45,47 +48,79 @@ func (c *conn) run() {
 	_ = c.server.Close()
 }
 
+// segment is one read on its way through the proxy.
+type segment struct {
+	data  []byte
+	holds []hold
+}
+
+// hold keeps a segment back until either channel is ready.
+type hold struct {
+	healed <-chan struct{}
+	due    <-chan time.Time // nil for a stall
+}
+
+// pump continues to read while earlier data is held back, so that delays do not accumulate.
 func (c *conn) pump(dir direction, from, to net.Conn) {
-	defer c.close()
+	transit := make(chan segment, maxInTransit)
+	defer close(transit)
+	c.proxy.wg.Go(func() { c.deliver(transit, to) })
 	buf := make([]byte, 32<<10)
 	for {
-		n, readErr := from.Read(buf)
+		n, err := from.Read(buf)
 		if dir == request && c.proxy.rejectHTTP2.Load() && isHTTP2(buf[:n]) {
 			c.reject()
 			return
 		}
-		data := c.apply(dir, buf[:n]) // also at the end of the stream, because a partition hides that too
-		if c.ctx.Err() != nil {
+		select {
+		case transit <- c.apply(dir, buf[:n]): // also at the end of the stream, because a partition hides that too
+		case <-c.ctx.Done():
 			return
 		}
-		if _, err := to.Write(data); err != nil || readErr != nil {
+		if err != nil {
 			return
 		}
 	}
 }
 
-// apply subjects one read to the current fault and returns the data to deliver.
-func (c *conn) apply(dir direction, data []byte) []byte {
+// apply subjects one read to the current faults.
+func (c *conn) apply(dir direction, data []byte) segment {
 	if dir == request && c.proxy.record {
 		c.mirror.record(data)
 	}
-	switch action, healed := c.proxy.decide(c, dir, data); {
-	case action == Stall:
-		select {
-		case <-healed:
-		case <-c.ctx.Done():
+	s := segment{data: slices.Clone(data)}
+	for _, in := range c.proxy.injections() {
+		switch action := in.decide(c, dir, data); {
+		case action == Stall:
+			s.holds = append(s.holds, hold{healed: in.healed})
+		case action == Delay:
+			s.holds = append(s.holds, hold{healed: in.healed, due: time.After(in.fault.Latency)})
+		case action == Duplicate && dir == request:
+			c.mirror.flush()
+			s.holds = append(s.holds, hold{due: time.After(headStart)})
+		case action == Duplicate && dir == response:
+			s.data = slices.Repeat(data, 2)
 		}
-	case action == Delay:
-		select {
-		case <-time.After(Latency):
-		case <-healed:
-		case <-c.ctx.Done():
-		}
-	case action == Duplicate && dir == request:
-		c.mirror.flush()
-		time.Sleep(headStart)
-	case action == Duplicate && dir == response:
-		return slices.Repeat(data, 2)
 	}
-	return data
+	return s
+}
+
+// deliver writes the segments in order, and then closes the connection.
+func (c *conn) deliver(transit <-chan segment, to net.Conn) {
+	defer c.close()
+	for s := range transit {
+		for _, h := range s.holds {
+			select {
+			case <-h.healed:
+			case <-h.due:
+			case <-c.ctx.Done():
+			}
+		}
+		if c.ctx.Err() != nil {
+			return
+		}
+		if _, err := to.Write(s.data); err != nil {
+			return
+		}
+	}
 }

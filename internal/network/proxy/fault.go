@@ -20,26 +20,31 @@ const (
 	// Duplicate delivers the data twice. The copy of a request arrives first, over another connection, and the
 	// response to the copy is discarded. The copy of a response follows the original.
 	Duplicate
-	// Delay holds back each read, and everything behind it, for [Latency] or until the fault is healed.
+	// Delay delivers the data [Fault.Latency] after it arrived, or when the fault is healed.
 	Delay
 )
-
-// Latency is the duration of [Delay]. It exceeds the time for which clients wait for a node that has been fast so far.
-const Latency = 2500 * time.Millisecond
 
 // Fault selects traffic and describes what happens to it.
 type Fault struct {
 	Requests, Responses Action
+	// Latency is the duration of [Delay].
+	Latency time.Duration
 	// Containing, if not empty, restricts the fault to reads that contain this text, such as the owner of a lock.
 	Containing string
+	// AfterRequest, if not empty, restricts the fault to connections on which a request has contained this text. It
+	// requires [ListenAndRecord].
+	AfterRequest string
 	// Conn, if not nil, restricts the fault to some connections. It is called once for each.
 	Conn func(fromPort, toPort int) bool
 	// SpareNew exempts the connections that are opened after the fault was injected.
 	SpareNew bool
+	// Spare, if not nil, exempts some of the reads that the other fields select. It is called concurrently.
+	Spare func(data []byte) bool
 }
 
 // Injection is a fault in effect.
 type Injection struct {
+	proxy    *Proxy
 	fault    Fault
 	existing []*conn // the connections at the time of the injection
 	hits     atomic.Int64
@@ -47,56 +52,77 @@ type Injection struct {
 	healed   chan struct{}
 }
 
-// Inject applies a fault to current and future connections. The previous fault must have been healed.
+// Inject applies a fault to current and future connections. Faults may overlap: data is delivered once none of them
+// holds it back, so the longest delay applies.
 func (p *Proxy) Inject(f Fault) *Injection {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.active = &Injection{fault: f, existing: slices.Clone(p.conns), healed: make(chan struct{})}
-	return p.active
+	in := &Injection{proxy: p, fault: f, existing: slices.Clone(p.conns), healed: make(chan struct{})}
+	p.active = append(p.active, in)
+	return in
 }
 
-// Heal ends the current fault and delivers stalled data.
+// Heal ends all faults and delivers stalled data.
 func (p *Proxy) Heal() {
+	for _, in := range p.injections() {
+		in.Heal()
+	}
+}
+
+// Heal ends this fault. It is idempotent.
+func (in *Injection) Heal() {
+	p := in.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.active.healed)
-	p.active = nil
+	if i := slices.Index(p.active, in); i >= 0 {
+		p.active = slices.Delete(p.active, i, i+1)
+		close(in.healed)
+	}
+}
+
+// Disconnect closes the connections to which the fault applies. Stalled data is lost.
+func (in *Injection) Disconnect() {
+	for _, c := range in.proxy.connections() {
+		if c.ctx.Err() == nil && in.selects(c) {
+			c.close()
+		}
+	}
 }
 
 // Hits returns how many reads the fault has affected. It proves that the fault happened.
 func (in *Injection) Hits() int { return int(in.hits.Load()) }
 
-// injection returns the fault in effect, or nil.
-func (p *Proxy) injection() *Injection {
+func (p *Proxy) injections() []*Injection {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.active
+	return slices.Clone(p.active)
 }
 
-// decide returns the action for one read, and a channel that is closed when the fault is healed.
-func (p *Proxy) decide(c *conn, dir direction, data []byte) (Action, <-chan struct{}) {
-	in := p.injection()
-	if in == nil {
-		return Forward, nil
-	}
+// decide returns the action for one read.
+func (in *Injection) decide(c *conn, dir direction, data []byte) Action {
 	action := in.fault.Requests
 	if dir == response {
 		action = in.fault.Responses
 	}
 	if action == Forward || !bytes.Contains(data, []byte(in.fault.Containing)) || !in.selects(c) {
-		return Forward, nil
+		return Forward
+	}
+	if in.fault.Spare != nil && in.fault.Spare(data) {
+		return Forward
 	}
 	if len(data) > 0 {
 		in.hits.Add(1)
 	}
-	return action, in.healed
+	return action
 }
 
 func (in *Injection) selects(c *conn) bool {
-	if in.fault.SpareNew && !slices.Contains(in.existing, c) {
+	switch {
+	case in.fault.SpareNew && !slices.Contains(in.existing, c):
 		return false
-	}
-	if in.fault.Conn == nil {
+	case !bytes.Contains(c.mirror.requests(), []byte(in.fault.AfterRequest)):
+		return false
+	case in.fault.Conn == nil:
 		return true
 	}
 	selected, ok := in.selected.Load(c)

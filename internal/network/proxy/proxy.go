@@ -26,7 +26,7 @@ type Proxy struct {
 
 	mu     sync.Mutex
 	conns  []*conn // including closed ones if record is set, for Replay
-	active *Injection
+	active []*Injection
 }
 
 // A Dialer opens a connection to the target.
@@ -63,11 +63,9 @@ func (p *Proxy) Close() {
 }
 
 // Disconnect closes all current connections and returns how many were open. Stalled data is lost.
-// If a fault is restricted to some connections, only those are closed.
 func (p *Proxy) Disconnect() (open int) {
-	in := p.injection()
 	for _, c := range p.connections() {
-		if c.ctx.Err() == nil && (in == nil || in.selects(c)) {
+		if c.ctx.Err() == nil {
 			c.close()
 			open++
 		}

@@ -1,0 +1,89 @@
+//go:build linux
+
+package conformance
+
+import (
+	"bytes"
+	"sync/atomic"
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/judge"
+	"github.com/semanode/sema/conformance/internal/schedule"
+	"github.com/semanode/sema/internal/network/proxy"
+)
+
+func (s *subject) runStrandings() {
+	var all []func()
+	for i, plan := range s.run.schedule.Strandings {
+		all = append(all, func() { s.strand(s.lockName("stranded", i), plan) })
+	}
+	s.concurrently(all...)
+}
+
+// strand delays the responses to one holder, and stalls its renewals from a given lease on. The history checks then
+// verify that it stopped before its rival started. A client that bypassed the proxies would keep the rival waiting.
+//
+// The proxies count renewals, because a timed partition would let further tries through. Those would extend the lock in
+// the cluster, and hide a lease that starts too late.
+func (s *subject) strand(name string, plan schedule.Stranding) {
+	c := s.open(s.driver, s.endpoints)
+	if plan.Warm {
+		for range 2 {
+			c.acquire(s.uniqueID(s.config.Name+"/warm-up"), options{tryOnce: true}).leave().awaitEnded()
+		}
+	}
+	var renewals atomic.Int64 // how many more may pass
+	renewals.Store(1)         // confirms a late grant
+	defer s.injectEverywhere(proxy.Fault{Requests: proxy.Stall, Containing: name, Spare: func(request []byte) bool {
+		acquireOrRead := bytes.Contains(request, []byte(marked)) || bytes.HasPrefix(request, []byte("GET "))
+		return acquireOrRead || renewals.Add(-1) >= 0
+	}})()
+	delay := proxy.Fault{Responses: proxy.Delay, Latency: plan.Latency, AfterRequest: name}
+	opts := options{ttl: plan.TTL, owner: marked}
+
+	var holder *acquisition
+	if plan.Lease == schedule.Waited {
+		blocker := s.rival(name).awaitAcquired()
+		holder = c.acquire(name, opts).awaitQueued().exemptFromFIFO()
+		s.sleep(plan.TTL / 3)
+		defer s.injectEverywhere(delay)()
+		blocker.release()
+	} else {
+		defer s.injectEverywhere(delay)()
+		holder = c.acquire(name, opts)
+	}
+	defer holder.leave()
+
+	select {
+	case <-holder.acquired:
+	case <-holder.ended:
+	case <-time.After(plan.TTL): // the client may have given up on the only renewal that could pass
+	}
+	reached := closed(holder.acquired)
+	s.record(finding{property: leaseStart, applies: func(judge.Measurements) bool { return reached }})
+	if !reached {
+		return
+	}
+	if plan.Lease == schedule.Renewed {
+		renewals.Store(1)
+	} else {
+		renewals.Store(0)
+	}
+	rival := s.rival(name).awaitAcquired()
+	s.sleep(stopDelay) // time for the holder to check its lock again
+	rival.release()
+	s.record(finding{property: safety})
+}
+
+// injectEverywhere applies a fault to the proxies of all nodes.
+func (s *scene) injectEverywhere(f proxy.Fault) (heal func()) {
+	var injections []*proxy.Injection
+	for _, n := range s.cluster.Nodes() {
+		injections = append(injections, n.Proxy.Inject(f))
+	}
+	return func() {
+		for _, in := range injections {
+			in.Heal()
+		}
+	}
+}

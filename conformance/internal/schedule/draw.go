@@ -1,0 +1,171 @@
+package schedule
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Calm is the time before the first fault, in which holders and waiters start.
+const Calm = 3 * time.Second
+
+const (
+	holders  = 4
+	visitors = 2
+)
+
+// themes steer the faults toward the bounds of the contract, which independent faults would rarely come close to.
+// Consecutive seeds use them in turn. Each has a range, in seconds, for two thirds of the TTL minus the wind-down.
+var themes = []struct {
+	name                 string
+	faults               func(*generator)
+	minBudget, maxBudget float64
+}{
+	{"any faults", (*generator).anyFaults, 4, 16},
+	{"slow responses, then a frozen leader", (*generator).slowThenFrozenLeader, 5.8, 7},
+	{"a very slow cluster", (*generator).slowCluster, 13.5, 16},
+	{"a follower slows down, then fails", (*generator).slowThenFailedFollower, 6, 12},
+	{"one node at a time", (*generator).oneNodeAtATime, 7, 14},
+}
+
+// Draw returns the schedule of a seed.
+func Draw(seed uint64) Schedule {
+	theme := themes[seed%uint64(len(themes))]
+	g := &generator{rand: rand.New(rand.NewPCG(seed, 0)), Schedule: Schedule{Theme: theme.name}}
+	theme.faults(g)
+	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.From, b.From) })
+	g.acquisitions(theme.minBudget, theme.maxBudget)
+	g.strandings()
+	return g.Schedule
+}
+
+type generator struct {
+	Schedule
+	rand *rand.Rand
+}
+
+func (g *generator) between(low, high time.Duration) time.Duration {
+	return (low + time.Duration(g.rand.Float64()*float64(high-low))).Round(10 * time.Millisecond)
+}
+
+func (g *generator) seconds(low, high float64) time.Duration {
+	return g.between(time.Duration(low*float64(time.Second)), time.Duration(high*float64(time.Second)))
+}
+
+func oneOf[T any](g *generator, values ...T) T { return values[g.rand.IntN(len(values))] }
+
+// add adds a fault. It substitutes a network fault if the node cannot have this one.
+func (g *generator) add(kind Kind, node int, from, length time.Duration) {
+	f := Fault{Kind: kind, Node: node, From: from, To: from + length}
+	conflicts := func(o Fault) bool { return o.Kind.ofNode() && o.Node == node && o.From <= f.To && f.From <= o.To }
+	if kind.ofNode() && (node == Observer || slices.ContainsFunc(g.Faults, conflicts)) {
+		f.Kind = oneOf(g, Stall, Drop, Hang)
+	}
+	if !f.Kind.ofNode() {
+		f.Direction = oneOf(g, Requests, Responses, Both)
+	}
+	g.Faults = append(g.Faults, f)
+}
+
+// delay adds a delay that lengthens each round trip to the nodes by the given time.
+func (g *generator) delay(roundTrip time.Duration, dir Direction, from, to time.Duration, nodes ...int) {
+	if dir == Both {
+		roundTrip /= 2
+	}
+	for _, node := range nodes {
+		g.Faults = append(g.Faults, Fault{Kind: Delay, Node: node, From: from, To: to, Direction: dir, Latency: roundTrip})
+	}
+}
+
+// slowDown raises a delay in steps, so that a client with adaptive timeouts stays at its node.
+func (g *generator) slowDown(peak time.Duration, nodes ...int) {
+	const steps, step = 3, 3500 * time.Millisecond
+	dir := oneOf(g, Requests, Responses, Both)
+	for i, percent := range [steps]time.Duration{30, 55, 100} {
+		g.delay(peak*percent/100, dir, Calm+time.Duration(i)*step, Calm+steps*step+peak, nodes...)
+	}
+}
+
+func (g *generator) slowThenFrozenLeader() {
+	g.slowDown(g.seconds(3, 3.3), Leader, Follower, Observer)
+	g.add(Freeze, Leader, g.End()+g.seconds(0.7, 1), g.seconds(11, 13))
+}
+
+func (g *generator) slowThenFailedFollower() {
+	g.slowDown(g.seconds(3, 3.3), Follower)
+	g.add(oneOf(g, Freeze, Freeze, Freeze, CutOff), Follower, g.End()+g.seconds(0.7, 1), g.seconds(11, 13))
+}
+
+func (g *generator) slowCluster() {
+	dir := oneOf(g, Requests, Responses, Responses, Both)
+	g.delay(g.seconds(7, 8.5), dir, Calm, Calm+g.seconds(26, 28), Leader, Follower, Observer)
+}
+
+func (g *generator) anyOutage() Kind { return oneOf(g, Stall, Drop, Hang, Freeze, Kill, Kill, CutOff) }
+
+// oneNodeAtATime fails two nodes in sequence, each with overlapping faults, on a network with a little latency.
+func (g *generator) oneNodeAtATime() {
+	from := Calm
+	for _, node := range g.rand.Perm(Nodes)[:2] {
+		g.add(g.anyOutage(), node, from, g.seconds(7, 10))
+		g.add(g.anyOutage(), node, from+g.seconds(0, 6), g.seconds(0.1, 4))
+		from = g.End() + g.seconds(6.5, 7.5)
+	}
+	g.delay(g.seconds(0.02, 0.08), Both, Calm, g.End(), Leader, Follower, Observer)
+}
+
+// anyFaults draws independent faults, which often exceed the contract.
+func (g *generator) anyFaults() {
+	for range 3 + g.rand.IntN(5) {
+		g.add(g.anyOutage(), g.rand.IntN(Nodes), Calm+g.seconds(0, 18), g.seconds(0.1, 9))
+	}
+	for range 1 + g.rand.IntN(3) {
+		from, nodes := Calm+g.seconds(0, 18), g.rand.Perm(Nodes)[g.rand.IntN(Nodes):]
+		g.delay(g.seconds(0.1, 3), oneOf(g, Requests, Responses, Both), from, from+g.seconds(2, 9), nodes...)
+	}
+	if oneOf(g, false, true) { // the clients reach no node
+		kind, from, length := oneOf(g, Stall, Drop), Calm+g.seconds(0, 14), g.seconds(1, 13)
+		for node := range Nodes {
+			g.add(kind, node, from, length)
+		}
+	}
+}
+
+func (g *generator) acquisitions(minBudget, maxBudget float64) {
+	end := g.End()
+	add := func(a Acquisition) {
+		budget := g.seconds(minBudget, maxBudget)
+		// A process needs time to stop on a busy machine, so there are no very short wind-downs.
+		a.WindDown = oneOf(g, 0, g.seconds(1.5, 2), g.between(1500*time.Millisecond, budget/2))
+		a.TTL = (budget + a.WindDown) * 3 / 2
+		g.Acquisitions = append(g.Acquisitions, a)
+	}
+	for i := range holders {
+		add(Acquisition{
+			Role: Holder, Node: oneOf(g, Leader, g.rand.IntN(Nodes)), SharesClient: i > 0 && oneOf(g, false, true),
+			Start: g.between(0, Calm*2/3), Leave: end - g.seconds(0, 1),
+		})
+	}
+	for range visitors {
+		start := g.between(Calm, end*2/3)
+		unblock := min(end, start+g.seconds(-2, 8))
+		add(Acquisition{
+			Role: Visitor, Node: g.rand.IntN(Nodes), SharesClient: oneOf(g, false, true), Wait: oneOf(g, 0, g.seconds(0.5, 4), g.seconds(4, 10)),
+			Start: start, Unblock: unblock, Leave: g.between(unblock, end),
+		})
+	}
+	for node := range Nodes {
+		add(Acquisition{Role: Waiter, Node: node, Start: g.between(0, Calm/3), Unblock: end, Leave: end})
+	}
+}
+
+func (g *generator) strandings() {
+	// The latency exceeds every drift margin. It stays below a third of the TTL, from which a client confirms a grant.
+	for _, lease := range []Lease{First, Renewed, Waited} {
+		ttl := g.seconds(4, 5)
+		g.Strandings = append(g.Strandings, Stranding{lease, oneOf(g, false, true), ttl, g.between(ttl/5, ttl/4)})
+	}
+	// A fast path accepts only a response that is slightly late.
+	g.Strandings = append(g.Strandings, Stranding{First, true, g.seconds(4, 4.5), g.seconds(0.14, 0.21)})
+}
