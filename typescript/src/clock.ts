@@ -17,7 +17,8 @@ let offset = Number.NEGATIVE_INFINITY;
  * Returns the time for leases, which includes suspensions. It may be up to 10 ms behind another thread's.
  *
  * The uptime of Linux includes suspensions but is rounded down. Its largest lead over the monotonic clock is therefore
- * the best estimate of the difference between the two.
+ * the best estimate of the difference between the two. On macOS, the monotonic clock is mach_continuous_time, which
+ * already includes suspensions.
  */
 export function leaseTime(): number {
   if (process.platform !== "linux") return monotonic();

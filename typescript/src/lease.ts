@@ -89,7 +89,8 @@ export class Lease {
 
   extend(deadline: number): void {
     const old = Atomics.load(this.cells, DEADLINE);
-    if (!this.ended(leaseTime())) Atomics.compareExchange(this.cells, DEADLINE, old, toCell(deadline));
+    if (deadline > old && !this.ended(leaseTime()))
+      Atomics.compareExchange(this.cells, DEADLINE, old, toCell(deadline));
   }
 
   /** Records a cutoff from a response that has just arrived. An unknown reason counts as a revocation. */

@@ -38,6 +38,13 @@ test("a renewal does not revive a lease", () => {
   assert.equal(worker.loss(), "lapsed");
 });
 
+test("a response that arrives out of order does not shorten a lease", () => {
+  const lease = Lease.until(leaseTime() + 2 * HOUR);
+  const { deadline } = lease;
+  lease.extend(leaseTime() + HOUR);
+  assert.equal(lease.deadline, deadline);
+});
+
 test("later leases do not affect an earlier one", () => {
   const [ended, valid] = [Lease.until(leaseTime() - 1), Lease.until(leaseTime() + HOUR)];
   for (let i = 0; i < 1000; i++) {

@@ -1,45 +1,30 @@
 // Tests backoff, the retry budget and busy nodes in virtual time.
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { delay, fakeNode, inVirtualTime, NEVER, now } from "./virtual.js";
+import {
+  assertBetween,
+  busy,
+  isLong,
+  noLeader,
+  Scope,
+  sessionOf,
+  startAcquire,
+  success,
+  times,
+  virtual,
+} from "./scripted.js";
+import { delay, fakeNode, NEVER, now } from "./virtual.js";
 
 // These modules must load after the clock has been replaced.
-const { Acquire } = await import("../dist/esm/worker/acquire.js");
 const { Budget } = await import("../dist/esm/worker/retry.js");
-const { Session } = await import("../dist/esm/worker/session.js");
-const { Scope } = await import("../dist/esm/worker/sync.js");
 const { watch } = await import("../dist/esm/worker/watch.js");
 
 const TTL = 3_600_000;
-let serial = 0;
 
-const success = (after, { name = "a" } = {}) => [
-  after,
-  200,
-  { status: "ACQUIRED", name, token: "1", released: true, serial: ++serial },
-];
-const noLeader = (after = 0) => [after, 503, { error: { code: "NOT_LEADER", message: "no leader" } }];
-const busy = (after) => [after, 409, { status: "OWNED_BY_SOMEONE_ELSE" }];
-const isLong = ({ wait }) => Number.parseInt(wait ?? "0", 10) > 500;
-
-const times = (count, make) => Array.from({ length: count }, make);
 const sum = (nodes, count) => nodes.reduce((total, node) => total + count(node), 0);
-const sessionOf = (...nodes) => new Session({ endpoints: nodes.map(({ endpoint }) => endpoint) });
-
-function acquire(session, wait = 0, scope = new Scope()) {
-  return new Acquire(session, { fields: { name: `lock ${++serial}` }, wait, ttl: TTL, lifetime: TTL }, scope).run();
-}
-const renew = (session, within = 10_000) => session.renew("a", 1n, now() + within, new Scope());
+const acquire = (session, wait = 0) => startAcquire(session, { wait, ttl: TTL });
+const renew = (session, within = 10_000) => session.renew("a", 1n, { deadline: now() + within, scope: new Scope() });
 const release = (session) => session.release("a", 1n, TTL);
 const inBackground = (calls) => void Promise.allSettled(calls);
-
-function assertBetween(value, min, max) {
-  assert.ok(min <= value && value <= max, `${value} is not between ${min} and ${max}`);
-}
-
-function virtual(name, body) {
-  test(name, inVirtualTime(body));
-}
 
 virtual("the budget allows a burst, then a rate, and delays no retry beyond a second", async () => {
   const budget = new Budget();
@@ -119,9 +104,11 @@ for (const fastest of [1000, 3000]) {
       const subject = `${size} nodes that take ${fastest} to 3000 ms${queues ? " for waiters" : ""}`;
       virtual(`${subject} get few extra requests and connections`, async () => {
         const [workers, cycles] = [30, 5];
+        const granted = new Set();
         const reply = (op, body) => {
+          if (isLong(body)) granted.add(body.name);
           const after = fastest + Math.random() * (3000 - fastest);
-          return queues && op === "acquire" && !isLong(body) ? busy(after) : success(after, body);
+          return queues && op === "acquire" && !granted.has(body.name) ? busy(after) : success(after, body);
         };
         const nodes = await Promise.all(times(size, () => fakeNode(reply)));
         const session = sessionOf(...nodes);
@@ -132,11 +119,12 @@ for (const fastest of [1000, 3000]) {
           }
         };
         await Promise.all(times(workers, work));
-        const [perCycle, repeats] = queues ? [3, 3] : [2, 1];
+        // A waiter repeats each of its two requests if its node is silent, because it could lose its position.
+        const [perCycle, repeats] = queues ? [3, 2 * cycles] : [2, 1];
         const requests = sum(nodes, (node) => node.times("acquire").length + node.times("release").length);
         const connections = sum(nodes, (node) => node.connections);
         assertBetween(requests, workers * cycles * perCycle, workers * (cycles * perCycle + repeats));
-        assertBetween(connections, workers, workers * (1 + repeats) + 2 * size);
+        assertBetween(connections, workers, workers * (1 + repeats) + sum(nodes, (node) => node.times("get").length));
       });
     }
   }
@@ -147,7 +135,7 @@ virtual("a late response completes a renewal", async () => {
   assert.equal(now(), 3000);
 });
 
-virtual("a slow handshake raises the time limit for connecting, and sends no late request", async () => {
+virtual("a slow handshake completes its try, and later tries send no request", async () => {
   const node = await fakeNode((_, body) => success(0, body));
   node.handshake = 3000;
   const session = sessionOf(node);

@@ -6,17 +6,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as sema from "../dist/esm/index.js";
 import { shortTTL, shortWait } from "./fixtures.js";
 import { busy, disconnect, failure, grant, hang, inTurn, mockNode, TOKEN } from "./mock.js";
-import { withoutStall } from "./stalls.js";
 
 const HOUR = 3_600_000;
 const options = { concurrency: true, timeout: 120_000 };
 
 const keyOf = ({ client, attempt }) => `${client}/${attempt}`;
-const errorOf = (promise) =>
-  promise.then(
-    () => assert.fail("the call succeeded"),
-    (error) => error,
-  );
 const aborted = ({ signal }) => signal.aborted || once(signal, "abort");
 /** Confirms a queue position at once, and leaves a long wait pending. */
 const queued = (body) => (Number.parseInt(body.wait ?? "0", 10) > 100 ? hang() : busy(body));
@@ -69,42 +63,6 @@ describe("acquire", options, () => {
     await node.received("release");
     assert.equal(keyOf(node.bodies("release")[0]), keyOf(node.bodies("acquire")[0]));
   });
-
-  test("reports an unknown outcome if only its retry is rejected", async (t) => {
-    const error = await withoutStall(t, async () => {
-      const node = await mockNode(t, { acquire: inTurn(disconnect, () => failure(403, "DENIED")) });
-      await assert.rejects(node.client().tryLock("a"), sema.OutcomeUnknownError);
-      return await errorOf(node.client().tryLock("a"));
-    });
-    assert.equal(error.name, "DeniedError");
-  });
-
-  test("reports that it had no effect if no request was accepted", async (t) => {
-    const result = await withoutStall(t, async () => {
-      const node = await mockNode(t, { acquire: () => [...failure(503, "NOT_LEADER"), { "retry-after": "60" }] });
-      const error = await errorOf(node.client().tryLock("a"));
-      return [error.name, node.bodies("release")];
-    });
-    assert.deepEqual(result, ["UnavailableError", []]);
-  });
-
-  for (const [name, last] of Object.entries({ arrives: (body) => sleep(20, busy(body)), "is lost": hang })) {
-    test(`reports the holder and leaves the queue if the last response of its wait ${name}`, async (t) => {
-      // `last` handles the requests in the last 900 ms of the wait.
-      const acquire = (body) => (Number.parseInt(body.wait, 10) <= 900 ? last(body) : busy(body));
-      const error = await withoutStall(t, async () => {
-        const node = await mockNode(t, { acquire: inTurn(busy, (body) => sleep(20).then(() => acquire(body))) });
-        const error = await errorOf(node.client().lock("a", { wait: 3000 }));
-        if (node.bodies("acquire").length > 0) await node.received("release");
-        assert.equal(await node.client().tryLock("a"), null);
-        return error;
-      });
-      assert.deepEqual(
-        [error.name, error.lockName, error.holder?.owner, error.holder?.token],
-        ["LockHeldError", "a", "rival", 7n],
-      );
-    });
-  }
 
   test("does not report an old refusal after an outage", async (t) => {
     const node = await mockNode(t, { acquire: inTurn(busy, hang) });
@@ -196,19 +154,6 @@ describe("a holder", options, () => {
 
   const gone = () => failure(409, "NOT_HELD");
 
-  test("learns of a loss from its release", async (t) => {
-    const result = await withoutStall(t, async () => {
-      const node = await mockNode(t, { release: gone });
-      const result = await node
-        .client()
-        .withLock("a", () => "no error")
-        .catch((error) => error.name);
-      if (node.bodies("release").length === 1) assert.equal(result, "LockLostError");
-      return result;
-    });
-    assert.equal(result, "LockLostError");
-  });
-
   test("reports no loss if only the retry of its release finds no lock", async (t) => {
     const node = await mockNode(t, { release: inTurn(disconnect, gone) });
     assert.equal(await node.client().withLock("a", () => 1), 1);
@@ -220,17 +165,6 @@ describe("a holder", options, () => {
       node.client().withLock("a", () => Promise.reject(new RangeError())),
       RangeError,
     );
-  });
-
-  test("releases once", async (t) => {
-    const releases = await withoutStall(t, async () => {
-      const node = await mockNode(t);
-      const lock = await node.client().lock("a");
-      await Promise.all([lock.release(), lock.release(), lock[Symbol.asyncDispose]()]);
-      assert.throws(lock.check, sema.NotHeldError);
-      return node.bodies("release");
-    });
-    assert.equal(releases.length, 1);
   });
 
   test("is stopped by close, which does not release its lock", async (t) => {
@@ -247,6 +181,15 @@ describe("a holder", options, () => {
 });
 
 describe("reads", options, () => {
+  test("status can be aborted", async (t) => {
+    const node = await mockNode(t, { status: hang });
+    const controller = new AbortController();
+    const result = node.client().status({ signal: controller.signal });
+    await node.received("status");
+    controller.abort(new Error("stop"));
+    await assert.rejects(result, /stop/);
+  });
+
   test("list and history follow their pages", async (t) => {
     const record = { token: String(TOKEN), duration: "1h1m0.5s", grantedAt: "2030-01-01T00:00:00Z" };
     const coverage = { gaps: [{ reason: "pruned" }] };

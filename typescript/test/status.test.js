@@ -1,13 +1,11 @@
 // The client combines the status of all endpoints. The cases are shared with the other clients.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { describe, test } from "node:test";
-import { DeniedError } from "../dist/esm/index.js";
-import { disconnect, failure, hang, mockNode } from "./mock.js";
-import { withoutStall } from "./stalls.js";
+import { disconnect, rejection, Scope, sessionOf, virtual } from "./scripted.js";
+import { fakeNode, NEVER } from "./virtual.js";
 
 const cases = JSON.parse(readFileSync(new URL("../../conformance/status.json", import.meta.url), "utf8"));
-const faults = { down: disconnect, hangs: hang, denies: () => failure(403, "DENIED") };
+const faults = { down: disconnect, hangs: () => [NEVER], denies: () => rejection(403, "DENIED") };
 
 function parse(view) {
   const [clusterId, ...members] = view.split(" ");
@@ -19,32 +17,23 @@ function parse(view) {
   return { clusterId, term: nodes.find((node) => node.leader)?.term ?? 0, nodes };
 }
 
-describe("status", { concurrency: true, timeout: 120_000 }, () => {
-  for (const { name, views, want, warnings } of cases) {
-    test(name, async (t) => {
-      const start = (view) => mockNode(t, { status: faults[view] ?? (() => [200, parse(view)]) });
-      const nodes = await Promise.all(views.map(start));
-      const endpoints = nodes.map((node) => node.endpoint);
-      const { warnings: got = [], ...status } = await withoutStall(t, () => nodes[0].client({ endpoints }).status());
-      assert.deepEqual(status, parse(want));
-      assert.equal(got.length, warnings.length, got.join("\n"));
-      for (const [i, text] of warnings.entries()) {
-        assert.ok(got[i].startsWith(text.replace(/\$(\d)/, (_, n) => endpoints[n])), got[i]);
-      }
-    });
-  }
-
-  test("throws the rejection if no node reports", async (t) => {
-    const node = await mockNode(t, { status: faults.denies });
-    await assert.rejects(node.client().status(), DeniedError);
+for (const { name, views, want, warnings } of cases) {
+  virtual(`status: ${name}`, async () => {
+    const nodes = await Promise.all(views.map((view) => fakeNode(faults[view] ?? (() => [0, 200, parse(view)]))));
+    const { warnings: got = [], ...status } = await sessionOf(...nodes).status(new Scope());
+    assert.deepEqual(status, parse(want));
+    assert.equal(got.length, warnings.length, got.join("\n"));
+    for (const [i, text] of warnings.entries()) {
+      assert.ok(got[i].startsWith(text.replace(/\$(\d)/, (_, n) => `127.0.0.1:${nodes[n].endpoint.port}`)), got[i]);
+    }
   });
+}
 
-  test("can be aborted", async (t) => {
-    const node = await mockNode(t, { status: hang });
-    const controller = new AbortController();
-    const result = node.client().status({ signal: controller.signal });
-    await node.received("status");
-    controller.abort(new Error("stop"));
-    await assert.rejects(result, /stop/);
-  });
+virtual("status throws the rejection if no node reports", async () => {
+  await assert.rejects(sessionOf(await fakeNode(faults.denies)).status(new Scope()), { name: "DeniedError" });
+});
+
+virtual("status waits for a busy node", async () => {
+  const view = parse("c n1=leader/1");
+  assert.deepEqual(await sessionOf(await fakeNode(() => [7000, 200, view])).status(new Scope()), view);
 });

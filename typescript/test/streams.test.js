@@ -17,16 +17,17 @@ let serial = 0;
 
 /**
  * Starts a TCP proxy to `target`. `sent` counts the client's writes, and `connections` its connections, for each
- * protocol. `onStream` may replace the forwarding of HTTP/2 data in the direction "request" or "response".
+ * protocol. `onStream` may replace the forwarding of HTTP/2 data in the direction "request" or "response", and
+ * `onHttp` that of HTTP/1.1 data.
  */
 async function startProxy(t, target) {
-  const proxy = { sent: { http: 0, stream: 0 }, connections: { http: 0, stream: 0 }, onStream: {} };
+  const proxy = { sent: { http: 0, stream: 0 }, connections: { http: 0, stream: 0 }, onStream: {}, onHttp: {} };
   const server = createServer({ noDelay: true }, (near) => {
     const [host, port] = target.split(":");
     const far = connect({ host, port, noDelay: true });
     let protocol;
     const forward = (direction, to, data) => {
-      const hook = protocol === "stream" && proxy.onStream[direction];
+      const hook = (protocol === "stream" ? proxy.onStream : proxy.onHttp)[direction];
       return hook ? hook({ near, far, data }) : to.write(data);
     };
     near.on("data", (data) => {
@@ -192,13 +193,13 @@ describe("a client with a stream", { concurrency: true, timeout }, () => {
     const { proxy, client } = await streamingClient(t);
     const controller = new AbortController();
     proxy.onStream.response = () => {};
+    proxy.onHttp.response = () => {}; // a retry must not deliver the grant either
     const acquire = client.lock("aborted", { ttl: longTTL, atLeast: longTTL, signal: controller.signal });
     await awaitState(t, rival, "aborted", 1, 0);
     controller.abort();
-    await acquire.then(
-      () => assert.ok(proxy.sent.http > 0), // the machine stalled, and the retry was faster
-      () => awaitState(t, rival, "aborted", 0, 0),
-    );
+    proxy.onHttp = {};
+    await assert.rejects(acquire, { name: "AbortError" });
+    await awaitState(t, rival, "aborted", 0, 0);
   });
 
   it("keeps its lock if the stream goes silent", async (t) => {

@@ -2,10 +2,13 @@
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
-import { Socket } from "node:net";
-import { tmpdir } from "node:os";
+import http2 from "node:http2";
+import { syncBuiltinESMExports } from "node:module";
+import net from "node:net";
+import os from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
+import { Message, Writer } from "../dist/esm/worker/protobuf.js";
 
 const MAX_TIME = 3_600_000;
 export const NEVER = 2 * MAX_TIME;
@@ -19,15 +22,18 @@ const nodes = [];
 const closers = [];
 
 process.uptime = () => time / 1000;
+os.uptime = process.uptime;
+syncBuiltinESMExports();
 globalThis.clearTimeout = (timer) => timers.delete(timer);
 globalThis.setTimeout = (run, duration) => {
-  const timer = { run, at: time + Math.max(0, duration) };
+  const timer = { run, refresh: () => Object.assign(timer, { at: time + Math.max(0, duration) }) };
   timers.add(timer);
-  return timer;
+  return timer.refresh();
 };
+net.connect = ({ port }) => new net.Socket().connect(`${nodes[port - 1].path}2`);
 http.Agent.prototype.createConnection = ({ port }) => {
   const { path, handshake } = nodes[port - 1];
-  const socket = new Socket().on("close", () => events++);
+  const socket = new net.Socket().on("close", () => events++);
   if (handshake === 0) return socket.connect(path);
   setTimeout(() => socket.destroyed || socket.connect(path), handshake);
   return socket;
@@ -37,9 +43,9 @@ export const now = () => time;
 export const delay = (duration) => new Promise((resolve) => setTimeout(resolve, duration));
 
 /** Returns a test that runs in virtual time, with seeded random numbers. */
-export function inVirtualTime(body) {
+export function inVirtualTime(body, firstSeed = 1) {
   return async (t) => {
-    let seed = 1;
+    let seed = firstSeed;
     t.mock.method(Math, "random", () => {
       seed = (seed * 48_271) % (2 ** 31 - 1);
       return seed / 2 ** 31;
@@ -78,9 +84,12 @@ async function advanceUntil(done) {
   }
 }
 
-/** Starts a node. `reply` gets the operation, fields and socket of each request, and returns [delay, status, body]. */
-export async function fakeNode(reply) {
-  const directory = mkdtempSync(join(tmpdir(), "sema-"));
+/**
+ * Starts a node. `reply` gets the operation, fields and connection of each request, and returns [delay, status, body].
+ * With `streams`, the node also serves acquires and renewals over HTTP/2.
+ */
+export async function fakeNode(reply, { streams = false } = {}) {
+  const directory = mkdtempSync(join(os.tmpdir(), "sema-"));
   const requests = [];
   const node = {
     reply,
@@ -94,14 +103,19 @@ export async function fakeNode(reply) {
     times: (operation) => requests.filter(({ op }) => op === operation).map(({ at }) => at),
   };
   nodes.push(node);
+  const receive = (op, fields, connection) => {
+    requests.push({ op, fields, at: time, onStream: !(connection instanceof net.Socket) });
+    events++;
+    return node.reply(op, fields, connection);
+  };
   const server = http.createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, async (request, response) => {
     const text = Buffer.concat(await request.toArray().catch(() => [])).toString();
     const op = request.url.split("?")[0].slice("/v1/".length);
-    requests.push({ op, at: time });
-    events++;
-    const [after, status, body] = node.reply(op, JSON.parse(text || "{}"), request.socket);
+    const [after, status, body] = receive(op, JSON.parse(text || "{}"), request.socket);
+    if (streams) response.setHeader("sema-client-id", "0".repeat(32));
     setTimeout(() => response.writeHead(status).end(typeof body === "string" ? body : JSON.stringify(body)), after);
   });
+  if (streams) await serveStreams(`${node.path}2`, receive);
   server.on("connection", (socket) => {
     events++;
     node.connections++;
@@ -114,4 +128,55 @@ export async function fakeNode(reply) {
   });
   await once(server.listen({ path: node.path, backlog: 2048 }), "listening");
   return node;
+}
+
+/** The fields of a Call that a fake node serves. */
+const OPERATIONS = { 3: "acquire", 5: "touch" };
+
+async function serveStreams(path, receive) {
+  const server = http2.createServer().on("stream", (stream) => {
+    closers.push(() => stream.session?.destroy());
+    stream.on("error", () => {}).respond();
+    let data = Buffer.alloc(0);
+    stream.on("data", (chunk) => {
+      data = Buffer.concat([data, chunk]);
+      while (data.length >= 5 && data.length >= 5 + data.readUInt32BE(1)) {
+        const end = 5 + data.readUInt32BE(1);
+        for (const call of new Message(data, 5, end).messages(1)) {
+          if (call.message(8)) continue; // a cancellation
+          const kind = [3, 5].find((field) => call.message(field));
+          const [after, status] = receive(OPERATIONS[kind] ?? "ping", { name: call.message(kind)?.text(1) }, stream);
+          setTimeout(
+            () => stream.writable && stream.write(encodeAnswer(call.number(1), status === 200 && kind)),
+            after,
+          );
+        }
+        data = data.subarray(end);
+      }
+    });
+  });
+  closers.push(() => server.close());
+  await once(server.listen(path), "listening");
+}
+
+/** Returns a gRPC message with a grant of token 1, or with NOT_LEADER if there is no `kind`. */
+function encodeAnswer(id, kind) {
+  const out = new Writer(256);
+  const nest = (field, write) => {
+    const start = out.begin(field);
+    write();
+    out.end(start);
+  };
+  const notLeader = () => {
+    out.bytes(1, "/sema.v1.ErrorDetail");
+    nest(2, () => out.uint(1, 4));
+  };
+  out.length = 5;
+  nest(1, () => {
+    out.uint(1, id);
+    if (kind) nest(kind, () => nest(1, () => out.uint(1, 1).uint(5, 1)));
+    else nest(8, () => nest(3, notLeader));
+  });
+  out.buffer.writeUInt32BE(out.length - 5, 1);
+  return out.buffer.subarray(0, out.length);
 }

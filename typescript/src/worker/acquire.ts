@@ -11,23 +11,15 @@ import {
 } from "../errors.js";
 import type { AcquireRequest, AttemptKey, Fields } from "../protocol.js";
 import type { Deadlock } from "../types.js";
-import { CALL_TIME, type Call, SHORT_WAIT } from "./cluster.js";
+import type { Call } from "./cluster.js";
 import type { Ticket } from "./queue.js";
+import { Renewal } from "./renewal.js";
 import { warn } from "./report.js";
 import { jitter } from "./retry.js";
-import { type Hold, isHold, type Session, UNDO_PATIENCE } from "./session.js";
+import { type Hold, isHold, type Session } from "./session.js";
 import { type Lane, pause, type Scope, sleep } from "./sync.js";
+import * as timeouts from "./timeouts.js";
 
-/** A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue. */
-const MAX_WAIT_PER_REQUEST = 20_000;
-/** The pause between the requests of a waiter without a connection. The cluster keeps its position for 5 s. */
-const POLL_INTERVAL = 1000;
-/** How long after the end of a wait the response may arrive. */
-const RESPONSE_TIME = 500;
-/** The time that even the shortest wait has for connecting and for its response. */
-const MIN_TIME_LIMIT = 1000;
-/** If the last response is late, a refusal from this long before the end of the wait is the result. */
-const MAX_REFUSAL_AGE = 2000;
 /** An acquire fails if this many of its grants expire before the client can renew them. */
 const MAX_EXPIRED_GRANTS = 3;
 
@@ -36,8 +28,8 @@ const REFUSALS: unknown[] = [BUSY, "RELEASED_IN_THE_MEAN_TIME", "FORCED_RELEASED
 
 export interface Acquired {
   hold: Hold;
-  /** A value of leaseTime that is not later than the start of the TTL. */
-  since: number;
+  /** The caller must run it at once. */
+  renewal: Renewal;
   key: AttemptKey;
 }
 
@@ -66,7 +58,9 @@ export class Acquire {
     this.#scope = scope;
     this.#name = request.fields.name;
     this.#waitUntil = monotonic() + wait;
-    this.#respondBy = monotonic() + (wait > 0 ? Math.max(wait + RESPONSE_TIME, MIN_TIME_LIMIT) : CALL_TIME);
+    this.#respondBy =
+      monotonic() +
+      (wait > 0 ? Math.max(wait + timeouts.RESPONSE_TIME, timeouts.MIN_ACQUIRE_TIME) : timeouts.CALL_TIME);
   }
 
   async run(): Promise<Acquired> {
@@ -134,7 +128,7 @@ export class Acquire {
     const entered = await queue.lastTry.enter(this.#respondBy, this.#scope);
     try {
       const { refusal } = queue;
-      if (refusal?.modes === modes && refusal.at > this.#waitUntil - RESPONSE_TIME / 2) throw refusal.error;
+      if (refusal?.modes === modes && refusal.at > this.#waitUntil - timeouts.RESPONSE_TIME / 2) throw refusal.error;
       if (!entered) throw new UnavailableError("no node completed the request in time", { lockName: this.#name });
       return await this.#try().catch((error) => {
         if (error instanceof LockHeldError) queue.refusal = { modes, at: monotonic(), error };
@@ -154,32 +148,39 @@ export class Acquire {
       if (body.status === BUSY) throw heldError(this.#name, body);
       if (body.status !== "ACQUIRED") return undefined;
       attempt.needsUndo = true;
-      const acquired = await this.#refresh({ hold: body as unknown as Hold, since, key: attempt.key });
       this.#scope.check();
+      const hold = body as unknown as Hold;
+      const { ttl } = this.#request;
+      const fresh = recentLeaseTime() - since <= timeouts.renewalInterval(ttl);
+      const renewal = fresh ? new Renewal(this.#session, hold, since, ttl) : await this.#confirm(hold);
       attempt.needsUndo = false;
-      return acquired;
+      return { hold, renewal, key: attempt.key };
     } catch (error) {
       if (!(error instanceof NotHeldError)) throw error;
       return undefined;
     } finally {
-      const patience = this.#scope.canceled ? UNDO_PATIENCE : Math.min(UNDO_PATIENCE, this.#respondBy - monotonic());
+      const patience = this.#scope.canceled
+        ? timeouts.UNDO_PATIENCE
+        : Math.min(timeouts.UNDO_PATIENCE, this.#respondBy - monotonic());
       if (attempt.needsUndo) await this.#session.undo(this.#name, attempt.key, this.#request.lifetime, patience);
       else this.#session.attempts.end(attempt.key);
     }
   }
 
   /** Renews a grant that may be old, because the cluster may have made it at any time since the first request. */
-  async #refresh(acquired: Acquired): Promise<Acquired> {
-    let { hold, since } = acquired;
-    for (let slow = 0; recentLeaseTime() - since > this.#request.ttl / 3; ) {
+  async #confirm(hold: Hold): Promise<Renewal> {
+    const { ttl } = this.#request;
+    for (let slow = 0; ; ) {
       const sent = recentLeaseTime();
+      const renewal = new Renewal(this.#session, hold, sent, ttl);
       try {
-        const deadline = Math.max(this.#deadline(0), monotonic() + RESPONSE_TIME);
-        const { cutoff } = await this.#session.renew(this.#name, hold.token, deadline, this.#scope);
-        hold = cutoff ? { ...hold, cutoff } : hold;
-        since = sent;
-        if (++slow === MAX_EXPIRED_GRANTS) break; // the holder's first check rejects a lease that has lapsed
+        await renewal.confirm(Math.max(this.#deadline(0), monotonic() + timeouts.RESPONSE_TIME), this.#scope);
+        this.#scope.check();
+        // After the last try, the holder's first check rejects a lease that has lapsed.
+        if (recentLeaseTime() - sent < (2 * ttl) / 3 || ++slow === MAX_EXPIRED_GRANTS) return renewal;
+        renewal.stop();
       } catch (error) {
+        renewal.stop();
         if (error instanceof NotHeldError && ++this.#expiredGrants === MAX_EXPIRED_GRANTS) {
           const message = "the lock expires before the response arrives: use a longer TTL";
           throw new UnavailableError(message, { lockName: this.#name });
@@ -187,7 +188,6 @@ export class Acquire {
         if (!isTransient(error) || this.#left <= 0) throw error;
       }
     }
-    return { hold, since, key: acquired.key };
   }
 
   /** Sends an attempt repeatedly, which keeps its queue position, until it is granted or the wait is over. */
@@ -199,17 +199,21 @@ export class Acquire {
     let recentRefusal: Fields | undefined;
     for (;;) {
       if (queued && !attempt.retry && !queues.connect(ticket)) {
-        await sleep(Math.min(POLL_INTERVAL, this.#left - SHORT_WAIT), this.#scope);
+        await sleep(Math.min(timeouts.POLL_INTERVAL, this.#left - timeouts.SHORT_WAIT), this.#scope);
       }
       const connected = queues.connect(ticket);
-      const wait = queued && connected ? Math.min(this.#left, MAX_WAIT_PER_REQUEST) : 0;
+      const wait = queued && connected ? Math.min(this.#left, timeouts.MAX_WAIT_PER_REQUEST) : 0;
       try {
-        const body = await this.#send(attempt, Math.max(wait, SHORT_WAIT), connected ? undefined : lanes.polls);
+        const body = await this.#send(
+          attempt,
+          Math.max(wait, timeouts.SHORT_WAIT),
+          connected ? undefined : lanes.polls,
+        );
         if (body.status === "ACQUIRED" && !queued) queues.noteTry(ticket, true);
         if (body.status !== BUSY) return body;
         attempt.needsUndo = true;
         if (this.#left <= 0) return body;
-        if (this.#left <= MAX_REFUSAL_AGE) recentRefusal = body;
+        if (this.#left <= timeouts.MAX_REFUSAL_AGE) recentRefusal = body;
         if (body.deadlock && !warned) {
           warned = true;
           warn("deadlock", `still waiting for ${JSON.stringify(this.#name)}: ${(body.deadlock as Deadlock).message}`);
@@ -221,12 +225,15 @@ export class Acquire {
         if (error instanceof LimitReachedError && attempt.needsUndo && (!attempt.retry || this.#left > 0)) {
           // A full node rejects new waiters and keeps spare memory for retries. The flag is not set on every request,
           // because then a caller without the permission to read would not learn that the lock is held.
-          if (attempt.retry) await sleep(Math.min(jitter(POLL_INTERVAL), this.#left), this.#scope);
+          if (attempt.retry) await sleep(Math.min(jitter(timeouts.POLL_INTERVAL), this.#left), this.#scope);
         } else if (isTransient(error) && this.#left > 0) {
           warn("acquire", `still trying to acquire ${JSON.stringify(this.#name)}: ${error.message}`);
         } else if (isTransient(error) && recentRefusal) {
           return recentRefusal; // the undo takes back any grant that was on its way
-        } else throw error;
+        } else {
+          attempt.needsUndo ||= error instanceof LimitReachedError; // older nodes may reject a wait that stays queued
+          throw error;
+        }
         attempt.retry = attempt.needsUndo;
       }
     }
@@ -253,13 +260,15 @@ export class Acquire {
       return await this.#session.send(call);
     } catch (error) {
       // After a cutoff, the lock stays held although the acquire has failed.
-      attempt.needsUndo ||= call.maybeApplied === true || error instanceof LockRevokedError;
+      attempt.needsUndo ||= error instanceof LockRevokedError;
       throw error;
+    } finally {
+      attempt.needsUndo ||= call.maybeApplied === true; // one try may be granted although another is refused
     }
   }
 
   #deadline(wait: number): number {
-    return Math.min(monotonic() + wait + CALL_TIME, this.#respondBy);
+    return Math.min(monotonic() + wait + timeouts.TRY_TIME, this.#respondBy);
   }
 }
 

@@ -4,10 +4,9 @@ import { monotonic } from "../clock.js";
 import { messageOf, UnauthenticatedError } from "../errors.js";
 import { checkTls, decodeToken, isPem, type Settings } from "../settings.js";
 import { awaitAtMost } from "./sync.js";
+import { RELOAD_PATIENCE } from "./timeouts.js";
 
 const MAX_AGE = 1000;
-/** How long requests wait for a reload. The program can occupy the thread pool that reads files. */
-const PATIENCE = 50;
 
 /** The access token and the TLS context. Their files may be replaced while the program runs. */
 export class Credentials {
@@ -37,7 +36,8 @@ export class Credentials {
         if (failed) this.#failure = failed.reason.code ?? messageOf(failed.reason);
       });
     }
-    if (this.#loading) await awaitAtMost((loaded() ? this.#started + PATIENCE : deadline) - monotonic(), this.#loading);
+    const until = loaded() ? this.#started + RELOAD_PATIENCE : deadline;
+    if (this.#loading) await awaitAtMost(until - monotonic(), this.#loading);
     if (!loaded()) throw new UnauthenticatedError(`cannot load the token file or the TLS files: ${this.#failure}`);
   }
 

@@ -2,24 +2,16 @@ import http from "node:http";
 import https from "node:https";
 import net, { type Socket } from "node:net";
 import tls from "node:tls";
-import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import type { Settings } from "../settings.js";
 import { Credentials } from "./credentials.js";
 import type { Node } from "./nodes.js";
-import type { Latency } from "./retry.js";
+import { IDLE_TIME } from "./timeouts.js";
 
 export const MAX_BODY = 64 << 20;
 export const REFUSED = "connection refused";
 export const TIMED_OUT = "no response in time";
-/** How long the connection of a request that has timed out stays open for a late response, and how many may. */
-export const LATE_TIME = 10_000;
-const MAX_OVERDUE = 128;
-/** The response time of a request that may wait for longer is no measure of the node's latency. */
-const LONG_WAIT = 500;
 
-/** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
-export const IDLE_TIME = 50_000;
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: IDLE_TIME };
 
 const UNKNOWN_CA = "the node's certificate is from an unknown CA: check ca";
@@ -50,12 +42,6 @@ export interface HttpRequest {
   target: string;
   body?: string | undefined;
   under?: string | undefined;
-  connectWithin: number;
-  /** How long the node may hold the request back. `respondWithin` begins after that. */
-  wait?: number;
-  respondWithin: number;
-  /** Receives a response that arrives after the request has timed out. */
-  onLate?: ((status: number, text: string) => void) | undefined;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -65,7 +51,6 @@ export class Transport {
   readonly #plain = new http.Agent(AGENT_OPTIONS);
   // A resumed TLS session would keep the identity of a certificate that has been replaced.
   readonly #secure = new https.Agent({ ...AGENT_OPTIONS, maxCachedSessions: 0 });
-  readonly #overdue = new Set<Exchange>();
 
   constructor(settings: Settings) {
     this.credentials = new Credentials(settings);
@@ -81,7 +66,7 @@ export class Transport {
     const started = node.endpoint.tls
       ? https.request({ ...options, ...this.#tlsOptions(node), agent: this.#secure })
       : http.request({ ...options, agent: this.#plain });
-    return new Exchange(started, request, node.latency, this.#overdue);
+    return new Exchange(started, request.body);
   }
 
   /** Returns the headers that every request has. */
@@ -103,11 +88,6 @@ export class Transport {
     for (const socket of pools.flatMap(([name, pool = []]) => (name.startsWith(prefix) ? pool : []))) socket.destroy();
   }
 
-  closeIdle(): void {
-    for (const exchange of this.#overdue) exchange.abort("canceled");
-    this.discardIdle();
-  }
-
   #tlsOptions({ endpoint: { host } }: Node): tls.ConnectionOptions {
     const servername = this.#serverName ?? (net.isIP(host) ? "" : host);
     return { servername, secureContext: this.credentials.context, rejectUnauthorized: true };
@@ -122,73 +102,30 @@ export class Exchange {
   readonly response: Promise<http.IncomingMessage>;
   readonly #request: http.ClientRequest;
   #timer: NodeJS.Timeout | undefined;
-  readonly #overdue: Set<Exchange>;
-  #sent = false;
   #aborted: Failure | undefined;
+  sent = false;
 
-  constructor(request: http.ClientRequest, options: HttpRequest, latency: Latency, overdue: Set<Exchange>) {
-    const { body, connectWithin, wait = 0, respondWithin, onLate } = options;
+  constructor(request: http.ClientRequest, body: string | undefined) {
     this.#request = request;
-    this.#overdue = overdue;
     this.response = new Promise((resolve, reject) => {
-      let due = monotonic();
-      let responded = false;
-      request.on("error", (error) => reject(this.failure(error)));
-      request.on("response", (response) => {
-        responded = true;
-        // A node without a leader is slow too, but waiting for it does not help.
-        if (wait <= LONG_WAIT && (response.statusCode ?? 0) < 500) latency.record(monotonic() - due);
-        resolve(response);
-      });
-      const timeOut = () => {
-        this.#awaitLate(onLate);
-        reject(new Failure(TIMED_OUT, { maybeApplied: this.#sent }));
-      };
-      const connected = () => {
-        if (overdue.has(this)) {
-          latency.record(monotonic() - due); // a busy node may need seconds for a TLS handshake
-          return this.abort(TIMED_OUT);
-        }
-        this.#sent = true;
-        request.end(body);
-        due = monotonic() + wait;
-        this.limit(wait + respondWithin, () => (responded || wait > LONG_WAIT ? this.abort(TIMED_OUT) : timeOut()));
-      };
-      if (request.reusedSocket) connected();
-      else {
-        this.limit(connectWithin, timeOut);
-        request.on("socket", (socket) => socket.once("encrypted" in socket ? "secureConnect" : "connect", connected));
-      }
+      request.on("response", resolve).on("error", (error) => reject(this.failure(error)));
     });
-  }
-
-  /** Keeps a request open after its timeout. If its response arrives, the node is busy and not frozen. */
-  #awaitLate(onLate: HttpRequest["onLate"]): void {
-    const [oldest] = this.#overdue.add(this);
-    if (this.#overdue.size > MAX_OVERDUE) oldest?.abort(TIMED_OUT);
-    this.limit(LATE_TIME);
-    this.#request.on("close", () => {
-      this.#overdue.delete(this);
-      this.limit();
-    });
-    this.#request.on("response", (response) => {
-      if (!onLate) return this.abort(TIMED_OUT);
-      this.read(response).then(
-        (text) => onLate(response.statusCode ?? 0, text),
-        () => {}, // the try has already been reported as failed
-      );
-    });
+    const send = () => {
+      this.sent = true;
+      request.end(body);
+    };
+    if (request.reusedSocket) send();
+    else request.on("socket", (socket) => socket.once("encrypted" in socket ? "secureConnect" : "connect", send));
   }
 
   /** Replaces the time limit. Without an argument, it removes the limit. */
-  limit(time?: number, expire = () => this.abort(TIMED_OUT)): void {
+  limit(time?: number): void {
     clearTimeout(this.#timer);
-    if (time !== undefined) this.#timer = setTimeout(expire, time);
+    if (time !== undefined) this.#timer = setTimeout(() => this.abort(TIMED_OUT), time);
   }
 
   abort(why: string): void {
-    this.#overdue.delete(this);
-    this.#aborted ??= new Failure(why, { maybeApplied: this.#sent });
+    this.#aborted ??= new Failure(why, { maybeApplied: this.sent });
     this.#request.destroy(this.#aborted);
   }
 
@@ -219,17 +156,16 @@ export class Exchange {
     const message = messageOf(error);
     const hint = HINTS.find(([pattern]) => pattern.test(message))?.[1];
     const fault = this.#request.reusedSocket ? "connection" : "node";
-    return new Failure(hint ?? message.trim(), { maybeApplied: this.#sent && !hint, fault });
+    return new Failure(hint ?? message.trim(), { maybeApplied: this.sent && !hint, fault });
   }
 
-  /** Closes the connection, so that no later request uses it, unless it awaits a late response. */
+  /** Closes the connection, so that no later request uses it. */
   discard(): void {
-    if (!this.#overdue.has(this)) this.#request.socket?.destroy();
+    this.#request.socket?.destroy();
   }
 
   /** Ends the exchange. After a complete response, its connection stays open for the next request. */
   close(): void {
-    if (this.#overdue.has(this)) return;
     this.limit();
     this.#request.destroy();
   }

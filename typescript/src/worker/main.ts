@@ -8,12 +8,12 @@ import type { AcquireRequest, Command, Grant, Operation } from "../protocol.js";
 import { adoptRoots } from "../roots.js";
 import type { Change, HeldPart } from "../types.js";
 import { Acquire } from "./acquire.js";
-import { CALL_TIME, type Call } from "./cluster.js";
+import type { Call } from "./cluster.js";
 import { waitUntilFree } from "./free.js";
-import { Renewal } from "./renewal.js";
 import { post } from "./report.js";
 import { type Hold, Session } from "./session.js";
 import { Scope, sleep } from "./sync.js";
+import { CALL_TIME } from "./timeouts.js";
 import { watch } from "./watch.js";
 
 /** The cluster remembers a client ID for at least this long, so a shorter life would only multiply the IDs. */
@@ -79,14 +79,13 @@ async function serve(id: number, settings: string, operation: Operation): Promis
 /** Acquires a lock and renews it. Renewal starts at once, because the program's thread may be blocked. */
 async function hold(id: number, session: Session, request: AcquireRequest, scope: Scope): Promise<void> {
   request.wait ??= Number.POSITIVE_INFINITY;
-  const acquired = await new Acquire(session, request, scope).run();
-  const renewal = new Renewal(session, acquired, request.ttl);
-  const { token, also = [] } = acquired.hold;
-  const parts: Grant["parts"] = [toPart(acquired.hold), ...also.map(toPart)];
+  const { hold, renewal, key } = await new Acquire(session, request, scope).run();
+  const { token, also = [] } = hold;
+  const parts: Grant["parts"] = [toPart(hold), ...also.map(toPart)];
   const { buffer, byteOffset } = renewal.lease.cells;
   if (buffer !== postedSlab) post(["slab", buffer as SharedArrayBuffer]);
   postedSlab = buffer;
-  post(["granted", { token, parts, key: acquired.key, offset: byteOffset } satisfies Grant, id]);
+  post(["granted", { token, parts, key, offset: byteOffset } satisfies Grant, id]);
   session.queues.count(request.fields, 1);
   await renewal.run(scope, () => post(["cutoff", "", id]));
   session.queues.count(request.fields, -1);
@@ -104,7 +103,7 @@ async function run(session: Session, operation: Exclude<Operation, { op: "acquir
     case "undo":
       return await session.undo(operation.name, operation.key, operation.lifetime);
     case "renew":
-      return await session.renew(operation.name, BigInt(operation.token), monotonic() + CALL_TIME, scope, false);
+      return await session.renew(operation.name, BigInt(operation.token), { deadline: monotonic() + CALL_TIME, scope });
     case "free":
       return await waitUntilFree(session, operation.name, operation.wait ?? Number.POSITIVE_INFINITY, scope);
     case "sleep":

@@ -2,11 +2,11 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { monotonic } from "../clock.js";
 import type { Endpoint } from "../settings.js";
-import type { Exchange } from "./http.js";
+import type { Try } from "./cluster.js";
 import { Latency } from "./retry.js";
 import { awaitAtMost } from "./sync.js";
+import { LOOKUP_PATIENCE } from "./timeouts.js";
 
-const LOOKUP_PATIENCE = 1000;
 const MAX_ADDRESS_AGE = 60_000;
 const MAX_ADDRESS_AGE_AFTER_FAILURE = 1000;
 
@@ -18,7 +18,7 @@ export class Node {
   /** Identifies the node in error messages. */
   readonly name: string;
   /** The requests that wait at this node, each with the name of its lock. */
-  readonly waits = new Map<Exchange, string>();
+  readonly waits = new Map<Try, string>();
   readonly latency = new Latency();
   probing = false;
 
@@ -93,13 +93,13 @@ export class Nodes {
     return node;
   }
 
-  /** Returns the first node that has not failed. It waits for lookups only if no address is known. */
-  async pick(failed: ReadonlySet<Node>): Promise<Node | undefined> {
+  /** Returns the first node that has not failed, or failed longest ago. It waits for lookups only if no address is known. */
+  async pick(failed: ReadonlyMap<Node, number>): Promise<Node | undefined> {
     if (!this.first()) {
       await awaitAtMost(LOOKUP_PATIENCE, Promise.all(this.#endpoints.map((addresses) => addresses.lookup)));
     }
     const nodes = this.all();
-    return nodes.find((node) => !failed.has(node)) ?? nodes[0];
+    return nodes.find((node) => !failed.has(node)) ?? [...failed.keys()].find((node) => nodes.includes(node));
   }
 
   /** Makes later calls try this node last. */

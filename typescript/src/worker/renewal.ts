@@ -1,17 +1,11 @@
 import { monotonic, recentLeaseTime } from "../clock.js";
 import { LockRevokedError, messageOf, NotHeldError } from "../errors.js";
 import { Lease, leaseDuration } from "../lease.js";
-import type { Acquired } from "./acquire.js";
-import { CALL_TIME } from "./cluster.js";
-import { jitter } from "./retry.js";
+import { jitter, Tries } from "./retry.js";
 import type { Hold, Session } from "./session.js";
 import { pause, Scope, sleep } from "./sync.js";
+import { MAX_ADVANCE, renewalInterval, renewalSwitchTime, SUSPENSION_CHECK_INTERVAL } from "./timeouts.js";
 
-const MAX_RETRY_PAUSE = 5000;
-/** Renewals start up to this much early, so that many of them share a message. */
-const MAX_ADVANCE = 100;
-/** Timers stop during a suspension, so the clocks are compared this often. */
-const SUSPENSION_CHECK_INTERVAL = 1000;
 /** A smaller change in the difference between the clocks is within their resolution. */
 const MIN_SUSPENSION = 15;
 
@@ -32,7 +26,7 @@ async function checkForSuspensions(): Promise<void> {
   checking = false;
 }
 
-/** Renews one lock every third of its TTL, and reports its loss. */
+/** Renews one lock every third of its TTL, even while earlier renewals have no response, and reports its loss. */
 export class Renewal {
   readonly lease: Lease;
   /** Why the last renewal failed, or "". */
@@ -40,11 +34,14 @@ export class Renewal {
   readonly #session: Session;
   readonly #hold: Hold;
   readonly #ttl: number;
+  /** The renewals without a result, oldest first. */
+  readonly #pending = new Map<Scope, Tries>();
   #due: number;
   #rejected = false;
   #wake: (() => void) | undefined;
 
-  constructor(session: Session, { hold, since }: Acquired, ttl: number) {
+  /** `since` is a value of leaseTime that is not later than the start of the TTL, or else `confirm` must succeed. */
+  constructor(session: Session, hold: Hold, since: number, ttl: number) {
     this.lease = Lease.until(since + leaseDuration(ttl));
     this.#session = session;
     this.#hold = hold;
@@ -58,7 +55,28 @@ export class Renewal {
    * holder must stop while renewal continues.
    */
   async run(scope: Scope, onCutoff: () => void): Promise<void> {
-    const requests = new Scope();
+    await this.#schedule(scope, onCutoff);
+    const [tries] = this.#pending.values();
+    if (tries?.any) this.failure = tries.error({}).message;
+    this.stop();
+  }
+
+  /** Renews at once, and keeps to the schedule until that renewal has a result. `run` or `stop` must follow. */
+  async confirm(deadline: number, scope: Scope): Promise<void> {
+    const schedule = new Scope();
+    void this.#schedule(schedule, () => {});
+    await this.#send(deadline, scope).finally(() => schedule.cancel());
+  }
+
+  /** Cancels the pending renewals, or those before `newer`. */
+  stop(newer?: Scope): void {
+    for (const scope of this.#pending.keys()) {
+      if (scope === newer) break;
+      scope.cancel();
+    }
+  }
+
+  async #schedule(scope: Scope, onCutoff: () => void): Promise<void> {
     const wakeUp = () => this.#wake?.();
     running.add(wakeUp);
     if (!checking) void checkForSuspensions();
@@ -70,39 +88,46 @@ export class Renewal {
         notified = true;
         onCutoff();
       }
-      if (now >= this.#due) void this.#renew(now, requests);
+      if (now >= this.#due) void this.#renew(now);
       const next = Math.min(this.#due, this.lease.deadline, notified ? Number.POSITIVE_INFINITY : this.lease.maximum);
-      await pause(monotonic() + next - now, scope, (wake) => {
+      await pause(monotonic() + Math.ceil(next - now), scope, (wake) => {
         this.#wake = wake;
       });
     }
     running.delete(wakeUp);
-    requests.cancel();
   }
 
   #dueAfter(sent: number): number {
-    const due = sent + this.#ttl / 3;
+    const due = sent + renewalInterval(this.#ttl);
     return due - (due % Math.min(this.#ttl / 100, MAX_ADVANCE));
   }
 
-  async #renew(sent: number, scope: Scope): Promise<void> {
-    this.#due = Number.POSITIVE_INFINITY;
+  async #send(deadline: number, scope: Scope, tries = new Tries(this.#session.nodes)): Promise<void> {
+    const options = { deadline, scope, tries, fast: true, switchTime: renewalSwitchTime(this.#ttl) };
+    const { cutoff } = await this.#session.renew(this.#hold.name, this.#hold.token, options);
+    if (cutoff) this.lease.cutOff(cutoff.reason, cutoff.renewableFor);
+  }
+
+  async #renew(sent: number): Promise<void> {
+    const [scope, tries] = [new Scope(), new Tries(this.#session.nodes)];
+    this.#pending.set(scope, tries);
+    this.#due = this.#dueAfter(sent);
     try {
-      // The call fails just before the lease lapses, so that the loss can name the nodes.
-      const deadline = monotonic() + Math.min((this.lease.deadline - sent) * 0.9, CALL_TIME);
-      const { cutoff } = await this.#session.renew(this.#hold.name, this.#hold.token, deadline, scope);
+      await this.#send(monotonic() + this.#ttl, scope, tries);
       this.lease.extend(sent + leaseDuration(this.#ttl));
-      if (cutoff) this.lease.cutOff(cutoff.reason, cutoff.renewableFor);
       this.failure = "";
-      this.#due = this.#dueAfter(sent);
+      this.stop(scope);
     } catch (error) {
+      if (scope.canceled) return;
       if (error instanceof NotHeldError) this.lease.end();
       if (error instanceof LockRevokedError) {
         this.lease.cutOff(error.reason, 0);
         this.#rejected = true;
       }
       this.failure = messageOf(error);
-      this.#due = recentLeaseTime() + jitter(Math.min(this.#ttl / 20, MAX_RETRY_PAUSE));
+      this.#due = Math.min(this.#due, recentLeaseTime() + jitter(renewalSwitchTime(this.#ttl)));
+    } finally {
+      this.#pending.delete(scope);
     }
     this.#wake?.();
   }

@@ -1,19 +1,18 @@
 // The retry policy: backoff, the retry budget, and time limits for busy nodes. See Overload in docs/guarantees.md.
 
 import { monotonic } from "../clock.js";
+import { OutcomeUnknownError, type SemaError, UnavailableError } from "../errors.js";
+import type { Call } from "./cluster.js";
+import { type Failure, REFUSED, TIMED_OUT } from "./http.js";
+import type { Node, Nodes } from "./nodes.js";
 import { pause, type Scope, sleep } from "./sync.js";
+import { FIRST_PAUSE, LATENCY_LIFETIME, MAX_PAUSE, MAX_SWITCH_TIME, PEAK_TIME, SWITCH_TIME } from "./timeouts.js";
 
-const FIRST_PAUSE = 25;
-export const MAX_PAUSE = 1000;
 /** The budget gains one retry in this time. */
 const REFILL_TIME = 50;
 const BURST = 20;
 /** The number of retries that a retry earns with a final response. */
 const CREDIT = 2;
-const MAX_TRY_TIME = 8000;
-/** How long a slow response outweighs faster ones, and how long it counts if no other follows. */
-const PEAK_TIME = 5000;
-const LATENCY_LIFETIME = 30_000;
 
 /** Returns a random time between half of a pause and all of it. */
 export function jitter(time: number): number {
@@ -28,6 +27,64 @@ export class Backoff {
     const time = Math.random() * this.#limit;
     this.#limit = Math.min(2 * this.#limit, MAX_PAUSE);
     return time;
+  }
+}
+
+/** The failed tries of one call. */
+export class Tries {
+  /** When the last failed try at each node began, oldest first. */
+  readonly failed = new Map<Node, number>();
+  readonly #reasons = new Map<string, string>();
+  readonly #nodes: Nodes;
+  #count = 0;
+  backoff = new Backoff();
+
+  constructor(nodes: Nodes) {
+    this.#nodes = nodes;
+  }
+
+  get any(): boolean {
+    return this.#reasons.size > 0;
+  }
+
+  /** When the next node was last tried. */
+  get roundBegan(): number {
+    return Math.min(...this.#nodes.all().map((node) => this.failed.get(node) ?? Number.NEGATIVE_INFINITY));
+  }
+
+  /** Returns the time limit for a try that does not stay open. A node that has missed one may be busy. */
+  limit(node: Node): number {
+    return this.#reasons.get(node.name) === TIMED_OUT ? MAX_SWITCH_TIME : node.latency.extend(SWITCH_TIME);
+  }
+
+  /** Records a failure, and returns the pause before the next try. */
+  note(node: Node | undefined, failure: Failure, maxRetryAfter: number, began = monotonic()): number {
+    for (const host of this.#nodes.unresolved()) this.#reasons.set(host, "cannot resolve the host name");
+    if (node) {
+      // The last try has little time, so its timeout must not hide an earlier reason, such as a rejected certificate.
+      if (failure.message !== TIMED_OUT || !this.#reasons.has(node.name)) this.#reasons.set(node.name, failure.message);
+      if (failure.fault === "connection") return 0;
+      if (failure.fault === "node") this.#nodes.avoid(node);
+      this.failed.delete(node);
+      this.failed.set(node, began);
+    }
+    const allFailed = failure.fault === "cluster" || ++this.#count % this.#nodes.all().length === 0;
+    return this.backoff.next() + (allFailed ? Math.min(failure.retryAfter, maxRetryAfter) : 0);
+  }
+
+  /** Returns the error for a call whose time is up. */
+  error({ maybeApplied, lockName }: Pick<Call, "maybeApplied" | "lockName">): SemaError {
+    const details = lockName ? { lockName } : {};
+    const list = [...this.#reasons].map(([node, why]) => `${node}: ${why}`).join("; ");
+    const tried = list && ` (tried ${list})`;
+    if (maybeApplied)
+      return new OutcomeUnknownError(`no response, so the request may have taken effect${tried}`, details);
+    let message = "no node completed the request in time";
+    if (!this.any) message = "the request was not sent in time: this process has too many requests";
+    else if ([...this.#reasons.values()].every((why) => why === REFUSED)) {
+      message = 'no node is listening: check the endpoints, or start a local cluster with "semanode dev"';
+    }
+    return new UnavailableError(message + tried, details);
   }
 }
 
@@ -81,10 +138,12 @@ export class Budget {
 
 /** The slowest recent response of one node. A frozen node sends none, so its time limits stay short. */
 export class Latency {
+  lastResponse = Number.NEGATIVE_INFINITY;
   #peak = 0;
   #at = Number.NEGATIVE_INFINITY;
 
   record(elapsed: number): void {
+    this.lastResponse = monotonic();
     if (elapsed < this.#peak && monotonic() - this.#at <= PEAK_TIME) return;
     this.#peak = elapsed;
     this.#at = monotonic();
@@ -93,6 +152,6 @@ export class Latency {
   /** Returns a time limit, raised if the node has been too slow for it. */
   extend(limit: number): number {
     if (monotonic() - this.#at > LATENCY_LIFETIME) return limit;
-    return Math.max(limit, Math.min(2 * this.#peak, MAX_TRY_TIME));
+    return Math.max(limit, Math.min(2 * this.#peak, MAX_SWITCH_TIME));
   }
 }

@@ -3,16 +3,11 @@ import { messageOf, NotHeldError } from "../errors.js";
 import type { AttemptKey, Fields } from "../protocol.js";
 import type { Cutoff, HeldPart } from "../types.js";
 import { Attempts } from "./attempts.js";
-import { CALL_TIME, type Call, Cluster } from "./cluster.js";
+import { type Call, Cluster } from "./cluster.js";
 import { Queues } from "./queue.js";
 import { linger, warn } from "./report.js";
 import { awaitAtMost, type Lane, Scope } from "./sync.js";
-
-/** How long a caller waits for a release or an undo, which then continues in the background. */
-const RELEASE_PATIENCE = 5000;
-export const UNDO_PATIENCE = 1000;
-const MAX_RELEASE_TIME = 60_000;
-const MAX_UNDO_TIME = 600_000;
+import { CALL_TIME, MAX_RELEASE_TIME, MAX_UNDO_TIME, RELEASE_PATIENCE, UNDO_PATIENCE } from "./timeouts.js";
 
 /** The response to a successful acquire or renewal. */
 export interface Hold extends Partial<HeldPart> {
@@ -31,7 +26,7 @@ export class Session extends Cluster {
   readonly attempts = new Attempts();
   readonly queues = new Queues();
 
-  async renew(name: string, token: bigint, deadline: number, scope: Scope, fast = true): Promise<Hold> {
+  async renew(name: string, token: bigint, options: Partial<Call> & Pick<Call, "deadline" | "scope">): Promise<Hold> {
     const body = await this.send({
       method: "POST",
       path: "/v1/touch",
@@ -39,9 +34,7 @@ export class Session extends Cluster {
       lockName: name,
       lane: this.lanes.renewals,
       exempt: true,
-      fast,
-      deadline,
-      scope,
+      ...options,
       accept: (body, status) => isHold(body, status, name) && body.token === token,
     });
     return body as unknown as Hold;

@@ -6,9 +6,10 @@ import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import { CANCEL, MAX_CALL_SIZE, type Request, translate, WAIT, writeRequest } from "./calls.js";
-import { Failure, IDLE_TIME, LATE_TIME, TIMED_OUT } from "./http.js";
+import { Failure } from "./http.js";
 import type { Node } from "./nodes.js";
 import { Message, Writer } from "./protobuf.js";
+import { IDLE_TIME, TRY_TIME } from "./timeouts.js";
 
 /** A gRPC message starts with a compression flag and its length. */
 const PREFIX = 5;
@@ -19,28 +20,26 @@ const WINDOW = 1 << 20;
 /** IDs are never reused, so a response cannot be mistaken for that of another call. */
 let lastId = 0;
 
-/** One try of a call. Exactly one of its two results is reported, but a response may still follow a timeout. */
-export interface StreamCall {
-  kind: number;
-  request: Request;
-  clientId: string;
-  respondWithin: number;
-  /** `leader` is the leader's address if the node has forwarded the call, or "". */
-  onResponse(status: number, body: Fields, leader: string): void;
-  onFailure(failure: Failure): void;
+interface Answer {
+  status: number;
+  body: Fields;
+  /** The leader's address if the node has forwarded the call, or "". */
+  leader: string;
 }
 
 interface Pending {
-  readonly call: StreamCall;
-  readonly sent: number;
-  timer: NodeJS.Timeout;
-  overdue: boolean;
+  kind: number;
+  name: string;
+  resolve(answer: Answer): void;
+  reject(failure: Failure): void;
 }
 
 export class Stream {
   readonly node: Node;
   /** The node has responded on this stream, so no proxy prevents its use. */
   established = false;
+  /** Nothing has arrived since the stream was opened, or since a late call was sent. */
+  silent = false;
   readonly #session: http2.ClientHttp2Session;
   readonly #stream: http2.ClientHttp2Stream;
   readonly #socket: Socket;
@@ -49,11 +48,9 @@ export class Stream {
   readonly #out = new Writer(MAX_SENT + MAX_CALL_SIZE);
   #received: Buffer | undefined;
   #lastReceived = 0;
-  /** A call has timed out, and nothing has arrived since it was sent. */
-  #silent = false;
   #ended = false;
-  /** Ends a stream that is not established in time, or is idle. */
-  #timer: NodeJS.Timeout;
+  /** Ends a stream that stays silent or idle. */
+  #timer: NodeJS.Timeout | undefined;
 
   /** `onEnd` is called once, when the stream stops accepting calls. */
   constructor(node: Node, socket: Socket, headers: http2.OutgoingHttpHeaders, onEnd: (failed: boolean) => void) {
@@ -80,12 +77,20 @@ export class Stream {
     this.#stream.on("end", () => this.#fail("the node ended the stream"));
     this.#stream.on("close", () => this.#fail("the stream was closed"));
     this.#stream.on("data", (chunk: Buffer) => this.#receive(chunk));
-    this.#timer = setTimeout(() => this.#fail(TIMED_OUT), LATE_TIME);
+    this.suspect(monotonic());
+  }
+
+  /** Marks the stream as silent and pings the node, unless something has arrived since that time. */
+  suspect(since: number): void {
+    if (this.silent || this.#ended || this.#lastReceived > since) return;
+    this.silent = true;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.end(true), TRY_TIME);
     this.#out.end(this.#begin(++lastId)); // a node rejects an empty call at once, and does not count it as an error
   }
 
   get ready(): boolean {
-    return this.established && !this.#ended && !this.#silent && this.#stream.writableLength < WINDOW;
+    return this.established && !this.#ended && this.#stream.writableLength < WINDOW;
   }
 
   /** The number of calls without a response. */
@@ -93,17 +98,16 @@ export class Stream {
     return this.#pending.size;
   }
 
-  /** Sends a call on a stream that is ready, and returns its ID. */
-  send(call: StreamCall): number {
+  /** Sends a call on a stream that is ready. The caller must cancel it if no answer arrives. */
+  send(kind: number, request: Request, clientId: string): { id: number; answer: Promise<Answer> } {
     const id = ++lastId;
     const start = this.#begin(id);
     // The leader would drop a waiter at its deadline.
-    if (call.kind !== WAIT) this.#out.uint(2, Math.ceil(call.respondWithin + LATE_TIME) * 1000);
-    writeRequest(this.#out, call.kind, call.request, call.clientId);
+    if (kind !== WAIT) this.#out.uint(2, TRY_TIME * 1000);
+    writeRequest(this.#out, kind, request, clientId);
     this.#out.end(start);
-    const timer = setTimeout(() => this.#timeOut(id), call.respondWithin);
-    this.#pending.set(id, { call, sent: monotonic(), timer, overdue: false });
-    return id;
+    const { name } = request;
+    return { id, answer: new Promise((resolve, reject) => this.#pending.set(id, { kind, name, resolve, reject })) };
   }
 
   /** Abandons a call without reporting a result. A waiter keeps its queue position, as after an HTTP request. */
@@ -146,7 +150,7 @@ export class Stream {
     if (length === 0 || !this.#stream.writable) return;
     buffer.writeUInt32BE(length - PREFIX, 1);
     this.#stream.write(Buffer.from(buffer.subarray(0, length)));
-    if (this.established && !this.#ended) this.#timer.refresh();
+    if (!this.silent && !this.#ended) this.#timer?.refresh();
   }
 
   #receive(chunk: Buffer): void {
@@ -168,59 +172,37 @@ export class Stream {
 
   /** Handles an ExchangeResponse. */
   #handle(message: Message): void {
-    const now = monotonic();
-    this.#lastReceived = now;
-    this.#silent = false;
-    if (!this.established && !this.#ended) {
+    this.#lastReceived = monotonic();
+    if (this.silent && !this.#ended) {
+      this.silent = false;
       this.established = true;
       clearTimeout(this.#timer);
       this.#timer = setTimeout(() => this.end(false), IDLE_TIME);
     }
     for (const answer of message.messages(1)) {
       const id = answer.number(1);
-      const pending = this.#pending.get(id);
-      if (!pending) continue;
-      const { call } = pending;
-      const { status, body, queued, rejected } = translate(answer, call.kind, call.request.name);
+      const call = this.#pending.get(id);
+      if (!call) continue;
+      const { status, body, queued, rejected } = translate(answer, call.kind, call.name);
       if (queued) this.cancel(id);
       else this.#forget(id);
-      if (status < 500) this.node.latency.record(now - pending.sent);
-      if (body) call.onResponse(status, body, answer.text(2));
+      if (body) call.resolve({ status, body, leader: answer.text(2) });
       else {
         this.end(true); // after a rejection, the node delays the stream and with it all renewals
-        call.onFailure(new Failure("unexpected response", { fault: "connection", maybeApplied: !rejected }));
+        call.reject(new Failure("unexpected response", { fault: "connection", maybeApplied: !rejected }));
       }
     }
     if (message.number(2)) this.end(true); // the node is shutting down
   }
 
-  /** Fails a try, but keeps waiting for its response. If that arrives, the node is busy and not frozen. */
-  #timeOut(id: number): void {
-    const pending = this.#pending.get(id);
-    if (!pending) return;
-    const silent = this.#lastReceived <= pending.sent;
-    if (!pending.overdue) {
-      this.#silent ||= silent;
-      pending.overdue = true;
-      pending.timer = setTimeout(() => this.#timeOut(id), LATE_TIME);
-      pending.call.onFailure(new Failure(TIMED_OUT));
-    } else if (silent) this.#fail(TIMED_OUT);
-    else this.cancel(id);
-  }
-
   #forget(id: number): void {
-    clearTimeout(this.#pending.get(id)?.timer);
     this.#pending.delete(id);
     if (this.#ended) this.end(false);
   }
 
   #fail(why: string): void {
-    const failed = [...this.#pending.values()];
+    for (const call of this.#pending.values()) call.reject(new Failure(why, { fault: "connection" }));
     this.#pending.clear();
     this.end(true);
-    for (const { call, timer, overdue } of failed) {
-      clearTimeout(timer);
-      if (!overdue) call.onFailure(new Failure(why, { fault: "connection" }));
-    }
   }
 }

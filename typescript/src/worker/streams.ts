@@ -3,23 +3,24 @@
 
 import { monotonic } from "../clock.js";
 import { ACQUIRE, kindOf, type Request, WAIT } from "./calls.js";
+import type { Call } from "./cluster.js";
 import type { Transport } from "./http.js";
 import type { Node, Nodes } from "./nodes.js";
 import { jitter } from "./retry.js";
 import { Stream } from "./stream.js";
+import { FIRST_STREAM_PAUSE, MAX_STREAM_PAUSE } from "./timeouts.js";
 
 /** A node stops reading a stream with 16,384 pending calls. Acquires leave most of that to renewals and releases. */
 const MAX_LOAD = 12_288;
 const MAX_LOAD_FOR_ACQUIRES = 1024;
-/** The pause after a stream has failed. It doubles while none can be established, as behind an HTTP/1.1 proxy. */
-const FIRST_PAUSE = 5000;
-const MAX_PAUSE = 600_000;
 
 /** How a request can be sent on a stream. */
 export interface Route {
   stream: Stream;
   kind: number;
   clientId: string;
+  /** If false, the stream or its node is suspected, so the request must also be sent over HTTP. */
+  preferred: boolean;
 }
 
 /** The streams to the nodes of one cluster. */
@@ -41,16 +42,20 @@ export class Streams {
   }
 
   /** Returns the route for a POST request, or undefined if it must use the HTTP API. */
-  route(path: string, request: Request, waits: boolean): Route | undefined {
+  route({ path, fields, waits = false, switchTime }: Call): Route | undefined {
+    const request = fields as Request;
     const clientIds = this.#currentIds();
     const node = this.#streams.size > 0 ? this.#nodes.first() : undefined;
-    const stream = node && this.#streams.get(node);
+    const first = node && this.#streams.get(node);
+    const preferred = first?.ready === true && !first.silent;
+    // Renewals use even a suspected stream. If all nodes are slow, the HTTP connections cannot carry many of them.
+    const stream = preferred ? first : [...this.#streams.values()].find(({ ready }) => ready && switchTime);
     const kind = stream?.ready && kindOf(path, request, waits);
     if (!kind) return undefined;
     const acquires = kind === ACQUIRE || kind === WAIT;
     const clientId = acquires ? clientIds.get(request.client) : "";
     if (clientId === undefined || stream.load >= (acquires ? MAX_LOAD_FOR_ACQUIRES : MAX_LOAD)) return undefined;
-    return { stream, kind, clientId };
+    return { stream, kind, clientId, preferred };
   }
 
   /** Returns a function that records the success of an HTTP request, given the response's Sema-Client-Id header. */
@@ -65,10 +70,10 @@ export class Streams {
     };
   }
 
-  /** Returns the node with this address if it is one of the endpoints and its stream is ready. */
+  /** Returns the node with this address if it is one of the endpoints and its stream responds. */
   findLeader(address: string): Node | undefined {
     const node = this.#nodes.all().find((node) => node.hasAddress(address));
-    return node && this.#open(node)?.ready ? node : undefined;
+    return node && this.#open(node)?.silent === false ? node : undefined;
   }
 
   /** Closes each stream once its pending calls have their results. */
@@ -93,7 +98,7 @@ export class Streams {
       const stream = new Stream(node, this.#transport.connectHttp2(node), this.#transport.headers(), (failed) => {
         this.#streams.delete(node);
         if (!failed) return;
-        const length = pause && !stream.established ? Math.min(2 * pause.length, MAX_PAUSE) : FIRST_PAUSE;
+        const length = pause && !stream.established ? Math.min(2 * pause.length, MAX_STREAM_PAUSE) : FIRST_STREAM_PAUSE;
         this.#pauses.set(node, { length, until: monotonic() + jitter(length) });
       });
       this.#streams.set(node, stream);

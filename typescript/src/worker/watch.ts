@@ -1,18 +1,16 @@
 import { monotonic } from "../clock.js";
 import { LimitReachedError, SemaError } from "../errors.js";
 import type { Change } from "../types.js";
-import { CALL_TIME, type Cluster, MAX_RETRY_AFTER, TRY_TIME, Tries } from "./cluster.js";
-import { Failure, MAX_BODY } from "./http.js";
-import type { Node } from "./nodes.js";
+import type { Cluster } from "./cluster.js";
+import { type Exchange, Failure, MAX_BODY } from "./http.js";
 import { interpret } from "./response.js";
-import { jitter, MAX_PAUSE } from "./retry.js";
+import { jitter, Tries } from "./retry.js";
 import type { Scope } from "./sync.js";
-
-/** A watch has failed if it is silent for this long. Nodes send a comment every 15 s. */
-const MAX_SILENCE = 20_000;
+import { CALL_TIME, MAX_PAUSE, MAX_RETRY_AFTER, MAX_WATCH_SILENCE } from "./timeouts.js";
 
 /** Yields the events of a watch. Once it has delivered the whole state, it fails over without a time limit. */
 export async function* watch(cluster: Cluster, prefix: string, scope: Scope): AsyncGenerator<Change, never> {
+  const target = `/v1/watch?${new URLSearchParams({ prefix })}`;
   let tries = new Tries(cluster.nodes);
   let deadline = monotonic() + CALL_TIME;
   for (;;) {
@@ -22,7 +20,9 @@ export async function* watch(cluster: Cluster, prefix: string, scope: Scope): As
     try {
       scope.check();
       if (!node) throw new Failure("no address");
-      for await (const change of events(cluster, node, prefix, scope)) {
+      const exchange = cluster.transport.open(node, { method: "GET", target });
+      exchange.limit(tries.limit(node));
+      for await (const change of events(exchange, scope)) {
         if (delivered === Number.POSITIVE_INFINITY && tries.any) cluster.budget.earn();
         delivered = Math.min(delivered, monotonic());
         if (change.synced) deadline = Number.POSITIVE_INFINITY;
@@ -46,10 +46,7 @@ export async function* watch(cluster: Cluster, prefix: string, scope: Scope): As
 }
 
 /** Yields the server-sent events of one connection. It reads only as fast as the consumer. */
-async function* events(cluster: Cluster, node: Node, prefix: string, scope: Scope): AsyncGenerator<Change, void> {
-  const target = `/v1/watch?${new URLSearchParams({ prefix })}`;
-  const limit = node.latency.extend(TRY_TIME);
-  const exchange = cluster.transport.open(node, { method: "GET", target, connectWithin: limit, respondWithin: limit });
+async function* events(exchange: Exchange, scope: Scope): AsyncGenerator<Change, void> {
   scope.interrupt = () => exchange.abort("canceled");
   try {
     const response = await exchange.response;
@@ -70,7 +67,7 @@ async function* events(cluster: Cluster, node: Node, prefix: string, scope: Scop
         const body = interpret(200, undefined, line.slice("data:".length), { accept: () => true });
         yield { restart: false, semaphores: [], ended: [], synced: false, ...body };
       }
-      exchange.limit(MAX_SILENCE);
+      exchange.limit(MAX_WATCH_SILENCE);
     }
   } catch (error) {
     throw error instanceof SemaError || error instanceof Failure ? error : exchange.failure(error);
