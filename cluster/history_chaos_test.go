@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -130,7 +131,12 @@ func TestLeaderWithGapUsesHistoryOfAnotherNode(t *testing.T) {
 
 		// No running node has everything, so the leader keeps its own records and names the other node.
 		// n2 first takes a snapshot, which saves its history. Otherwise its own gap could begin where that of n1 ends.
-		time.Sleep(3 * time.Second)
+		applied := h.leader().AppliedIndex()
+		testutil.Until(t, "n2 has a snapshot with the latest job", func() bool {
+			index, err := strconv.ParseUint(h.nodes["n2"].LastSnapshot(), 10, 64)
+			testutil.Must(t, err)
+			return index >= applied
+		})
 		h.missJob("n2", "second")
 		leader := lead("n1")
 		h.kill("n3")

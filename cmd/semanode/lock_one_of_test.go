@@ -61,8 +61,7 @@ func TestAcquireOneOfPrintsTheMember(t *testing.T) {
 			t.Errorf("acquire %s on a full pool: exit code %d, %v", flags, code, got)
 		}
 	}
-	// On an overloaded machine, the wait can end before the cluster has responded.
-	if got := sh.run(acquireRig("--wait 500ms -E 9")...); strings.Contains(got.stderr, "all members are busy") && got.code != 9 {
+	if got := sh.run(acquireRig("-E 9 --wait " + responseTime.String())...); got.code != 9 || !strings.Contains(got.stderr, "all members are busy") {
 		t.Errorf("a wait that ran out: %+v", got)
 	}
 	waiter := start(t, acquireRig("--wait 1h --endpoints "+l.endpoints)...)
