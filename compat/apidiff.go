@@ -16,6 +16,7 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -41,9 +42,13 @@ func main() {
 	}
 }
 
-// rising is the prefix of the one change that is allowed: the constant fsm.Level increases with new
-// versions.
-const rising = "github.com/semanode/sema/fsm: Level: value changed"
+// exceptions are the incompatible changes that are allowed. Each matches the start of a reported line.
+var exceptions = []*regexp.Regexp{
+	// The feature level increases with new versions.
+	regexp.MustCompile(`^\w+: github\.com/semanode/sema/fsm: Level: value changed`),
+	// 94fc6ebe was released with this method, so removing it would be incompatible too.
+	regexp.MustCompile(`^eae0766d: github\.com/semanode/sema/conformance/protocol: Client\.Close: added$`),
+}
 
 // compare returns the incompatible changes, each prefixed with the name of the old version's directory.
 func compare(oldDirs []string, newDir string) (missing []string, err error) {
@@ -57,7 +62,10 @@ func compare(oldDirs []string, newDir string) (missing []string, err error) {
 			return nil, err
 		}
 		for _, change := range incompatible(before, after) {
-			missing = append(missing, filepath.Base(dir)+": "+change)
+			line := filepath.Base(dir) + ": " + change
+			if !slices.ContainsFunc(exceptions, func(e *regexp.Regexp) bool { return e.MatchString(line) }) {
+				missing = append(missing, line)
+			}
 		}
 	}
 	return missing, nil
@@ -71,8 +79,8 @@ func incompatible(before, after map[string]*types.Package) (changes []string) {
 			continue
 		}
 		for _, c := range apidiff.Changes(old, now).Changes {
-			if message := path + ": " + c.Message; !c.Compatible && !strings.HasPrefix(message, rising) {
-				changes = append(changes, message)
+			if !c.Compatible {
+				changes = append(changes, path+": "+c.Message)
 			}
 		}
 	}
@@ -95,7 +103,7 @@ func importable(dir string) (map[string]*types.Package, error) {
 	var public []*types.Package
 	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.PkgPath, b.PkgPath) })
 	for _, p := range loaded {
-		if p.Name == "main" || isInternal(p.PkgPath) {
+		if p.Name == "main" || len(p.GoFiles) == 0 || isInternal(p.PkgPath) {
 			continue
 		}
 		for _, e := range p.Errors {

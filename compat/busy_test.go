@@ -14,6 +14,9 @@ func TestBusyNamesAreNotFree(t *testing.T) {
 	t.Parallel()
 	forMultiReleases(t, func(t *testing.T, r release) {
 		for _, via := range routes(r) {
+			if via == (route{current, current}) && r != latest {
+				continue // this case is the same for every release
+			}
 			t.Run(via.String(), func(t *testing.T) {
 				t.Parallel()
 				addr := via.start(t, false)

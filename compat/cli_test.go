@@ -3,16 +3,19 @@ package compat_test
 import (
 	"encoding/json"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// cliScenario lists commands and their exit codes. It runs on a node on which "forever" is a lock without a TTL, so the
-// tokens count from 3. FILE stands for a backup.
-var cliScenario = []struct {
+type cliCall struct {
 	line string
 	code int
-}{
+}
+
+// cliScenario lists commands and their exit codes. It runs on a node on which "forever" is a lock without a TTL, so the
+// tokens count from 3. FILE stands for a backup.
+var cliScenario = []cliCall{
 	{"acquire m/a --owner alice --ttl 1h --at-most 2h --also m/pool --permits 3 --weight 2 --also m/doc --shared", 0},
 	{"acquire m/pool --owner bob --ttl 1h --permits 3 --at-least 30m", 0},
 	{"acquire m/b --owner carol --also m/a", 3},
@@ -41,13 +44,28 @@ var cliScenario = []struct {
 	{"members", 0},
 }
 
+// poolScenario continues cliScenario with the commands and flags that were released together with pools.
+var poolScenario = []cliCall{
+	{"acquire rig/a --owner alice --ttl 1d12h", 0},
+	{"acquire rigs --one-of rig/a --one-of rig/b --owner bob --ttl 7d --at-least 1d", 0},
+	{"acquire rigs --one-of rig/b --owner carol", 3},
+	{"acquire rig/a --owner carol --conflict-exit-code 9", 9},
+	{"acquire rig/a --owner carol -E 0", 0},
+	{"history m/pool --exact --since 1d", 0},
+	{"deadlocks", 0},
+}
+
 // TestCLIOutput runs the same commands with a released binary and the current one, each against its own node. The
 // current one must return the same exit codes and JSON values. It may add fields.
 func TestCLIOutput(t *testing.T) {
 	t.Parallel()
 	forMultiReleases(t, func(t *testing.T, r release) {
-		want, got := runCLIScenario(t, r), runCLIScenario(t, current)
-		for i, c := range cliScenario {
+		scenario := cliScenario
+		if r.pools {
+			scenario = slices.Concat(scenario, poolScenario)
+		}
+		want, got := runCLIScenario(t, r, scenario), runCLIScenario(t, current, scenario)
+		for i, c := range scenario {
 			for _, difference := range compareJSON("output", "", want[i], got[i]) {
 				t.Errorf("%s: %s", c.line, difference)
 			}
@@ -55,12 +73,12 @@ func TestCLIOutput(t *testing.T) {
 	})
 }
 
-func runCLIScenario(t *testing.T, r release) []any {
+func runCLIScenario(t *testing.T, r release, scenario []cliCall) []any {
 	t.Helper()
 	addr, backup := startOpenNode(t, r), filepath.Join(t.TempDir(), "backup")
 	startGateway(t, r, addr).expect("SET forever value NX", "+OK")
-	outputs := make([]any, len(cliScenario))
-	for i, c := range cliScenario {
+	outputs := make([]any, len(scenario))
+	for i, c := range scenario {
 		args := append(strings.Fields(strings.ReplaceAll(c.line, "FILE", backup)), "-o", "json")
 		if !strings.HasPrefix(c.line, "snapshot inspect") {
 			args = append(args, "--endpoints", addr)

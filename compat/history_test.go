@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -17,7 +18,8 @@ import (
 )
 
 // TestRecordedHistory reads the history files of each release. history.tar.gz is the data directory that
-// [recordHistory] left behind, and history.json is the history that the old node reported.
+// [recordHistory] left behind, and history.json is the history that the old node reported. Since 94fc6ebe,
+// ranking.json has its ranking, which includes failed waits, and the gap of its restore.
 func TestRecordedHistory(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -40,6 +42,13 @@ func TestRecordedHistory(t *testing.T) {
 			if got := newCallers(t, conn).history(); !proto.Equal(got, &want) {
 				t.Errorf("the history is\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
 			}
+			if r.pools {
+				var want semav1.RankResponse
+				readMessage(t, filepath.Join(r.testdata, "ranking.json"), &want)
+				if got := newCallers(t, conn).ranking(); !proto.Equal(got, &want) {
+					t.Errorf("the ranking is\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
+				}
+			}
 		})
 	})
 }
@@ -48,6 +57,9 @@ func TestRecordedHistory(t *testing.T) {
 func recordHistory(t *testing.T, r release) {
 	t.Helper()
 	n := newOldNode(t, r, "n1")
+	if r.pools {
+		n.restoreEmptyBackup()
+	}
 	n.serve("--peers", "n1="+n.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
 	n.awaitLimits()
 	c := newCallers(t, dial(t, n.grpc))
@@ -83,11 +95,55 @@ func recordHistory(t *testing.T, r release) {
 		})
 	}
 
+	if r.pools {
+		c.fillExtendedHistory()
+	}
+
 	// A node writes its history files when it stops. It then reports the times as they are stored.
 	n.process.Stop(syscall.SIGTERM)
 	n.pack("history")
 	n.serve("--peers", "n1="+n.raft, "--log-store", "boltdb")
 	writeMessage(t, filepath.Join(r.testdata, "history.json"), c.history())
+	if r.pools {
+		writeMessage(t, filepath.Join(r.testdata, "ranking.json"), c.ranking())
+	}
+}
+
+// restoreEmptyBackup creates the node's data directory from a backup, so that its history begins with a gap.
+func (n *oldNode) restoreEmptyBackup() {
+	n.t.Helper()
+	program, backup := n.release.program(n.t), filepath.Join(n.t.TempDir(), "backup")
+	command(n.t, program, "snapshot", "save", backup, "--endpoints", startOpenNode(n.t, n.release))
+	command(n.t, program, "snapshot", "restore", backup, "--id", n.id, "--data-dir", n.dir, "--peers", n.id+"="+n.raft, "--log-store", "boltdb")
+}
+
+// fillExtendedHistory ends a lock during its minimum hold time, and cancels two waits for it.
+func (c callers) fillExtendedHistory() {
+	c.t.Helper()
+	cron := c.as("cron", &semav1.Terms{Timeout: durationpb.New(week), AtLeast: durationpb.New(5 * time.Second)})
+	cron.release("daily", cron.mustAcquire("daily", 1, false))
+	for _, waiter := range []caller{c.as("waiter-1", nil), c.as("waiter-2", nil)} {
+		waiter.enqueue("daily", false)
+		if _, err := waiter.sema.Release(waiter.context(), &semav1.ReleaseRequest{Name: "daily", Attempt: waiter.attempt(1, false)}); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	// Wait for the end of the minimum hold time, which each restart would postpone.
+	next := c.as("next", nil)
+	_, granted := next.enqueue("daily", false)
+	next.release("daily", c.granted(granted))
+}
+
+// ranking returns the usage of all names. Its coverage has only the gaps of restores.
+func (c callers) ranking() *semav1.RankResponse {
+	c.t.Helper()
+	r, err := semav1.NewHistorianClient(c.alice.conn).Rank(c.alice.context(), &semav1.RankRequest{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	gaps := slices.DeleteFunc(r.GetCoverage().GetGaps(), func(gap *semav1.HistoryGap) bool { return gap.GetReason() != "restore" })
+	r.Coverage = &semav1.HistoryCoverage{Gaps: gaps}
+	return r
 }
 
 // history returns all records and summaries.

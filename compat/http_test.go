@@ -124,8 +124,19 @@ var multiHTTPScenario = []httpCall{
 	{"operator", `GET /v1/deadlocks?prefix=m/`, 200},
 }
 
+// poolHTTPScenario continues multiHTTPScenario with durations in days, and minimum hold times in the history.
+var poolHTTPScenario = []httpCall{
+	{"operator", `POST /v1/acquire {"name":"days","owner":"alice","timeout":"1d12h","atLeast":"1d"}`, 200},
+	{"operator", `POST /v1/release {"name":"days","token":"12"}`, 200},
+	{"operator", `GET /v1/history?prefix=days`, 200},
+	{"operator", `GET /v1/history/top?prefix=m/b`, 200}, // has only a failed wait
+}
+
 // scenario returns the requests that the release supports.
 func (r release) scenario() []httpCall {
+	if r.pools {
+		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario)
+	}
 	if r.multi {
 		return slices.Concat(httpScenario, multiHTTPScenario)
 	}
@@ -269,7 +280,7 @@ func compareResponses(want, got httpResponse) (differences []string) {
 	if now, was := mediaType(got.header), mediaType(want.header); now != was {
 		differences = append(differences, fmt.Sprintf("content type is %q, was %q", now, was))
 	}
-	for _, name := range []string{"Allow", "Retry-After", "WWW-Authenticate"} {
+	for _, name := range []string{"Allow", "Retry-After", "WWW-Authenticate", "Sema-Client-Id"} {
 		if want.header.Get(name) != "" && got.header.Get(name) == "" {
 			differences = append(differences, "header "+name+" is missing")
 		}

@@ -37,31 +37,31 @@ func TestPythonAPI(t *testing.T) {
 func TestPythonProgram(t *testing.T) {
 	t.Parallel()
 	forHTTPReleases(t, func(t *testing.T, r release) {
-		for _, c := range []struct{ name, packagePath, node string }{
-			{"released package, current node", r.pythonPath(t), currentProgram(t)},
-			{"current package, released node", currentPythonPath, r.program(t)},
-			{"current package, current node", currentPythonPath, currentProgram(t)},
-		} {
-			t.Run(c.name, func(t *testing.T) {
+		for _, p := range r.pairs() {
+			t.Run(p.String(), func(t *testing.T) {
 				t.Parallel()
-				certs := t.TempDir()
-				command(t, c.node, "cert", "ca", "--dir", certs)
-				command(t, c.node, "cert", "node", "n1", "--dir", certs, "--host", "127.0.0.1")
-				addr := startNode(t, c.node, "--tls-cert", filepath.Join(certs, "n1.pem"), "--tls-key", filepath.Join(certs, "n1-key.pem"))
-				command(t, python, pythonArgs("program.py", c.packagePath, "https://"+addr, filepath.Join(certs, "ca.pem"), "testdata")...)
+				node, certs := p.node.program(t), t.TempDir()
+				command(t, node, "cert", "ca", "--dir", certs)
+				command(t, node, "cert", "node", "n1", "--dir", certs, "--host", "127.0.0.1")
+				addr := startNode(t, node, "--tls-cert", filepath.Join(certs, "n1.pem"), "--tls-key", filepath.Join(certs, "n1-key.pem"))
+				command(t, python, pythonArgs("program.py", p.client.pythonPath(t), "https://"+addr, filepath.Join(certs, "ca.pem"), "testdata")...)
 			})
 		}
 	})
 }
 
-// TestPythonMultiLocks is like TestPythonProgram for the API that was released together with multi-locks.
+// TestPythonMultiLocks is like TestPythonProgram for the API that was released together with multi-locks, or later.
 func TestPythonMultiLocks(t *testing.T) {
 	t.Parallel()
 	forMultiReleases(t, func(t *testing.T, r release) {
 		for _, p := range r.pairs() {
 			t.Run(p.String(), func(t *testing.T) {
 				t.Parallel()
-				command(t, python, pythonArgs("multi_lock.py", p.client.pythonPath(t), startOpenNode(t, p.node))...)
+				addr := startOpenNode(t, p.node)
+				command(t, python, pythonArgs("multi_lock.py", p.client.pythonPath(t), addr)...)
+				if p.client.pools {
+					command(t, python, pythonArgs("scheduling.py", p.client.pythonPath(t), addr)...)
+				}
 			})
 		}
 	})

@@ -14,16 +14,20 @@ type release struct {
 	watch    bool
 	http     bool // has the HTTP API and the Python package
 	multi    bool // has feature levels 4 to 6, the lock history, the Redis gateway and the TypeScript package
+	pools    bool // has pools, the scheduler APIs, and failed waits, minimum hold times and restores in the history
 }
 
 var releases = []release{
 	{commit: "787eaa9", testdata: "testdata"},
 	{commit: "aff331e", testdata: "testdata/aff331e", sharing: true, watch: true, http: true},
 	{commit: "eae0766d", testdata: "testdata/eae0766d", sharing: true, watch: true, http: true, multi: true},
+	{commit: "94fc6ebe", testdata: "testdata/94fc6ebe", sharing: true, watch: true, http: true, multi: true, pools: true},
 }
 
+var latest = releases[len(releases)-1]
+
 // current is the version of this checkout.
-var current = release{commit: "current", sharing: true, watch: true, http: true, multi: true}
+var current = release{commit: "current", sharing: true, watch: true, http: true, multi: true, pools: true}
 
 // program returns the path of the release's binary.
 func (r release) program(t *testing.T) string {
@@ -40,8 +44,15 @@ func (r release) pythonPath(t *testing.T) string {
 	return prepared(t, r.commit, "python")
 }
 
-// pairs returns the combinations of a client and a node that involve this version and r.
-func (r release) pairs() []pair { return []pair{{r, current}, {current, r}, {current, current}} }
+// pairs returns the combinations of a client and a node that involve this version and r. Only the latest release
+// adds the pair in which both are current, because its tests include those of the earlier ones.
+func (r release) pairs() []pair {
+	pairs := []pair{{r, current}, {current, r}}
+	if r == latest {
+		pairs = append(pairs, pair{current, current})
+	}
+	return pairs
+}
 
 type pair struct{ client, node release }
 
@@ -53,7 +64,7 @@ func currentProgram(t *testing.T) string {
 	return current.program(t)
 }
 
-// prepared returns the path of a file that the script check has unpacked or built. It skips the
+// prepared returns the path of a file that the script check has extracted or built. It skips the
 // test if the script did not start it.
 func prepared(t *testing.T, version, name string) string {
 	t.Helper()

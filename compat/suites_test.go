@@ -85,7 +85,7 @@ func TestSuitePython(t *testing.T) {
 		}
 		forNodeVersions(t, r, func(t *testing.T, semanode string) {
 			cmd := exec.Command(python, "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider", "--deselect", outdatedPythonTest)
-			runSuite(t, cmd, filepath.Join(prepared(t, r.commit, "checkout"), "python"), "SEMANODE="+semanode)
+			runSuite(t, cmd, r.pythonPath(t), "SEMANODE="+semanode)
 		})
 	})
 }
@@ -93,9 +93,9 @@ func TestSuitePython(t *testing.T) {
 // cliTestFiles are the files in a release's cmd/semanode that test client commands against running nodes. The other
 // files need no node, or test the node itself.
 var cliTestFiles = []string{
-	"client_commands", "command_lost", "commands", "compatibility", "failover", "http", "lock", "lock_also",
-	"lock_options", "members", "redis_gateway", "release_prefix", "revoke", "scheduled_jobs", "self_deadlock",
-	"snapshot", "stalled", "terms", "tls", "token", "ttl", "ui", "watch",
+	"client_commands", "command_lost", "commands", "compatibility", "conflict", "days", "failover", "http", "lock",
+	"lock_also", "lock_nested_stop_linux", "lock_one_of", "lock_options", "members", "redis_gateway", "release_prefix",
+	"revoke", "scheduled_jobs", "self_deadlock", "snapshot", "stalled", "terms", "tls", "token", "ttl", "ui", "watch",
 }
 
 // outdatedCLITests are released tests that depend on behavior outside the compatibility guarantee.
@@ -111,7 +111,7 @@ var outdatedCLITests = []string{
 // TestSuiteCLI runs the tests of the released client commands.
 func TestSuiteCLI(t *testing.T) {
 	forSuites(t, func(t *testing.T, r release) {
-		dir := filepath.Join(prepared(t, r.commit, "checkout"), "cmd", "semanode")
+		dir := prepared(t, r.commit, "cmd/semanode")
 		var names []string
 		for _, file := range cliTestFiles {
 			source, err := os.ReadFile(filepath.Join(dir, file+"_test.go"))

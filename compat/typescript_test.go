@@ -30,9 +30,13 @@ func TestTypeScriptThroughFollower(t *testing.T) {
 	})
 }
 
-// runTypeScript runs typescript/program.ts against addr. The program also starts a node of the version testNode.
+// runTypeScript runs the programs that the client's package supports against addr. The first also starts a node of
+// the version testNode.
 func runTypeScript(t *testing.T, client release, addr string, testNode release) {
 	t.Helper()
 	makeBusyNames(t, addr)
-	command(t, "node", prepared(t, client.commit, "typescript/compat/program.js"), addr, testNode.program(t))
+	command(t, "node", prepared(t, client.commit, "typescript/compat/eae0766d/program.js"), addr, testNode.program(t))
+	if client.pools {
+		command(t, "node", prepared(t, client.commit, "typescript/compat/94fc6ebe/program.js"), addr)
+	}
 }

@@ -25,6 +25,8 @@ jobs:
         steps: [lint, unit, race, fuzz, compat]
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # compat builds the releases from the Git history
       - uses: actions/setup-go@v5
         with:
           go-version: stable
@@ -48,7 +50,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the version of a build comes from the Git history
+          fetch-depth: 0 # the version of a build and the released sources come from the Git history
       - uses: actions/setup-go@v5
         with:
           go-version: stable

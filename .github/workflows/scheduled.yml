@@ -44,7 +44,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the version of a build comes from the Git history
+          fetch-depth: 0 # the version of a build and the released sources come from the Git history
       - uses: actions/setup-go@v5
         with:
           go-version: stable

@@ -11,12 +11,13 @@ import enum
 import importlib
 import inspect
 import json
+import pkgutil
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import ModuleType
 from typing import Any, TypedDict
 
-MODULES = ("semanode", "semanode.testing")
 PROTOCOL_METHODS = ("__call__", "__enter__", "__exit__", "__aenter__", "__aexit__")
 PRIVATE_CONSTRUCTORS = ("semanode.Lock",)  # Client.lock creates these.
 
@@ -34,12 +35,24 @@ class API(TypedDict):
     signatures: dict[str, list[Parameter]]
 
 
+def public_modules(name: str = "semanode") -> Iterator[ModuleType]:
+    module = importlib.import_module(name)
+    yield module
+    for child in pkgutil.iter_modules(getattr(module, "__path__", [])):
+        if not child.name.startswith("_"):
+            yield from public_modules(f"{name}.{child.name}")
+
+
+def exported_names(module: ModuleType) -> list[str]:
+    defined = [name for name, value in vars(module).items() if inspect.getmodule(value) is module]
+    return getattr(module, "__all__", [name for name in defined if not name.startswith("_")])
+
+
 def describe() -> API:
     api = API(facts=[], signatures={})
-    for module_name in MODULES:
-        module = importlib.import_module(module_name)
-        for name in module.__all__:
-            path, value = f"{module_name}.{name}", getattr(module, name)
+    for module in public_modules():
+        for name in exported_names(module):
+            path, value = f"{module.__name__}.{name}", getattr(module, name)
             api["facts"].append(f"{path} is exported")
             if inspect.isclass(value):
                 describe_class(api, path, value)

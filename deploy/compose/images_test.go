@@ -23,7 +23,7 @@ const oldImage = "semanode:787eaa9"
 func makeOldImage(t *testing.T) {
 	t.Helper()
 	run(t, `
-		tar -xzf ../../compat/releases/787eaa9.tar.gz -C "$2"
+		../../compat/sources 787eaa9 "$2"
 		CGO_ENABLED=0 go build -C "$2" -trimpath -buildvcs=false -ldflags "-s -w" -o semanode ./cmd/semanode
 		go run ../image -tag "$1" -load "$2/image.tar" "$2/semanode"
 		docker load -q -i "$2/image.tar"`, oldImage, t.TempDir())

@@ -4,7 +4,6 @@ package repotest
 import (
 	"go/parser"
 	"go/token"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -71,23 +70,4 @@ func TestNamedTestsExist(t *testing.T) {
 // withoutGoExamples removes the Go examples from a page, because they may declare their own tests.
 func withoutGoExamples(page string) string {
 	return regexp.MustCompile("(?s)```go\n.*?```").ReplaceAllString(page, "")
-}
-
-// Go omits a directory with its own go.mod from the module's zip, so "go get" does not download the sources of
-// earlier releases.
-func TestArchivesAreOutsideModule(t *testing.T) {
-	t.Chdir(root)
-	archives := 0
-	walk(t, func(path string) {
-		if !strings.HasSuffix(path, ".tar.gz") || !strings.HasPrefix(path, "compat/") {
-			return
-		}
-		archives++
-		if _, err := os.Stat(filepath.Join(filepath.Dir(path), "go.mod")); err != nil {
-			t.Errorf("%s is part of the module: move it to compat/releases", path)
-		}
-	})
-	if archives == 0 {
-		t.Error("found no archives")
-	}
 }

@@ -1,6 +1,7 @@
 """Compares the Python client with redis-py's Lock and, optionally, with another version of the client.
 
-    python3 python/bench/compare.py [--baseline compat/releases/aff331e.tar.gz]
+    compat/sources aff331e DIRECTORY python  # extracts a released version
+    python3 python/bench/compare.py [--baseline DIRECTORY]
 
 It needs redis-py, redis-server and either Go or a semanode binary, and takes about 80 seconds per two clients. It
 starts one Sema node and one Redis server on loopback. Redis runs with `appendfsync always`, so that both servers write

@@ -1,17 +1,28 @@
 """A smoke test of the benchmark. It does not check the speed of the clients."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from servers.harness import require
 
 CHECKOUT = Path(__file__).parents[2]
 
 
-def test_benchmark_reports_every_client_and_workload(semanode: Path) -> None:
+@pytest.fixture
+def baseline(tmp_path: Path) -> Path:
+    """The first released package. CI requires the Git history that contains it."""
+    command = [CHECKOUT / "compat/sources", "aff331e", tmp_path, "python"]
+    result = subprocess.run(command, capture_output=True, text=True)
+    if result.returncode:
+        (pytest.fail if os.environ.get("SEMA_REQUIRE_SERVERS") else pytest.skip)(result.stderr)
+    return tmp_path
+
+
+def test_benchmark_reports_every_client_and_workload(semanode: Path, baseline: Path) -> None:
     require(modules=["redis"], programs=["redis-server"])
-    baseline = CHECKOUT / "compat/releases/aff331e.tar.gz"
     options = ["--semanode", semanode, "--baseline", baseline, "--rounds=1", "--seconds=0"]
     # With many workers, a slow machine would let locks expire and calls time out.
     options += ["--processes=2", "--threads=2", "--tasks=2"]

@@ -1,19 +1,19 @@
-// Compiles only if the current package still has the public API of eae0766d. Additions are compatible. The script
-// check copies this file into the released package, next to a copy of the current one.
-import type * as Now from "../../../current/typescript/dist/cjs/index.js";
-import type * as NowTesting from "../../../current/typescript/dist/cjs/testing.js";
-import type * as Was from "../dist/cjs/index.js";
-import type * as WasTesting from "../dist/cjs/testing.js";
+// Compiles only if the current package still has the public API of a release. Additions are compatible. The script
+// check copies this file into the package of eae0766d and of each later release, next to a copy of the current one.
+import type * as Now from "../../../../current/typescript/dist/cjs/index.js";
+import type * as NowTesting from "../../../../current/typescript/dist/cjs/testing.js";
+import type * as Was from "../../dist/cjs/index.js";
+import type * as WasTesting from "../../dist/cjs/testing.js";
 
 type Assignable<From extends To, To> = [From, To];
 
 // Assignability alone would allow the removal of an optional field, so the types below also compare the keys.
 
 /** A type that programs pass to the package. */
-type Input<Old extends New, New, _ extends keyof New> = [Old, New];
+export type Input<Old extends New, New, _ extends keyof New> = [Old, New];
 
 /** A type that programs receive from the package. */
-type Output<Old, New extends Old, _ extends keyof New> = [Old, New];
+export type Output<Old, New extends Old, _ extends keyof New> = [Old, New];
 
 export type Values = [Assignable<typeof Now, typeof Was>, Assignable<typeof NowTesting, typeof WasTesting>];
 
