@@ -10,9 +10,7 @@ from typing import Protocol
 from semanode._history import History, Query, RankBy, Ranking
 from semanode._limits import Limits
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Status, Terms
-
-CALL_TIME = 10.0
-"""How long a call is retried by default, in seconds."""
+from semanode._timeouts import CALL_TIME, SWITCH_TIME, lease_duration
 
 Under = tuple[tuple[str, int], ...]
 """The names and tokens of the locks under which a request waits, outermost first."""
@@ -27,6 +25,12 @@ class Request:
     ttl: timedelta
     terms: Terms = Terms()
     under: Under = ()
+    wind_down: float = 0
+
+    @property
+    def usable_time(self) -> float:
+        """The seconds from the start of a lease until its holder must be notified."""
+        return lease_duration(self.ttl.total_seconds()) - self.wind_down
 
     @property
     def parts(self) -> tuple[Part, ...]:
@@ -99,6 +103,15 @@ class Tried:
     outcome: Outcome | None = None
 
 
+@dataclass(slots=True)
+class Renewal:
+    """What the renewals of one lock share with the backend."""
+
+    switch_time: float = SWITCH_TIME
+    error: Exception | None = None
+    """The latest failure, including that of a try. A lease can end while its renewal is still in progress."""
+
+
 class Backend(Protocol):
     """The operations of a cluster. Only the I/O thread calls them.
 
@@ -132,7 +145,7 @@ class Backend(Protocol):
     async def undo(self, name: str, attempt: Attempt, within: float = CALL_TIME) -> None:
         """Remove an attempt's queue position or lock, ignoring the minimum hold time. It can never acquire again."""
 
-    async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
+    async def renew(self, name: str, token: int, within: float = CALL_TIME, renewal: Renewal | None = None) -> Hold:
         """Restart the TTL of a lock. Raises `NotHeld` if it has ended, and `RenewalRejected` after its cutoff."""
 
     async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:

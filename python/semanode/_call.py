@@ -12,7 +12,7 @@ from typing import Any, Generic, TypeVar
 from urllib.parse import urlencode
 
 from semanode import _wire
-from semanode._backend import CALL_TIME
+from semanode._backend import Renewal
 from semanode._errors import (
     Denied,
     InvalidRequest,
@@ -26,13 +26,10 @@ from semanode._errors import (
     Upgrading,
 )
 from semanode._response import MAX_BODY, REFUSED, Head, HTTPError, Response
+from semanode._timeouts import CALL_TIME, SHORT_WAIT, STREAM_SILENCE
 
 T = TypeVar("T")
 
-SHORT_WAIT = 0.05
-"""The shortest wait that is sent. Without any wait, a refusal would end the attempt and its queue position."""
-STREAM_SILENCE = 40.0
-"""A watch has failed if it is silent for this long. Nodes send a comment every 15 seconds."""
 
 _encode = json.JSONEncoder(ensure_ascii=False).encode
 _decode = json.JSONDecoder().decode
@@ -57,9 +54,10 @@ class Call(Generic[T]):
     exempt: bool = False
     """The request keeps a lock or a queue position, so its retries do not wait for the retry budget."""
     headers: Mapping[str, str] | None = None
+    renewal: Renewal | None = None
 
-    maybe_applied: bool = False
-    """An earlier try may have taken effect."""
+    unsettled: int = 0
+    """The number of tries that were sent and are not known to have had no effect."""
     failures: dict[str, str] = field(default_factory=dict)
     """The last failure of each node that was tried."""
     node: str = ""
@@ -70,6 +68,15 @@ class Call(Generic[T]):
     @property
     def writes(self) -> bool:
         return self.method == "POST"
+
+    @property
+    def maybe_applied(self) -> bool:
+        return self.writes and self.unsettled > 0
+
+    @property
+    def keeps_claim(self) -> bool:
+        """Whether a delay could cost a lock or a queue position."""
+        return self.exempt or self.wait > 0 and self.maybe_applied
 
     def target(self) -> str:
         return self.path if self.writes or not self.fields else f"{self.path}?{urlencode(self.fields)}"
@@ -94,7 +101,7 @@ class Call(Generic[T]):
         """Return the error for a call whose time is up."""
         if self.node:
             self.failures.setdefault(self.node, "no response in time")
-            self.maybe_applied, self.node = self.maybe_applied or self.writes, ""
+            self.node = ""
         if self.maybe_applied:
             return OutcomeUnknown(
                 "no response, so the request may have taken effect", name=self.name, nodes=self.nodes()

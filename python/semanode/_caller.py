@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from semanode import _native
 from semanode._lease import Lease
+from semanode._statement import Statement
 
 
 class _Thread:
@@ -77,8 +78,12 @@ class Entry:
     active: bool = False
     origin: Entry | None = None
     """For the thread of `Lock.to_thread`, the entry under which it started."""
+    statement: Statement | None = None
+    unused: bool = False
+    """No work has run under the entry, so its end undoes the acquire."""
 
-    def __post_init__(self) -> None:
+    def open(self) -> None:
+        """Join the entries of the lease. The caller must call `close` even if this is interrupted."""
         self.siblings.add(self)
         if self.caller.task:
             self.caller.thread.task_entries[self] = None

@@ -41,11 +41,6 @@ else:
     monotonic = now = partial(time.monotonic)  # includes suspensions on Windows
 
 
-def lease_duration(ttl: float) -> float:
-    """Return how long a holder may rely on a lock: the TTL less a margin for clock drift and scheduling delays."""
-    return ttl - (ttl / 100 + 0.01)
-
-
 def timer_delay(until: float) -> float:
     """Return how long a timer may sleep before `now` has to be compared with `until` again.
 

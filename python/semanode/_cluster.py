@@ -10,14 +10,15 @@ from email.utils import parsedate_to_datetime
 from typing import TypeVar
 
 from semanode import _clock, _status, _wire
-from semanode._backend import CALL_TIME, Attempt, Outcome, Request, Tried
-from semanode._call import SHORT_WAIT, Call
+from semanode._backend import Attempt, Outcome, Renewal, Request, Tried
+from semanode._call import Call
 from semanode._errors import NotHeld
 from semanode._failover import Failover
 from semanode._history import History, Query, RankBy, Ranking
 from semanode._limits import Limits
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Semaphore, Status
 from semanode._settings import Settings
+from semanode._timeouts import CALL_TIME, SHORT_WAIT
 
 T = TypeVar("T")
 
@@ -66,7 +67,7 @@ class Cluster:
         fields.update(owner=request.owner, timeout=_wire.duration(request.ttl))
         slots = None if wait > SHORT_WAIT else self.limits.calls  # a longer wait has reserved its connection
         call = Call("POST", "/v1/acquire", fields, _wire.to_outcome, name, slots, within, wait)
-        call.maybe_applied, call.exempt = attempt.retry, attempt.queued
+        call.unsettled, call.exempt = int(attempt.retry), attempt.queued
         if wait and request.under:
             call.headers = {"Sema-Under": _wire.from_under(request.under)}
         return call
@@ -76,14 +77,15 @@ class Cluster:
         with suppress(NotHeld):  # the attempt had not acquired the lock
             await self._send(call)
 
-    async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
-        fields, slots, within = _hold(name, token), self.limits.renewals, min(within, CALL_TIME)
+    async def renew(self, name: str, token: int, within: float = CALL_TIME, renewal: Renewal | None = None) -> Hold:
+        fields, slots = _hold(name, token), self.limits.renewals
         call = Call("POST", "/v1/touch", fields, _wire.to_own_hold, name, slots, within, urgent=True, exempt=True)
+        call.renewal = renewal or Renewal()
         return await self._send(call)
 
     async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:
         call = Call("POST", "/v1/release", _hold(name, token), len, name, self.limits.releases, within, urgent=True)
-        call.maybe_applied = retry
+        call.unsettled = int(retry)
         try:
             await self._send(call)
         except NotHeld:

@@ -15,16 +15,13 @@ from typing import Generic, TypeVar
 from semanode import _clock, _native
 from semanode._errors import InvalidRequest, Unauthenticated
 from semanode._promise import Promise
+from semanode._timeouts import TOKEN_FILE_GRACE, TOKEN_FUNCTION_PATIENCE
 
 T = TypeVar("T")
 Path = str | os.PathLike[str]
 TokenSource = Callable[[bool], Awaitable[str]]
 """Returns the access token. The argument is true for a request that cannot wait, such as a renewal."""
 
-TOKEN_FILE_GRACE = 10.0
-"""How long the last token is used while its file is missing or incomplete, in seconds."""
-TOKEN_FUNCTION_PATIENCE = 0.02
-"""How long a request that cannot wait waits for the token function before it uses the last token, in seconds."""
 
 _TOKEN = re.compile(r"sema_[\w-]{48}", re.ASCII)
 

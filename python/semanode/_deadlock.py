@@ -12,10 +12,10 @@ from semanode._errors import Denied, LockHeld, NotHeld, SelfDeadlock
 from semanode._lease import Lease
 from semanode._model import Hold, Part, Semaphore, Terms, fit_together
 from semanode._nesting import Command
-from semanode._session import Deadline, Grant, Session
+from semanode._renewer import Grant
+from semanode._session import Deadline, Session
+from semanode._timeouts import CHECK_INTERVAL, CHECK_TIME
 
-CHECK_INTERVAL = 1.0
-CHECK_TIME = 1.0
 CHECK_WAITERS = 100
 """How far into a queue the check looks for a waiting multi-lock."""
 

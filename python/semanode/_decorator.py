@@ -13,7 +13,6 @@ from typing import Any, ParamSpec, Protocol, TypeVar, cast, overload
 
 from semanode._caller import Entry
 from semanode._errors import LockHeld, SelfDeadlock
-from semanode._promise import Promise
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -24,12 +23,10 @@ LockFor = Callable[[tuple[Any, ...], dict[str, Any]], "Lock"]
 _CONTEXT_MANAGERS = (contextlib.AbstractContextManager, contextlib.AbstractAsyncContextManager)
 
 
-class Lock(contextlib.AbstractAsyncContextManager[object], Protocol):
+class Lock(contextlib.AbstractContextManager[object], contextlib.AbstractAsyncContextManager[object], Protocol):
     """The part of `semanode.Lock` that decorators use."""
 
-    def _enter_block(self, frame: FrameType) -> Entry: ...
-    def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None: ...
-    def _abandon(self, entry: Entry) -> Promise[bool]: ...
+    def _entry_of_block(self, frame: FrameType) -> Entry: ...
 
 
 class Once(Protocol):
@@ -71,23 +68,19 @@ def decorate(function: F, lock_for: LockFor, *, skip: bool = False) -> F:
 
 def _call(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> Any:
     try:
-        entry = lock._enter_block(sys._getframe())
+        with lock:
+            skip_later, skip = skip, False  # the run has begun, so a LockHeld no longer means that the lock is busy
+            result = _reject_task(function, _reject_generator(function, work()))
+            if not inspect.iscoroutine(result):
+                return result
+            # The coroutine may never be awaited, so it acquires the lock for itself. A release would start the minimum
+            # hold time and keep it out.
+            lock._entry_of_block(sys._getframe()).unused = True
+        return _await_later(lock, function, result, skip_later)
     except LockHeld as held:
         if skip and not isinstance(held, SelfDeadlock):
             return None
         raise
-    try:
-        result = _reject_task(function, _reject_generator(function, work()))
-    except BaseException as error:
-        lock._exit(entry, type(error))
-        raise
-    if inspect.iscoroutine(result):
-        # The coroutine may never be awaited, so it acquires the lock for itself. A release would start the minimum
-        # hold time and keep it out.
-        lock._abandon(entry).wait()
-        return _await_later(lock, function, result, skip)
-    lock._exit(entry, None)
-    return result
 
 
 async def _call_async(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> Any:

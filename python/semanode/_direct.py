@@ -22,15 +22,9 @@ from semanode._errors import SemaError
 from semanode._limits import Limits
 from semanode._nodes import Node, Nodes
 from semanode._response import MAX_HEAD, Head, HTTPError, Malformed
+from semanode._timeouts import DIRECT_PAUSE, DIRECT_TRY_TIME, ROUTE_LIFETIME, UNSUPPORTED_PAUSE
 
 T = TypeVar("T")
-
-TRY_TIME = 0.25
-"""The time limit for connecting and for the response. Even the shortest wait then has time left to fail over."""
-PAUSE, UNSUPPORTED_PAUSE = 1.0, 60.0
-"""How long all calls use the I/O thread after a failure, and after a response whose framing only that thread reads."""
-ROUTE_LIFETIME = 30.0
-"""After this time the connections are closed, and the I/O thread checks the node's address again."""
 
 
 class _Connection:
@@ -120,38 +114,39 @@ class Direct:
         if _green.library() or _process.is_uwsgi_master():
             return False
         if not (route := self._route) or route.node is not self._nodes.preferred:
-            if not _runtime.can_wait() or not _runtime.Job(self._choose_route).start().wait(TRY_TIME):
+            if not _runtime.can_wait() or not _runtime.Job(self._choose_route).start().wait(DIRECT_TRY_TIME):
                 return False
             route = self._route
-        return route is not None and route.node.origin.latency.peak < TRY_TIME / 2
+        return route is not None and route.node.latency.peak < DIRECT_TRY_TIME / 2
 
     def send(self, call: Call[T]) -> T | None:
         """Return the result of a call, or None. Then, and after any exception, `call.maybe_applied` is valid."""
         route, connection, keep = self._route, None, False
-        deadline = _clock.monotonic() + TRY_TIME
+        deadline = _clock.monotonic() + DIRECT_TRY_TIME
         try:
             if not route or not (connection := self._take(route) or self._connect(route)):
                 return None
-            keep = deadline - _clock.monotonic() < TRY_TIME / 2
+            keep = deadline - _clock.monotonic() < DIRECT_TRY_TIME / 2
             if keep:  # connecting was slow, so the response would probably be late
                 return None
             body, token = call.body(0), self._token.read() if self._token else None
             if not (start := route.heads.get(key := (call.path, token))):
                 start = route.heads[key] = route.node.origin.head(call.method, call.path, headers_with(token))
             request = b"%s\r\nContent-Length: %d\r\n\r\n%s" % (start, len(body), body)
-            call.node, call.maybe_applied = route.node.name, True
+            call.node, call.unsettled = route.node.name, 1
             head, text = connection.exchange(request, deadline)
             try:
                 result = read_response(head, text, call)
             except SemaError as error:  # usually, a node has rejected the request
-                call.maybe_applied = _from_signal_handler(error)
+                call.unsettled = int(_from_signal_handler(error))
                 raise
             keep = head.keep_alive
             return result
         except (Failed, HTTPError, Malformed, SemaError, OSError, UnicodeError) as error:
             if not isinstance(error, (Failed, HTTPError, Malformed)) and _from_signal_handler(error):
                 raise
-            self._paused_until = _clock.monotonic() + (UNSUPPORTED_PAUSE if isinstance(error, Malformed) else PAUSE)
+            pause = UNSUPPORTED_PAUSE if isinstance(error, Malformed) else DIRECT_PAUSE
+            self._paused_until = _clock.monotonic() + pause
             self.close()  # the other connections are as old, and go to the same address
             return None
         finally:
@@ -177,7 +172,7 @@ class Direct:
         route.limits.direct.add(reservation := _Reservation())  # first, because other threads connect concurrently
         if len(route.limits.direct) > route.limits.max_direct:
             return None
-        connection = _Connection(route.node.origin.connect_blocking(TRY_TIME))
+        connection = _Connection(route.node.origin.connect_blocking(DIRECT_TRY_TIME))
         route.limits.direct.add(connection)
         route.limits.direct.discard(reservation)
         return connection
@@ -185,7 +180,7 @@ class Direct:
     async def _choose_route(self) -> None:
         node = await self._nodes.pick((), limits := self._limits())
         if not node or self._token and not node.confidential:
-            self._paused_until = _clock.monotonic() + PAUSE
+            self._paused_until = _clock.monotonic() + DIRECT_PAUSE
             self.close()
         elif not (route := self._route) or route.node is not node:
             self._nodes.prefer(node)

@@ -1,35 +1,34 @@
-"""Sends calls to the nodes of a cluster. Every node accepts every call, so a failed try moves on to the next node."""
+"""Sends calls to the nodes of a cluster. Every node accepts every call, so a failed try moves on to the next node.
+
+A silent node may be frozen or only slow. The next try therefore goes elsewhere, and the earlier one stays open.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import math
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
+from collections.abc import AsyncGenerator, Iterator
+from contextlib import AbstractAsyncContextManager, aclosing, contextmanager, nullcontext
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Any, TypeVar
 
-from semanode import _clock, _credentials, _limits, _log
-from semanode._backend import CALL_TIME
+from semanode import _clock, _credentials, _limits, _log, _timeouts
 from semanode._call import Call, Failed, headers_with, read_events, read_response
 from semanode._direct import Direct
 from semanode._errors import Denied, InvalidRequest, LimitReached, NotHeld, OutcomeUnknown, SemaError, Unauthenticated
 from semanode._model import Change
 from semanode._nodes import Node, Nodes
-from semanode._response import HTTPError, Response
-from semanode._retry import MAX_PAUSE, Backoff, Budget, jitter
+from semanode._response import HTTPError
+from semanode._retry import Backoff, Budget, jitter
 from semanode._settings import Settings
+from semanode._tries import OpenTries, Try
 
 T = TypeVar("T")
+Slot = AbstractAsyncContextManager[None] | None
 
-TRY_TIME, MIN_TRY_TIME = 2.0, 0.1
-"""The time limit for a node that is not busy. A try gets at most half of the remaining time, so another can follow."""
-MAX_RETRY_AFTER = 5.0
 UNRESOLVED = "cannot resolve the host name"
-FIRST_PROBE_AFTER, FIRST_PROBE_TIME, PROBE_INTERVAL = 0.5, 1.0, 1.0
-"""A waiter must leave a failed node before the cluster drops its queue position, which takes 5 seconds."""
 
 
 @dataclass(slots=True)
@@ -38,6 +37,8 @@ class _Round:
 
     failed: set[Node] = field(default_factory=set)
     backoff: Backoff = field(default_factory=Backoff)
+    first: Node | None = None
+    """Where each round starts. Otherwise other calls could change the order, and a frozen node could come up twice."""
 
 
 class Failover:
@@ -61,61 +62,86 @@ class Failover:
         await asyncio.sleep(0)  # the loop closes the sockets in its next iteration
 
     async def send(self, call: Call[T]) -> T:
-        """Send a call until it has a response or its time is up. A late success of an earlier try also counts."""
-        wait_until = _clock.monotonic() + call.wait
-        deadline, is_retry, tries = wait_until + call.within, call.maybe_applied, _Round()
-        limit, node, retrying, finished = asyncio.timeout_at(deadline), None, False, False
-        late: list[tuple[Node, T]] = []
-
-        def on_late(sender: Node, response: Response) -> None:
-            if response.status == 200 and not finished and not limit.expired():
-                with suppress(Failed):
-                    late.append((sender, read_response(response, response.body, call)))
-                    limit.reschedule(0)
-
+        """Send a call until one of its tries has a final response or its time is up."""
+        is_retry, sent = call.maybe_applied, OpenTries(call, _clock.monotonic() + call.wait)
         try:
-            async with limit:
-                while True:
-                    headers = await self._headers(call.urgent)
-                    headers.update(call.headers or ())
-                    async with call.slots or nullcontext():
-                        node, began = await self._pick(call, tries), _clock.monotonic()
-                        try:
-                            result = await self._try(node, call, headers, wait_until, deadline, on_late)
-                            break
-                        except Failed as err:
-                            if min(_clock.monotonic(), wait_until) - began > MAX_PAUSE:  # the wait has lasted a while
-                                tries.backoff = Backoff()
-                            pause, retrying = self._note_failure(node, err, call, tries), True
-                    if call.exempt or call.wait and call.maybe_applied:
-                        await asyncio.sleep(pause)
-                    else:
-                        await self._budget.sleep(pause, deadline, urgent=call.urgent)
-        except TimeoutError:
-            if not limit.expired():  # raised by the program's token function
-                raise
-            if not late:
-                if node and call.node:
-                    self._nodes.avoid(node)
-                raise call.no_response() from None
-            node, result = late[0]
+            try:
+                async with sent.limit:
+                    await self._keep_trying(sent)
+            except TimeoutError:
+                if not sent.limit.expired():  # raised by the program's token function
+                    raise
+            if sent.final:
+                if call.failures:
+                    self._budget.earn()
+                node = sent.open[sent.final].node
+                assert node
+                call.node = node.name
+                result = sent.final.result()
+                self._nodes.prefer(node)
+                return result
         except UnicodeEncodeError:
             raise InvalidRequest("a string cannot be encoded as UTF-8", name=call.name) from None
         except SemaError as err:
-            if retrying:
-                self._budget.earn()
             err.nodes = err.nodes or tuple(call.nodes())
             if isinstance(err, NotHeld) or is_retry or not call.maybe_applied:
                 raise
             text = f"an earlier try may have taken effect, and the retry failed: {err.args[0]}"
             raise OutcomeUnknown(text, name=call.name, nodes=err.nodes) from err
         finally:
-            finished = True
-        assert node
-        self._nodes.prefer(node)
-        if retrying:
-            self._budget.earn()
-        return result
+            while sent.open:
+                sent.open.popitem()[0].cancel()
+        raise call.no_response()
+
+    async def _keep_trying(self, sent: OpenTries[T]) -> None:
+        """Start a try whenever the latest one has failed or is overdue."""
+        call, tries, deadline = sent.call, _Round(), sent.wait_until + sent.call.within
+        while True:
+            headers = await self._headers(call.urgent)
+            headers.update(call.headers or ())
+            async with (None if call.renewal else call.slots) or nullcontext():
+                node = await self._pick(call, tries)
+                latest = Try(node, sent.wait_until)
+                expected = max(latest.began, sent.wait_until)
+                latest.due = expected + self._switch_time(node, call, deadline - expected)
+                if sent.final:
+                    return
+                # A full node must not end a call that another node can serve.
+                latest.optional = call.keeps_claim and bool(sent.open or len(tries.failed) + 1 < len(self._nodes))
+                slot: Slot = None
+                if call.renewal and node:  # its try keeps a share of the connections, so that it is never evicted
+                    slot = self.limits.borrow(node.shared.renewals) if sent.open else call.slots
+                task = asyncio.create_task(self._try(latest, call, headers, _timeouts.MAX_TRY_TIME, slot))
+                failure = await sent.follow(task, latest)
+            if sent.final:
+                return
+            if call.renewal or call.wait:
+                tries.first = tries.first or node
+            if min(_clock.monotonic(), sent.wait_until) - latest.began > _timeouts.MAX_PAUSE:  # the wait was long
+                tries.backoff = Backoff()
+            pause = self._note_failure(node, failure, call, tries)
+            if node and not task.done():
+                node.origin.close_idle()  # they may hang too
+                if not call.renewal:  # the next try takes over its share of the connections
+                    self.limits.add_overdue(task)
+            if call.renewal:
+                call.renewal.error = call.no_response()
+            if not call.keeps_claim:
+                await self._budget.sleep(pause, deadline, urgent=call.urgent)
+            elif not tries.failed or failure.everywhere and not call.exempt:  # otherwise try the next node at once
+                await asyncio.sleep(min(pause, latest.switch_at() - _clock.monotonic()))
+
+    def _switch_time(self, node: Node | None, call: Call[Any], left: float) -> float:
+        """Return how long a response may take before the next try starts. `left` is the call's remaining time."""
+        if call.renewal:
+            limit = call.renewal.switch_time
+        elif call.wait or not node:
+            limit = _timeouts.WAITER_SWITCH_TIME
+            if len(self._nodes) == 1:  # a hasty second wait would only displace the first
+                return limit
+        else:
+            limit = node.latency.extend(_timeouts.SWITCH_TIME)
+        return min(limit, max(_timeouts.MIN_SWITCH_TIME, left / 2))
 
     async def survey(self, call: Call[T]) -> dict[str, T]:
         """Send a read to all nodes at once until one responds. Return the results by node; `call` has the failures."""
@@ -126,8 +152,8 @@ class Failover:
         async def query(node: Node, headers: dict[str, str]) -> None:
             try:
                 self._check_confidential(node)
-                async with call.slots or nullcontext():
-                    results[node.name] = await self._try(node, call, headers, 0, deadline)
+                within = _sole_try_time(node, call, deadline)
+                results[node.name] = await self._try(Try(node), call, headers, within, call.slots)
             except Failed as err:
                 if err.stale:
                     return await query(node, headers)
@@ -155,12 +181,12 @@ class Failover:
 
     async def watch(self, call: Call[Change]) -> AsyncGenerator[Change, None]:
         """Yield the events of a watch. Once it has delivered the whole state, it fails over without a time limit."""
-        tries, deadline = _Round(), _clock.monotonic() + CALL_TIME
+        tries, deadline = _Round(), _clock.monotonic() + _timeouts.CALL_TIME
         while True:
             headers = await self._headers(urgent=False)
             node, accepted = await self._pick(call, tries), math.inf
             try:
-                async with aclosing(self._watch(node, call, headers)) as changes:
+                async with aclosing(self._watch(node, call, headers, deadline)) as changes:
                     async for change in changes:
                         if accepted == math.inf and call.failures:
                             self._budget.earn()
@@ -170,8 +196,10 @@ class Failover:
                         yield change
                 raise Failed("the node ended the watch", maybe_applied=False)
             except Failed as err:
-                if _clock.monotonic() - accepted > MAX_PAUSE:  # otherwise back off: each connection resends the state
-                    tries = _Round()
+                if (
+                    _clock.monotonic() - accepted > _timeouts.MAX_PAUSE
+                ):  # otherwise back off: each connection resends the state
+                    tries, call.failures = _Round(), {}
                 pause = self._note_failure(node, err, call, tries)
                 if _clock.monotonic() + pause >= deadline:
                     raise call.no_response() from None
@@ -182,14 +210,14 @@ class Failover:
                 if not isinstance(err, LimitReached) or not err.retry_after or deadline < math.inf:
                     raise
                 # All watchers of a failed node arrive at the others at the same time.
-                pause = min(err.retry_after.total_seconds(), MAX_RETRY_AFTER) + jitter(MAX_PAUSE)
+                pause = min(err.retry_after.total_seconds(), _timeouts.MAX_RETRY_AFTER) + jitter(_timeouts.MAX_PAUSE)
             await self._budget.sleep(pause, deadline)
 
     async def _headers(self, urgent: bool) -> dict[str, str]:
         return headers_with(await self._token(urgent) if self._token else None)
 
     async def _pick(self, call: Call[Any], tries: _Round) -> Node | None:
-        node = await self._nodes.pick(tries.failed, self.limits)
+        node = await self._nodes.pick(tries.failed, self.limits, tries.first)
         self._check_confidential(node)
         call.node = node.name if node else ""
         return node
@@ -200,7 +228,7 @@ class Failover:
 
     def _note_failure(self, node: Node | None, err: Failed, call: Call[Any], tries: _Round) -> float:
         """Record a failed try, and return the pause before the next one."""
-        call.maybe_applied, call.node = call.maybe_applied or err.maybe_applied and call.writes, ""
+        call.node = ""
         for endpoint in self._nodes.unresolved():
             call.failures[str(endpoint)] = UNRESOLVED
         if node:
@@ -212,57 +240,54 @@ class Failover:
             if err.avoid:
                 self._nodes.avoid(node)
         pause = tries.backoff.next()
-        if err.everywhere or self._nodes.all_in(tries.failed):
+        if err.everywhere and not call.keeps_claim or self._nodes.all_in(tries.failed):
             tries.failed.clear()
-            pause += min(err.retry_after, MAX_PAUSE if call.wait else MAX_RETRY_AFTER)
+        if err.everywhere or not tries.failed:
+            pause += min(err.retry_after, _timeouts.MAX_PAUSE if call.wait else _timeouts.MAX_RETRY_AFTER)
         return pause
 
-    async def _try(
-        self,
-        node: Node | None,
-        call: Call[T],
-        headers: dict[str, str],
-        wait_until: float,
-        deadline: float,
-        on_late: Callable[[Node, Response], None] = lambda *_: None,
-    ) -> T:
-        if node is None:
+    async def _try(self, this: Try, call: Call[T], headers: dict[str, str], within: float, slot: Slot) -> T:
+        if (node := this.node) is None:
             raise Failed("no address", maybe_applied=False)
-        now, extend = _clock.monotonic(), node.origin.latency.extend
-        limit = extend(min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now) / 2)))
-        wait = max(0.0, wait_until - now)
-        respond = TRY_TIME
-        if len(self._nodes) > 1 or not call.wait:
-            respond = min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now - wait) / 2))
+        wait, is_retry = max(0.0, this.wait_until - this.began), False
 
         def body() -> bytes:
-            return call.body(wait_until - _clock.monotonic())
+            nonlocal is_retry
+            content, is_retry = call.body(this.wait_until - _clock.monotonic()), call.maybe_applied
+            call.unsettled += 1
+            return content
 
+        request = node.origin.request(call.method, call.target(), headers, body, connect=within, respond=wait + within)
         try:
-            async with (
-                self._probed(node, call) if call.wait > FIRST_PROBE_AFTER else nullcontext(),
-                node.origin.request(
-                    call.method,
-                    call.target(),
-                    headers,
-                    body,
-                    connect=limit,
-                    respond=extend(respond),
-                    wait=wait,
-                    on_late=partial(on_late, node),
-                ) as reply,
-            ):
-                text = await reply.read(limit if call.writes else CALL_TIME)  # a list may be long
+            with self._probed(node, call.name) if wait > _timeouts.FIRST_PROBE_AFTER else nullcontext():
+                async with slot or nullcontext(), request as reply:
+                    if (
+                        wait <= _timeouts.FIRST_PROBE_AFTER and reply.status < 500
+                    ):  # waiting does not help without a leader
+                        node.latency.record(_clock.monotonic() - this.began - wait)
+                    if not call.writes:  # a list may be long
+                        this.due = math.inf
+                    text = await reply.read(_timeouts.CALL_TIME)
+            result = read_response(reply, text, call)
         except HTTPError as err:
             raise Failed.of(err) from err
-        return read_response(reply, text, call)
+        except (Failed, SemaError) as err:
+            if isinstance(err, LimitReached) and this.optional:
+                raise Failed(f"LIMIT: {err.args[0]}", maybe_applied=True) from err
+            if isinstance(err, SemaError) or not err.maybe_applied:
+                call.unsettled -= 1
+            raise
+        if reply.status == 409 and not call.wait and not is_retry and call.unsettled > 1:
+            # An older node records only the refusal of a retry, so the other try could still acquire the lock.
+            raise Failed("refused while another try was open", maybe_applied=True, avoid=False)
+        return result
 
     async def _watch(
-        self, node: Node | None, call: Call[Change], headers: dict[str, str]
+        self, node: Node | None, call: Call[Change], headers: dict[str, str], deadline: float
     ) -> AsyncGenerator[Change, None]:
         if node is None:
             raise Failed("no address", maybe_applied=False)
-        limit = node.origin.latency.extend(TRY_TIME)
+        limit = _sole_try_time(node, call, deadline)
         try:
             async with node.origin.request("GET", call.target(), headers, connect=limit, respond=limit) as reply:
                 if reply.status != 200:
@@ -277,53 +302,56 @@ class Failover:
 
     # A waiting request gets no response, so it cannot show that its node hangs or has lost the leader.
 
-    @asynccontextmanager
-    async def _probed(self, node: Node, call: Call[Any]) -> AsyncIterator[None]:
-        """Fail the enclosed wait as soon as a probe of its node fails."""
-        loop = asyncio.get_running_loop()
+    @contextmanager
+    def _probed(self, node: Node, name: str) -> Iterator[None]:
+        """Probe a node for as long as any request waits there."""
 
         def start_probing() -> None:
-            # Only the first try is impatient. Otherwise a waiter could never be served by a slow cluster.
-            node.probe = loop.create_task(self._keep_probing(node, TRY_TIME if call.failures else FIRST_PROBE_TIME))
+            node.probe = asyncio.create_task(self._keep_probing(node))
 
+        node.probe = node.probe or asyncio.get_running_loop().call_later(_timeouts.FIRST_PROBE_AFTER, start_probing)
+        node.waits[key := object()] = name
         try:
-            async with asyncio.timeout(None) as interrupt:
-                node.probe = node.probe or loop.call_later(FIRST_PROBE_AFTER, start_probing)
-                node.waits[interrupt] = call.name
-                try:
-                    yield
-                finally:
-                    del node.waits[interrupt]
-                    if not node.waits and node.probe:
-                        node.probe.cancel()
-                        node.probe = None
-        except TimeoutError as err:
-            raise Failed("the node does not respond, or cannot reach a leader", maybe_applied=True) from err
+            yield
+        finally:
+            del node.waits[key]
+            if not node.waits and node.probe:
+                node.probe.cancel()
+                node.probe = None
 
-    async def _keep_probing(self, node: Node, within: float) -> None:
-        while True:
-            async with self.limits.probes:
-                healthy = await self._probe(node, next(iter(node.waits.values())), within)
-            if not healthy:
-                for interrupt in node.waits:
-                    if not interrupt.expired():
-                        interrupt.reschedule(0)
-            within = TRY_TIME
-            await asyncio.sleep(PROBE_INTERVAL)
+    async def _keep_probing(self, node: Node) -> None:
+        """Probes overlap, so that a slow node gives signs of life as often as a fast one, and keeps its waiters."""
+        previous = None
+        async with asyncio.TaskGroup() as probes:
+            while True:
+                previous = probes.create_task(self._probe(node, next(iter(node.waits.values())), previous))
+                await asyncio.sleep(_timeouts.PROBE_INTERVAL)
 
-    async def _probe(self, node: Node, name: str, within: float) -> bool:
-        """Report whether a node can reach a leader, by a request that only the leader answers."""
+    async def _probe(self, node: Node, name: str, previous: asyncio.Task[None] | None) -> None:
+        """Record whether a node can reach a leader, by a request that only the leader answers."""
         if self._may_read:
             call = Call("GET", "/v1/get", {"name": name}, len)
         else:  # a waiter is permitted to renew, and no lock has this token
             call = Call("POST", "/v1/touch", {"name": name, "token": str(2**63 - 1)}, len)
+        this, slot = Try(node), self.limits.borrow(node.shared.probes)
         try:
-            headers = await self._headers(urgent=True)
-            await self._try(node, call, headers, 0, _clock.monotonic() + 2 * within)
-        except Failed as err:
-            return err.stale or err.everywhere
+            async with asyncio.timeout(_timeouts.MAX_TRY_TIME):
+                await self._try(this, call, await self._headers(urgent=True), _timeouts.MAX_TRY_TIME, slot)
+        except (Failed, TimeoutError) as err:
+            if not (isinstance(err, Failed) and err.everywhere):
+                return
         except Denied:
             self._may_read = False
         except Exception:  # a rejection, or an error of the token source, is no evidence against the node
             pass
-        return True
+        returned = _clock.monotonic()
+        if previous:  # if its connection hangs, those of the waiters may hang too
+            await asyncio.wait([previous], timeout=_timeouts.MAX_SILENCE)
+        node.shared.probe_sent = max(node.shared.probe_sent, this.began)
+        node.shared.probe_returned = max(node.shared.probe_returned, returned)
+
+
+def _sole_try_time(node: Node, call: Call[Any], deadline: float) -> float:
+    """Return the time limit of a try that does not stay open. A node that has already failed may only be slow."""
+    limit = _timeouts.BUSY_SWITCH_TIME if node.name in call.failures else node.latency.extend(_timeouts.SWITCH_TIME)
+    return min(limit, max(_timeouts.MIN_SWITCH_TIME, deadline - _clock.monotonic()))

@@ -6,21 +6,14 @@ import asyncio
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from semanode import _clock, _native, _process
 from semanode._endpoint import Endpoint
 from semanode._limits import Limits
 from semanode._response import MAX_HEAD, HTTPError, Response, Silence, as_http_error, buffered, describe
-from semanode._retry import Latency
-
-MAX_IDLE_TIME = 60.0
-"""An idle connection is closed after this many seconds. Nodes and most proxies keep it longer."""
-LATE_TIME = 10.0
-"""How long the connection of a request that has timed out stays open for a late response."""
-LONG_WAIT = 0.5
-"""The response time of a request that may wait for longer is no measure of the node's latency."""
+from semanode._timeouts import MAX_IDLE_TIME
 
 
 @dataclass(eq=False, slots=True)
@@ -72,9 +65,6 @@ class Origin:
         """The most recently used connection is last."""
         self._in_use: set[_Connection] = set()
         self._sweep: asyncio.TimerHandle | None = None
-        self._late_readers: set[asyncio.Task[None]] = set()
-        self._handshake: asyncio.Task[None] | None = None
-        self.latency = Latency()
 
     @asynccontextmanager
     async def request(
@@ -86,37 +76,26 @@ class Origin:
         *,
         connect: float,
         respond: float,
-        wait: float = 0,
-        on_late: Callable[[Response], None] | None = None,
     ) -> AsyncIterator[Response]:
         """Send a request, and yield the response as soon as its head has arrived. Every failure is an HTTPError.
 
-        A new connection may take `connect` seconds, and the head `respond` seconds after the `wait` that the request
-        asks for. `body` is called once there is a connection, so that it can account for that time. If the head is
-        late, `on_late` may still get the complete response.
+        A new connection may take `connect` seconds, and the head `respond` seconds. `body` is called just before the
+        request is sent, so that it can account for the time until then.
         """
         head = self.head(method, target, headers)
-        try:
-            connection = self._take() or await self._connect(connect)
-        except Silence:
-            if (not self._handshake or self._handshake.done()) and not _process.is_uwsgi_master():
-                self._handshake = asyncio.create_task(self._measure_handshake())
-            raise
+        connection, response = self._take() or await self._connect(connect), None
         self._in_use.add(connection)
-        response, overdue, due = None, False, asyncio.get_running_loop().time() + wait
         try:
             content = body()
             length = b"\r\nContent-Length: %d" % len(content) if method == "POST" else b""
             with as_http_error(stale=connection.used > 0):
                 connection.writer.write(b"".join((head, length, b"\r\n\r\n", content)))
-                response = await _read_head(connection, method, wait + respond)
-            if wait <= LONG_WAIT:
-                self._record_latency(response, due)
+                response = await _read_head(connection, method, respond)
             yield response
             connection.reject_duplicate(content, response)
-        except HTTPError as err:
-            overdue, response = isinstance(err, Silence) and not response and wait <= LONG_WAIT, None
-            self._close_idle()  # they are as old, and go to the same address
+        except HTTPError:
+            response = None
+            self.close_idle()  # they are as old, and go to the same address
             raise
         finally:
             self._in_use.discard(connection)
@@ -124,11 +103,6 @@ class Origin:
             keep = response and response.ended and response.keep_alive and not _process.is_uwsgi_master()
             if keep:
                 self._keep(connection)
-            elif overdue and not _process.is_uwsgi_master():
-                self._in_use.add(connection)
-                reader = asyncio.create_task(self._read_late(connection, method, content, due, on_late))
-                self._late_readers.add(reader)
-                reader.add_done_callback(self._late_readers.discard)
             else:
                 connection.close()
         if not keep:
@@ -165,46 +139,9 @@ class Origin:
 
     def close(self) -> None:
         """Close all connections. Requests in progress fail."""
-        self._close_idle()
+        self.close_idle()
         for connection in self._in_use:
             connection.close()
-        if self._handshake:
-            self._handshake.cancel()
-
-    async def _measure_handshake(self) -> None:
-        """Connect once with a long time limit, because a busy node may need seconds for a TLS handshake."""
-        loop = asyncio.get_running_loop()
-        began = loop.time()
-        with suppress(HTTPError):
-            (await self._connect(LATE_TIME)).close()
-            self.latency.record(loop.time() - began)
-
-    def _record_latency(self, response: Response, due: float) -> None:
-        if response.status < 500:  # a node without a leader is slow too, but waiting for it does not help
-            self.latency.record(asyncio.get_running_loop().time() - due)
-
-    async def _read_late(
-        self, connection: _Connection, method: str, sent: bytes, due: float, on_late: Callable[[Response], None] | None
-    ) -> None:
-        """Wait for the response to a request that has timed out. If it arrives, the node is busy and not frozen."""
-        self._limits.add_idle(connection.close)
-        keep = False
-        try:
-            with suppress(HTTPError), as_http_error():
-                response = await _read_head(connection, method, LATE_TIME)
-                self._record_latency(response, due)
-                if on_late:
-                    await response.read(LATE_TIME)
-                    connection.reject_duplicate(sent, response)
-                    keep = response.keep_alive
-                    on_late(response)
-        finally:
-            self._in_use.discard(connection)
-            self._limits.remove_idle(connection.close)
-            if keep:
-                self._keep(connection)
-            else:
-                connection.close()
 
     async def _connect(self, within: float) -> _Connection:
         try:
@@ -252,9 +189,9 @@ class Origin:
         self._idle.append(connection)
         self._limits.add_idle(connection.close)
         if self._sweep is None:
-            self._sweep = loop.call_later(MAX_IDLE_TIME, self._close_idle, True)
+            self._sweep = loop.call_later(MAX_IDLE_TIME, self.close_idle, True)
 
-    def _close_idle(self, only_unusable: bool = False) -> None:
+    def close_idle(self, only_unusable: bool = False) -> None:
         loop = asyncio.get_running_loop()
         idle, self._idle = self._idle, []
         for connection in idle:
@@ -265,7 +202,7 @@ class Origin:
                 connection.close()
         if self._sweep:
             self._sweep.cancel()
-        self._sweep = loop.call_later(MAX_IDLE_TIME, self._close_idle, True) if self._idle else None
+        self._sweep = loop.call_later(MAX_IDLE_TIME, self.close_idle, True) if self._idle else None
 
 
 async def _read_head(connection: _Connection, method: str, within: float) -> Response:

@@ -12,7 +12,8 @@ from semanode._errors import OutcomeUnknown, SemaError, Unavailable
 from semanode._lease import Lease
 from semanode._lock import Lock, Options
 from semanode._model import Hold, Status, blocker, describe_blocker
-from semanode._session import Deadline, Grant, Session
+from semanode._renewer import Grant
+from semanode._session import Deadline, Session
 
 MIN_INTERVAL = 0.1
 

@@ -6,26 +6,15 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from functools import partial
 
-from semanode import _clock, _log, _native, _process, _queue, _runtime
+from semanode import _clock, _log, _native, _process, _queue, _runtime, _timeouts
 from semanode._backend import Request, Tried
 from semanode._errors import LockLost, LockRevoked, NotHeld, RenewalRejected, SemaError
 from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
 from semanode._promise import DONE, Promise
-from semanode._retry import jitter
-from semanode._session import UNDO_PATIENCE, Grant, Session
-
-RELEASE_PATIENCE = 5.0
-"""How long a caller waits for a release, which then continues in the background."""
-LAPSED_PATIENCE, OUTAGE_PATIENCE = 1.0, 0.25
-"""The same for a lapsed lease, which the release may still confirm, and for one whose renewal has failed."""
-MAX_RELEASE_TIME = 60.0
-MIN_DIRECT_TTL = 10 * _runtime.SWEEP_INTERVAL
-"""A lock with a shorter TTL is acquired on the I/O thread, because its renewal cannot be deferred."""
-MAX_DIRECT_TIME = 0.5
-"""The I/O thread takes over a lock from the caller's thread after this time, or after a tenth of its TTL."""
+from semanode._renewer import Grant, Renewer
+from semanode._session import Session
 
 renewing: set[Lease] = set()
 """The leases that are being renewed. Only the I/O thread uses it."""
@@ -44,7 +33,6 @@ class Lease:
         request: Request,
         acquire: Callable[[], Awaitable[Grant]],
         *,
-        wind_down: float = 0,
         renew: bool = True,
         tried: Tried | None = None,
     ) -> None:
@@ -58,7 +46,7 @@ class Lease:
         """Resolves with True when the holder must stop its work, or with False when it releases the lock."""
         self._process = _process.current()
         self._ttl = request.ttl.total_seconds()
-        self._duration = _clock.lease_duration(self._ttl) - wind_down
+        self._duration = request.usable_time
         self._lost = False
         self._cutoff: CutoffReason | None = None
         """Why the holder must stop although its lease is still valid. Renewal continues until it is rejected."""
@@ -69,9 +57,13 @@ class Lease:
         """The first call of `release` takes it. Two threads may end their entries at once."""
         self._tried = tried
         self._confirmed = False
-        self._cause: Exception | None = None
+        self._ended_by: NotHeld | None = None
         self._timer: asyncio.TimerHandle | None = None
-        self._renewal: asyncio.Task[None] | None = None
+        self._renewer: Renewer | None = None
+
+    @property
+    def _cause(self) -> Exception | None:
+        return self._ended_by or (self._renewer.state.error if self._renewer else None)
 
     @property
     def hold(self) -> Hold:
@@ -120,44 +112,44 @@ class Lease:
             return LockRevoked(text, reason=self._cutoff, name=self.request.name)
         if self.inherited:
             text = "the lock belongs to the parent process"
-        elif isinstance(self._cause, NotHeld):
+        elif self._ended_by:
             text = "the lock expired or was released by force"
         else:
             text = "the lock could not be renewed in time"
-        nodes = self._cause.nodes if isinstance(self._cause, SemaError) else ()
+        nodes = cause.nodes if isinstance(cause := self._cause, SemaError) else ()
         error = LockLost(text, name=self.request.name, nodes=nodes)
-        error.__cause__ = self._cause
+        error.__cause__ = cause
         return error
 
     def acquire_blocking(self) -> None:
         """Block until `acquired` is done."""
         tried = self._tried
-        if tried and self._ttl >= MIN_DIRECT_TTL and (grant := self.session.try_directly(self.request, tried)):
+        if (
+            tried
+            and self._ttl >= _timeouts.MIN_DIRECT_TTL
+            and (grant := self.session.try_directly(self.request, tried))
+        ):
             self.grant, tried.attempt = grant, None
-            _runtime.loop().defer(self._start_renewal, min(self._ttl / 10, MAX_DIRECT_TIME))
+            _runtime.loop().defer(self._start_renewal, min(self._ttl / 10, _timeouts.MAX_DIRECT_TIME))
             self.acquired.skip(None)
         else:
             self.acquired.start().wait()
 
-    def release(self, *, blocking: bool = False) -> Promise[bool]:
+    def release(self, *, blocking: bool = False, resume: bool = False) -> Promise[bool]:
         """Stop renewal and release the lock. `was_intact` is valid once the promise is done.
 
-        With `blocking`, the first try may be made on the caller's thread.
+        With `blocking`, the first try may be made on the caller's thread. `resume` completes an interrupted call.
         """
-        patience = RELEASE_PATIENCE
+        patience = _timeouts.RELEASE_PATIENCE
         if self.lapsed:
-            self._lost, patience = True, OUTAGE_PATIENCE if self._cause else LAPSED_PATIENCE
+            self._lost, patience = True, _timeouts.OUTAGE_PATIENCE if self._cause else _timeouts.LAPSED_PATIENCE
         self._released = True
-        if self.inherited or not self._releasing.acquire(False):
+        if self.inherited or not (self._releasing.acquire(False) or resume):
             return DONE
-        tried, fast_path = Tried(), self.session.fast_path
-        try:
-            pending = self._tried and _runtime.loop().withdraw(self._start_renewal)
-            if pending and blocking and not self._lost and _runtime.can_wait() and fast_path and fast_path.ready():
-                self._confirmed = fast_path.try_release(self.request.name, self.hold.token, tried)
-        except BaseException:  # such as KeyboardInterrupt
-            self._release_in_background(tried, patience)
-            raise
+        tried, fast_path = Tried(maybe_applied=resume), self.session.fast_path
+        pending = self._tried and _runtime.loop().withdraw(self._start_renewal)
+        if pending and blocking and not self._lost and _runtime.can_wait() and fast_path and fast_path.ready():
+            self._confirmed = fast_path.try_release(self.request.name, self.hold.token, tried)
         if not self._confirmed:
             return self._release_in_background(tried, patience)
         self.session.blocks.pop(self, None)
@@ -169,7 +161,7 @@ class Lease:
 
         def finish() -> None:
             self.session.blocks.pop(self, None)
-            if not released.result() and patience == RELEASE_PATIENCE:
+            if not released.result() and patience == _timeouts.RELEASE_PATIENCE:
                 _log.log(logging.WARNING, "could not release %r yet, retrying in the background", self.request.name)
 
         released.subscribe(finish)
@@ -182,12 +174,12 @@ class Lease:
         if self.inherited or self.acquired.done and not self.grant:  # the session cleans up after a failure
             return DONE
         self.acquired.cancel()
-        return _runtime.clean_up(self._abandon, UNDO_PATIENCE)
+        return _runtime.clean_up(self._abandon, _timeouts.UNDO_PATIENCE)
 
     def lose(self, cause: NotHeld) -> None:
         """Record that the cluster has ended the lock. Only the I/O thread may call this."""
         self._read_clock()
-        self._cause, self._lost = cause, True
+        self._ended_by, self._lost = cause, True
         self._stop()
 
     def note_cutoff(self, cutoff: Cutoff | None) -> None:
@@ -207,61 +199,53 @@ class Lease:
         self.note_cutoff(self.hold.cutoff)
         if renew:
             self._start_renewal()
+        elif self.grant.renewer:
+            self.grant.renewer.cancel()
 
     def _start_renewal(self) -> None:
+        assert self.grant
+        self._renewer = self.grant.renewer or Renewer(self.session.backend, self.request, self.grant)
+        self._renewer.notify = self._on_renewal
         renewing.add(self)
         self._tick()
 
     def _tick(self) -> None:
         """Report a loss, start a renewal after a third of the TTL, and schedule the next tick."""
-        assert self.grant
+        assert self.grant and self._renewer
+        if self._timer:
+            self._timer.cancel()
         if self.lapsed or self._released:
             self._stop()
             return
-        loop = asyncio.get_running_loop()
-        due, end = self.grant.since + self._ttl / 3, self.grant.since + self._duration
-        if not self._renewal and _clock.now() >= due:
-            self._renewal = loop.create_task(self._renew(self.grant, end))
-        wake = end if self._renewal else min(due, end)
+        wake = min(self._renewer.renew_if_due(), self.grant.since + self._duration)
         if self._cutoff:
             self.ended.resolve(True)
         else:
             wake = min(wake, self._maximum)
-        self._timer = loop.call_later(_clock.timer_delay(wake), self._tick)
+        self._timer = asyncio.get_running_loop().call_later(_clock.timer_delay(wake), self._tick)
 
-    async def _renew(self, grant: Grant, end: float) -> None:
-        """Retry one renewal until it succeeds or `_stop` cancels it."""
-        while True:
-            since = _clock.now()
-            try:
-                # The call fails just before the lease lapses, so that LockLost can name the nodes.
-                hold = await self.session.backend.renew(self.request.name, grant.hold.token, (end - since) * 0.9)
-                break
-            except RenewalRejected as error:  # the lock stays held until the holder releases it or the lease ends
-                self.note_cutoff(Cutoff(error.reason))
-                self._stop()
-                return
-            except NotHeld as error:
-                self.lose(error)
-                return
-            except Exception as error:
-                self._cause = error
-                await asyncio.sleep(jitter(min(self._ttl / 20, 5)))
-        if not self.lapsed:  # a late response does not revive the lease
-            self.grant, self._cause = Grant(replace(hold, terms=grant.hold.terms), since, grant.attempt), None
-            self.note_cutoff(hold.cutoff)
-        self._renewal = None
-        if self._timer:
-            self._timer.cancel()
-        self._tick()
+    def _on_renewal(self) -> None:
+        assert self._renewer
+        error = self._renewer.state.error
+        if isinstance(error, RenewalRejected):  # the lock stays held until the holder releases it or the lease ends
+            self._renewer.state.error = None
+            self.note_cutoff(Cutoff(error.reason))
+            self._stop()
+        elif isinstance(error, NotHeld):
+            self.lose(error)
+        else:
+            if not error and not self.lapsed:  # a late response does not revive the lease
+                self.grant = self._renewer.grant
+                self.note_cutoff(self.hold.cutoff)
+            self._tick()
 
     def _stop(self) -> None:
         renewing.discard(self)
         if self._timer:
             self._timer.cancel()
-        if self._renewal:
-            self._renewal.cancel()
-        self._timer = self._renewal = None
+        if self._renewer:
+            self._renewer.cancel()
+            self._renewer.notify = lambda: None  # ends the reference cycle
         if self._lost:
             self._free_permits()
         self.ended.resolve(self._lost or self._cutoff is not None)
@@ -272,9 +256,9 @@ class Lease:
 
     async def _release(self, retry: bool) -> None:
         self._stop()
-        if isinstance(self._cause, NotHeld):
+        if self._ended_by:
             return
-        name, within = self.request.name, min(max(self._ttl, RELEASE_PATIENCE), MAX_RELEASE_TIME)
+        name, within = self.request.name, min(max(self._ttl, _timeouts.RELEASE_PATIENCE), _timeouts.MAX_RELEASE_TIME)
         try:
             self._confirmed = await self.session.backend.release(name, self.hold.token, within, retry)
         except NotHeld as error:

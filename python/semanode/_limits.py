@@ -10,10 +10,24 @@ import asyncio
 import sys
 import weakref
 from collections import OrderedDict
-from collections.abc import Callable, Hashable
+from collections.abc import AsyncIterator, Callable, Hashable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
 
 if sys.platform != "win32":
     import resource
+
+
+@dataclass
+class SharedNode:
+    """What the clients of a process share about one node. Requests that hang there delay none to other nodes."""
+
+    renewals: asyncio.Semaphore
+    """For the tries of renewals that already have an open try."""
+    probes: asyncio.Semaphore
+    probe_sent: float = float("-inf")
+    probe_returned: float = float("-inf")
+    """The times of the latest successful probe."""
 
 
 class Limits:
@@ -29,7 +43,6 @@ class Limits:
         self.renewals = asyncio.Semaphore(share(32))
         self.releases = asyncio.Semaphore(share(64))
         self.undos = asyncio.Semaphore(share(16))
-        self.probes = asyncio.Semaphore(share(8))
         self.calls = asyncio.Semaphore(share(64))
         """For all other short requests."""
         self.polls = asyncio.Semaphore(share(32))
@@ -39,11 +52,42 @@ class Limits:
         """The connections that the program's own threads use. They count as idle."""
         self._max_idle = share(128)
         self._idle: OrderedDict[Callable[[], None], None] = OrderedDict()
+        self._overdue: dict[asyncio.Task[object], None] = {}
+        self._borrowed, self._share = 0, share
+        self._nodes: weakref.WeakValueDictionary[str, SharedNode] = weakref.WeakValueDictionary()
+
+    def node(self, name: str, count: int) -> SharedNode:
+        """Return the state of one of `count` nodes."""
+        new = SharedNode(asyncio.Semaphore(self._share(60 // count)), asyncio.Semaphore(self._share(10)))
+        return self._nodes.setdefault(name, new)
+
+    @asynccontextmanager
+    async def borrow(self, slots: asyncio.Semaphore) -> AsyncIterator[None]:
+        """Take a slot of a `SharedNode`, at the expense of an idle connection."""
+        async with slots:
+            self._borrowed += 1
+            try:
+                self._evict()
+                yield
+            finally:
+                self._borrowed -= 1
 
     def add_idle(self, close: Callable[[], None]) -> None:
         """Count an idle connection, and close the oldest one if there are too many."""
         self._idle[close] = None
-        while self._idle and len(self._idle) + len(self.direct) > self._max_idle:
+        self._evict()
+
+    def add_overdue(self, task: asyncio.Task[object]) -> None:
+        """Count the connection of a try that has given up its share, and cancel the try if there are too many."""
+        self._overdue[task] = None
+        task.add_done_callback(lambda _: self._overdue.pop(task, None))
+        self._evict()
+
+    def _evict(self) -> None:
+        room = max(0, self._max_idle - len(self.direct) - self._borrowed)
+        while len(self._overdue) > room:
+            self._overdue.popitem()[0].cancel()  # the newest, because the oldest is closest to its response
+        while len(self._idle) + len(self._overdue) > room:
             self._idle.popitem(last=False)[0]()
 
     def remove_idle(self, close: Callable[[], None]) -> None:

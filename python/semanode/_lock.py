@@ -14,7 +14,7 @@ from functools import partial
 from types import FrameType, TracebackType
 from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
-from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime
+from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime, _statement
 from semanode._arguments import Seconds
 from semanode._backend import Request, Tried
 from semanode._caller import Caller, Entry, Scope
@@ -24,8 +24,10 @@ from semanode._lease import Lease
 from semanode._loss import CancelOnLoss, LossEvent, call_on_loss
 from semanode._model import HeldPart, Hold
 from semanode._promise import DONE, Promise
+from semanode._renewer import Grant
 from semanode._results import Answer
-from semanode._session import Deadline, Grant, Session
+from semanode._session import Deadline, Session
+from semanode._timeouts import UNDO_PATIENCE
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -192,7 +194,6 @@ class Lock:
             if wait != 0 and isinstance(error, SelfDeadlock):
                 raise
             return False
-        self._outsiders.discard(Scope.current())
         return True
 
     async def acquire_async(self, blocking: bool = True, timeout: Seconds | None = None) -> bool:
@@ -204,7 +205,6 @@ class Lock:
             if wait != 0 and isinstance(error, SelfDeadlock):
                 raise
             return False
-        self._outsiders.discard(Scope.current())
         return True
 
     def release(self) -> None:
@@ -232,20 +232,20 @@ class Lock:
     # Blocks and decorators.
 
     def __enter__(self) -> Lock:
-        self._enter_block(sys._getframe(1))
+        self._enter(self._options.wait, sys._getframe(1))
         return self
 
+    @_statement.watched
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._exit(self._entry_of_block(sys._getframe(1)), kind)
 
     async def __aenter__(self) -> Lock:
-        entry = await self._enter_async(self._options.wait, sys._getframe(1))
-        if entry.caller.task:
-            self._entries[entry] = CancelOnLoss(entry.lease, entry.caller.task)
+        await self._enter_async(self._options.wait, sys._getframe(1))
         return self
 
+    @_statement.watched
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
@@ -257,28 +257,29 @@ class Lock:
 
     # Entering.
 
-    def _enter_block(self, frame: FrameType) -> Entry:
-        return self._enter(self._options.wait, frame)
-
-    def _enter(self, wait: float | None, frame: FrameType | None) -> Entry:
+    def _enter(self, wait: float | None, frame: FrameType | None) -> None:
         entry = self._new_entry(wait, frame, blocking=True)
         try:
+            self._open(entry, blocking=True)
             if not entry.lease.acquired.done:
                 entry.lease.acquire_blocking()
-            return self._activate(entry)
+            self._activate(entry)
         except BaseException:  # including KeyboardInterrupt and the exceptions that stop a greenlet
             self._abandon(entry).wait()
             raise
 
-    async def _enter_async(self, wait: float | None, frame: FrameType | None) -> Entry:
+    async def _enter_async(self, wait: float | None, frame: FrameType | None) -> None:
         entry = self._new_entry(wait, frame, blocking=False)
         lease, loop = entry.lease, asyncio.get_running_loop()
         try:
+            self._open(entry, blocking=False)
             if not lease.acquired.done:
                 lease.acquired.subscribe(lambda: loop.is_closed() and lease.abandon())  # this task will never resume
                 lease.acquired.start()
                 await self._wait_for(lease)
-            return self._activate(entry)
+            self._activate(entry)
+            if frame and entry.caller.task:
+                self._entries[entry] = CancelOnLoss(lease, entry.caller.task)
         except BaseException as error:
             abandoned = self._abandon(entry)
             if not isinstance(error, GeneratorExit):
@@ -291,8 +292,8 @@ class Lock:
             for outer in _caller.in_context():
                 if outer.caller == caller and outer.lease.session is session and self._can_reenter(outer.lock):
                     return Entry(self, outer.lease, caller, frame, outer.siblings)
-        if not request.owner:
-            request = Request(request.name, f"{socket.gethostname()}:{os.getpid()}", request.ttl, request.terms)
+        owner = request.owner or f"{socket.gethostname()}:{os.getpid()}"
+        request = Request(request.name, owner, request.ttl, request.terms, wind_down=self._options.wind_down)
         commands, deadline = _nesting.enclosing_commands(), Deadline.after(wait)
         held = _caller.runs_under(caller, blocking=blocking)
         nested = commands or held or blocking and caller.task
@@ -307,8 +308,17 @@ class Lock:
                 return await session.acquire(declared, deadline, tried)
             return await self._acquire(session, declared, deadline, enclosing)
 
-        lease = Lease(session, request, acquire, wind_down=self._options.wind_down, tried=tried)
+        lease = Lease(session, request, acquire, tried=tried)
         return Entry(self, lease, caller, frame, set())
+
+    def _open(self, entry: Entry, *, blocking: bool) -> None:
+        if statement := _statement.starting.pop((self, entry.frame), None):
+            entry.statement, statement.recover = statement, partial(self._recover, entry, blocking)
+        elif entry.frame:  # an explicit `__enter__` in a block: the end of that block would leave this entry instead
+            for other in list(self._entries):
+                if other.frame is entry.frame and (statement := other.statement):
+                    statement.disarm()
+        entry.open()
 
     def _can_reenter(self, outer: object) -> bool:
         if not isinstance(outer, Lock) or not outer._options.reentrant or outer.name != self.name:
@@ -329,7 +339,7 @@ class Lock:
     async def _wait_for(self, lease: Lease) -> None:
         await lease.acquired
 
-    def _activate(self, entry: Entry) -> Entry:
+    def _activate(self, entry: Entry) -> None:
         lease = entry.lease
         lease.acquired.result()
         if lease.lost:
@@ -340,12 +350,14 @@ class Lock:
             lease.session.blocks[lease] = entry.caller[:2]
         self._entries[entry] = None
         entry.activate()
-        return entry
+        if not entry.frame:
+            self._outsiders.discard(Scope.current())
 
     def _abandon(self, entry: Entry) -> Promise[bool]:
         """End an entry whose work never began."""
+        entry.unused = True
         self._entries.pop(entry, None)
-        return entry.lease.abandon() if entry.close() else DONE
+        return self._close(entry)
 
     # Leaving. `kind` is the type of the exception that ends the work, which takes precedence over LockLost.
 
@@ -353,7 +365,7 @@ class Lock:
         released = self._leave(entry, blocking=True)
         if released is not DONE and _runtime.can_wait():
             released.wait()
-        if kind is None and not entry.lease.was_intact:
+        if kind is None and not entry.unused and not entry.lease.was_intact:
             raise entry.lease.loss()
 
     async def _exit_async(self, entry: Entry, kind: type[BaseException] | None) -> None:
@@ -372,11 +384,31 @@ class Lock:
             del self._entries[entry]
         except KeyError:
             raise NotHeld("another thread has released the lock", name=self.name) from None
+        try:
+            return self._close(entry, blocking=blocking)
+        except BaseException:  # from a signal handler
+            self._recover(entry, blocking=False)
+            raise
+
+    def _close(self, entry: Entry, *, blocking: bool = False, resume: bool = False) -> Promise[bool]:
+        lease, closed = entry.lease, DONE
         if entry.close():
-            return entry.lease.release(blocking=blocking)
-        if not any(sibling.frame for sibling in list(entry.siblings)):
-            entry.lease.session.blocks.pop(entry.lease, None)
-        return DONE
+            unused = entry.unused or not lease.grant or not lease.acquired.done
+            closed = lease.abandon() if unused else lease.release(blocking=blocking, resume=resume)
+        elif not any(sibling.frame for sibling in list(entry.siblings)):
+            lease.session.blocks.pop(lease, None)
+        if statement := entry.statement:
+            statement.disarm()
+            entry.statement = None  # it refers to the frame
+        return closed
+
+    def _recover(self, entry: Entry, blocking: bool) -> None:
+        """End an entry after an exception from a signal handler, however far its entering or leaving had come."""
+        if canceller := self._entries.pop(entry, None):
+            canceller.disarm()
+        closed = self._close(entry, resume=True)
+        if blocking and _runtime.can_wait():
+            closed.wait(UNDO_PATIENCE)
 
     # Finding the caller's entry.
 

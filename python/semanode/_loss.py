@@ -85,9 +85,9 @@ class CancelOnLoss:
 
     def disarm(self) -> bool:
         """End the block. Return True if the task was cancelled because of the loss, and for no other reason."""
-        self._armed = False
+        cancelled, self._armed = self._armed and self._cancelled, False
         self._lease.ended.unsubscribe(self._notify)
-        return self._cancelled and self._task.uncancel() <= self._earlier_cancellations
+        return cancelled and self._task.uncancel() <= self._earlier_cancellations
 
     def _notify(self) -> None:
         if self._lease.ended.result():

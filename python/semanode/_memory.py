@@ -15,7 +15,7 @@ from typing import NoReturn
 
 from semanode import _clock, _limits, _memory_reports
 from semanode._attempts import MAX_OPEN
-from semanode._backend import CALL_TIME, Attempt, Outcome, Request
+from semanode._backend import Attempt, Outcome, Renewal, Request
 from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
 from semanode._history import EndCause, History, HistoryGap, HistoryRecord, Query, RankBy, Ranking
 from semanode._model import (
@@ -33,6 +33,7 @@ from semanode._model import (
     describe_cutoff,
 )
 from semanode._semaphore import MAX_LISTED, MAX_TTL, AttemptID, Held, SemaphoreState, Ticket, validate, validate_text
+from semanode._timeouts import CALL_TIME
 
 MAX_ENDED = 1000
 """How many ended locks are kept for a watcher. A watcher that falls further behind restarts."""
@@ -182,7 +183,7 @@ class Memory:
             self._remove(held)
         self._serve()
 
-    async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
+    async def renew(self, name: str, token: int, within: float = CALL_TIME, renewal: Renewal | None = None) -> Hold:
         held = self._find(name, token)
         if held is None or held.finished:
             raise _not_held(name)

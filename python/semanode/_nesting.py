@@ -15,8 +15,7 @@ from semanode import _log
 from semanode._backend import Backend, Request
 from semanode._errors import Denied, NotHeld, Upgrading
 from semanode._model import Deadlock
-
-POLL_INTERVAL = 1.0
+from semanode._timeouts import CHECK_INTERVAL
 
 
 class Command(NamedTuple):
@@ -107,7 +106,7 @@ class Nesting:
 
     async def _poll(self) -> None:
         while True:
-            await asyncio.sleep(POLL_INTERVAL)
+            await asyncio.sleep(CHECK_INTERVAL)
             prefix = os.path.commonprefix([name for wait in self._waits for name in wait.request.names])
             try:
                 deadlocks = await self._backend.deadlocks(prefix)

@@ -9,13 +9,11 @@ from dataclasses import dataclass, field
 from semanode import _credentials
 from semanode._endpoint import Endpoint
 from semanode._http import Origin
-from semanode._limits import Limits
+from semanode._limits import Limits, SharedNode
 from semanode._resolve import Addresses
+from semanode._retry import Latency
 from semanode._settings import Settings
-
-LOOKUP_PATIENCE = 1.0
-"""How long a request waits for the first lookup of a name before it tries the other endpoints, in seconds."""
-MAX_ADDRESS_AGE, MAX_ADDRESS_AGE_AFTER_FAILURE = 60.0, 1.0
+from semanode._timeouts import LOOKUP_PATIENCE, MAX_ADDRESS_AGE, MAX_ADDRESS_AGE_AFTER_FAILURE
 
 
 @dataclass(eq=False, slots=True)
@@ -25,8 +23,10 @@ class Node:
     origin: Origin
     confidential: bool
     """The connection uses TLS or stays on this machine."""
-    waits: dict[asyncio.Timeout, str] = field(default_factory=dict)
-    """The time limit and lock name of each request that waits at this node."""
+    shared: SharedNode
+    latency: Latency = field(default_factory=Latency)
+    waits: dict[object, str] = field(default_factory=dict)
+    """The lock name of each request that waits at this node."""
     probe: asyncio.TimerHandle | asyncio.Task[None] | None = None
     """Checks the node while requests wait there."""
 
@@ -50,14 +50,14 @@ class Nodes:
     def unresolved(self) -> list[Endpoint]:
         return [endpoint for endpoint, addresses in self._addresses.items() if not addresses.known]
 
-    async def pick(self, failed: Collection[Node], limits: Limits) -> Node | None:
-        """Return the preferred node or the next one that has not failed. Return None if no name has an address."""
+    async def pick(self, failed: Collection[Node], limits: Limits, first: Node | None = None) -> Node | None:
+        """Return the next node that has not failed, from `first` or the preferred one. None if no name resolves."""
         now = asyncio.get_running_loop().time()
-        if self.preferred and not failed and now - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE:
+        if self.preferred and not failed and not first and now - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE:
             return self.preferred
         await self._update(MAX_ADDRESS_AGE_AFTER_FAILURE if failed or not self._nodes else MAX_ADDRESS_AGE, limits)
         self._updated = now
-        nodes = self.in_order()
+        nodes = self.in_order(first)
         return next((node for node in nodes if node not in failed), nodes[0] if nodes else None)
 
     def all_in(self, failed: Collection[Node]) -> bool:
@@ -78,10 +78,10 @@ class Nodes:
         for node in self._nodes.values():
             node.origin.close()
 
-    def in_order(self) -> list[Node]:
-        nodes = list(self._nodes.values())
-        first = nodes.index(self.preferred) if self.preferred in nodes else 0
-        return nodes[first:] + nodes[:first]
+    def in_order(self, first: Node | None = None) -> list[Node]:
+        nodes, first = list(self._nodes.values()), first or self.preferred
+        start = nodes.index(first) if first in nodes else 0
+        return nodes[start:] + nodes[:start]
 
     async def _update(self, max_age: float, limits: Limits) -> None:
         """Bring the nodes in line with the addresses. It waits for lookups only if no node is known yet."""
@@ -90,12 +90,12 @@ class Nodes:
         if not self._nodes and (lookups := [a.lookup for a in self._addresses.values() if a.lookup]):
             await asyncio.wait(lookups, timeout=LOOKUP_PATIENCE)
         keys = [(endpoint, address) for endpoint, addresses in self._addresses.items() for address in addresses.known]
-        self._nodes = {key: self._nodes.get(key) or self._new_node(*key, limits) for key in keys}
+        self._nodes = {key: self._nodes.get(key) or self._new_node(*key, limits, len(keys)) for key in keys}
         if self.preferred not in self._nodes.values():
             self.preferred = None
 
-    def _new_node(self, endpoint: Endpoint, address: str, limits: Limits) -> Node:
+    def _new_node(self, endpoint: Endpoint, address: str, limits: Limits, count: int) -> Node:
         secure = self._has_tls_files if endpoint.tls is None else endpoint.tls
         origin = Origin(endpoint, address, limits, self._tls if secure else None, self._server_name)
         name = str(endpoint) if address == endpoint.host else f"{endpoint} ({address})"
-        return Node(name, origin, secure or endpoint.is_loopback)
+        return Node(name, origin, secure or endpoint.is_loopback, limits.node(name, count))

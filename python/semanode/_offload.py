@@ -112,6 +112,7 @@ class Work(Generic[T]):
         lease = origin.lease
         entry = Entry(origin.lock, lease, Caller.current(), sys._getframe(), origin.siblings, origin=origin)
         try:
+            entry.open()
             if not origin.active:  # read after joining the siblings, so that a concurrent release is never missed
                 raise NotHeld("the lock was released before the thread started", name=lease.request.name)
             entry.activate()

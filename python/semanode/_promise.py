@@ -94,7 +94,8 @@ class Promise(Generic[T]):
 
         def wake() -> None:
             with suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(_finish, future)
+                for _ in range(2):  # the loop drops a callback in which a signal handler raises
+                    loop.call_soon_threadsafe(_finish, future)
 
         try:
             self.subscribe(wake)

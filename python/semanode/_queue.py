@@ -26,9 +26,8 @@ from contextlib import contextmanager
 from semanode._backend import Attempt, Backend, Outcome, Request, Under
 from semanode._limits import Limits
 from semanode._model import Terms
+from semanode._timeouts import STALL_TIME
 
-STALL_TIME = 1.0
-"""A queue is stalled if none of the waiters that have joined has left it for this long."""
 MAX_TRIES = 256
 """How many waiters of one queue may try concurrently."""
 FULL = 1 << 40

@@ -7,12 +7,10 @@ import math
 import random
 from collections import OrderedDict
 
-FIRST_PAUSE, MAX_PAUSE = 0.025, 1.0
+from semanode._timeouts import BUSY_SWITCH_TIME, FIRST_PAUSE, LATENCY_LIFETIME, MAX_PAUSE, PEAK_TIME
+
 RATE, BURST, CREDIT = 20, 20, 2
 """The retries per second, the most that can be saved up, and how many a retry earns with a final response."""
-MAX_TRY_TIME = 8.0
-PEAK_TIME, LATENCY_LIFETIME = 5.0, 30.0
-"""How long a slow response outweighs faster ones, and how long it counts if no other follows."""
 
 _random = random.SystemRandom()  # the program may have seeded the global generator, and a fork would copy another
 
@@ -73,7 +71,7 @@ class Budget:
 
 
 class Latency:
-    """The slowest recent response of one node. A frozen node sends none, so its time limits stay short."""
+    """The slowest recent response of one node. Without it, a busy cluster would get every call several times."""
 
     def __init__(self) -> None:
         self.peak, self._at = 0.0, -math.inf
@@ -87,4 +85,4 @@ class Latency:
         """Return a time limit, raised if the node has been too slow for it."""
         if asyncio.get_running_loop().time() - self._at > LATENCY_LIFETIME:
             return limit
-        return max(limit, min(2 * self.peak, MAX_TRY_TIME))
+        return max(limit, min(2 * self.peak, BUSY_SWITCH_TIME))

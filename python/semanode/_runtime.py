@@ -17,15 +17,9 @@ from typing import Any, TypeVar
 
 from semanode import _clock, _log, _native, _process
 from semanode._promise import Promise
+from semanode._timeouts import EXIT_PATIENCE, IDLE_PATIENCE, SWEEP_INTERVAL
 
 T = TypeVar("T")
-
-EXIT_PATIENCE = 2.0
-"""How long an exiting process waits for releases that are still in progress, in seconds."""
-SWEEP_INTERVAL = 0.1
-"""How late a deferred function may run."""
-IDLE_PATIENCE = 5.0
-"""How long uWSGI's master process waits for the I/O thread to become idle after a call."""
 
 
 class _Loop(asyncio.SelectorEventLoop):

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from semanode import _arguments, _clock, _process, _runtime
 from semanode._arguments import Seconds
-from semanode._backend import CALL_TIME, Backend, Outcome, Request
+from semanode._backend import Backend, Outcome, Request
 from semanode._client import Client
 from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, NotHeld, OutcomeUnknown
@@ -22,8 +22,10 @@ from semanode._lease import Lease
 from semanode._lock import Lock, Options
 from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._promise import Promise
+from semanode._renewer import Grant
 from semanode._results import Answer
-from semanode._session import Deadline, Grant, Session
+from semanode._session import Deadline, Session
+from semanode._timeouts import CALL_TIME, lease_duration
 
 T = TypeVar("T")
 
@@ -336,7 +338,7 @@ class SemaphoreService:
                     self._forget(name, old.token)
             self._prune_at = 1000 + 2 * len(own)
         also = tuple(part.name for part in hold.also)
-        self._store(hold.name, _Own(hold.token, since + _clock.lease_duration(ttl), now + 2 * ttl, also=also))
+        self._store(hold.name, _Own(hold.token, since + lease_duration(ttl), now + 2 * ttl, also=also))
 
     def _store(self, name: str, own: _Own) -> None:
         """Record a lock under each of its names."""

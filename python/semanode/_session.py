@@ -10,9 +10,9 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from semanode import _clock, _log, _queue, _runtime
+from semanode import _clock, _log, _queue, _runtime, _timeouts
 from semanode._attempts import Attempts
-from semanode._backend import CALL_TIME, Attempt, Backend, FastPath, Outcome, Request, Tried
+from semanode._backend import Attempt, Backend, FastPath, Outcome, Request, Tried
 from semanode._errors import (
     LimitReached,
     LockHeld,
@@ -23,38 +23,14 @@ from semanode._errors import (
     SemaError,
     Unavailable,
 )
-from semanode._model import Hold, Status, describe_blocker
+from semanode._model import Status, describe_blocker
 from semanode._nesting import NestedWait, Nesting
 from semanode._promise import Promise
+from semanode._renewer import Grant, Renewer
 from semanode._retry import jitter
 
-MAX_WAIT_PER_REQUEST = 20.0
-"""A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue."""
-POLL_INTERVAL = 1.0
-"""The pause between the requests of a waiter without a connection. The cluster keeps its position for 5 seconds."""
-NESTED_POLL_INTERVAL = 0.5
-"""The same for a nested waiter, which the leader omits from deadlocks after a second without a request."""
-RESPONSE_TIME = 0.5
-"""How long after the end of a wait the response may arrive."""
-MIN_TIME_LIMIT = 1.0
-"""The time that even the shortest wait has for connecting and for its response."""
-UNDO_PATIENCE = 1.0
-"""How long a caller that gives up waits for the undo, which then continues in the background."""
-MAX_UNDO_TIME = 600.0
 MAX_EXPIRED_GRANTS = 3
 """An acquire fails if this many of its grants expire before the client can renew them."""
-BUSY_TIME = 1.0
-"""After a refusal, acquires of the name skip the try on the caller's thread for this long."""
-
-
-@dataclass(frozen=True, slots=True)
-class Grant:
-    """An acquired lock."""
-
-    hold: Hold
-    since: float
-    """A time of `_clock.now` that is not later than the start of the TTL."""
-    attempt: Attempt
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +45,10 @@ class Deadline:
         now = _clock.monotonic()
         if wait is None:
             return Deadline(math.inf, math.inf)
-        return Deadline(now + wait, now + (max(wait + RESPONSE_TIME, MIN_TIME_LIMIT) if wait else CALL_TIME))
+        return Deadline(
+            now + wait,
+            now + (max(wait + _timeouts.RESPONSE_TIME, _timeouts.MIN_TIME_LIMIT) if wait else _timeouts.CALL_TIME),
+        )
 
     def left(self) -> float:
         return self.wait - _clock.monotonic()
@@ -79,7 +58,7 @@ class Deadline:
 
     def within(self, wait: float = 0) -> float:
         """Return the time limit for a call that first waits for `wait` seconds."""
-        return min(CALL_TIME, self.response - _clock.monotonic() - wait)
+        return min(_timeouts.CALL_TIME, self.response - _clock.monotonic() - wait)
 
 
 @dataclass(slots=True)
@@ -125,7 +104,7 @@ class Session:
         tried.attempt = attempt = self._attempts.begin()
         tried.outcome = outcome = self.fast_path.try_acquire(request, attempt, tried)
         if outcome and outcome.status is Status.OWNED_BY_SOMEONE_ELSE:
-            self._busy = request.name, _clock.monotonic() + BUSY_TIME
+            self._busy = request.name, _clock.monotonic() + _timeouts.BUSY_TIME
         if not outcome or outcome.status is not Status.ACQUIRED or not outcome.hold or outcome.hold.cutoff:
             return None
         if _clock.now() - tried.since > request.ttl.total_seconds() / 10:
@@ -167,13 +146,15 @@ class Session:
         async def undo() -> None:
             lifetime = max(request.ttl, request.terms.at_least).total_seconds()
             try:
-                await self.backend.undo(request.name, attempt, min(lifetime + CALL_TIME, MAX_UNDO_TIME))
+                await self.backend.undo(
+                    request.name, attempt, min(lifetime + _timeouts.CALL_TIME, _timeouts.MAX_UNDO_TIME)
+                )
             except Exception as error:
                 _log.log(logging.WARNING, "could not undo an acquire of %r, which will expire: %s", request.name, error)
             finally:
                 self._attempts.end(attempt)
 
-        return _runtime.clean_up(undo, UNDO_PATIENCE)
+        return _runtime.clean_up(undo, _timeouts.UNDO_PATIENCE)
 
     async def _try(self, acquire: _Acquire) -> Grant | Outcome:
         """Make attempts without waiting, until one is granted or finds a holder."""
@@ -220,7 +201,7 @@ class Session:
 
         def recent_refusal() -> Outcome | None:
             refused, at, outcome = queue.refusal or (None, 0.0, None)
-            return outcome if refused == terms and at > deadline.wait - RESPONSE_TIME / 2 else None
+            return outcome if refused == terms and at > deadline.wait - _timeouts.RESPONSE_TIME / 2 else None
 
         if refusal := recent_refusal():
             return refusal
@@ -284,24 +265,39 @@ class Session:
     async def _refresh(self, acquire: _Acquire, grant: Grant) -> Grant:
         """Renew a grant that may be old, because the cluster may have made it at any time during the wait."""
         request = acquire.request
-        while _clock.now() - grant.since > request.ttl.total_seconds() / 3:
-            since = _clock.now()
-            try:
-                hold = await self.backend.renew(request.name, grant.hold.token, acquire.deadline.within())
-            except (Unavailable, OutcomeUnknown):
-                if acquire.deadline.passed():
-                    raise
-            except RenewalRejected:
+        if _clock.now() - grant.since <= request.ttl.total_seconds() / 3:
+            return grant
+        try:
+            renewed = await self._confirm(request, grant, acquire.deadline)
+            if renewed.renewer and _clock.now() - renewed.since >= request.usable_time:  # an outage has delayed it
+                renewed.renewer.cancel()
+                renewed = await self._confirm(request, grant, acquire.deadline)
+            return renewed
+        except NotHeld as error:
+            acquire.expired_grants += 1
+            if isinstance(error, RenewalRejected) or acquire.expired_grants < MAX_EXPIRED_GRANTS:
                 raise
-            except NotHeld:
-                acquire.expired_grants += 1
-                if acquire.expired_grants < MAX_EXPIRED_GRANTS:
-                    raise
-                text = "the lock expires before the response arrives: use a longer TTL"
-                raise Unavailable(text, name=request.name) from None
-            else:
-                return Grant(replace(hold, terms=request.terms), since, grant.attempt)
-        return grant
+            text = "the lock expires before the response arrives: use a longer TTL"
+            raise Unavailable(text, name=request.name) from None
+
+    async def _confirm(self, request: Request, grant: Grant, deadline: Deadline) -> Grant:
+        """Start the renewals of a grant, and return the first that succeeds."""
+        renewer, arrived = Renewer(self.backend, request, grant), asyncio.Event()
+        renewer.notify = arrived.set
+        try:
+            while deadline.within() > 0:
+                arrived.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(min(_clock.timer_delay(renewer.renew_if_due()), deadline.within())):
+                        await arrived.wait()
+                if (error := renewer.state.error) and not isinstance(error, (Unavailable, OutcomeUnknown)):
+                    break
+                if renewer.grant is not grant:
+                    return replace(renewer.grant, renewer=renewer)
+            raise renewer.state.error or OutcomeUnknown("no response to the first renewal", name=request.name)
+        except BaseException:
+            renewer.cancel()
+            raise
 
     async def _send(self, acquire: _Acquire, attempt: Attempt) -> Outcome:
         return await self.backend.acquire(acquire.request, attempt, 0, acquire.deadline.within())
@@ -310,6 +306,7 @@ class Session:
         """Send an attempt repeatedly, which keeps its queue position, until it is granted or the wait is over."""
         deadline = acquire.deadline
         while True:
+            began = _clock.monotonic()
             try:
                 outcome = await self._send_next(ticket, acquire, attempt)
             except (Unavailable, OutcomeUnknown) as error:
@@ -321,10 +318,15 @@ class Session:
             except LimitReached:
                 # A full node rejects new waiters and keeps spare memory for retries. The flag is not set on every
                 # request, because then a caller without permission to read would not learn that the lock is held.
-                if not acquire.needs_undo or attempt.retry and deadline.passed():
+                # An older node also rejects a request that it has queued, which shows only in the time that it took.
+                queued, acquire.needs_undo = (
+                    acquire.needs_undo or _clock.monotonic() - began > _timeouts.SWITCH_TIME,
+                    True,
+                )
+                if not queued or attempt.retry and deadline.passed():
                     raise
                 if attempt.retry:
-                    await asyncio.sleep(min(jitter(POLL_INTERVAL), deadline.left()))
+                    await asyncio.sleep(min(jitter(_timeouts.POLL_INTERVAL), deadline.left()))
                 attempt = replace(attempt, retry=True)
             else:
                 if outcome and outcome.status is not Status.OWNED_BY_SOMEONE_ELSE:
@@ -354,9 +356,11 @@ class Session:
             async with timeout:
                 if ticket.connected:
                     with ticket.interruptible(timeout, not_before=_clock.monotonic() + short):
-                        return await send(min(left, MAX_WAIT_PER_REQUEST))
+                        return await send(min(left, _timeouts.MAX_WAIT_PER_REQUEST))
                 if acquire.needs_undo and not attempt.retry:
-                    await asyncio.sleep(NESTED_POLL_INTERVAL if acquire.request.under else POLL_INTERVAL)
+                    await asyncio.sleep(
+                        _timeouts.NESTED_POLL_INTERVAL if acquire.request.under else _timeouts.POLL_INTERVAL
+                    )
                 async with self.backend.limits.polls:
                     return await send(short)
         except TimeoutError:

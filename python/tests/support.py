@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import semanode
-from semanode._backend import CALL_TIME, Attempt, Outcome, Request
+from semanode._backend import CALL_TIME, Attempt, Outcome, Renewal, Request
 from semanode._memory import Memory
 from semanode._model import Hold
 from semanode._results import Answer
@@ -49,7 +49,7 @@ class Network(Memory):
         await self.after("acquire")
         return outcome
 
-    async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
+    async def renew(self, name: str, token: int, within: float = CALL_TIME, renewal: Renewal | None = None) -> Hold:
         await self.before("renew")
         hold = await super().renew(name, token)
         await self.after("renew")

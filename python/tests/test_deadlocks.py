@@ -41,7 +41,7 @@ class Recording(Network):
 
 @pytest.fixture
 def network(monkeypatch: pytest.MonkeyPatch) -> Recording:
-    monkeypatch.setattr(_nesting, "POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(_nesting, "CHECK_INTERVAL", 0.01)
     monkeypatch.setattr(_queue, "STALL_TIME", 0.01)
     return Recording()
 

@@ -10,7 +10,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 import pytest
@@ -19,7 +19,7 @@ from scripted import Server, error
 from support import PATIENCE, eventually, wait_until
 
 import semanode
-from semanode import _clock, _direct, _lease, _runtime
+from semanode import _clock, _direct, _runtime, _timeouts
 from semanode._attempts import Attempts
 from semanode._failover import Failover
 
@@ -94,9 +94,9 @@ def general(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         return send(self, call)
 
     monkeypatch.setattr(Failover, "send", record)
-    monkeypatch.setattr(_direct, "TRY_TIME", 10 * PATIENCE)
+    monkeypatch.setattr(_direct, "DIRECT_TRY_TIME", 10 * PATIENCE)
     monkeypatch.setattr(_direct, "ROUTE_LIFETIME", 3600)
-    monkeypatch.setattr(_lease, "MAX_DIRECT_TIME", 3600)
+    monkeypatch.setattr(_timeouts, "MAX_DIRECT_TIME", 3600)
     return operations
 
 
@@ -204,6 +204,27 @@ async def test_old_grant_is_renewed_before_it_is_used(monkeypatch: pytest.Monkey
         assert node.sent() == [("acquire",), ("touch",), ("release",)]
 
 
+async def test_lease_starts_before_the_request(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
+    now = [0.0]
+    monkeypatch.setattr(_clock, "now", lambda: now[0])
+
+    def slowly() -> bytes:
+        now[0] = 300
+        return granted()
+
+    def work(client: semanode.Client) -> None:
+        with client.lock("a", ttl=3600) as lock:
+            now[0] = 3563.98
+            assert not lock.lost and not general
+            now[0] = 3564
+            assert lock.lost
+
+    async with scripted(slowly, RELEASED) as (_, client):
+        with suppress(semanode.LockLost):  # if the confirmation of the release is late
+            await asyncio.to_thread(work, client)
+        await eventually(lambda: not _runtime.loop().cleanups, "the release has finished")
+
+
 async def test_check_detects_a_suspend_before_the_io_thread_has_the_lease(monkeypatch: pytest.MonkeyPatch) -> None:
     def work(client: semanode.Client, now: Any = _clock.now) -> None:
         with client.lock("a", ttl=3600) as lock:
@@ -223,7 +244,7 @@ async def test_io_thread_renews_a_lock_of_the_fast_path(monkeypatch: pytest.Monk
             monkeypatch.setattr(_clock, "now", lambda: now() + 1800)
             wait_until(lambda: lock.hold.owner == "renewed", "the lock is renewed")
 
-    monkeypatch.setattr(_lease, "MAX_DIRECT_TIME", 0.2)
+    monkeypatch.setattr(_timeouts, "MAX_DIRECT_TIME", 0.2)
     async with scripted(granted(), granted(owner="renewed"), RELEASED) as (_, client):
         await asyncio.to_thread(work, client)
         assert general == ["touch", "release"]

@@ -363,7 +363,7 @@ def test_keyboard_interrupt_removes_the_waiter(network: Network, client: semanod
 async def test_wait_across_several_requests_keeps_its_position(
     cluster: Nodes, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("semanode._session.MAX_WAIT_PER_REQUEST", 0.2)
+    monkeypatch.setattr("semanode._timeouts.MAX_WAIT_PER_REQUEST", 0.2)
     client, served = semanode.Client(cluster.endpoints), []
 
     async def wait(index: int) -> None:

@@ -3,69 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import functools
-import itertools
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
-from contextlib import aclosing, asynccontextmanager, suppress
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import aclosing, suppress
 from datetime import timedelta
-from types import SimpleNamespace
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 from support import Network, eventually, held_elsewhere
-from virtual import MAX_TIME, FakeNode, Reply, VirtualLoop, now
+from virtual import NEVER, FakeNode, connected, in_virtual_time, no_leader, now, serial, success
 
 import semanode
-from semanode import _failover, _http, _limits, _retry, _settings
 from semanode._backend import Attempt, Outcome, Request
 from semanode._cluster import Cluster
-from semanode._response import Silence
 from semanode._retry import Budget
-
-NEVER = 2.0 * MAX_TIME
-serial = itertools.count(1)
-
-
-def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    @functools.wraps(test)
-    def run(**arguments: object) -> None:
-        with (
-            patch.object(_failover, "_clock", SimpleNamespace(monotonic=now)),
-            patch.object(_retry, "_random", random.Random(1)),
-            patch.object(_limits, "_open_file_limit", lambda: 1024),
-            asyncio.Runner(loop_factory=VirtualLoop) as runner,
-        ):
-            runner.run(test(**arguments))
-
-    return run
-
-
-@asynccontextmanager
-async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
-    async def connect(origin: _http.Origin, within: float) -> _http._Connection:
-        node = nodes[origin._port - 1]
-        await asyncio.sleep(min(within, node.handshake))
-        if within < node.handshake:
-            raise Silence("connection timed out", sent=False)
-        return _http._Connection(*await node.connect())
-
-    backend = Cluster(_settings.read([f"127.0.0.1:{port + 1}" for port in range(len(nodes))]))
-    with patch.object(_http.Origin, "_connect", connect):
-        try:
-            yield backend
-        finally:
-            await backend.close()
-            await asyncio.gather(*(task for node in nodes for task in node.connections))
-
-
-def success(delay: float) -> Reply:
-    return delay, 200, {"status": "ACQUIRED", "name": "a", "owner": "me", "token": str(next(serial)), "timeout": "30s"}
-
-
-def no_leader(delay: float = 0) -> Reply:
-    return delay, 503, {"error": {"code": "NOT_LEADER", "message": "no leader"}}
 
 
 def acquire(backend: Cluster, wait: float = 0, *, queued: bool = False) -> Awaitable[Outcome]:
@@ -200,9 +151,10 @@ async def test_busy_nodes_get_few_extra_requests_and_connections(
 
     async with connected(*nodes) as backend:
         await asyncio.gather(*(work(backend) for _ in range(workers)))
-    repeats = 3 if wait else 1  # waiters leave each node once, when its first probe times out
+    # Waits that all end together stop the probes, so each finds its node silent and is repeated once.
+    repeats = 1 if not wait else 1 + cycles if fastest == slowest else 3
     assert sum(len(node.times("acquire") + node.times("release")) for node in nodes) <= workers * (2 * cycles + repeats)
-    probes = size + cycles  # a probe loses its connection if all waits end before it
+    probes = size + 4 * cycles  # a probe loses its connection if all waits end before it
     assert sum(len(node.connections) for node in nodes) <= workers * (1 + repeats) + probes
 
 
@@ -229,7 +181,7 @@ async def test_watch_starts_at_a_busy_node() -> None:
 
 
 @pytest.mark.parametrize("past", ["fast", "busy, then fast", "busy, then idle", "no leader"])
-@pytest.mark.parametrize(("wait", "failover"), [(0, 2), (20, 1.5)])
+@pytest.mark.parametrize(("wait", "failover"), [(0, 2), (20, 1.9)])
 @in_virtual_time
 async def test_failover_from_a_frozen_node_is_fast(past: str, wait: float, failover: float) -> None:
     first = FakeNode(lambda *_: success(3 if past.startswith("busy") else 0))
@@ -247,7 +199,7 @@ async def test_failover_from_a_frozen_node_is_fast(past: str, wait: float, failo
             await asyncio.sleep(31)
         first.reply, second.reply, frozen = lambda *_: success(NEVER), lambda *_: success(0), now()
         await acquire(backend, wait)
-        assert failover <= now() - frozen <= failover + 0.026
+        assert failover - 1e-9 <= now() - frozen <= failover + 0.026
 
 
 @in_virtual_time
@@ -258,5 +210,5 @@ async def test_connections_to_a_frozen_node_are_bounded_and_closed() -> None:
         await asyncio.sleep(9)
         assert sum(not task.done() for task in node.connections) <= 64 + 128
         await acquires
-        await asyncio.sleep(_http.LATE_TIME + 1)
+        await asyncio.sleep(1)
         assert all(task.done() for task in node.connections)

@@ -10,7 +10,7 @@ import pytest
 from support import PATIENCE, Network, cut, eventually, on_io_thread, output_of, wait_until
 
 import semanode
-from semanode import _lease
+from semanode import _timeouts
 
 
 async def test_close_waits_until_blocks_have_released(network: Network, client: semanode.Client) -> None:
@@ -102,7 +102,7 @@ def test_lost_block_does_not_wait_for_its_release(
         await eventually(healed.is_set, "the block has ended")
         return True
 
-    monkeypatch.setattr(_lease, "RELEASE_PATIENCE", 3600)
+    monkeypatch.setattr(_timeouts, "RELEASE_PATIENCE", 3600)
     monkeypatch.setattr(network, "release", release)
     network.before = cut("renew")
     with pytest.raises(semanode.LockLost), client.lock("a", ttl=60) as lock:

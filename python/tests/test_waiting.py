@@ -236,11 +236,13 @@ async def test_waiter_keeps_its_position_at_a_full_node() -> None:
         ]
 
 
-async def test_new_waiter_at_a_full_node_is_rejected() -> None:
-    async with ScriptedNode(error(429, "LIMIT")) as node, semanode.Client(node.address) as client:
+async def test_new_waiter_at_a_full_node_is_rejected_and_undone() -> None:
+    """An older node may have queued the request that it rejects."""
+    async with ScriptedNode(error(429, "LIMIT"), (200, {})) as node, semanode.Client(node.address) as client:
         with pytest.raises(semanode.LimitReached):
             await client.lock("a").acquire_async()
-        assert len(node.requests) == 1
+        await eventually(lambda: not semanode._runtime.loop().cleanups, "the undo has finished")
+        assert [sent["head"].split()[1] for sent in node.requests] == ["/v1/acquire", "/v1/release"]
 
 
 async def test_wait_until_free(client: semanode.Client) -> None:

@@ -3,38 +3,53 @@
 from __future__ import annotations
 
 import asyncio
+import functools
+import itertools
 import json
-import selectors
+import random
 import socket
-from collections.abc import Callable
-from contextlib import suppress
+import threading
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
+from unittest.mock import patch
+
+from semanode import _clock, _http, _limits, _process, _retry, _runtime, _settings
+from semanode._cluster import Cluster
+from semanode._response import Silence
 
 Reply = tuple[float, int, object]
 """The delay, status and body of a response."""
 
 MAX_TIME = 3600
+NEVER = 2.0 * MAX_TIME
+serial = itertools.count(1)
 
 
-class VirtualLoop(asyncio.SelectorEventLoop):
+class VirtualLoop(_runtime._Loop):
     """Advances its clock whenever no socket is ready. A socket pair delivers data at once, so none is in transit."""
 
     def __init__(self) -> None:
         self._now = 0.0
-        loop = self
+        super().__init__()
+        self._clock_resolution = 1e-12
+        poll = self.selector.select
 
-        class Selector(selectors.DefaultSelector):
-            def select(self, timeout: float | None = None) -> Any:
-                if not (ready := super().select(0)):
-                    assert timeout is not None and loop._now < MAX_TIME, "the test is stuck"
-                    loop._now += timeout
-                return ready
+        def select(timeout: float | None = None) -> Any:
+            if not (ready := poll(0)):
+                assert timeout is not None and self._now < MAX_TIME, "the test is stuck"
+                self._now += timeout
+            return ready
 
-        super().__init__(Selector())
+        self.selector.select = select
 
     def time(self) -> float:
         return self._now
+
+    def call_later(self, delay: float, *args: Any, **options: Any) -> asyncio.TimerHandle:
+        """Advance by at least a nanosecond, so that a rounding error cannot make a timer repeat forever."""
+        return super().call_later(delay and max(delay, 1e-9), *args, **options)
 
 
 def now() -> float:
@@ -75,3 +90,60 @@ class FakeNode:
         if timer:
             timer.cancel()
         writer.close()
+
+
+def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    """Run a test on a virtual loop, which is also its I/O thread. Threads of earlier tests keep the real clock."""
+
+    def in_this_thread(module: object, name: str, fake: Callable[[], object]) -> Any:
+        real, thread = getattr(module, name), threading.get_ident()
+        return patch.object(module, name, lambda: fake() if threading.get_ident() == thread else real())
+
+    @functools.wraps(test)
+    def run(**arguments: object) -> None:
+        loop, process, errors = VirtualLoop(), object(), []
+        loop.set_exception_handler(lambda _, context: errors.append(context))
+        with (
+            in_this_thread(_clock, "now", loop.time),
+            in_this_thread(_clock, "monotonic", loop.time),
+            in_this_thread(_process, "current", lambda: process),
+            patch.object(_retry, "_random", random.Random(1)),
+            patch.object(_limits, "_open_file_limit", lambda: 1024),
+        ):
+            _runtime._loops[process] = loop
+            try:
+                with asyncio.Runner(loop_factory=lambda: loop) as runner:
+                    runner.run(test(**arguments))
+            finally:
+                del _runtime._loops[process]
+        assert not errors
+
+    return run
+
+
+@asynccontextmanager
+async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
+    async def connect(origin: _http.Origin, within: float) -> _http._Connection:
+        node = nodes[origin._port - 1]
+        await asyncio.sleep(min(within, node.handshake))
+        if within < node.handshake:
+            raise Silence("connection timed out", sent=False)
+        return _http._Connection(*await node.connect())
+
+    backend = Cluster(_settings.read([f"127.0.0.1:{port + 1}" for port in range(len(nodes))]))
+    with patch.object(_http.Origin, "_connect", connect):
+        try:
+            yield backend
+        finally:
+            while _runtime.loop().cleanups:
+                await asyncio.sleep(1)
+            await backend.close()
+            await asyncio.gather(*(task for node in nodes for task in node.connections))
+
+
+def success(delay: float) -> Reply:
+    return delay, 200, {"status": "ACQUIRED", "name": "a", "owner": "me", "token": str(next(serial)), "timeout": "30s"}
+
+
+def no_leader(delay: float = 0) -> Reply:
+    return delay, 503, {"error": {"code": "NOT_LEADER", "message": "no leader"}}

@@ -1,0 +1,67 @@
+"""Sends the renewals of one grant. They overlap, so that a slow response does not delay the next renewal."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from semanode import _clock, _retry, _timeouts
+from semanode._backend import Attempt, Backend, Renewal, Request
+from semanode._model import Hold
+
+MAX_OPEN = 3
+"""The renewals that start within one TTL."""
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """An acquired lock."""
+
+    hold: Hold
+    since: float
+    """A time of `_clock.now` that is not later than the start of the TTL."""
+    attempt: Attempt
+    renewer: Renewer | None = None
+    """The renewer that has confirmed the grant. Its next renewal may already be in progress."""
+
+
+class Renewer:
+    """Only the I/O thread uses it. It has no timer, so it starts no renewal once its owner is gone."""
+
+    notify: Callable[[], None]
+    """The owner sets this. It is called after each renewal, whose result is in `grant` or `state.error`."""
+
+    def __init__(self, backend: Backend, request: Request, grant: Grant) -> None:
+        self._backend, self._request, self.grant = backend, request, grant
+        self._ttl = request.ttl.total_seconds()
+        self._due = grant.since + self._ttl / 3
+        self._open: dict[float, asyncio.Task[None]] = {}
+        self.state = Renewal(_timeouts.renewal_switch_time(self._ttl))
+
+    def renew_if_due(self) -> float:
+        """Return the time of `_clock.now` at which to call this again. The owner also calls it after each result."""
+        if (now := _clock.now()) >= self._due and len(self._open) < MAX_OPEN:
+            self._due = now + self._ttl / 3
+            self._open[now] = asyncio.create_task(self._renew(now))
+        return self._due if len(self._open) < MAX_OPEN else math.inf
+
+    def cancel(self, before: float = math.inf) -> None:
+        """Cancel the renewals that started before a time."""
+        for since in [since for since in self._open if since < before]:
+            self._open.pop(since).cancel()
+
+    async def _renew(self, since: float) -> None:
+        try:
+            within = max(self._ttl, _timeouts.MAX_TRY_TIME)
+            hold = await self._backend.renew(self._request.name, self.grant.hold.token, within, self.state)
+        except Exception as error:
+            self.state.error = error
+            self._due = min(self._due, _clock.now() + _retry.jitter(self.state.switch_time))
+        else:
+            self.grant = Grant(replace(hold, terms=self._request.terms), since, self.grant.attempt)
+            self.state.error = None
+            self.cancel(before=since)  # so that the lease never moves backward
+        if self._open.pop(since, None):
+            self.notify()
