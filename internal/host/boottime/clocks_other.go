@@ -1,11 +1,11 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package boottime
 
 import "time"
 
-// slewed returns 0, because only Linux reports the slew.
+// slewed returns 0, because this system does not report the slew.
 func slewed(time.Duration) time.Duration { return 0 }
 
-// suspended returns 0, because suspensions are detected only on Linux.
+// suspended returns 0, because suspensions are detected only on Linux and macOS.
 func suspended() time.Duration { return 0 }
