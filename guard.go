@@ -3,6 +3,7 @@ package sema
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema/internal/host/boottime"
@@ -13,7 +14,7 @@ import (
 // margin is 1% of the TTL, for clocks that run at different rates (a bad crystal is off by 0.02%),
 // plus 10 ms for scheduling delays.
 //
-// The margin does not cover clocks that NTP slews. On Linux, Sema measures TTLs with a clock that
+// The margin does not cover clocks that NTP slews. On Linux and macOS, Sema measures TTLs with a clock that
 // is never slewed. For other systems, see "Clocks" in docs/operations.md.
 func DriftMargin(timeout time.Duration) time.Duration {
 	return timeout/100 + 10*time.Millisecond
@@ -26,20 +27,27 @@ func DriftMargin(timeout time.Duration) time.Duration {
 // renewals continue until the cluster rejects them.
 type holdGuard struct {
 	*lease.Lease
-	stop context.CancelFunc // stops the renewals
-	done chan struct{}      // closed when the renewal goroutine exits
+	stop func() // stops the renewals
 }
 
-// guard starts renewing a hold in a new goroutine. The caller must call end.
+// keeper is a [Service] that may have a renewer of its own, as Sema's client does. Keep returns nil if it has none.
+type keeper interface {
+	Keep(hold Info, l *lease.Lease) (stop func())
+}
+
+// guard starts renewing a hold, with the renewer of svc or else in a new goroutine. The caller must call end.
 func guard(ctx context.Context, svc Service, hold Info, sent boottime.Time) *holdGuard {
-	g := &holdGuard{
-		Lease: lease.New(ctx, sent, hold.Timeout-DriftMargin(hold.Timeout), ErrLost),
-		done:  make(chan struct{}),
-	}
+	g := &holdGuard{Lease: lease.New(ctx, sent, hold.Timeout-DriftMargin(hold.Timeout), ErrLost)}
 	g.observe(hold.Cutoff())
-	renewCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	g.stop = stop
-	go g.run(renewCtx, svc, hold)
+	if k, ok := svc.(keeper); ok {
+		g.stop = k.Keep(hold, g.Lease)
+	}
+	if g.stop == nil {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		var running sync.WaitGroup
+		running.Go(func() { g.run(ctx, svc, hold) })
+		g.stop = func() { cancel(); running.Wait() }
+	}
 	return g
 }
 
@@ -57,13 +65,11 @@ func (g *holdGuard) observe(c Cutoff) {
 // end stops the renewals and reports whether the hold had been lost.
 func (g *holdGuard) end() (lost bool) {
 	g.stop()
-	<-g.done
 	return g.Drop()
 }
 
 func (g *holdGuard) run(ctx context.Context, svc Service, hold Info) {
-	defer close(g.done)
-	next := time.NewTimer(hold.Timeout / 3)
+	next := time.NewTimer(max(g.Sent().Until(hold.Timeout/3), hold.Timeout/20)) // a renewal may just have failed
 	defer next.Stop()
 	for {
 		select {
@@ -97,7 +103,7 @@ func (g *holdGuard) run(ctx context.Context, svc Service, hold Info) {
 // renewal failed. If svc has acquired the name again, the renewal applies to the new hold, so touch
 // returns ErrNotHeld.
 func touch(ctx context.Context, svc Service, hold Info, limit time.Duration) (Cutoff, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(lease.WithTTL(ctx, hold.Timeout), limit)
 	defer cancel()
 	touched, err := svc.Touch(ctx, hold.Name)
 	switch {

@@ -116,16 +116,24 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		}
 		svc = s.WithTerms(*terms)
 	}
-	acquire := acquirePolling
+	acquire, next := acquirePolling, "retrying now"
 	if _, ok := svc.(Waiter); ok {
-		acquire = acquireQueued
+		acquire, next = acquireQueued, "waiting again"
 	}
 	marked, mark := autorenew.WithMark(ctx)
-	hold, sent, err := acquire(marked, svc, name, owner, opts)
-	if err != nil {
-		return result, err
+	var hold Info
+	var guarded *holdGuard
+	for guarded == nil {
+		var sent boottime.Time
+		if hold, sent, err = acquire(marked, svc, name, owner, opts); err != nil {
+			return result, err
+		}
+		if guarded, err = confirm(ctx, svc, &hold, sent); isGone(err) {
+			opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; %s", name, next))
+		} else if err != nil {
+			return result, err
+		}
 	}
-	guarded := guard(ctx, svc, hold, sent)
 	mark.Bind(guarded.Lease)
 	if guarded.Context().Err() != nil { // the work would stop at once, but a release would enforce the minimum hold time
 		mark.Stop()
@@ -161,18 +169,12 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 // acquireQueued acquires the semaphore by waiting in its queue. It also returns the time from which the
 // hold's local deadline counts. It calls Notify on the calling goroutine.
 func acquireQueued(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
-	for {
-		sent := boottime.Now()
-		info, err := waitInQueue(ctx, svc.(Waiter), name, owner, opts)
-		if err != nil {
-			return Info{}, sent, fmt.Errorf("waiting for %q: %w", name, err)
-		}
-		sent, err = refresh(ctx, svc, &info, sent)
-		if !isGone(err) {
-			return info, sent, err
-		}
-		opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; waiting again", name))
+	sent := boottime.Now()
+	info, err := waitInQueue(ctx, svc.(Waiter), name, owner, opts)
+	if err != nil {
+		return Info{}, sent, fmt.Errorf("waiting for %q: %w", name, err)
 	}
+	return info, sent, nil
 }
 
 // waitInQueue makes one AcquireWait call and reports its progress to Notify.
@@ -252,11 +254,7 @@ func acquirePolling(ctx context.Context, svc Service, name, owner string, opts I
 		holder = info
 		switch info.Status {
 		case Acquired:
-			sent, err = refresh(ctx, svc, &info, sent)
-			if !isGone(err) {
-				return info, sent, err
-			}
-			opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; retrying now", name))
+			return info, sent, nil
 		case ForcedReleased:
 			if info.Owner == "" {
 				opts.Notify(fmt.Sprintf("reclaimed an expired lock that blocked %q; retrying now", name))
@@ -313,32 +311,35 @@ func withHolder(ctx context.Context, name string, last Place, err error) error {
 	return apierror.WithKind(ErrNoLeader, fmt.Errorf("%v: %w", held, apierror.FromContext(ctx)))
 }
 
-// refresh renews a hold whose acquire was slow, for example because it waited for a leader or in the
-// queue. The grant may have happened at any time since the request was sent, and the work should start
+// confirm returns the guard for a hold. It first renews a hold whose acquire was slow, for example because it waited in
+// the queue. The grant may have happened at any time since the request was sent, and the work should start
 // with most of the TTL left. If the renewal fails, the hold keeps its old deadline, or is undone if
-// that has passed. It is also undone if its cutoff has passed. refresh updates the cutoff in hold.
-func refresh(ctx context.Context, svc Service, hold *Info, sent boottime.Time) (boottime.Time, error) {
+// that has passed. It is also undone if its cutoff has passed. confirm updates the cutoff in hold.
+func confirm(ctx context.Context, svc Service, hold *Info, sent boottime.Time) (*holdGuard, error) {
 	if sent.Elapsed() < hold.Timeout/3 {
-		return sent, nil
+		return guard(ctx, svc, *hold, sent), nil
 	}
 	renewed := boottime.Now()
+	g := guard(ctx, svc, *hold, renewed) // first, so that a slow response does not delay the next renewal
 	cutoff, err := touch(ctx, svc, *hold, hold.Timeout)
-	switch {
-	case err == nil:
+	if err == nil {
 		hold.SetCutoff(cutoff)
-		return renewed, nil
+		g.observe(cutoff)
+		return g, nil
+	}
+	switch g.end(); {
 	case errors.Is(err, ErrRevoked):
-		return sent, fmt.Errorf("%q was acquired but the work did not start: %w", hold.Name, undo(ctx, svc, hold.Name, hold.Timeout, err))
+		return nil, fmt.Errorf("%q was acquired but the work did not start: %w", hold.Name, undo(ctx, svc, hold.Name, hold.Timeout, err))
 	case errors.Is(err, ErrNotHeld):
-		return sent, err
+		return nil, err
 	case sent.Until(hold.Timeout-DriftMargin(hold.Timeout)) > 0:
 		cutoff = hold.Cutoff()
 		cutoff.In = max(0, cutoff.In-renewed.Elapsed())
 		hold.SetCutoff(cutoff)
-		return sent, nil
+		return guard(ctx, svc, *hold, sent), nil
 	}
 	err = undo(ctx, svc, hold.Name, hold.Timeout, err)
-	return sent, fmt.Errorf("%q was acquired at an unknown time and could not be renewed: %w", hold.Name, err)
+	return nil, fmt.Errorf("%q was acquired at an unknown time and could not be renewed: %w", hold.Name, err)
 }
 
 // isGone reports whether a renewal failed because the hold no longer exists. After a cutoff, it still does.

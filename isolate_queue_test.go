@@ -134,7 +134,7 @@ func TestIsolateDeadlineCountsFromStartOfWait(t *testing.T) {
 		if !errors.Is(err, sema.ErrLost) {
 			t.Errorf("got %v, want ErrLost", err)
 		}
-		svc.expect(t, "0s wait", "4s work", "14s touch", "29.69s stop: sema: hold lost", "29.69s release")
+		svc.expect(t, "0s wait", "4s work", "10s touch", "29.69s stop: sema: hold lost", "29.69s release")
 	})
 }
 
@@ -152,7 +152,7 @@ func TestIsolateRenewsAfterLongWait(t *testing.T) {
 				return unanswered(ctx)
 			}
 			return sleep(ctx, 5*time.Second)
-		}, []string{"0s wait", "1h0m0s touch", "1h0m5s work", "1h0m15s touch", "1h0m29.69s stop: sema: hold lost", "1h0m29.69s release"}},
+		}, []string{"0s wait", "1h0m0s touch", "1h0m5s work", "1h0m10s touch", "1h0m29.69s stop: sema: hold lost", "1h0m29.69s release"}},
 		{"waits again if the lock is lost", time.Hour, func(_ context.Context, nth int) error {
 			if nth == 1 {
 				return fmt.Errorf("touch: %w", sema.ErrNotHeld)
@@ -165,7 +165,7 @@ func TestIsolateRenewsAfterLongWait(t *testing.T) {
 				return sema.ErrOverloaded
 			}
 			return unanswered(ctx)
-		}, []string{"0s wait", "20s touch", "20s work", "29.69s stop: sema: hold lost", "29.69s release"}},
+		}, []string{"0s wait", "20s touch", "20s work", "21.5s touch", "29.69s stop: sema: hold lost", "29.69s release"}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -78,11 +78,17 @@ func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
 	t.Run("first renewal confirmed too late", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			svc := sharer{newQueueScript(grantAfter(time.Minute))}
-			svc.touch = func(context.Context, int) error { time.Sleep(sema.DefaultTimeout); return nil }
+			svc.touch = func(ctx context.Context, nth int) error {
+				if nth > 1 {
+					return unanswered(ctx)
+				}
+				time.Sleep(sema.DefaultTimeout)
+				return nil
+			}
 			if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); !errors.Is(err, sema.ErrLost) {
 				t.Errorf("got %v, want ErrLost", err)
 			}
-			svc.expect(t, terms, "0s wait", "1m0s touch", "1m30s undo")
+			svc.expect(t, terms, "0s wait", "1m0s touch", "1m10s touch", "1m30s undo")
 		})
 	})
 	t.Run("canceled during the work", func(t *testing.T) {

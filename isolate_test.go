@@ -177,7 +177,7 @@ func TestIsolateDeadlineCountsFromRequest(t *testing.T) {
 		if !errors.Is(err, sema.ErrLost) {
 			t.Errorf("got %v, want ErrLost", err)
 		}
-		svc.expect(t, "0s acquire", "4s work", "14s touch", "29.69s stop: sema: hold lost", "29.69s release")
+		svc.expect(t, "0s acquire", "4s work", "10s touch", "29.69s stop: sema: hold lost", "29.69s release")
 	})
 }
 
@@ -204,7 +204,7 @@ func TestIsolateRenewsAfterSlowAcquire(t *testing.T) {
 				return sema.ErrOverloaded
 			}
 			return unanswered(ctx)
-		}, []string{"0s acquire", "25s touch", "25s work", "29.69s stop: sema: hold lost", "29.69s release"}},
+		}, []string{"0s acquire", "25s touch", "25s work", "26.5s touch", "29.69s stop: sema: hold lost", "29.69s release"}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
@@ -23,9 +24,6 @@ import (
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// minTryTimeout is the lower bound for the timeout that a try derives from its context.
-const minTryTimeout = 100 * time.Millisecond
 
 // caller sends calls to the cluster and retries them until it gets a response or the context is done.
 // It implements [wire.Backend], as a node does.
@@ -70,10 +68,28 @@ func (c *caller) Acquire(ctx context.Context, req wire.AcquireRequest) (sema.Inf
 }
 
 func (c *caller) Touch(ctx context.Context, req wire.TouchRequest) (sema.Info, error) {
+	if ttl := lease.TTLOf(ctx); ttl != 0 {
+		return c.touchHedged(ctx, req, ttl)
+	}
 	call := newCall(wire.Call{Method: wire.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 	defer calls.Put(call)
 	_, err := c.do(ctx, renewCall, call, nil)
 	return call.Info, err
+}
+
+// touchHedged is Touch for a renewal on which a lease depends.
+func (c *caller) touchHedged(ctx context.Context, req wire.TouchRequest, ttl time.Duration) (info sema.Info, err error) {
+	var first sync.Once
+	rpc := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
+		call := wire.Call{Method: wire.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt}
+		resp := call.Unary(ctx, sc, nil, opts...)
+		if resp.Err == nil {
+			first.Do(func() { info = resp.Info })
+		}
+		return resp.Err
+	}
+	err = c.hedge(ctx, semav1.Sema_Touch_FullMethodName, func() (rpcFunc, time.Duration) { return rpc, retry.SwitchTime(ttl) })
+	return info, err
 }
 
 // Wait blocks until it gets a response or ctx is done. If a node fails, Wait retries the same attempt
@@ -88,17 +104,15 @@ func (c *caller) Wait(ctx context.Context, req wire.AcquireRequest, onPosition f
 }
 
 func (c *caller) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
-	var resp *semav1.TouchAllResponse
-	var err error
-	if m := wire.TouchAllToWire(req); c.nodes.local || len(req.Holds) > minBatch { // copies of a large one would add to the load
-		resp, _, err = unary(ctx, c, renewCall, m, semav1.SemaClient.TouchAll)
-	} else {
-		resp, err = c.renewHedged(ctx, m)
-	}
+	resp, _, err := unary(ctx, c, renewCall, wire.TouchAllToWire(req), semav1.SemaClient.TouchAll)
 	if err != nil {
 		return nil, err
 	}
-	if got, want := len(resp.GetOutcomes()), len(req.Holds); got != want {
+	return outcomesOf(resp, len(req.Holds))
+}
+
+func outcomesOf(resp *semav1.TouchAllResponse, want int) ([]wire.TouchOutcome, error) {
+	if got := len(resp.GetOutcomes()); got != want {
 		return nil, fmt.Errorf("got %d results for %d renewals: %w", got, want, sema.ErrOutcomeUnknown)
 	}
 	return wire.OutcomesFromWire(resp), nil
@@ -246,10 +260,19 @@ func (c *caller) observe(n *node, call *wire.Call, took time.Duration) {
 // it returns a queuedError, because "no response" would be misleading.
 func (c *caller) sendWait(ctx context.Context, n *node, call *wire.Call, onPosition func(sema.Place)) (sent bool, err error) {
 	queued, deadlocked := false, false
+	if call.Retry { // it may be queued already, and gets no initial position
+		n.addWaiters(1)
+	}
 	sent = c.send(ctx, n, waitCall, call, func(p sema.Place) {
+		if !queued && !call.Retry {
+			n.addWaiters(1)
+		}
 		queued, deadlocked = true, p.Deadlock != nil
 		onPosition(p)
 	})
+	if queued || call.Retry {
+		n.addWaiters(-1)
+	}
 	call.Positions = call.Positions || deadlocked // a retry needs a new position in case the deadlock has ended
 	if call.Err == nil {
 		return sent, nil
@@ -360,5 +383,5 @@ func (c *caller) timeLimit(ctx context.Context, n *node, now time.Time) time.Dur
 	if !ok {
 		return limit
 	}
-	return min(limit, max(minTryTimeout, deadline.Sub(now)/2))
+	return min(limit, max(retry.MinTryTimeout, deadline.Sub(now)/2))
 }

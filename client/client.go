@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -65,6 +66,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 	}
 	s := session.New(c, session.NewClientID())
 	keepAlive := newKeepAlive(s, c)
+	s.Renewer = keepAlive.keep
 	return &Client{
 		caller:    c,
 		session:   s,
@@ -73,6 +75,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 			keepAlive.close() // first, so that a lock granted concurrently can still be released
 			err := c.nodes.close()
 			end()
+			c.nodes.closing.Wait()
 			return err
 		}),
 	}
@@ -104,15 +107,16 @@ func (c *Client) Touch(ctx context.Context, name string) (sema.Info, error) {
 	return c.session.Touch(ctx, name)
 }
 
-// Release implements [sema.Service]. It releases everything that this Client holds, or may hold,
-// under the name. If a response is lost and the retry finds the lock gone, Release reports success.
+// Release implements [sema.Service]. It releases what Acquire or AcquireWait has or may have acquired under
+// the name, but never a [Lock]. If a response is lost and the retry finds the lock gone, Release reports success.
 func (c *Client) Release(ctx context.Context, name string) error {
 	return c.session.Release(ctx, name)
 }
 
-// Get implements [sema.Service].
+// Get implements [sema.Service]. The Client's own locks include those from [Client.Lock].
 func (c *Client) Get(ctx context.Context, name string) (sema.Info, error) {
-	return c.session.Get(ctx, name)
+	got, err := c.Line(ctx, wire.GetRequest{Name: name})
+	return got.Info, err
 }
 
 // Fork implements [sema.Forker]. The fork shares this Client's connections and stops working when
@@ -125,7 +129,8 @@ func (c *Client) WithTerms(terms sema.Terms) sema.Service { return c.session.Wit
 // GetStale is like Get, but reads the local state of any node. It works without a leader, and the
 // result may be out of date.
 func (c *Client) GetStale(ctx context.Context, name string) (sema.Info, error) {
-	return c.session.GetStale(ctx, name)
+	got, err := c.Line(ctx, wire.GetRequest{Name: name, Stale: true})
+	return got.Info, err
 }
 
 // Line is like Get or GetStale, but also returns the first waiters in the queue and a page of
@@ -135,18 +140,23 @@ func (c *Client) Line(ctx context.Context, req wire.GetRequest) (wire.GetResult,
 	if err := req.Validate(); err != nil {
 		return wire.GetResult{}, err
 	}
-	if req.Token == 0 {
-		req.Token = c.session.Token(req.Name)
-	}
+	req.Token = cmp.Or(req.Token, c.session.Token(req.Name), c.keepAlive.ownToken(req.Name, 0))
 	got, err := c.caller.Get(ctx, req)
 	if err != nil {
 		return wire.GetResult{}, err
 	}
-	c.session.Label(&got.Info)
+	c.label(&got.Info)
 	for i := range got.Holders {
-		c.session.Label(&got.Holders[i])
+		c.label(&got.Holders[i])
 	}
 	return got, nil
+}
+
+// label sets info.Status for the result of a read: Acquired for the Client's own locks, and OwnedBySomeoneElse otherwise.
+func (c *Client) label(info *sema.Info) {
+	if c.session.Label(info); info.Token != 0 && info.Token == c.keepAlive.ownToken(info.Name, info.Token) && !info.Sharing().Finished {
+		info.Status = sema.Acquired
+	}
 }
 
 // TouchToken renews the lock with the given token, regardless of which client acquired it. Use it
@@ -195,10 +205,10 @@ func (c *Client) List(ctx context.Context, req wire.ListRequest) (wire.ListResul
 	page, err := c.caller.List(ctx, req)
 	for i := range page.Infos {
 		info := &page.Infos[i]
-		c.session.Label(info)
+		c.label(info)
 		holders := page.Holders[info.Name]
 		for j := range holders {
-			if c.session.Label(&holders[j]); holders[j].Status == sema.Acquired {
+			if c.label(&holders[j]); holders[j].Status == sema.Acquired {
 				*info = holders[j]
 			}
 		}

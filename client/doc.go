@@ -60,8 +60,8 @@
 // to gRPC's own goroutines, it runs:
 //
 //   - two for each node in use, which send and receive all calls (see [Config.Unary]);
-//   - two while it holds locks, which renew them and detect suspensions of the machine, and one for
-//     each open try of a renewal;
+//   - one while it holds locks, which schedules renewals and detects suspensions of the machine, and one
+//     for each pending renewal and each of its open tries;
 //   - up to two for each node with a pending response, which detect whether the node hangs;
 //   - one while it resolves host names;
 //   - one for each [Election], until its campaign ends.

@@ -10,7 +10,12 @@ import (
 const LegacyPageSize = legacyPageSize
 
 // Heartbeat renews the client's locks now.
-func (c *Client) Heartbeat() (ok bool) { return c.keepAlive.heartbeat(context.Background()) }
+func (c *Client) Heartbeat() (ok bool) {
+	c.keepAlive.mu.Lock()
+	due, number := c.keepAlive.beginHeartbeat()
+	c.keepAlive.mu.Unlock()
+	return c.keepAlive.heartbeat(context.Background(), due, number)
+}
 
 // StopRenewing performs the first step of Close: it stops renewing locks, but leaves the connections
 // open.

@@ -2,81 +2,128 @@ package client
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
-	"github.com/semanode/sema/transport/semav1"
 )
 
-// errTryLeftOpen is the result of a try that has timed out but may still succeed.
+// errTryLeftOpen is recorded for a try that has timed out but may still succeed.
 var errTryLeftOpen = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 
-// renewHedged sends a renewal with retries, but leaves each try open when it moves on to the next node. The first
-// response wins. A busy node responds to the oldest try first, and starting over at the end of its queue could cost
-// the locks. Repeating a renewal is harmless, and the caller counts the leases from before the first try.
-func (c *caller) renewHedged(ctx context.Context, m *semav1.TouchAllRequest) (resp *semav1.TouchAllResponse, err error) {
-	ctx, span := c.startSpan(ctx, wire.MethodOf(m))
+// A hedgedTry is one try of [caller.hedge]. The fields after node are its result.
+type hedgedTry struct {
+	node   *node
+	leader string
+	sent   bool
+	err    error
+}
+
+// hedge sends a renewal until a try gets a final response. It cannot distinguish a slow node from a failed one, so it
+// leaves each try open when it moves on to the next node. Repeating a renewal is harmless.
+//
+// prepare returns the next try, and the time after which another must follow. It returns nil if nothing is left to
+// renew. Tries run concurrently, and have all ended when hedge returns.
+func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFunc, time.Duration)) (err error) {
+	ctx, span := c.startSpan(ctx, method)
 	if span != nil {
 		defer func() { wire.EndCall(span, err) }()
 	}
-	var tries sync.WaitGroup
-	defer tries.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
-	var first atomic.Pointer[semav1.TouchAllResponse]
-	rpc := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
-		resp, err := sc.TouchAll(ctx, m, opts...)
-		if err == nil {
-			first.CompareAndSwap(nil, resp)
+	t, results, open := c.newRetryState(renewCall), make(chan *hedgedTry), map[*node]int{}
+	var latest *hedgedTry // nil once it has failed
+	for next := time.Now(); ; {
+		select {
+		case try := <-results:
+			if try.err == nil {
+				c.nodes.succeeded(try.node, try.leader)
+				c.nodes.stopRedialing()
+				return nil
+			}
+			if open[try.node]--; try == latest {
+				latest = nil
+			} else { // the result replaces the suspicion
+				t.tried = slices.DeleteFunc(t.tried, func(n *node) bool { return n == try.node })
+				c.nodes.markHealthy(try.node)
+			}
+			again, err := t.handleFailure(ctx, try.node, try.err, try.sent)
+			if err != nil {
+				return err
+			}
+			if !again {
+				next, t.hops = time.Now().Add(min(time.Until(next), t.backoff.Next())), 0
+				continue
+			}
+		case <-time.After(time.Until(next)):
+		case <-c.life.Done():
+		case <-ctx.Done():
 		}
-		return err
-	}
-	_, err = c.invoke(ctx, renewCall, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
-		type result struct {
-			leader string
-			sent   bool
-			err    error
+		if latest != nil {
+			_, _ = t.handleFailure(ctx, latest.node, errTryLeftOpen, true) // a timeout is never final
 		}
-		done, movedOn := make(chan result), make(chan struct{})
-		defer close(movedOn)
-		limit := c.timeLimit(ctx, n, time.Now())
-		patient, silent := nodeconn.Patient(ctx, n.conn.Conn)
-		tries.Go(func() {
-			patient, cancel := context.WithTimeout(patient, limit+maxHeartbeat) // bounds the number of open tries
+		if ctx.Err() != nil {
+			return t.finalError(apierror.FromContext(ctx))
+		}
+		rpc, switchTime := prepare()
+		if rpc == nil {
+			return nil
+		}
+		n, conn, newRound, err := c.nodes.pickForRenewal(t.tried, open)
+		if err != nil {
+			return t.finalError(err)
+		}
+		if open[n]++; newRound {
+			t.tried = nil
+		}
+		try := &hedgedTry{node: n}
+		latest, next = try, time.Now().Add(switchTime)
+		running.Go(func() {
+			defer conn.renewals.Done()
+			limited, cancel := context.WithTimeout(nodeconn.KeepOpen(ctx), retry.OpenTryTime)
 			defer cancel()
-			var r result
-			r.leader, r.sent, r.err = c.callUnlimited(patient, n, renewCall, rpc)
+			try.leader, try.sent, try.err = c.callUnlimited(limited, conn, renewCall, rpc)
 			select {
-			case done <- r:
-			case <-movedOn:
-				if r.err == nil || errors.Is(r.err, sema.ErrNotLeader) { // the node does not hang
-					c.nodes.markHealthy(n)
-				}
-				if r.err == nil {
-					finish()
-				}
+			case results <- try:
+			case <-ctx.Done():
 			}
 		})
-		select {
-		case r := <-done:
-			return r.leader, r.sent, r.err
-		case <-silent:
-			return "", true, nodeconn.ErrSilent
-		case <-time.After(limit):
-			return "", true, errTryLeftOpen
-		}
-	})
-	if resp = first.Load(); resp != nil {
-		return resp, nil
 	}
-	return nil, err
+}
+
+// pickForRenewal is like pick for a renewal that has the given numbers of open tries. The try must use the connection of
+// conn, which stays open until it calls conn.renewals.Done.
+func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *node, newRound bool, err error) {
+	if n, newRound, err = ns.pick(tried); err != nil {
+		return nil, nil, false, err
+	}
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	for _, other := range slices.Concat(ns.endpoints, ns.hinted) {
+		if len(open) == 0 && !n.established() && other.established() {
+			n = other // if all nodes are slow, a suspected one responds a handshake sooner
+		}
+	}
+	conn = n
+	if ns.closed {
+		return nil, nil, false, sema.ErrClosed
+	}
+	if !ns.local && (open[n] > 0 || n.down() || n.retired) { // n's connection may hang, or be waiting for gRPC's backoff
+		if conn, err = ns.newNode(n.endpoint, n.resolved); err != nil {
+			return nil, nil, false, err
+		}
+		defer ns.closeLater(conn)
+	}
+	conn.renewals.Add(1)
+	return n, conn, newRound, nil
 }

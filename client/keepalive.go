@@ -1,8 +1,8 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -11,232 +11,196 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
+	"github.com/semanode/sema/internal/lease/autorenew"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/wakeup"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // maxSleep limits how long keepAlive sleeps, so that it resumes soon after the machine was suspended.
 const maxSleep = time.Second
 
+// A renewal is a lock that a keepAlive renews.
+type renewal struct {
+	id     wire.HoldID
+	ttl    time.Duration
+	lease  *lease.Lease
+	names  []string        // the names for which reads report the lock as the Client's own
+	marked *autorenew.Mark // nil except in unit tests
+
+	// Guarded by keepAlive.mu.
+	startedAt boottime.Time // of the last request that is pending or has succeeded
+	expiresAt time.Time     // from the last successful renewal; zero before it
+	cutOff    bool          // the cluster accepts no more renewals, but the lease remains valid
+}
+
+func newRenewal(hold sema.Info, l *lease.Lease) *renewal {
+	return &renewal{id: wire.HoldID{Name: hold.Name, Token: hold.Token}, ttl: hold.Timeout, lease: l, startedAt: l.Sent()}
+}
+
 // keepAlive schedules the renewals of a client's locks. A heartbeat starts every third of the shortest
-// TTL, less some jitter, and renews the locks that cannot wait for the next one.
+// TTL, less some jitter, and renews the locks that cannot wait for the next one. It starts even if the
+// last one has no response yet, so that a slow response takes no time from the next renewal.
 //
-// While there are locks, one goroutine renews them and another watches for suspensions of the machine.
+// While there are locks, one goroutine starts the heartbeats and watches for suspensions of the machine.
 type keepAlive struct {
 	session *session.Session
 	caller  *caller
-
-	// Only the goroutine that renews uses these.
-	batch   int           // limit on the locks in one request, see resize
-	tooLate time.Duration // a lease with less time left cannot be saved; 0 unless responses arrive too late
+	running sync.WaitGroup
+	changed chan struct{} // capacity 1; signals that nextHeartbeat moved earlier or the last lock was removed
 
 	mu            sync.Mutex
-	locks         map[*Lock]struct{}
-	shortest      time.Duration // at most a third of the shortest TTL; 0 without locks
-	slack         time.Duration // the least time that a lease has left when it becomes due, as of the current heartbeat
+	locks         map[*renewal]struct{}
+	tokens        map[string][]uint64 // of the locks, by each of their names
 	nextHeartbeat time.Time
-	abort         func()        // cancels the request in flight; nil if there is none
-	running       chan struct{} // closed when both goroutines have exited; nil if they are not running
-	stop          context.CancelFunc
-	changed       chan struct{} // capacity 1; signals that nextHeartbeat moved earlier or the last lock was removed
+	heartbeats    int                // how many have started
+	shortest      time.Duration      // a third of the shortest TTL, as of the last heartbeat
+	slack         time.Duration      // the least time that a lease has left when it becomes due, likewise
+	batch         int                // limit on the locks in one request, see resize
+	tooLate       time.Duration      // a lease with less time left cannot be saved; 0 unless responses arrive too late
+	stop          context.CancelFunc // nil unless run is active
 	closed        bool
 }
 
 func newKeepAlive(s *session.Session, c *caller) *keepAlive {
-	return &keepAlive{session: s, caller: c, batch: minBatch, locks: map[*Lock]struct{}{}, changed: make(chan struct{}, 1)}
+	return &keepAlive{session: s, caller: c, batch: minBatch, changed: make(chan struct{}, 1),
+		locks: map[*renewal]struct{}{}, tokens: map[string][]uint64{}}
 }
 
-// add starts renewing l. It returns false if the client is closed.
-func (k *keepAlive) add(l *Lock) bool {
+// keep implements [session.Session.Keep].
+func (k *keepAlive) keep(hold sema.Info, l *lease.Lease) (stop func()) {
+	r := newRenewal(hold, l)
+	k.add(r) // if the client is closed, the lease expires
+	return func() { k.remove(r) }
+}
+
+// add starts renewing r. It returns false if the client is closed.
+func (k *keepAlive) add(r *renewal) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
 		return false
 	}
-	k.locks[l] = struct{}{}
-	third := l.info.Timeout / 3
-	if k.shortest == 0 || third < k.shortest {
-		if k.shortest = third; k.abort != nil {
-			time.AfterFunc(max(third, minHeartbeat), k.abort) // the request in flight may take longer than this lock can wait
-		}
+	k.locks[r] = struct{}{}
+	for _, name := range r.names {
+		k.tokens[name] = append(k.tokens[name], r.id.Token)
 	}
-	first := time.Now().Add(max(0, jitter(third-l.renewedAt.Elapsed())))
-	if k.running == nil {
-		k.nextHeartbeat = first
+	if k.stop == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		k.stop, k.running = stop, make(chan struct{})
-		go k.run(ctx, k.running)
-	} else if first.Before(k.nextHeartbeat) {
-		k.nextHeartbeat = first
-		k.wake()
+		k.stop, k.nextHeartbeat = stop, time.Now().Add(sema.MaxTimeout)
+		k.running.Go(func() { k.run(ctx) })
 	}
+	k.schedule(r.startedAt.Until(r.ttl / 3))
 	return true
 }
 
-func (k *keepAlive) remove(l *Lock) {
+func (k *keepAlive) remove(r *renewal) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	delete(k.locks, l)
-	l.marked.Stop()
+	k.removeLocked(r)
+}
+
+func (k *keepAlive) removeLocked(r *renewal) {
+	delete(k.locks, r)
+	for _, name := range r.names {
+		if k.tokens[name] = slices.DeleteFunc(k.tokens[name], func(t uint64) bool { return t == r.id.Token }); len(k.tokens[name]) == 0 {
+			delete(k.tokens, name)
+		}
+	}
 	if len(k.locks) == 0 {
-		k.wake()
+		wakeup.Signal(k.changed)
 	}
 }
 
-// wake makes run check its schedule again. k.mu must be held.
-func (k *keepAlive) wake() {
-	wakeup.Signal(k.changed)
+// ownToken returns the token of one of the Client's Locks on name, preferably the given one, or 0 if it has none.
+func (k *keepAlive) ownToken(name string, preferred uint64) uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.Contains(k.tokens[name], preferred) {
+		return preferred
+	}
+	return cmp.Or(k.tokens[name]...)
 }
 
 // close stops the goroutines and waits for them to exit. The leases of the remaining locks then detect
 // suspensions themselves. It is idempotent.
 func (k *keepAlive) close() {
 	k.mu.Lock()
-	k.closed = true
-	running := k.running
-	if running != nil {
+	if k.closed = true; k.stop != nil {
 		k.stop()
 	}
+	for r := range k.locks {
+		r.marked.Stop()
+		r.lease.Unwatch()
+	}
 	k.mu.Unlock()
-	if running != nil {
-		<-running
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for l := range k.locks {
-		l.marked.Stop()
-		l.lease.Unwatch()
-	}
+	k.running.Wait()
 }
 
-// run sends heartbeats until no locks remain or ctx is done.
-func (k *keepAlive) run(ctx context.Context, done chan struct{}) {
-	defer close(done)
-	var watching sync.WaitGroup
-	defer watching.Wait() // exits when ctx is canceled
-	watching.Go(func() { k.watchSuspensions(ctx) })
-	woke := boottime.Now()
-	for {
+// run starts heartbeats until no locks remain or ctx is done.
+func (k *keepAlive) run(ctx context.Context) {
+	for woke := boottime.Now(); ctx.Err() == nil; {
+		now := boottime.Now()
+		sleep, idle := k.step(ctx, now.SuspendedSince(woke) > 0)
+		if woke = now; idle {
+			return
+		}
 		select {
 		case <-ctx.Done():
-			return
-		case <-time.After(min(k.untilHeartbeat(), maxSleep)):
+		case <-time.After(min(sleep, maxSleep)):
 		case <-k.changed:
 		}
-		now := boottime.Now()
-		slept := now.SuspendedSince(woke) > 0 // if so, the surviving locks have little time left
-		woke = now
-		if k.stopIfIdle() {
-			return
-		}
-		if slept || k.untilHeartbeat() <= 0 {
-			began := time.Now()
-			k.schedule(began, k.heartbeat(ctx))
-		}
 	}
 }
 
-// watchSuspensions checks all leases after each suspension of the machine, because timers do not
-// advance during one. It needs its own goroutine, since a heartbeat can block for longer than a lease
-// remains valid.
-func (k *keepAlive) watchSuspensions(ctx context.Context) {
-	tick := time.NewTicker(lease.MaxSleep)
-	defer tick.Stop()
-	for woke := boottime.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		now := boottime.Now()
-		if now.SuspendedSince(woke) > 0 {
-			k.checkLeases()
-		}
-		woke = now
-	}
-}
-
-// checkLeases ends the leases that have expired.
-func (k *keepAlive) checkLeases() {
-	k.mu.Lock()
-	locks := slices.Collect(maps.Keys(k.locks))
-	k.mu.Unlock()
-	for _, l := range locks {
-		l.lease.Check()
-	}
-}
-
-func (k *keepAlive) untilHeartbeat() time.Duration {
+// step starts a heartbeat if one is due, and returns the time until the next. Timers do not advance during a suspension,
+// so after one it ends the expired leases and renews the others at once.
+func (k *keepAlive) step(ctx context.Context, suspended bool) (sleep time.Duration, idle bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return time.Until(k.nextHeartbeat)
+	if suspended {
+		for r := range k.locks {
+			r.lease.Check()
+		}
+	}
+	if suspended || time.Until(k.nextHeartbeat) <= 0 {
+		due, number := k.beginHeartbeat()
+		k.running.Go(func() { k.heartbeat(ctx, due, number) })
+	}
+	if len(k.locks) == 0 {
+		k.stop()
+		k.stop = nil
+	}
+	return time.Until(k.nextHeartbeat), k.stop == nil
 }
 
-// schedule sets the time of the next heartbeat. Like a TTL, the interval counts from the start of the
-// previous heartbeat. A failed heartbeat is retried sooner.
-func (k *keepAlive) schedule(began time.Time, ok bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	at := began.Add(jitter(k.shortest))
-	if !ok {
-		at = time.Now().Add(jitter(k.shortest) / 6)
-	}
-	if at.Before(k.nextHeartbeat) { // a lock that was added meanwhile may need it sooner
+// schedule ensures that a heartbeat starts within d, less a random amount of up to 10%. k.mu must be held.
+func (k *keepAlive) schedule(d time.Duration) {
+	if at := time.Now().Add(d - rand.N(max(d, 0)/10+1)); at.Before(k.nextHeartbeat) {
 		k.nextHeartbeat = at
+		wakeup.Signal(k.changed)
 	}
 }
 
-// jitter shortens d by a random amount of up to 10%.
-func jitter(d time.Duration) time.Duration {
-	if d <= 0 {
-		return d
-	}
-	return d - rand.N(d/10+1)
-}
-
-// stopIfIdle stops both goroutines if there are no locks, and reports whether it did.
-func (k *keepAlive) stopIfIdle() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.locks) > 0 {
-		return false
-	}
-	k.stop()
-	k.running, k.shortest = nil, 0
-	return true
-}
-
-// due returns the locks that cannot wait for the next heartbeat. It also removes lost locks.
-func (k *keepAlive) due() []*Lock {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	shortest, slack := time.Duration(0), sema.MaxTimeout
-	for l := range k.locks {
-		if l.lease.Ended() {
-			delete(k.locks, l)
-			continue
+// beginHeartbeat schedules the next heartbeat, and returns the locks that cannot wait for it. It also removes lost locks.
+// k.mu must be held.
+func (k *keepAlive) beginHeartbeat() (due []*renewal, number int) {
+	k.shortest, k.slack = sema.MaxTimeout, sema.MaxTimeout
+	for r := range k.locks {
+		if r.lease.Ended() {
+			k.removeLocked(r)
+		} else {
+			k.shortest, k.slack = min(k.shortest, r.ttl/3), min(k.slack, r.lease.ValidFor()-r.ttl/3)
 		}
-		third := l.info.Timeout / 3
-		if shortest == 0 || third < shortest {
-			shortest = third
-		}
-		slack = min(slack, l.lease.ValidFor()-third)
 	}
-	k.shortest, k.slack = shortest, slack
-	k.nextHeartbeat = time.Now().Add(sema.MaxTimeout) // until schedule sets it
-	var due []*Lock
+	k.nextHeartbeat = time.Now().Add(sema.MaxTimeout)
+	k.schedule(k.shortest)
 	now := boottime.Now()
-	for l := range k.locks {
-		if now.Sub(l.renewedAt) > l.info.Timeout/3-shortest {
-			due = append(due, l)
+	for r := range k.locks {
+		if !r.cutOff && now.Sub(r.startedAt) >= r.ttl/3-k.shortest {
+			due = append(due, r)
 		}
 	}
-	return due
-}
-
-// isNextDue reports whether the next heartbeat is due, given when the current one began.
-func (k *keepAlive) isNextDue(began time.Time) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return time.Since(began) >= k.shortest || time.Until(k.nextHeartbeat) <= 0
+	k.heartbeats++
+	return due, k.heartbeats
 }

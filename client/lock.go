@@ -12,9 +12,9 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/lease/autorenew"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/wire"
 )
@@ -127,53 +127,59 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	if c.markRenewed {
 		waiting, mark = autorenew.WithMark(waiting)
 	}
-	granted, err := c.session.Obtain(waiting, session.ObtainRequest{Wait: wait, OnPosition: opts.Notify,
+	l := &Lock{client: c, validFor: opts.Timeout - sema.DriftMargin(opts.Timeout), unlocking: make(chan struct{}, 1)}
+	if failpoint.On(failpoint.NoMargin) {
+		l.validFor = opts.Timeout
+	}
+	var renewing bool
+	keep := func(granted session.Granted) (stop func()) {
+		l.renewal = newRenewal(granted.Info, lease.NewWatched(ctx, granted.Sent, l.validFor-opts.WindDown, sema.ErrLost))
+		l.marked, l.names = mark, []string{name}
+		for _, part := range opts.Also {
+			l.names = append(l.names, part.Name)
+		}
+		renewing = c.keepAlive.add(l.renewal)
+		return l.stopRenewing
+	}
+	granted, err := c.session.Obtain(waiting, session.ObtainRequest{Wait: wait, OnPosition: opts.Notify, Keep: keep,
 		AcquireRequest: wire.AcquireRequest{
 			Name: name, Owner: opts.Owner, Timeout: opts.Timeout, Positions: opts.Notify != nil, Terms: opts.terms().Pointer(),
 		}})
 	if err != nil {
 		return nil, fmt.Errorf("lock %q: %w", name, err)
 	}
-	if ctx.Err() != nil { // the caller could not start any work under this lock
-		cause := apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
-		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cause))
-	}
-	cutoff := granted.Info.Cutoff()
-	if cutoff.Reason != 0 && (cutoff.Reason != sema.MaxHoldTime || cutoff.In <= 0) {
-		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cutoff.Reason.Err()))
-	}
-	l := &Lock{
-		client: c, info: granted.Info, attempt: granted.By, renewedAt: granted.Sent, marked: mark,
-		unlocking: make(chan struct{}, 1),
-	}
-	l.validFor = opts.Timeout - sema.DriftMargin(opts.Timeout)
-	if failpoint.On(failpoint.NoMargin) {
-		l.validFor = opts.Timeout
-	}
-	l.lease = lease.NewWatched(ctx, granted.Sent, l.validFor-opts.WindDown, sema.ErrLost)
-	if cutoff.Reason == sema.MaxHoldTime {
+	switch cutoff := granted.Info.Cutoff(); {
+	case ctx.Err() != nil: // the caller could not start any work under this lock
+		err = apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
+	case cutoff.Reason != 0 && (cutoff.Reason != sema.MaxHoldTime || cutoff.In <= 0):
+		err = cutoff.Reason.Err()
+	case !renewing:
+		err = sema.ErrClosed
+	case cutoff.Reason == sema.MaxHoldTime:
 		l.lease.Interrupt(cutoff.In, sema.ErrMaxHoldTime)
 	}
-	if !c.keepAlive.add(l) {
-		l.lease.Drop()
-		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, sema.ErrClosed))
+	if err != nil {
+		l.stopRenewing()
+		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, err))
 	}
+	l.info, l.attempt = granted.Info, granted.By
 	mark.Bind(l.lease)
 	return l, nil
+}
+
+func (l *Lock) stopRenewing() {
+	l.client.keepAlive.remove(l.renewal)
+	l.lease.Drop()
 }
 
 // Lock is a held lock, which the client renews until it is unlocked or lost. It is safe for
 // concurrent use.
 type Lock struct {
+	*renewal
 	client   *Client
-	lease    *lease.Lease
+	info     sema.Info       // as of the grant
 	attempt  session.Attempt // identifies the acquire, for Undo
 	validFor time.Duration   // how long the lock stays valid after a successful renewal was sent
-	marked   *autorenew.Mark // nil except in unit tests
-
-	// Only the client's keepAlive writes these. Its mu guards info.
-	info      sema.Info
-	renewedAt boottime.Time
 
 	ending sync.Once // records in undone whether Unlock or Undo was called first
 	undone bool      // Undo was called first
@@ -211,7 +217,9 @@ func (l *Lock) Part(name string) (sema.HeldPart, bool) { return l.Info().Part(na
 func (l *Lock) Info() sema.Info {
 	l.client.keepAlive.mu.Lock()
 	defer l.client.keepAlive.mu.Unlock()
-	return l.info
+	info := l.info
+	info.ExpiresAt = cmp.Or(l.expiresAt, info.ExpiresAt)
+	return info
 }
 
 // Context returns a context for the work that the lock protects. It is canceled with cause
@@ -234,9 +242,6 @@ func (l *Lock) Context() context.Context { return lockContext{l} }
 // monotonic clock reading, and each renewal extends it, even after Context was canceled by a
 // revocation. It cannot account for a later suspension of the machine or clock correction; Context does.
 func (l *Lock) Deadline() time.Time { return time.Now().Add(l.lease.Sent().Until(l.validFor)) }
-
-// unlockTimeout is how long Unlock keeps trying if its context is done.
-const unlockTimeout = 5 * time.Second
 
 // Unlock releases the lock and cancels its Context. It may be called more than once, and returns
 // the same result once the lock is gone.
@@ -270,15 +275,15 @@ func (l *Lock) Undo(ctx context.Context) error { return l.end(ctx, true) }
 // end implements Unlock and Undo.
 func (l *Lock) end(ctx context.Context, undone bool) error {
 	l.ending.Do(func() { l.undone = undone })
-	l.client.keepAlive.remove(l) // renewal stops even if the release fails
-	l.lease.Drop()
+	l.stopRenewing() // even if the release fails
+	l.marked.Stop()
 	began := time.Now()
 	if ctx.Err() == nil {
 		if done, err := l.release(ctx); done || ctx.Err() == nil {
 			return err
 		}
 	}
-	limit := unlockTimeout - time.Since(began)
+	limit := retry.CleanupTimeout - time.Since(began)
 	if !l.undone { // an undo is useful even after the TTL, because the minimum hold time may be longer
 		limit = min(limit, time.Until(l.Deadline()))
 	}
@@ -303,7 +308,7 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 		return true, l.result
 	}
 	if l.undone {
-		ctx, cancel := context.WithTimeout(ctx, max(l.info.Timeout, unlockTimeout))
+		ctx, cancel := context.WithTimeout(ctx, max(l.info.Timeout, retry.CleanupTimeout))
 		defer cancel()
 		if err := l.client.session.UndoAttempt(ctx, l.Name(), l.attempt); err != nil {
 			return false, fmt.Errorf("undo %q: %w", l.Name(), err)

@@ -15,7 +15,7 @@ import (
 func TestLockContextDeclaresNestingWithoutAllocating(t *testing.T) {
 	newLock := func(ctx context.Context, name string, token uint64) *Lock {
 		l := &Lock{client: &Client{keepAlive: new(keepAlive)}, info: sema.Info{Name: name, Token: token, Owner: "me"},
-			lease: lease.NewWatched(ctx, boottime.Now(), time.Hour, sema.ErrLost)}
+			renewal: &renewal{lease: lease.NewWatched(ctx, boottime.Now(), time.Hour, sema.ErrLost)}}
 		t.Cleanup(func() { l.lease.Drop() })
 		return l
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"net/url"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
@@ -25,8 +27,6 @@ import (
 )
 
 const (
-	// avoidFor is how long the client avoids an unreachable address.
-	avoidFor = 10 * time.Second
 	// maxHinted limits the number of connections to leader addresses that are not endpoints.
 	maxHinted = 8
 	// While a follower is busy, only one in busyDialOdds of the calls that it forwards makes the client dial the leader.
@@ -41,9 +41,11 @@ type node struct {
 	client semav1.SemaClient
 	stream *rpcclient.Stream // nil if each call is a separate gRPC call
 
-	endpoint, resolved string // the arguments of newNode
+	endpoint, resolved string         // the arguments of newNode
+	renewals           sync.WaitGroup // the open tries of renewals; none is added once retired is set
 
 	// Guarded by nodes.mu.
+	spare      *node     // a second connection, or nil; see dialSpare
 	retired    bool      // the connection is being closed
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
 	hungUntil  time.Time // the node did not respond to calls; avoid it until this time or until it responds
@@ -52,12 +54,21 @@ type node struct {
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }
 func (n *node) silent() bool    { return n.conn != nil && n.conn.Silent() }
 
+// established is like connected, but also true for a silent connection.
+func (n *node) established() bool { return n.conn == nil || n.conn.GetState() == connectivity.Ready }
+
 // backlog returns how much longer than usual a call to n may take; see [nodeconn.Backlog].
 func (n *node) backlog() time.Duration {
 	if n == nil || n.conn == nil {
 		return 0
 	}
 	return nodeconn.Backlog(n.conn.Conn)
+}
+
+func (n *node) addWaiters(count int64) {
+	if n.conn != nil {
+		nodeconn.AddWaiters(n.conn.Conn, count)
+	}
 }
 
 // serviceOf returns a client for another gRPC service of n. An in-process node implements the client itself.
@@ -77,6 +88,9 @@ func (n *node) close() error {
 	err := n.conn.Close() // first, so that closing the stream does not block
 	if n.stream != nil {
 		n.stream.Close()
+	}
+	if n.spare != nil {
+		err = errors.Join(err, n.spare.close())
 	}
 	return err
 }
@@ -102,7 +116,6 @@ type nodes struct {
 	closed       bool
 	endpoints    []*node // the configured endpoints, then the addresses that their names resolve to
 	hinted       []*node // leader addresses that nodes reported, oldest first
-	spare        *node   // the silent predecessor of the only endpoint, or nil; see raceSilentEndpoint
 	nextEndpoint int     // index of the endpoint to try next while preferred is nil
 	preferred    *node   // the node to use: the last one that responded, or the reported leader; may be nil
 	leader       *node   // the leader that preferred reported, which replaces it once connected; may be nil
@@ -123,24 +136,21 @@ func newNodes(cfg Config) (*nodes, error) {
 		grpc.WithConnectParams(reconnectParams),
 		rpcclient.SentOption(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes)),
-		// Detect a vanished host within 15 s even if no call is pending.
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: retry.PingInterval, Timeout: retry.PingTimeout, PermitWithoutStream: true}),
 	}}
 	if !cfg.UseProxy {
 		ns.options = append(ns.options, grpc.WithNoProxy())
 	}
 	ns.options = append(ns.options, cfg.DialOptions...)
+	ns.configured = len(cfg.Endpoints)
 	for _, addr := range cfg.Endpoints {
-		n, err := ns.newNode(addr, "")
+		n, err := ns.newEndpoint(addr, "")
 		if err != nil {
 			return nil, errors.Join(err, ns.close())
 		}
-		if len(cfg.Endpoints) == 1 {
-			nodeconn.RedialIfSilent(n.conn.Conn)
-		}
 		ns.endpoints = append(ns.endpoints, n)
 	}
-	ns.configured, ns.resolver = len(ns.endpoints), newResolver(cfg, ns.resolved)
+	ns.resolver = newResolver(cfg, ns.resolved)
 	return ns, nil
 }
 
@@ -165,11 +175,21 @@ func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
 		return nil, err
 	}
 	nodeconn.ShareSlowCalls(n.conn.Conn, &ns.slowCalls)
+	nodeconn.KeepIfSilent(n.conn.Conn)
 	n.client = semav1.NewSemaClient(n.conn)
 	if !ns.unary {
 		n.stream = rpcclient.NewStream(n.conn)
 	}
 	return n, nil
+}
+
+// newEndpoint is like newNode for an element of ns.endpoints. A client's only endpoint may be a load balancer.
+func (ns *nodes) newEndpoint(endpoint, addr string) (*node, error) {
+	n, err := ns.newNode(endpoint, addr)
+	if err == nil && ns.configured == 1 && addr == "" {
+		nodeconn.RedialIfSilent(n.conn.Conn)
+	}
+	return n, err
 }
 
 // pick returns the node for the next try. It skips the nodes in tried until all endpoints have been
@@ -180,7 +200,7 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 	if ns.closed {
 		return nil, false, sema.ErrClosed
 	}
-	ns.raceSilentEndpoint()
+	ns.settleSpares()
 	if b := ns.leader; b != nil && b.connected() && !b.hungUntil.After(time.Now()) {
 		ns.preferred, ns.leader = b, nil
 	}
@@ -204,13 +224,11 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 			fallback = e
 		}
 	}
-	switch {
-	case n != nil:
-		return n, false, nil
-	case fallback != nil:
-		return fallback, false, nil
+	if n = cmp.Or(n, fallback); n == nil {
+		n, newRound = ns.endpoints[ns.nextEndpoint], true
 	}
-	return ns.endpoints[ns.nextEndpoint], true, nil
+	ns.dialSpare(n)
+	return n, newRound, nil
 }
 
 // pickFollower is like pick for calls that any node can serve locally. It selects a random follower to
@@ -264,7 +282,7 @@ func (ns *nodes) failed(n *node, unreachable bool, hungFor time.Duration) {
 	ns.rotateFrom(n)
 	now := time.Now()
 	if unreachable {
-		n.avoidUntil = now.Add(avoidFor)
+		n.avoidUntil = now.Add(retry.AvoidTime)
 	}
 	if hungFor > 0 {
 		n.hungUntil = now.Add(hungFor)
@@ -345,25 +363,21 @@ func (ns *nodes) dropHinted() {
 	}
 }
 
-// closeLater closes the connection to a node that is no longer needed. Pending calls are retried
-// elsewhere. It does not wait, because gRPC takes seconds to close a connection to a vanished machine.
+// closeLater closes the connection to a node that is no longer needed, once its renewals have ended. Other calls are
+// retried elsewhere. It does not wait, because gRPC takes seconds to close a connection to a vanished machine.
 // ns.mu must be held.
 func (ns *nodes) closeLater(n *node) {
 	n.retired = true
-	ns.closing.Go(func() { _ = n.close() })
+	ns.closing.Go(func() { n.renewals.Wait(); _ = n.close() })
 }
 
-// close closes all connections, which ends the calls on them. It may be called more than once.
+// close closes all connections but those in ns.closing, which ends the calls on them. It may be called more than once.
 func (ns *nodes) close() error {
 	ns.mu.Lock()
 	all := slices.Concat(ns.endpoints, ns.hinted)
-	if ns.spare != nil {
-		all = append(all, ns.spare)
-	}
-	ns.endpoints, ns.hinted, ns.spare, ns.closed = nil, nil, nil, true
+	ns.endpoints, ns.hinted, ns.closed = nil, nil, true
 	ns.mu.Unlock()
 	ns.resolver.close()
-	ns.closing.Wait()
 	var errs []error
 	for _, n := range all {
 		if n.conn != nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/lease"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
@@ -132,7 +134,7 @@ func (p *poolRequest) enter(ctx context.Context) (session.Granted, error) {
 
 // leave releases the queue lock, even if ctx is done.
 func (p *poolRequest) leave(ctx context.Context, token uint64) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), retry.CleanupTimeout)
 	defer cancel()
 	_, err := p.client.ReleaseToken(ctx, p.queue, token)
 	return err
@@ -162,7 +164,7 @@ func (p *poolRequest) poll(ctx context.Context, token uint64) (*Lock, error) {
 		for _, name := range slices.Concat(p.names[start:], p.names[:start]) {
 			if time.Since(renewed) >= queueRenewal {
 				renewed = time.Now()
-				if _, err := p.client.TouchToken(ctx, p.queue, token); err != nil {
+				if _, err := p.client.TouchToken(lease.WithTTL(ctx, queueTTL), p.queue, token); err != nil {
 					return nil, errQueueLost
 				}
 			}

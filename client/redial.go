@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 )
 
@@ -14,15 +15,10 @@ import (
 // therefore dials eagerly only at the start of an outage or while it has no connection at all, and stops once another
 // node has served it.
 
-// eagerRedialTime is how long the retries of a call restart gRPC's backoff although another endpoint is connected.
-const eagerRedialTime = 3 * time.Second
-
-// reconnectParams keeps gRPC's own redials within the documented time to reconnect. An attempt lasts long enough for a
-// node that all clients dial at once. A longer one would delay recovery from a partition, because TCP retransmits less
-// and less often.
+// reconnectParams keeps gRPC's own redials within the documented time to reconnect.
 var reconnectParams = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 4 * time.Second},
-	MinConnectTimeout: 7 * time.Second,
+	MinConnectTimeout: retry.DialTimeout,
 }
 
 // down reports whether the last attempt to connect to n has failed.
@@ -33,7 +29,7 @@ func (n *node) down() bool { return n.conn != nil && nodeconn.Failing(n.conn.Con
 func (ns *nodes) redial(since time.Time) (skip []*node) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	eager := time.Since(since) < eagerRedialTime || !slices.ContainsFunc(ns.endpoints, (*node).connected)
+	eager := time.Since(since) < retry.EagerRedialTime || !slices.ContainsFunc(ns.endpoints, (*node).connected)
 	for _, e := range ns.endpoints {
 		switch {
 		case !e.down():

@@ -6,12 +6,17 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
 )
 
 const (
@@ -22,52 +27,46 @@ const (
 	// minBatch is the initial and smallest limit on the locks in one request. They fit into one log
 	// entry, so a smaller request would not be faster.
 	minBatch = 512
-	// minHeartbeat and maxHeartbeat bound the timeout of one request, including its retries.
-	minHeartbeat = 250 * time.Millisecond
-	maxHeartbeat = 10 * time.Second
 )
 
 // heartbeat renews the locks that are due, one request at a time and the earliest deadline first. It
-// returns false if a renewal failed.
+// returns false if a request failed.
 //
-// If the next heartbeat becomes due first, heartbeat leaves the remaining locks to it, so that a
-// lock with a short TTL waits for at most one request.
-func (k *keepAlive) heartbeat(ctx context.Context) (ok bool) {
-	began := time.Now()
-	due := k.due()
+// If the next heartbeat starts first, heartbeat leaves the remaining locks to it.
+func (k *keepAlive) heartbeat(ctx context.Context, due []*renewal, number int) (ok bool) {
 	if len(due) > minBatch && !failpoint.On(failpoint.WholeRenewal) {
 		sortByDeadline(due)
 	}
-	for ok = true; len(due) > 0; {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for len(due) > 0 && k.heartbeats == number {
 		due = k.skipDoomed(due)
 		n := k.batchSize(due)
-		retry, denied := k.renew(ctx, due[:n])
-		if len(retry) == n {
+		again := k.renew(ctx, due[:n])
+		if len(again) == n {
 			return false
 		}
-		ok = ok && !denied
-		due = due[n-len(retry):]
-		copy(due, retry)
-		if k.isNextDue(began) {
-			return ok
-		}
+		due = due[n-len(again):]
+		copy(due, again)
 	}
-	k.tooLate = 0
-	return ok
+	if k.heartbeats == number {
+		k.tooLate = 0
+	}
+	return true
 }
 
 // sortByDeadline sorts locks by the end of their leases. Equal deadlines are ordered by token, which
 // keeps the order stable from one heartbeat to the next.
-func sortByDeadline(locks []*Lock) {
+func sortByDeadline(locks []*renewal) {
 	type keyed struct {
 		left  time.Duration
 		token uint64
-		lock  *Lock
+		lock  *renewal
 	}
 	now := boottime.Now()
 	keys := make([]keyed, len(locks))
 	for i, l := range locks {
-		keys[i] = keyed{l.timeLeft(now), l.Token(), l}
+		keys[i] = keyed{l.timeLeft(now), l.id.Token, l}
 	}
 	slices.SortFunc(keys, func(a, b keyed) int { return cmp.Or(cmp.Compare(a.left, b.left), cmp.Compare(a.token, b.token)) })
 	for i := range keys {
@@ -75,15 +74,15 @@ func sortByDeadline(locks []*Lock) {
 	}
 }
 
-// timeLeft returns the time until the lock's lease ends. Only the goroutine that renews may call it.
-func (l *Lock) timeLeft(now boottime.Time) time.Duration {
-	return l.lease.ValidFor() - now.Sub(l.renewedAt)
+// timeLeft returns the time until the lease ends.
+func (r *renewal) timeLeft(now boottime.Time) time.Duration {
+	return r.lease.ValidFor() - now.Sub(r.lease.Sent())
 }
 
 // skipDoomed drops the leading locks whose leases will end before a response can arrive, for as long
 // as other locks can use their place in the request. Otherwise a client that has fallen behind would
 // renew every lock just too late, and lose all of them instead of the excess.
-func (k *keepAlive) skipDoomed(due []*Lock) []*Lock {
+func (k *keepAlive) skipDoomed(due []*renewal) []*renewal {
 	now := boottime.Now()
 	for len(due) > k.batch && due[0].timeLeft(now) <= k.tooLate {
 		due = due[1:]
@@ -92,97 +91,117 @@ func (k *keepAlive) skipDoomed(due []*Lock) []*Lock {
 }
 
 // batchSize returns how many of the locks go into the next request.
-func (k *keepAlive) batchSize(due []*Lock) (n int) {
+func (k *keepAlive) batchSize(due []*renewal) (n int) {
 	limit := min(k.batch, wire.MaxTouches)
 	if failpoint.On(failpoint.WholeRenewal) {
 		limit = wire.MaxTouches
 	}
 	for size := 0; n < len(due) && n < limit && size < maxRenewalBytes; n++ {
-		size += len(due[n].info.Name) + bytesPerLock
+		size += len(due[n].id.Name) + bytesPerLock
 	}
 	return n
 }
 
-// renew renews locks with one request. It returns the locks that must be sent again, in order, and
-// whether the client lacks the permission to renew any of the others.
-func (k *keepAlive) renew(ctx context.Context, locks []*Lock) (retry []*Lock, denied bool) {
-	req := wire.TouchAllRequest{Attempt: k.session.Ack(), Holds: make([]wire.HoldID, len(locks))}
-	for i, l := range locks {
-		req.Holds[i] = wire.HoldID{Name: l.info.Name, Token: l.info.Token}
+// renew renews locks with one request, and returns those that must be sent again, in order. k.mu must be held, and is
+// released during the request.
+func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renewal) {
+	began := boottime.Now()
+	for _, r := range locks {
+		r.startedAt = began
 	}
-	ctx, cancel := k.requestContext(ctx, len(locks))
-	defer cancel()
-	sent := boottime.Now()
-	target := k.targetLatency(ctx)
-	outcomes, err := k.caller.TouchAll(ctx, req)
-	took := sent.Elapsed()
-	if failpoint.On(failpoint.LateLease) {
-		sent = boottime.Now()
-	}
+	// A request should take so little time that a lock which becomes due meanwhile can wait for the next one.
+	target := min(k.shortest/2, k.caller.tryTimeout/2, k.slack/3)
+	k.mu.Unlock()
+	resp, err := k.send(ctx, locks, began, target)
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.abort = nil; err != nil {
+	if err != nil {
 		k.batch = minBatch
-		return locks, false
+		k.retrySoon(locks...)
+		return locks
 	}
 	now, late := boottime.Now(), false
-	for i, l := range locks {
-		switch outcome := outcomes[i]; {
+	if failpoint.On(failpoint.LateLease) {
+		resp.sent = now
+	}
+	for i, r := range resp.locks {
+		switch outcome := resp.outcomes[i]; {
 		case outcome.Err == nil:
-			if l.lease.ExtendAt(now, sent) {
-				l.renewedAt, l.info.ExpiresAt = sent, outcome.ExpiresAt
-			} else { // the lease ran out, or the lock was unlocked
-				late = late || l.timeLeft(now) <= 0
+			if !r.lease.ExtendAt(now, resp.sent) { // the lease ran out, or the lock was unlocked
+				late = late || r.timeLeft(now) <= 0
+			} else if r.lease.Sent() == resp.sent { // responses can arrive out of order
+				r.expiresAt = outcome.ExpiresAt
 			}
 			if outcome.Cutoff != 0 && outcome.Cutoff != sema.MaxHoldTime { // the maximum was scheduled at the grant
-				l.lease.Interrupt(0, sema.ErrRevoked)
+				r.lease.Interrupt(0, sema.ErrRevoked)
 			}
-		case errors.Is(outcome.Err, sema.ErrRevoked): // renewals have ended, but the lease remains valid
+		case errors.Is(outcome.Err, sema.ErrRevoked):
 			cause := sema.ErrRevoked
 			if errors.Is(outcome.Err, sema.ErrMaxHoldTime) {
 				cause = sema.ErrMaxHoldTime
 			}
-			l.lease.Interrupt(0, cause)
-			delete(k.locks, l)
+			r.lease.Interrupt(0, cause)
+			r.cutOff = true
 		case errors.Is(outcome.Err, sema.ErrNotHeld):
-			l.lease.Lose()
-			delete(k.locks, l)
-		case errors.Is(outcome.Err, sema.ErrDenied):
-			denied = true
+			r.lease.Lose()
+			k.removeLocked(r)
+		case errors.Is(outcome.Err, sema.ErrDenied): // must not hold up the other locks
+			k.retrySoon(r)
 		default:
-			retry = append(retry, l)
+			again = append(again, r)
 		}
 	}
-	before, behind := k.batch, late || k.tooLate > 0
-	k.resize(len(locks)-len(retry), took, target, behind)
+	k.retrySoon(again...)
+	took, before, behind := now.Sub(began), k.batch, late || k.tooLate > 0
+	k.resize(len(locks)-len(again), took, target, behind)
 	if behind {
 		// Expect the latency to scale with the batch. More than twice the target means retries.
 		k.tooLate = min(took, 2*target) * time.Duration(k.batch) / time.Duration(before) * 5 / 4
 	}
-	return retry, denied
+	return again
 }
 
-// requestContext returns the context for a request with n locks. Its timeout is two heartbeat
-// intervals: one for the first node, and one for another if that does not respond. A large request
-// gets only two tries, because its size may be the reason why it fails.
-func (k *keepAlive) requestContext(ctx context.Context, n int) (context.Context, context.CancelFunc) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	timeout := min(max(2*k.shortest, minHeartbeat), maxHeartbeat)
-	if n > minBatch && !failpoint.On(failpoint.WholeRenewal) {
-		timeout = 2 * min(timeout/2, k.caller.tryTimeout)
+// retrySoon schedules an early heartbeat for locks whose renewal has failed. k.mu must be held.
+func (k *keepAlive) retrySoon(locks ...*renewal) {
+	for _, r := range locks {
+		r.startedAt = boottime.Time{}
+		k.schedule(min(r.ttl/18, retry.SwitchTime(r.ttl)))
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	k.abort = cancel
-	return ctx, cancel
 }
 
-// targetLatency returns how long a request with this context should take: half of the timeout of one
-// try, and little enough that a lock which becomes due meanwhile can wait for the next request.
-func (k *keepAlive) targetLatency(ctx context.Context) time.Duration {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return min(k.caller.timeLimit(ctx, nil, time.Now())/2, k.slack/3)
+// A renewalResponse is the response to one try.
+type renewalResponse struct {
+	sent     boottime.Time
+	locks    []*renewal
+	outcomes []wire.TouchOutcome // one for each of locks
+}
+
+// send sends a renewal until it has a response. Each try omits the locks that have ended, or that a later request has
+// renewed. If that leaves none, the response is empty.
+func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.Time, target time.Duration) (first renewalResponse, err error) {
+	var once sync.Once
+	var invalid error
+	err = k.caller.hedge(ctx, semav1.Sema_TouchAll_FullMethodName, func() (rpcFunc, time.Duration) {
+		try, req, switchTime := renewalResponse{sent: boottime.Now()}, wire.TouchAllRequest{Attempt: k.session.Ack()}, retry.TryTimeout
+		for _, r := range locks {
+			if !r.lease.Ended() && r.lease.Sent().Sub(began) <= 0 {
+				try.locks, req.Holds, switchTime = append(try.locks, r), append(req.Holds, r.id), min(switchTime, retry.SwitchTime(r.ttl))
+			}
+		}
+		if len(try.locks) == 0 {
+			return nil, 0
+		}
+		if len(try.locks) > minBatch { // its size makes the request slow, and copies would add to the load
+			switchTime = max(switchTime, 2*target)
+		}
+		return func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
+			resp, err := sc.TouchAll(ctx, wire.TouchAllToWire(req), opts...)
+			if err == nil {
+				once.Do(func() { first = try; first.outcomes, invalid = outcomesOf(resp, len(try.locks)) })
+			}
+			return err
+		}, switchTime
+	})
+	return first, cmp.Or(err, invalid)
 }
 
 // resize adjusts the batch limit after a request completed n locks. It scales n to the target

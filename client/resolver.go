@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/retry"
 )
 
 const (
-	// lookupTimeout limits a lookup, and lookupInterval is the minimum time between two lookups.
-	lookupTimeout  = 3 * time.Second
+	// lookupInterval is the minimum time between two lookups.
 	lookupInterval = time.Second
 	// maxAddresses limits how many addresses of one name are used.
 	maxAddresses = 16
@@ -71,7 +71,7 @@ func (n *nameResolver) refresh(failed bool) {
 // resolve looks up all names concurrently. A name that cannot be resolved keeps its last known
 // addresses.
 func (n *nameResolver) resolve() {
-	ctx, cancel := context.WithTimeout(n.life, lookupTimeout)
+	ctx, cancel := context.WithTimeout(n.life, retry.LookupTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var lookups sync.WaitGroup

@@ -83,6 +83,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		// The timeout may not have allowed for the load yet. An unsent call is still waiting for its connection.
 		t.lastBusy, action = n, tryAgain
 	}
+	if t.kind == waitCall && t.maybeApplied && errors.Is(err, sema.ErrOverloaded) {
+		action = tryAnother // the node may have no memory for the waiter, whose queue position is running out
+	}
 	if action == tryAgain || expired(ctx) { // the node is not at fault
 		return false, nil
 	}

@@ -86,7 +86,9 @@ func (c *caller) awaitViews(ctx context.Context) ([]view, error) {
 func (c *caller) survey(ctx context.Context, views []view) []view {
 	known := len(views)
 	c.nodes.mu.Lock()
+	c.nodes.settleSpares()
 	for _, n := range c.nodes.endpoints {
+		c.nodes.dialSpare(n)
 		if !slices.ContainsFunc(views, func(v view) bool { return v.node.addr == n.addr }) {
 			views = append(views, view{node: n})
 		}

@@ -258,3 +258,17 @@ func (c leaseContext) Done() <-chan struct{} {
 	c.lease.Check()
 	return c.lease.ctx.Done()
 }
+
+type ttlKey struct{}
+
+// WithTTL marks the Touch calls that use the returned context as renewals of a lease. Sema's client then sends them as the
+// lease contract requires for that TTL.
+func WithTTL(ctx context.Context, ttl time.Duration) context.Context {
+	return context.WithValue(ctx, ttlKey{}, ttl)
+}
+
+// TTLOf returns the argument of [WithTTL], or 0.
+func TTLOf(ctx context.Context) time.Duration {
+	ttl, _ := ctx.Value(ttlKey{}).(time.Duration)
+	return ttl
+}

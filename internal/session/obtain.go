@@ -10,17 +10,16 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/nesting"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/wire"
 )
 
-// undoTimeout limits the undo of an acquire whose caller has given up. If the undo fails, the cluster
-// cancels the acquire later.
-const undoTimeout = 5 * time.Second
-
-// undoContext returns the context for undoing an acquire. It is independent of ctx, which may be done.
+// undoContext returns the context for undoing an acquire. It is independent of ctx, which may be done. If the undo
+// fails, the cluster cancels the acquire later.
 func undoContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	return context.WithTimeout(context.WithoutCancel(ctx), retry.CleanupTimeout)
 }
 
 // ObtainRequest is the request of [Session.Obtain].
@@ -31,6 +30,9 @@ type ObtainRequest struct {
 	// OnPosition, if set, is called with the initial queue position and, if Positions is set, with each
 	// change. It runs on a goroutine that belongs to the call.
 	OnPosition func(sema.Place)
+	// Keep, if set, starts the renewals of a grant. It is called before a slow grant is confirmed, so that a slow
+	// confirmation does not delay them. If the confirmation fails, Obtain calls stop.
+	Keep func(Granted) (stop func())
 }
 
 // Granted is the result of [Session.Obtain]. The Session does not track the lock.
@@ -72,12 +74,23 @@ func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout t
 func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error) {
 	for {
 		granted, err := s.obtain(ctx, req)
-		if err != nil || granted.Sent.Elapsed() < req.Timeout/3 {
+		if err != nil {
 			return granted, err
 		}
-		switch refreshed, err := s.refresh(ctx, granted); {
-		case err == nil:
-			return refreshed, nil
+		slow, stop := granted.Sent.Elapsed() >= req.Timeout/3, func() {}
+		if slow {
+			granted.Sent = boottime.Now()
+		}
+		if req.Keep != nil {
+			stop = req.Keep(granted)
+		}
+		if slow {
+			err = s.refresh(ctx, &granted)
+		}
+		if err == nil {
+			return granted, nil
+		}
+		switch stop(); {
 		case !errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrRevoked): // the remaining TTL is unknown
 			return Granted{}, s.Abandon(ctx, granted, err)
 		case ctx.Err() != nil:
@@ -87,13 +100,15 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 }
 
 // refresh renews a lock, which restarts its TTL.
-func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
-	sent := boottime.Now()
-	ctx, cancel := context.WithTimeout(ctx, hold.Info.Timeout)
+func (s *Session) refresh(ctx context.Context, hold *Granted) error {
+	ctx, cancel := context.WithTimeout(lease.WithTTL(ctx, hold.Info.Timeout), hold.Info.Timeout)
 	defer cancel()
 	req := wire.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.By.from)}
 	info, err := s.backend.Touch(ctx, req)
-	return Granted{info, sent, hold.By}, err
+	if err == nil {
+		hold.Info = info
+	}
+	return err
 }
 
 // Abandon undoes the acquire of a lock that will not be used, and returns the error for the acquire's

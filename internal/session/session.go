@@ -37,6 +37,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -56,6 +57,9 @@ type Backend interface {
 // A session holds at most one lock per name. Goroutines that compete for the same name each need their
 // own session; see [Session.Fork].
 type Session struct {
+	// Renewer, if it is set before the first call, implements Keep for the Session and its forks.
+	Renewer func(hold sema.Info, l *lease.Lease) (stop func())
+
 	backend  Backend
 	attempts *attempts   // shared with all forks
 	waits    *attempts   // the attempts of waits; also shared with all forks
@@ -93,7 +97,8 @@ func (s *Session) WithTerms(terms sema.Terms) sema.Service {
 }
 
 func (s *Session) fork(terms *sema.Terms, invalid error) *Session {
-	return &Session{backend: s.backend, attempts: s.attempts, waits: s.waits, terms: terms, invalid: invalid, names: map[string]nameState{}}
+	return &Session{Renewer: s.Renewer, backend: s.backend, attempts: s.attempts, waits: s.waits,
+		terms: terms, invalid: invalid, names: map[string]nameState{}}
 }
 
 // validate checks the arguments of an acquire. Invalid lock options must not be sent, because the wire
@@ -112,6 +117,14 @@ func (s *Session) validate(name, owner string, timeout time.Duration) error {
 // Ack returns the acknowledgment to send with renewals of locks that the Session does not track. It
 // shows the cluster that this client is alive, and which responses it has received.
 func (s *Session) Ack() sema.Attempt { return s.waits.ack(nil) }
+
+// Keep renews a hold and extends its lease until stop is called, for [sema.Isolate]. It returns nil if there is no Renewer.
+func (s *Session) Keep(hold sema.Info, l *lease.Lease) (stop func()) {
+	if s.Renewer == nil {
+		return nil
+	}
+	return s.Renewer(hold, l)
+}
 
 // Touch implements [sema.Service]. If the session has no lock on name, it returns [sema.ErrNotHeld]
 // without sending a request.

@@ -15,11 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// connectTimeout is how long a call waits for a connection before it fails and can try another node.
-const connectTimeout = 500 * time.Millisecond
 
 // ErrSilent ends the calls to a node that does not respond to a probe.
 var ErrSilent = status.Error(codes.Unavailable, "the node does not respond")
@@ -51,6 +49,7 @@ type Conn struct {
 	doubted     atomic.Bool                 // Doubt was called since the last check
 
 	latency          latency
+	keepIfSilent     bool         // see KeepIfSilent
 	firstByteTimeout atomic.Int64 // a time.Duration, or 0; see RedialIfSilent
 
 	mu         sync.Mutex // serializes starting the goroutine with Close
@@ -170,19 +169,20 @@ func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 	return &stream{st, ctx, done}, nil
 }
 
-type patientKey struct{}
+// KeepIfSilent makes c keep a silent connection for [retry.MaxResponseTime], because a renewal may still arrive on it.
+// New calls fail meanwhile. It must be called before c is used.
+func KeepIfSilent(c *Conn) { c.keepIfSilent = true }
 
-// Patient returns a context for a call that stays open when the node goes silent, until the connection is closed. The
-// channel is closed when other calls fail with [ErrSilent].
-func Patient(ctx context.Context, c *Conn) (_ context.Context, silent <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return context.WithValue(ctx, patientKey{}, true), c.responsive.Done()
+type keepOpenKey struct{}
+
+// KeepOpen returns a context for a call that does not fail because its node is silent or slow to connect.
+func KeepOpen(ctx context.Context) context.Context {
+	return context.WithValue(ctx, keepOpenKey{}, true)
 }
 
-// whileResponsive returns the context for a call, which giveUpCalls cancels unless the call is [Patient].
+// whileResponsive returns the context for a call, which giveUpCalls cancels unless it is from [KeepOpen].
 func (c *Conn) whileResponsive(ctx context.Context) (_ context.Context, done func()) {
-	if ctx.Value(patientKey{}) != nil {
+	if ctx.Value(keepOpenKey{}) != nil {
 		return context.WithCancel(ctx)
 	}
 	c.mu.Lock()
@@ -220,10 +220,10 @@ func (s *stream) RecvMsg(m any) error {
 // keeps connecting for later calls. If the last attempt failed, connect starts another but does not
 // wait for it, so that the caller can try a different node.
 func (c *Conn) connect(ctx context.Context) error {
-	if c.current.Load() != nil && !c.silent.Load() {
+	if c.current.Load() != nil && !c.silent.Load() || ctx.Value(keepOpenKey{}) != nil {
 		return nil
 	}
-	limit := connectTimeout
+	limit := retry.ConnectTimeout
 	if c.maxWait != nil {
 		if d := c.maxWait(ctx); d != 0 {
 			limit = d
@@ -239,6 +239,9 @@ func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 	if conn != nil && !c.silent.Load() {
 		return nil
 	}
+	if conn != nil && c.keepIfSilent {
+		return ErrSilent
+	}
 	c.mu.Lock()
 	trusted := c.trusted
 	c.mu.Unlock()
@@ -246,7 +249,7 @@ func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 	defer cancel()
 	defer context.AfterFunc(trusted, cancel)()
 	began := time.Now()
-	for deadline := began.Add(limit); ; deadline = time.Now().Add(connectTimeout) {
+	for deadline := began.Add(limit); ; deadline = time.Now().Add(retry.ConnectTimeout) {
 		waiting, cancel := context.WithDeadline(doubted, deadline)
 		if conn != nil {
 			// The caller has no better node. A new connection may work if a proxy or the network has lost this one.
@@ -262,7 +265,7 @@ func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 		if ctx.Err() != nil {
 			return status.FromContextError(ctx.Err()).Err()
 		}
-		if catchUp(); doubted.Err() != nil || c.maxWait != nil || time.Since(began) >= min(4*processDelay(), maxLagTimeout) {
+		if catchUp(); doubted.Err() != nil || c.maxWait != nil || time.Since(began) >= min(4*processDelay(), retry.MaxLagTimeout) {
 			return status.Error(codes.Unavailable, "timed out waiting for a connection")
 		}
 	}

@@ -16,6 +16,8 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/semanode/sema/internal/retry"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -137,8 +139,8 @@ func TestProbeTimeoutGrowsWithDistance(t *testing.T) {
 	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 150*time.Millisecond); probeTimeout < time.Second {
 		t.Errorf("probe timeout of a distant node = %v, want at least 1s", probeTimeout)
 	}
-	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 0); probeTimeout != minProbeTimeout {
-		t.Errorf("probe timeout of a nearby node = %v, want %v", probeTimeout, minProbeTimeout)
+	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 0); probeTimeout != retry.MinProbeTimeout {
+		t.Errorf("probe timeout of a nearby node = %v, want %v", probeTimeout, retry.MinProbeTimeout)
 	}
 }
 

@@ -6,14 +6,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
-)
 
-// minFirstByteTimeout is the initial timeout of [RedialIfSilent].
-const minFirstByteTimeout = 2 * time.Second
+	"github.com/semanode/sema/internal/retry"
+)
 
 // RedialIfSilent makes c abandon a new connection on which nothing arrives, because a load balancer may route the next
 // one to a better node. The timeout doubles each time, so that a busy node can complete a handshake.
-func RedialIfSilent(c *Conn) { c.firstByteTimeout.Store(int64(minFirstByteTimeout)) }
+func RedialIfSilent(c *Conn) { c.firstByteTimeout.Store(int64(retry.FirstByteTimeout)) }
 
 // watchingCreds wraps each raw connection, below TLS, so that a [Conn] can observe incoming data.
 type watchingCreds struct {

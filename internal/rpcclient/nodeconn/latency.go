@@ -11,15 +11,6 @@ import (
 )
 
 const (
-	// minProbeTimeout is how long a nearby, idle node has to respond to a probe.
-	minProbeTimeout = 400 * time.Millisecond
-	// maxBaseTimeout limits the timeout that a node gets for its distance.
-	maxBaseTimeout = 2 * time.Second
-	// maxSilence and maxLoadTimeout limit the silence before a probe and the probe's timeout, so that leaving a busy node
-	// that freezes stays within the bound on availability.
-	maxSilence, maxLoadTimeout = 5 * time.Second, 3 * time.Second
-	// maxLagTimeout replaces those limits while this process lacks CPU time.
-	maxLagTimeout = 8 * time.Second
 	// loadValidFor is how long a slow response counts as a sign of load. While calls are pending, it is measured
 	// again after a third to two thirds of this time.
 	loadValidFor = 15 * time.Second
@@ -30,10 +21,12 @@ const (
 // latency estimates how long a live node takes to respond. A probe involves neither Raft nor the disk, so its time is
 // the distance plus the wait for a CPU at both ends. It is safe for concurrent use.
 type latency struct {
-	base atomic.Int64 // the probe timeout without load, a time.Duration; it only decreases during a connection
+	base    atomic.Int64 // the probe timeout without load, a time.Duration; it only decreases during a connection
+	waiters atomic.Int64 // see AddWaiters
 
 	mu         sync.Mutex
 	recent     time.Duration // the response time under the current load
+	last       time.Duration // that of the last probe or handshake
 	measuredAt time.Time
 	dueAt      time.Time        // when to measure again if recent is slow
 	calls      *retry.SlowCalls // may be nil
@@ -43,7 +36,8 @@ type latency struct {
 func (l *latency) connected(handshake time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.base.Store(int64(min(max(minProbeTimeout, 4*handshake), maxBaseTimeout)))
+	l.base.Store(int64(min(max(retry.MinProbeTimeout, 4*handshake), retry.MaxDistanceTimeout)))
+	l.last = handshake
 	l.recent, l.measuredAt, l.dueAt = max(handshake, l.current()), time.Now(), time.Time{} // it may only be starting up
 }
 
@@ -57,7 +51,7 @@ func (l *latency) unanswered(waited time.Duration) {
 
 // limitBase lowers the base timeout after a fast response. That takes one round trip, and a handshake at least two.
 func (l *latency) limitBase(took time.Duration) {
-	if limit := int64(max(minProbeTimeout, 8*took)); limit < l.base.Load() {
+	if limit := int64(max(retry.MinProbeTimeout, 8*took)); limit < l.base.Load() {
 		l.base.Store(limit)
 	}
 }
@@ -68,7 +62,7 @@ func (l *latency) observe(took time.Duration) {
 	defer l.mu.Unlock()
 	before, now := l.current(), time.Now()
 	l.limitBase(took)
-	l.recent, l.measuredAt, l.dueAt = took, now, now.Add(loadValidFor/3+rand.N(loadValidFor/3))
+	l.recent, l.last, l.measuredAt, l.dueAt = took, took, now, now.Add(loadValidFor/3+rand.N(loadValidFor/3))
 	if took > idleLatency && took < before/2 { // response times vary widely under load
 		l.recent = before / 2
 	}
@@ -78,7 +72,7 @@ func (l *latency) observe(took time.Duration) {
 }
 
 // isSlow reports whether a response time calls for more than the minimum timeout.
-func isSlow(took time.Duration) bool { return 4*took > minProbeTimeout }
+func isSlow(took time.Duration) bool { return 4*took > retry.MinProbeTimeout }
 
 // current returns recent, or 0 if it is outdated. l.mu must be held.
 func (l *latency) current() time.Duration {
@@ -104,7 +98,15 @@ func (l *latency) isDue() bool {
 func (l *latency) probeTimeout() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(minProbeTimeout, time.Duration(l.base.Load()), l.loadTimeout())
+	timeout := max(retry.MinProbeTimeout, time.Duration(l.base.Load()), l.loadTimeout())
+	switch {
+	case l.waiters.Load() == 0:
+		return timeout
+	case min(l.last, l.current()) < retry.WaiterProbeTimeout:
+		return min(timeout, retry.WaiterProbeTimeout)
+	}
+	// The waiters have found no faster node. If they kept leaving, they would never receive a grant.
+	return max(timeout, min(2*l.last, retry.MaxResponseTime))
 }
 
 // loadTimeout returns how long a response can take under the current load. l.mu must be held.
@@ -112,7 +114,7 @@ func (l *latency) loadTimeout() time.Duration {
 	if failpoint.On(failpoint.ProbeLoop) {
 		return 0
 	}
-	return max(min(max(4*l.current(), l.calls.Backlog()/3), maxLoadTimeout), min(4*processDelay(), maxLagTimeout))
+	return max(min(max(4*l.current(), l.calls.Backlog()/3), retry.MaxLoadTimeout), min(4*processDelay(), retry.MaxLagTimeout))
 }
 
 // usualSilence returns how long load may delay a response, in whole checks beyond the first. Probing sooner would only
@@ -120,5 +122,13 @@ func (l *latency) loadTimeout() time.Duration {
 func (l *latency) usualSilence() (checks int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(0, int(max(l.loadTimeout(), min(l.calls.Backlog()*2/3, maxSilence))/checkInterval)-1)
+	return max(0, int(max(l.loadTimeout(), min(l.calls.Backlog()*2/3, retry.MaxSilence))/retry.CheckInterval)-1)
+}
+
+// toleratedSilence is like usualSilence, but leaves waiters the time to reach another node.
+func (l *latency) toleratedSilence() (checks int) {
+	if l.waiters.Load() > 0 {
+		return min(1, l.usualSilence())
+	}
+	return l.usualSilence()
 }

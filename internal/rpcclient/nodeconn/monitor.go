@@ -11,18 +11,9 @@ import (
 	"github.com/semanode/sema/internal/retry"
 )
 
-const (
-	// checkInterval is how often a connection with pending calls is checked.
-	checkInterval = 350 * time.Millisecond
-	// checksPerProbe is the number of checks between two probes of a silent node, about one second.
-	// Queued waiters are silent for a long time, so they must not cause more probes. A new call
-	// triggers a probe at the next check.
-	checksPerProbe = 3
-	// maxStride is the most check intervals between two checks of a busy node.
-	maxStride = 3
-	// lateResponseTime is how long a connection stays open after a probe has timed out.
-	lateResponseTime = 4 * time.Second
-)
+// checksPerProbe is the number of checks between two probes of a silent node. Queued waiters are silent for a long time,
+// so they must not cause more probes. A new call triggers a probe at the next check.
+const checksPerProbe = int(retry.ProbeInterval / retry.CheckInterval)
 
 // A PendingFunc returns the number of pending calls, and a counter that increases with each new call.
 type PendingFunc func() (calls int, started uint64)
@@ -48,12 +39,16 @@ func Check(c *Conn) {
 // Backlog returns how much longer than usual a call may take because the node or this process is busy. It is zero unless
 // responses have recently been slow.
 func Backlog(c *Conn) time.Duration {
-	return max(time.Duration(c.latency.usualSilence())*checkInterval, c.latency.calls.Backlog())
+	return max(time.Duration(c.latency.usualSilence())*retry.CheckInterval, c.latency.calls.Backlog())
 }
 
 // ShareSlowCalls makes c use s. The wait in the leader's queue is the same through every node, so the
 // connections of a client share one estimate. It must be called before c is used.
 func ShareSlowCalls(c *Conn, s *retry.SlowCalls) { c.latency.calls = s }
+
+// AddWaiters changes the number of pending calls that may have a queue position. While there are any, earlier load does not
+// delay the detection of a silent node beyond [retry.WaiterSwitchTime].
+func AddWaiters(c *Conn, n int64) { c.latency.waiters.Add(n) }
 
 // Responded records how long the node took for a call. A fast response corrects the timeout from a slow handshake.
 func Responded(c *Conn, took time.Duration) { c.latency.limitBase(took) }
@@ -71,7 +66,7 @@ func (c *Conn) pending() (calls int, started uint64) {
 // run monitors the connection until no calls are pending. It counts checks instead of measuring time,
 // so that a process that was paused does not conclude that its nodes are dead.
 func (c *Conn) run() {
-	ticker := time.NewTicker(checkInterval)
+	ticker := time.NewTicker(retry.CheckInterval)
 	defer ticker.Stop()
 	c.doubted.Store(false)
 	received, probedAt := c.received.Load(), uint64(0)  // probedAt is the value of started at the last probe
@@ -81,9 +76,9 @@ func (c *Conn) run() {
 			c.probe(conn, false)
 		}
 		// Thousands of idle checks would add to the load.
-		if n := min(max(1, c.latency.usualSilence()+1-silence), maxStride); n != stride {
+		if n := min(max(1, c.latency.toleratedSilence()+1-silence), checksPerProbe); n != stride {
 			stride = n
-			ticker.Reset(time.Duration(stride) * checkInterval)
+			ticker.Reset(time.Duration(stride) * retry.CheckInterval)
 		}
 		select {
 		case <-c.life.Done():
@@ -121,16 +116,16 @@ func (c *Conn) run() {
 // isOverdue reports whether load cannot explain a silence of this many checks. received is the value of c.received
 // at its start.
 func (c *Conn) isOverdue(silence int, received uint64) bool {
-	if silence <= c.latency.usualSilence() {
+	if silence <= c.latency.toleratedSilence() {
 		return false
 	}
 	catchUp()
-	return silence > c.latency.usualSilence() && c.received.Load() == received
+	return silence > c.latency.toleratedSilence() && c.received.Load() == received
 }
 
 // probe sends a health check and waits for its result. If no byte arrives for the probe timeout, or half of it if the
 // node is doubted, the pending calls fail, so that they can try another node. The connection stays open for
-// lateResponseTime more, because a late response shows that the node is only busy, and reconnecting would add to its load.
+// some seconds more, because a late response shows that the node is only busy, and reconnecting would add to its load.
 func (c *Conn) probe(conn *watchedConn, doubted bool) {
 	if failpoint.On(failpoint.SilentNodes) {
 		return
@@ -151,8 +146,10 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 	}()
 	for silentSince, gaveUp := began, false; ; {
 		deadline := silentSince.Add(timeout())
-		if gaveUp {
-			deadline = time.Now().Add(lateResponseTime)
+		if gaveUp && c.keepIfSilent {
+			deadline = time.Now().Add(retry.MaxResponseTime)
+		} else if gaveUp {
+			deadline = time.Now().Add(retry.LateProbeTime)
 		}
 		select {
 		case err := <-done:
@@ -166,7 +163,7 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 		catchUp()
 		switch now := c.received.Load(); {
 		case now != received || c.current.Load() != conn: // the node is alive, or the connection is gone
-			if time.Since(began) > maxLagTimeout {
+			if time.Since(began) > retry.MaxResponseTime {
 				cancel()
 			}
 			c.latency.unanswered(time.Since(began))
