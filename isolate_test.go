@@ -181,6 +181,20 @@ func TestIsolateDeadlineCountsFromRequest(t *testing.T) {
 	})
 }
 
+func TestIsolateDeadlineCountsFromRenewalRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := newScript()
+		svc.touch = func(ctx context.Context, nth int) error {
+			if nth > 1 {
+				return unanswered(ctx)
+			}
+			return sleep(ctx, 4*time.Second)
+		}
+		_, _ = sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, time.Hour), sema.IsolateOptions{})
+		svc.expect(t, "0s acquire", "0s work", "10s touch", "20s touch", "39.69s stop: sema: hold lost", "39.69s release")
+	})
+}
+
 func TestIsolateRenewsAfterSlowAcquire(t *testing.T) {
 	slow := func(int) (sema.Info, error) {
 		time.Sleep(25 * time.Second) // virtual: waiting for a leader
