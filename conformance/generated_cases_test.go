@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema/conformance/internal/judge"
 	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/poll"
 	"github.com/semanode/sema/conformance/internal/schedule"
 	"github.com/semanode/sema/conformance/protocol"
 )
@@ -20,6 +21,16 @@ const sparseChecks = 100 * time.Millisecond
 // lockName returns a name that is not part of any other, so that a fault can select it.
 func (s *subject) lockName(role string, index int) string {
 	return fmt.Sprintf("%s.%s-%d.lock", s.config.Name, role, index)
+}
+
+// endpointsFrom returns all endpoints, starting with the given node. Reversing the others keeps a client independent:
+// clients with equal settings may share their connections and their choice of node.
+func (s *subject) endpointsFrom(node int, reversed bool) []string {
+	endpoints := slices.Concat(s.endpoints[node:], s.endpoints[:node])
+	if reversed {
+		slices.Reverse(endpoints[1:])
+	}
+	return endpoints
 }
 
 func (s *subject) runAcquisitions() {
@@ -38,7 +49,7 @@ func (s *subject) startCases(cases *sync.WaitGroup) {
 		if plan.SharesClient {
 			clients = append(clients, clients[i-1])
 		} else {
-			clients = append(clients, s.open(s.driver, slices.Concat(s.endpoints[plan.Node:], s.endpoints[:plan.Node])))
+			clients = append(clients, s.open(s.driver, s.endpointsFrom(plan.Node, plan.Role == schedule.Waiter)))
 		}
 	}
 	for i, plan := range s.run.schedule.Acquisitions {
@@ -51,10 +62,8 @@ func (s *subject) startCases(cases *sync.WaitGroup) {
 func (s *subject) runCase(c *client, name string, plan schedule.Acquisition) {
 	ready := sync.OnceFunc(s.run.starting.Done)
 	defer ready()
-	opts := options{ttl: plan.TTL, wait: plan.Wait, checkEvery: sparseChecks}
-	if s.driver.Supports(protocol.FeatureWindDown) {
-		opts.windDown = plan.WindDown
-	}
+	lease := s.leaseFor(plan)
+	opts := options{ttl: lease.TTL, windDown: lease.WindDown, wait: plan.Wait, checkEvery: sparseChecks}
 
 	var a, rival *acquisition
 	switch plan.Role {
@@ -77,31 +86,41 @@ func (s *subject) runCase(c *client, name string, plan schedule.Acquisition) {
 		rival = s.rival(name).awaitQueued().exemptFromFIFO()
 		ready()
 		<-s.run.at(plan.Unblock)
-		s.checkPosition(a, since)
-		blocker.release()
+		s.checkTurn(blocker, a, rival, lease, since)
 	}
 
-	// A rival that has overtaken the client must not block it.
+	if s.entersDuringFaults(a) {
+		if rival == nil {
+			rival = s.rival(name)
+		}
+		s.checkKept(a, lease, plan.Leave)
+	}
+	// The rival may have overtaken the client, or may wait for a lock that the client could not release.
 	var handover sync.WaitGroup
 	defer handover.Wait()
-	follow := func(rival *acquisition) {
-		handover.Go(func() {
-			<-s.run.healed
-			rival.release()
-		})
-	}
-	if rival != nil {
-		follow(rival)
-	} else if s.entersDuringFaults(a) {
-		follow(s.rival(name))
-		s.checkKept(a, plan.Leave)
-	}
-	a.leave()
 	<-s.run.healed
-	if closed(a.awaitEnded().acquired) {
+	if rival != nil {
+		handover.Go(rival.release)
+	}
+	if closed(a.leave().awaitEnded().acquired) {
 		s.record(finding{property: safety})
 	}
 	s.checkNotRenewed(a)
+}
+
+// leaseFor returns the shortest lease that gives this client the planned budget, so that all clients come equally close
+// to their bounds.
+func (s *subject) leaseFor(plan schedule.Acquisition) (l judge.Lease) {
+	for l.Budget() < plan.Budget {
+		l.TTL += 30 * time.Millisecond
+		l.DriftMargin = s.config.DriftMargin(l.TTL)
+		if plan.WindDown == 0 && s.config.WindsDown {
+			l.WindDown = l.TTL / 3
+		} else if s.driver.Supports(protocol.FeatureWindDown) {
+			l.WindDown = plan.WindDown
+		}
+	}
+	return l
 }
 
 func (s *subject) entersDuringFaults(a *acquisition) bool {
@@ -113,19 +132,30 @@ func (s *subject) entersDuringFaults(a *acquisition) bool {
 	return closed(a.acquired)
 }
 
-// checkPosition records whether a waiter is still ahead of its rival.
-func (s *subject) checkPosition(a *acquisition, since time.Duration) {
-	queue := s.lockState(a.Name).Queue
+// checkTurn releases the blocker, and records whether the waiter acquires the lock before the rival behind it.
+func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lease, since time.Duration) {
+	unblocked := s.run.meter.now()
+	blocker.release()
+	select {
+	case <-waiter.acquired:
+	case <-waiter.ended:
+	case <-rival.acquired:
+	case <-s.run.at(s.run.schedule.End() + poll.Patience):
+		s.failf("neither waiter for %s has acquired it", waiter.Name)
+	}
 	waited := judge.Span{From: since, To: s.run.meter.now()}
-	f := finding{property: fairness, applies: func(m judge.Measurements) bool { return m.MustKeepPosition(waited) }}
-	if len(queue) == 0 || queue[0].Owner != a.Owner {
-		f.violation = fmt.Errorf("%s lost its position in %v: the queue of %s is %v %s", a.ID, waited, a.Name, queue, a.observations().ended.Error)
+	f := finding{property: fairness, applies: func(m judge.Measurements) bool {
+		// A waiter also misses its turn if it cannot confirm its grant.
+		return m.MustKeepPosition(waited) && m.MustKeepLock(lease, judge.Span{From: unblocked, To: waited.To})
+	}}
+	if !closed(waiter.acquired) {
+		f.violation = fmt.Errorf("the waiter for %s lost its position in %v %s", waiter.Name, waited, waiter.observations().ended.Error)
 	}
 	s.record(f)
 }
 
 // checkKept ends a block at the given time of the schedule, and records whether it had kept its lock.
-func (s *subject) checkKept(a *acquisition, until time.Duration) {
+func (s *subject) checkKept(a *acquisition, lease judge.Lease, until time.Duration) {
 	select {
 	case <-s.run.at(until):
 	case <-a.lost:
@@ -139,11 +169,7 @@ func (s *subject) checkKept(a *acquisition, until time.Duration) {
 	// Some drivers report a loss only after the release. A loss during the release is not needless.
 	lost = lost || o.ended.Outcome == protocol.Lost && confirmed < left-judge.Spare
 
-	lease := judge.Lease{TTL: a.TTL.Duration(), WindDown: a.WindDown.Duration(), DriftMargin: s.config.DriftMargin(a.TTL.Duration())}
-	if lease.WindDown == 0 && s.config.WindsDown {
-		lease.WindDown = lease.TTL / 3
-	}
-	renewals := judge.Span{From: s.run.meter.offset(o.started), To: left}
+	renewals := judge.Span{From: max(s.run.meter.offset(o.started), s.run.meter.offset(o.acquired.At)-lease.TTL), To: left}
 	f := finding{property: noNeedlessLoss, applies: func(m judge.Measurements) bool { return m.MustKeepLock(lease, renewals) }}
 	if lost {
 		renewals.From = max(renewals.From, confirmed-lease.TTL) // nothing before the last lease is an excuse

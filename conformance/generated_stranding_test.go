@@ -15,7 +15,9 @@ import (
 func (s *subject) runStrandings() {
 	var all []func()
 	for i, plan := range s.run.schedule.Strandings {
-		all = append(all, func() { s.strand(s.lockName("stranded", i), plan) })
+		// On a shared connection, one stalled renewal would block those of the other holders.
+		endpoints := s.endpointsFrom(i%schedule.Nodes, i >= schedule.Nodes)
+		all = append(all, func() { s.strand(s.open(s.driver, endpoints), s.lockName("stranded", i), plan) })
 	}
 	s.concurrently(all...)
 }
@@ -25,8 +27,7 @@ func (s *subject) runStrandings() {
 //
 // The proxies count renewals, because a timed partition would let further tries through. Those would extend the lock in
 // the cluster, and hide a lease that starts too late.
-func (s *subject) strand(name string, plan schedule.Stranding) {
-	c := s.open(s.driver, s.endpoints)
+func (s *subject) strand(c *client, name string, plan schedule.Stranding) {
 	if plan.Warm {
 		for range 2 {
 			c.acquire(s.uniqueID(s.config.Name+"/warm-up"), options{tryOnce: true}).leave().awaitEnded()
@@ -62,6 +63,9 @@ func (s *subject) strand(name string, plan schedule.Stranding) {
 	reached := closed(holder.acquired)
 	s.record(finding{property: leaseStart, applies: func(judge.Measurements) bool { return reached }})
 	if !reached {
+		if *explain {
+			s.t.Logf("seed %d: %s did not enter its block %s", s.run.seed, name, holder.observations().ended.Error)
+		}
 		return
 	}
 	if plan.Lease == schedule.Renewed {

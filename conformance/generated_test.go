@@ -19,7 +19,7 @@ import (
 
 var (
 	firstSeed     = flag.Uint64("first-seed", 1, "first seed of the scenario Generated")
-	seedCount     = flag.Uint64("seeds", 5, "number of consecutive seeds of the scenario Generated")
+	seedCount     = flag.Uint64("seeds", schedule.DefaultSeeds, "number of consecutive seeds of the scenario Generated")
 	parallelSeeds = flag.Uint("parallel-seeds", 8, "number of seeds that run concurrently")
 	explain       = flag.Bool("explain", false, "log every schedule of Generated, its measurements, and the losses that they excuse")
 	minJudged     = flag.Int("min-judged", 0, "fail unless Generated judges this percentage of each driver's cases of each property")
@@ -103,7 +103,7 @@ func (r *results) report(t *testing.T) {
 	}
 }
 
-// printJudged prints to standard output, because the log of a passing test is hidden.
+// printJudged prints to standard output, because the log of a passing test is hidden without -v.
 func printJudged(drivers []driver.Config, all map[string]*results) {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer w.Flush()

@@ -99,27 +99,52 @@ func (m Measurements) MustKeepPosition(s Span) bool {
 // canRejoin reports whether a waiter that was disconnected at the start of a span had to repeat its request in time.
 func (m Measurements) canRejoin(s Span) bool {
 	var failed int
-	var response time.Duration
 	for _, n := range m.Nodes {
-		probes := n.around(s)
-		if probes == nil {
-			return false
-		}
 		if s.overlapsAny(n.Outages) {
 			failed++
 		}
-		for _, p := range probes {
-			if !p.overlapsAny(n.Outages) {
-				response = max(response, m.withoutFailover(p))
-			}
-		}
 	}
-	needed := response
+	// Without a failure, a waiter is disconnected only while it replaces a request that has ended.
+	needed := max(m.waiterResponseTime(s.From), m.inTransit(s.From))
 	if m.disrupted(Span{s.From, s.From + Interval}) {
-		needed = detection + 3*response // the old node's last response, a new connection, and the request
+		var moving time.Duration // a new connection, and the request
+		for at := s.From + needed; at <= s.To; at += Interval {
+			connecting := m.waiterResponseTime(at)
+			moving = max(moving, connecting+m.waiterResponseTime(at+connecting))
+		}
+		needed += detection + moving
 	}
 	// A waiter that meets a second failed node needs the detection time twice.
 	return failed < 2 && needed+m.stalled(s)+Spare < retention
+}
+
+// inTransit returns the age of the oldest pending request to a node without an outage. It shows that a node was slow just
+// before it failed.
+func (m Measurements) inTransit(at time.Duration) (longest time.Duration) {
+	for _, n := range m.Nodes {
+		for _, p := range n.Probes {
+			if soFar := (Span{p.From, at}); p.From < at && at < p.To && !soFar.overlapsAny(n.Outages) {
+				longest = max(longest, m.withoutFailover(Probe{soFar, true}))
+			}
+		}
+	}
+	return longest
+}
+
+// waiterResponseTime returns the longest response time of a request to a node without an outage.
+func (m Measurements) waiterResponseTime(sent time.Duration) (longest time.Duration) {
+	for _, n := range m.Nodes {
+		probes := n.around(Span{sent, sent})
+		if probes == nil {
+			return never
+		}
+		for _, p := range probes {
+			if !p.overlapsAny(n.Outages) {
+				longest = max(longest, m.withoutFailover(p))
+			}
+		}
+	}
+	return longest
 }
 
 // withoutFailover returns the response time of a probe, apart from the time for which it waited for a new leader.

@@ -10,23 +10,26 @@ import (
 // Calm is the time before the first fault, in which holders and waiters start.
 const Calm = 3 * time.Second
 
+// DefaultSeeds is the number of consecutive seeds that cover every theme and every kind of fault.
+const DefaultSeeds = 5
+
 const (
-	holders  = 4
+	holders  = 3
 	visitors = 2
 )
 
 // themes steer the faults toward the bounds of the contract, which independent faults would rarely come close to.
-// Consecutive seeds use them in turn. Each has a range, in seconds, for two thirds of the TTL minus the wind-down.
+// Consecutive seeds use them in turn. Each has a range, in seconds, for the budget of a renewal.
 var themes = []struct {
 	name                 string
 	faults               func(*generator)
 	minBudget, maxBudget float64
 }{
-	{"any faults", (*generator).anyFaults, 4, 16},
-	{"slow responses, then a frozen leader", (*generator).slowThenFrozenLeader, 5.8, 7},
-	{"a very slow cluster", (*generator).slowCluster, 13.5, 16},
-	{"a follower slows down, then fails", (*generator).slowThenFailedFollower, 6, 12},
-	{"one node at a time", (*generator).oneNodeAtATime, 7, 14},
+	{"any faults", (*generator).anyFaults, 4, 14},
+	{"slow responses, then a frozen leader", (*generator).slowThenFrozenLeader, 5.3, 6.2},
+	{"a very slow cluster", (*generator).slowCluster, 10.5, 13},
+	{"a follower slows down, then fails", (*generator).slowThenFailedFollower, 5, 10},
+	{"one node at a time", (*generator).oneNodeAtATime, 6, 12},
 }
 
 // Draw returns the schedule of a seed.
@@ -78,22 +81,24 @@ func (g *generator) delay(roundTrip time.Duration, dir Direction, from, to time.
 	}
 }
 
-// slowDown raises a delay in steps, so that a client with adaptive timeouts stays at its node.
-func (g *generator) slowDown(peak time.Duration, nodes ...int) {
-	const steps, step = 3, 3500 * time.Millisecond
-	dir := oneOf(g, Requests, Responses, Both)
-	for i, percent := range [steps]time.Duration{30, 55, 100} {
-		g.delay(peak*percent/100, dir, Calm+time.Duration(i)*step, Calm+steps*step+peak, nodes...)
+// slowDown raises a delay in steps, which are percentages of its peak, so that a client with adaptive timeouts stays at
+// its node. Twice the peak exceeds both a small budget and the time for which the cluster keeps a queue position.
+func (g *generator) slowDown(steps []int, nodes ...int) {
+	const step = 3500 * time.Millisecond
+	peak, dir := g.seconds(3.3, 3.5), oneOf(g, Requests, Responses, Both)
+	end := Calm + time.Duration(len(steps))*step + peak + time.Second
+	for i, percent := range steps {
+		g.delay(peak*time.Duration(percent)/100, dir, Calm+time.Duration(i)*step, end, nodes...)
 	}
 }
 
 func (g *generator) slowThenFrozenLeader() {
-	g.slowDown(g.seconds(3, 3.3), Leader, Follower, Observer)
+	g.slowDown([]int{36, 60, 100}, Leader, Follower, Observer)
 	g.add(Freeze, Leader, g.End()+g.seconds(0.7, 1), g.seconds(11, 13))
 }
 
 func (g *generator) slowThenFailedFollower() {
-	g.slowDown(g.seconds(3, 3.3), Follower)
+	g.slowDown([]int{53, 100}, Follower) // ends well before a waiter replaces its request anyway
 	g.add(oneOf(g, Freeze, Freeze, Freeze, CutOff), Follower, g.End()+g.seconds(0.7, 1), g.seconds(11, 13))
 }
 
@@ -117,8 +122,11 @@ func (g *generator) oneNodeAtATime() {
 
 // anyFaults draws independent faults, which often exceed the contract.
 func (g *generator) anyFaults() {
-	for range 3 + g.rand.IntN(5) {
-		g.add(g.anyOutage(), g.rand.IntN(Nodes), Calm+g.seconds(0, 18), g.seconds(0.1, 9))
+	for i, node := range g.rand.Perm(Observer) {
+		g.add([]Kind{Kill, CutOff}[i], node, Calm+g.seconds(0, 18), g.seconds(0.1, 9))
+	}
+	for _, kind := range []Kind{Stall, Drop, Hang, g.anyOutage()} {
+		g.add(kind, g.rand.IntN(Nodes), Calm+g.seconds(0, 18), g.seconds(0.1, 6))
 	}
 	for range 1 + g.rand.IntN(3) {
 		from, nodes := Calm+g.seconds(0, 18), g.rand.Perm(Nodes)[g.rand.IntN(Nodes):]
@@ -135,15 +143,14 @@ func (g *generator) anyFaults() {
 func (g *generator) acquisitions(minBudget, maxBudget float64) {
 	end := g.End()
 	add := func(a Acquisition) {
-		budget := g.seconds(minBudget, maxBudget)
+		a.Budget = g.seconds(minBudget, maxBudget)
 		// A process needs time to stop on a busy machine, so there are no very short wind-downs.
-		a.WindDown = oneOf(g, 0, g.seconds(1.5, 2), g.between(1500*time.Millisecond, budget/2))
-		a.TTL = (budget + a.WindDown) * 3 / 2
+		a.WindDown = oneOf(g, 0, g.seconds(1.5, 4), g.seconds(4, 6.5))
 		g.Acquisitions = append(g.Acquisitions, a)
 	}
-	for i := range holders {
+	for i := range holders { // the first has a client of its own at the leader
 		add(Acquisition{
-			Role: Holder, Node: oneOf(g, Leader, g.rand.IntN(Nodes)), SharesClient: i > 0 && oneOf(g, false, true),
+			Role: Holder, Node: g.rand.IntN(i + 1), SharesClient: i > 1 && oneOf(g, false, true),
 			Start: g.between(0, Calm*2/3), Leave: end - g.seconds(0, 1),
 		})
 	}
@@ -155,8 +162,16 @@ func (g *generator) acquisitions(minBudget, maxBudget float64) {
 			Start: start, Unblock: unblock, Leave: g.between(unblock, end),
 		})
 	}
-	for node := range Nodes {
-		add(Acquisition{Role: Waiter, Node: node, Start: g.between(0, Calm/3), Unblock: end, Leave: end})
+	addWaiter := func(node int, unblock time.Duration) {
+		add(Acquisition{Role: Waiter, Node: node, Start: g.between(0, Calm/3), Unblock: unblock, Leave: g.between(unblock, end)})
+	}
+	// Waiters start at the nodes that fail. One gets its turn just after its node has failed.
+	outages := slices.DeleteFunc(slices.Clone(g.Faults), func(f Fault) bool { return f.Kind == Delay })
+	addWaiter(g.rand.IntN(Nodes), g.between(Calm, end))
+	if len(outages) > 0 {
+		first, other := oneOf(g, outages...), oneOf(g, outages...)
+		addWaiter(first.Node, min(end, first.From+g.seconds(0.8, 1)))
+		addWaiter(other.Node, other.To)
 	}
 }
 

@@ -69,17 +69,18 @@ type Role string
 // The roles.
 const (
 	Holder  Role = "holder"  // acquires before the first fault
-	Waiter  Role = "waiter"  // waits from before the first fault until after the last
+	Waiter  Role = "waiter"  // joins the queue before the first fault
 	Visitor Role = "visitor" // starts to wait during the faults, and may give up
 )
 
 // Acquisition is one acquire of a lock of its own, and its block.
 type Acquisition struct {
-	Role          Role
-	Node          int  // the client's first endpoint
-	SharesClient  bool // uses the client of the previous acquisition instead
-	TTL, WindDown time.Duration
-	Wait          time.Duration // zero waits without limit
+	Role         Role
+	Node         int           // the client's first endpoint
+	SharesClient bool          // uses the client of the previous acquisition instead
+	Budget       time.Duration // of one renewal; each driver gets the TTL that results in it
+	WindDown     time.Duration // zero is the client's default
+	Wait         time.Duration // zero waits without limit
 
 	Start   time.Duration // when the acquire starts
 	Unblock time.Duration // when the previous holder releases the lock, unless the role is Holder
