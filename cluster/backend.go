@@ -9,6 +9,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -19,14 +20,15 @@ type backend struct{ *Node }
 
 // The optional interfaces that servers look for.
 var (
-	_ transport.Saver       = backend{}
-	_ transport.Forcer      = backend{}
-	_ transport.Revoker     = backend{}
-	_ transport.Membership  = backend{}
-	_ transport.Starter     = backend{}
-	_ transport.WaitStarter = backend{}
-	_ transport.Watcher     = backend{}
-	_ wire.Swapper          = backend{}
+	_ transport.Saver        = backend{}
+	_ transport.Forcer       = backend{}
+	_ transport.Revoker      = backend{}
+	_ transport.Membership   = backend{}
+	_ transport.Starter      = backend{}
+	_ transport.WaitStarter  = backend{}
+	_ transport.Watcher      = backend{}
+	_ dispatch.AttemptFinder = backend{}
+	_ wire.Swapper           = backend{}
 )
 
 // Backend returns the node's low-level API, which takes explicit fencing tokens and attempts
@@ -90,6 +92,14 @@ func (b backend) StartWait(s *transport.Started) bool {
 
 // EndWait implements [transport.WaitStarter].
 func (backend) EndWait(s *transport.Started, cause error) { leader.EndWait(s, cause) }
+
+// KnowsAttempt implements [dispatch.AttemptFinder].
+func (b backend) KnowsAttempt(name string, attempt sema.Attempt) bool {
+	return b.machine.KnowsAttempt(name, attempt)
+}
+
+// IsQueued implements [dispatch.AttemptFinder].
+func (b backend) IsQueued(attempt sema.Attempt) bool { return b.machine.QueueOf(attempt) != "" }
 
 // Acquire implements [transport.Backend]. A busy lock may be reported without a log entry.
 func (b backend) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {

@@ -49,8 +49,8 @@ func TestWaitsAreRejectedAtMemoryLimit(t *testing.T) {
 		k.send(retriedWait(7, 17)) // retries may use a quarter more
 		k.expectPositions(7)
 		k.send(retriedWait(8, 8))
-		if err := k.errorOfNext(8); !errors.Is(err, sema.ErrOverloaded) || errors.Is(err, sema.ErrFull) {
-			t.Errorf("retry beyond the limit: got %v, want ErrOverloaded", err)
+		if err := k.errorOfNext(8); !errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrFull) {
+			t.Errorf("retry beyond the limit: got %v, want ErrOutcomeUnknown", err)
 		}
 		for _, req := range node.Requests() {
 			if w, ok := req.(fakenode.Wait); ok && (w.Attempt.Client == sema.ClientID(id16(5)) || w.Attempt.Client == sema.ClientID(id16(6)) || w.Attempt.Client == sema.ClientID(id16(8))) {
@@ -88,6 +88,28 @@ func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 		if n := len(leader.Requests()); n != before {
 			t.Errorf("the leader received %d more requests", n-before)
 		}
+	})
+}
+
+// A waiter that a full leader sends to another node comes back through that node.
+func TestFullLeaderAcceptsForwardedRetry(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		leader := serveWith(t, transport.ServerConfig{NodeID: "n1", FromNodes: true, Waits: transport.NewWaits("n1", 8*dispatch.WaitBytes)})
+		holdA(t, leader.client)
+		direct := openTestExchange(t, testContext(t), leader.client)
+		for id := uint64(1); id <= 10; id++ {
+			direct.send(retriedWait(id, byte(id)))
+			direct.expectPositions(id)
+		}
+		direct.send(retriedWait(11, 11))
+		if err := direct.errorOfNext(11); !errors.Is(err, sema.ErrOutcomeUnknown) {
+			t.Fatalf("at the leader: got %v, want ErrOutcomeUnknown", err)
+		}
+		follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Peers: newPeers(t)})
+		follower.follow("n1", leader.addr)
+		forwarded := openTestExchange(t, testContext(t), follower.client)
+		forwarded.send(retriedWait(11, 11))
+		forwarded.expectPositions(11)
 	})
 }
 

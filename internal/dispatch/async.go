@@ -146,7 +146,7 @@ func (a *Async) startWait(call *Call) bool {
 	}
 	waits := a.caller.d.cfg.Waits
 	bytes := StartedBytes + namesBytes(call.Terms) + underBytes(call.Under)
-	if call.Err = waits.reserve(bytes, call.Retry); call.Err != nil {
+	if call.Err = a.caller.d.reserveWait(&call.Call, bytes, false); call.Err != nil {
 		call.Answered()
 		return true
 	}

@@ -33,8 +33,8 @@ type target struct {
 // in one log entry.
 const itemsPerCost = 256
 
-// authorize returns nil if the caller may make the request now. The result must not depend on the
-// state of the cluster, because that would reveal it to callers without the read permission.
+// authorize returns nil if the caller may make the request now. Apart from the caller's own attempt, the result must
+// not depend on the state of the cluster, because that would reveal it to callers without the read permission.
 func (r *request) authorize(t target) error {
 	c := r.caller
 	essential := r.command.essential || len(t.steps) > 0 && !createsLock(t.steps)
@@ -44,10 +44,13 @@ func (r *request) authorize(t target) error {
 	if err := r.checkPermission(t); err != nil || r.auth == nil {
 		return err
 	}
-	err := r.charge(1+t.items/itemsPerCost, essential)
+	repeated := t.attempt != nil && !t.byToken && r.command.right != access.Read && c.d.knowsAttempt(t.name, *t.attempt)
+	err := r.charge(1+t.items/itemsPerCost, essential || repeated)
 	if err == nil && t.attempt != nil {
 		if err = c.d.cfg.Access.Client(r.auth.id, t.attempt.Client); err != nil && t.byToken {
 			*t.attempt, err = sema.Attempt{}, nil
+		} else if repeated { // another node has counted its client
+			err = nil
 		}
 	}
 	if err != nil {

@@ -31,6 +31,27 @@ type node interface {
 // implement fail with the gRPC code Unimplemented.
 type local struct{ wire.Backend }
 
+// AttemptFinder is implemented by a backend that has a copy of the cluster's state.
+type AttemptFinder interface {
+	// KnowsAttempt reports whether the attempt is queued or decided in that copy, which may lag on a follower.
+	KnowsAttempt(name string, attempt sema.Attempt) bool
+	// IsQueued reports whether the attempt is queued in that copy.
+	IsQueued(attempt sema.Attempt) bool
+}
+
+// knowsAttempt reports whether an earlier request with this attempt is known to have taken effect. A limit must not
+// reject such a request, because its caller would conclude that it neither waits for the lock nor holds it. The Retry
+// flag is not enough: proxies, and HTTP clients that continue a wait, repeat a request without it.
+func (d *Dispatcher) knowsAttempt(name string, attempt sema.Attempt) bool {
+	finder, ok := d.cfg.Backend.(AttemptFinder)
+	return ok && attempt.Seq != 0 && finder.KnowsAttempt(name, attempt)
+}
+
+// isDecided reports whether the log already has the attempt's result.
+func (d *Dispatcher) isDecided(name string, attempt sema.Attempt) bool {
+	return d.knowsAttempt(name, attempt) && !d.cfg.Backend.(AttemptFinder).IsQueued(attempt)
+}
+
 func unsupported(message string) error { return status.Error(codes.Unimplemented, message) }
 
 var (

@@ -94,7 +94,7 @@ func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 // reserving calls send. For a Wait, it reserves the additional memory that forwarding needs.
 func (n *remote) reserving(call *wire.Call, bytes uint64, send func() error) error {
 	if call.Method == wire.MethodWait {
-		if err := n.d.cfg.Waits.reserveForwarded(bytes, call.Retry); err != nil {
+		if err := n.d.reserveWait(call, bytes, true); err != nil {
 			return wire.ErrorToStatus(err)
 		}
 		defer n.d.cfg.Waits.releaseForwarded(bytes)

@@ -17,7 +17,7 @@ func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sem
 		bytes = ExclusiveWaitBytes
 	}
 	bytes += namesBytes(call.Terms) + underBytes(call.Under)
-	if err := d.cfg.Waits.reserve(bytes, call.Retry); err != nil {
+	if err := d.reserveWait(call, bytes, false); err != nil {
 		return err
 	}
 	defer d.cfg.Waits.release(bytes)

@@ -2,10 +2,12 @@ package dispatch
 
 import (
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/nesting"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
@@ -74,39 +76,54 @@ func (w *Waits) Read() (now, limit uint64) {
 	return w.calls, w.limit / (w.bytes / w.calls)
 }
 
-// reserve reserves memory for a call that is about to wait, or returns sema.ErrFull. A retry may
-// already be queued, so its limit is a quarter higher. Beyond that, it gets sema.ErrOverloaded, and
-// keeps its queue position while it retries.
-func (w *Waits) reserve(bytes uint64, retry bool) error { return w.take(1, bytes, retry) }
+// reserveWait reserves memory for a call that is about to wait. forwarding is true for the additional memory that
+// the call needs when it is forwarded.
+//
+// A new waiter that does not fit gets sema.ErrFull. That error would be false for a call that may already be queued,
+// so such a call may exceed the limit by a quarter. Beyond that its outcome is unknown, which makes clients of all
+// versions try another node. A further eighth lets a full leader accept the call from that node.
+func (d *Dispatcher) reserveWait(call *wire.Call, bytes uint64, forwarding bool) error {
+	calls, spareEighths := uint64(1), uint64(2)
+	if forwarding {
+		calls = 0
+	}
+	if forwarding || call.Forwarder != "" {
+		spareEighths++
+	}
+	w := d.cfg.Waits
+	if err := w.take(calls, bytes, 0); err == nil || !call.Retry && !d.knowsAttempt(call.Name, call.Attempt) {
+		return err
+	}
+	if d.isDecided(call.Name, call.Attempt) { // the call returns its result without waiting
+		spareEighths = unlimited
+	}
+	if w.take(calls, bytes, spareEighths) == nil {
+		return nil
+	}
+	return &sema.OutcomeUnknownError{
+		Cause: fmt.Errorf("%w: node %s has no memory for more waiters: retry on another node", sema.ErrOverloaded, w.node)}
+}
 
-// release undoes reserve.
-func (w *Waits) release(bytes uint64) { w.give(1, bytes) }
+// release and releaseForwarded undo reserveWait.
+func (w *Waits) release(bytes uint64)          { w.give(1, bytes) }
+func (w *Waits) releaseForwarded(bytes uint64) { w.give(0, bytes) }
 
-// reserveForwarded and releaseForwarded do the same for the additional memory that a call needs
-// when it is forwarded.
-func (w *Waits) reserveForwarded(bytes uint64, retry bool) error { return w.take(0, bytes, retry) }
-func (w *Waits) releaseForwarded(bytes uint64)                   { w.give(0, bytes) }
+const unlimited = math.MaxUint64
 
-func (w *Waits) take(calls, bytes uint64, retry bool) error {
+// take reserves memory within the limit plus the given eighths of it, which may be unlimited.
+func (w *Waits) take(calls, bytes, spareEighths uint64) error {
 	if w == nil {
 		return nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	limit := w.limit
-	if retry {
-		limit += limit / 4
+	if spareEighths != unlimited && w.bytes+bytes > w.limit+w.limit/8*spareEighths {
+		return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.limit,
+			Advice: "reduce the number of waiters, give the node more memory or, if it is a follower, use another node"}
 	}
-	switch {
-	case w.bytes+bytes <= limit:
-		w.calls += calls
-		w.bytes += bytes
-		return nil
-	case retry:
-		return fmt.Errorf("%w: %d requests are waiting on node %s, which has no memory for more", sema.ErrOverloaded, w.calls, w.node)
-	}
-	return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.limit,
-		Advice: "reduce the number of waiters, give the node more memory or, if it is a follower, use another node"}
+	w.calls += calls
+	w.bytes += bytes
+	return nil
 }
 
 func (w *Waits) give(calls, bytes uint64) {

@@ -66,9 +66,7 @@ func (op *operation) acquireNumbered(ctx context.Context, req wire.AcquireReques
 	case over && queued && op.submitted:
 		info, err = op.checkQueued(ctx, req)
 	case over && op.submitted:
-		if info, err = op.enqueue(ctx, req); req.Retry && errors.Is(err, sema.ErrFull) {
-			info, err = op.checkQueued(ctx, req) // a full node accepts only retries, whose position is not reported
-		}
+		info, err = op.enqueue(ctx, req)
 	}
 	if err == nil && info.Status == sema.ReleasedInTheMeanTime { // the attempt was canceled
 		err = sema.ErrAttemptFinished
@@ -94,11 +92,24 @@ func (op *operation) checkQueued(ctx context.Context, req wire.AcquireRequest) (
 }
 
 // enqueue waits only until the log returns the attempt's grant or confirms its queue position.
-func (op *operation) enqueue(ctx context.Context, req wire.AcquireRequest) (info sema.Info, err error) {
-	req.Retry = false // so that the position is reported
-	err = op.call(ctx, func(ctx context.Context) (err error) {
-		ctx, cancel := context.WithCancel(ctx)
+func (op *operation) enqueue(ctx context.Context, req wire.AcquireRequest) (sema.Info, error) {
+	req.Retry = false // so that the position is reported at once
+	info, err := op.awaitPosition(ctx, req)
+	if errors.Is(err, sema.ErrFull) {
+		// The attempt may be queued nevertheless. Only the log can reject a retry as full, but the position of a retry
+		// takes up to a second.
+		req.Retry, req.Positions = true, true
+		return op.awaitPosition(ctx, req)
+	}
+	return info, err
+}
+
+// awaitPosition sends a wait, and ends it at the first report of its queue position.
+func (op *operation) awaitPosition(ctx context.Context, req wire.AcquireRequest) (info sema.Info, err error) {
+	err = op.call(ctx, func(try context.Context) (err error) {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(try)) // at a deadline, the leader would drop the waiter
 		defer cancel()
+		defer context.AfterFunc(try, cancel)()
 		var place sema.Place
 		info, err = checkStatus(op.backend.Wait(ctx, req, func(p sema.Place) { place = p; cancel() }))
 		if err != nil && place.Position > 0 {

@@ -56,7 +56,8 @@ func (op *operation) result(err error) error {
 	return err
 }
 
-// unknown reports whether a write that ended with err may have taken effect nevertheless.
+// unknown reports whether a write that ended with err may have taken effect nevertheless. It relies on every try
+// after a submitted one ending as a retry, for which [sema.ErrFull] is the log's decision.
 func (op *operation) unknown(err error) bool {
 	if err == nil || !op.submitted {
 		return false
@@ -68,6 +69,12 @@ func (op *operation) unknown(err error) bool {
 // transient reports whether a later try may succeed.
 func transient(err error) bool {
 	return leaderless(err) || errors.Is(err, sema.ErrOverloaded) || errors.Is(err, sema.ErrClosed)
+}
+
+// nodeFull reports whether this node has no memory even for a wait that may already be queued.
+func nodeFull(err error) bool {
+	unknown, ok := err.(*sema.OutcomeUnknownError)
+	return ok && errors.Is(unknown.Cause, sema.ErrOverloaded)
 }
 
 func leaderless(err error) bool {
@@ -116,6 +123,9 @@ func (op *operation) retry(ctx context.Context, lastTry time.Time, try func() er
 		began, budget := time.Now(), op.budget
 		err := try()
 		switch {
+		case nodeFull(err) && !op.leaderSeen.IsZero(): // the caller must reach another node to keep its queue position
+			op.submitted = true
+			return errors.Unwrap(err)
 		case err != nil && (errors.Is(err, sema.ErrOutcomeUnknown) || !apierror.Documented(err)):
 			if err = op.noResponse(err); lastTry.IsZero() {
 				backoff.Waited(time.Since(began))

@@ -369,19 +369,36 @@ func TestNumberedWaitIsQueuedEvenIfItEndsBeforeReachingTheLog(t *testing.T) {
 	})
 }
 
-func TestRetriedNumberedWaitReportsTheHolderAtAFullNode(t *testing.T) {
-	inBubble(t, Config{}, func(h *harness) {
-		const wait = `{"name": "a", "owner": "me", "wait": "50ms"` + numberedAttempt
-		h.want(200, "POST", "/v1/acquire", `{"name": "a", "timeout": "1h"}`)
-		h.want(409, "POST", "/v1/acquire", wait+`}`)
+// The node fills up during the wait, and does not recognize the attempt, as a lagging follower would not.
+func TestNumberedWaitIsQueuedIfItsNodeBecomesFull(t *testing.T) {
+	var options []string
+	for _, retry := range []string{"", `, "retry": true`} {
+		for _, request := range []string{`"holder"`, `"other"`, `"other", "also": [{"name": "b"}]`, `"lost"`} {
+			options = append(options, `, "owner": `+request+retry)
+		}
+	}
+	inBubbles(t, options, func(h *harness, options string) {
+		h.want(200, "POST", "/v1/acquire", `{"name": "a", "owner": "holder", "timeout": "1h"}`)
+		tries := 0
 		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
-			if !req.Retry {
-				return sema.Info{}, &sema.FullError{}
+			if _, ok := ctx.Deadline(); ok {
+				h.t.Error("the wait has a deadline, at which a leader would drop the waiter")
 			}
+			switch tries++; {
+			case tries == 1 && req.Owner == "lost": // before it reaches the log
+				<-ctx.Done()
+				return sema.Info{}, &sema.OutcomeUnknownError{Cause: ctx.Err()}
+			case tries > 1 && !req.Retry:
+				return sema.Info{}, &sema.FullError{}
+			case req.Retry && !req.Positions: // a leader reports no position
+				onPlace = nil
+			}
+			req.Retry = false
 			return h.node.Wait(ctx, req, onPlace)
 		})
-		if r := h.want(409, "POST", "/v1/acquire", wait+`, "retry": true}`); r.str("holderToken") != "1" {
-			t.Errorf("got %s, want the holder", r.text)
+		r := h.want(409, "POST", "/v1/acquire", `{"name": "a", "wait": "50ms"`+numberedAttempt+options+`}`)
+		if r.str("holderToken") != "1" || len(h.node.Line("a")) != 1 {
+			h.t.Errorf("got %s with the queue %q, want the holder and one waiter", r.text, h.node.Line("a"))
 		}
 	})
 }
