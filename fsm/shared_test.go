@@ -15,6 +15,24 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
+// Every sequence of four requests with these options is granted up to the first that exceeds the smallest limit.
+// All later ones wait, even if they would fit.
+func TestPermitsAreGrantedInOrderUpToSmallestLimit(t *testing.T) {
+	options := []sema.Terms{{Permits: 2}, {Permits: 3}, {Permits: 3, Weight: 2}, {Permits: 5}}
+	for sequence := range 4 * 4 * 4 * 4 {
+		m, weight, limit := fsm.New(), 0, 5
+		for i := range 4 {
+			terms := options[sequence>>(2*i)%4]
+			weight, limit = weight+max(1, terms.Weight), min(limit, terms.Permits)
+			r := apply(t, m, entryOf(t, at(0), withTerms(terms, "a", i+1, true)))[0]
+			if granted := r.Info.Status == sema.Acquired; r.Err != nil || granted != (weight <= limit) {
+				t.Fatalf("sequence %d, request %d: got %v, %v with a total weight of %d and a limit of %d",
+					sequence, i, r.Info.Status, r.Err, weight, limit)
+			}
+		}
+	}
+}
+
 // One entry grants to a bounded number of readers, and later entries continue, even after a restore. No
 // new request overtakes the deferred readers.
 func TestReadersAreGrantedOverSeveralEntries(t *testing.T) {

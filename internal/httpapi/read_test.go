@@ -28,3 +28,18 @@ func TestGetMarksLockWithoutTTL(t *testing.T) {
 		t.Errorf("got %s", got.text)
 	}
 }
+
+func TestReadsAreNeverStale(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{})
+	h.want(200, "POST", "/v1/acquire", `{"name": "a"}`)
+	for _, path := range []string{"/v1/get?name=a", "/v1/list", "/v1/list?search=a"} {
+		before := len(h.node.Requests())
+		h.want(200, "GET", path, "")
+		req := h.node.Requests()[before]
+		get, _ := req.(transport.GetRequest)
+		if list, _ := req.(transport.ListRequest); get.Stale || list.Stale {
+			t.Errorf("%s read the node's local state", path)
+		}
+	}
+}

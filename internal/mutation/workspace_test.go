@@ -22,7 +22,7 @@ const commandTimeout = 10 * time.Minute
 var (
 	errBaseline = errors.New("the test does not pass on the original code")
 	errBuild    = errors.New("the code does not build")
-	errNoResult = errors.New("the test was skipped, was not found or did not finish")
+	errNoResult = errors.New("the test was skipped, was not found, or did not build or finish")
 	errSurvived = errors.New("the mutation survived")
 )
 
@@ -97,7 +97,7 @@ func (w *workspace) check(t *testing.T, m mutation) (output string, err error) {
 
 	w.write(t, m.file, mutated)
 	defer w.write(t, m.file, original)
-	if err := w.compile(m.file); err != nil {
+	if err := w.compile(m); err != nil {
 		return "", err
 	}
 	failed, output, err := m.test.run(w)
@@ -114,12 +114,12 @@ func (w *workspace) write(t *testing.T, file, contents string) {
 }
 
 // compile checks a mutated file, because a test that builds or imports it would report an error in it as a failure.
-// TypeScript needs no such check, since it is built before each test.
-func (w *workspace) compile(file string) error {
-	switch path.Ext(file) {
-	case ".go":
+// TypeScript needs no such check, since it is built before each test, and nor does the Go package under test.
+func (w *workspace) compile(m mutation) error {
+	switch file := m.file; {
+	case path.Ext(file) == ".go" && m.test.place != "./"+path.Dir(file):
 		return w.build(path.Dir(file), "go", "build", "-o", os.DevNull)
-	case ".py":
+	case path.Ext(file) == ".py":
 		return w.build(".", python, "-c", "import sys; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')", file)
 	}
 	return nil
