@@ -49,8 +49,10 @@ def parse_go(source: str) -> Iterator[Declaration]:
             yield Declaration("setup", (), code)
         elif test := re.match(r"func ((?:Test|Fuzz|Example)\w*)\(", code):
             yield Declaration("test", (test[1],), code)
+        elif method := re.match(r"func \(.*?\) (\w+)", code):
+            yield Declaration("helper", ("." + method[1],), code)
         else:
-            pattern = r"(?m)^\t" if re.match(r"\w+ \(\n", code) else r"^\w+ (?:\(.*?\) )?"
+            pattern = r"(?m)^\t" if re.match(r"\w+ \(\n", code) else r"^\w+ "
             names = ", ".join(re.findall(pattern + r"(\w+(?:, \w+)*)", code))
             yield Declaration("helper", tuple(names.split(", ")), code)
 

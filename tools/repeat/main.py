@@ -4,6 +4,7 @@ It selects the Go tests of all modules, the conformance scenarios, and the tests
 of the Python and TypeScript clients. A test has changed if its code differs from
 BASE, or that of a helper that it uses in the same file. Uncommitted changes count.
 After a change to product code or a shared helper, use --all with --path.
+The scenario Generated uses seed 1 in its first run, seed 2 in its second, and so on.
 
   .ci/repeat --list HEAD~3
   .ci/repeat --race --count 50 --path client
@@ -88,7 +89,7 @@ class Runner:
         log.unlink()
 
     def repeat(self, suites: list[Suite], logs: Path) -> None:
-        queue = deque(enumerate(suites * self.args.count, 1))
+        queue = deque((suite, suite.command_for(n + 1)) for n in range(self.args.count) for suite in suites)
         total, reported = len(queue), time.monotonic()
         admission = processes.Admission(self.args.load, self.args.jobs)
         running: dict[processes.Process, tuple[Suite, Path, float]] = {}
@@ -101,10 +102,10 @@ class Runner:
                         del running[process]
                         self.report.add(suite, log, now - started, code)
                 if queue and admission.admit(len(running)):
-                    number, suite = queue.popleft()
-                    log = logs / f"{number}.log"
-                    log.write_text(f"$ cd {suite.directory} && {shlex.join(suite.command)}\n")
-                    running[processes.start(suite.command, suite.directory, log)] = suite, log, now
+                    suite, command = queue.popleft()
+                    log = logs / f"{total - len(queue)}.log"
+                    log.write_text(f"$ cd {suite.directory} && {shlex.join(command)}\n")
+                    running[processes.start(command, suite.directory, log)] = suite, log, now
                 if now - reported >= PROGRESS_INTERVAL:
                     reported, failing = now, len(self.report.failures)
                     print(f"{self.report.finished} of {total} runs done, {len(running)} active, {failing} tests failed")

@@ -11,6 +11,7 @@ TEST_FILE = re.compile(r".*_test\.go|python/tests/(.*/)?test_\w+\.py|typescript/
 SUPPORT_FILE = re.compile(r"(python/tests|typescript/test|conformance|internal/testutil|.*/testdata)/.*")
 SCENARIO_TABLE = "conformance/scenarios_test.go"
 SCENARIO_TEST = "TestConformance"
+GENERATED_TEST = f"{SCENARIO_TEST}/Generated"  # not in the table; implemented by generated*_test.go
 WHOLE_FILE = "*"
 
 
@@ -60,10 +61,15 @@ def with_users(changed: set[Declaration], declarations: list[Declaration]) -> se
     """Add the declarations that mention a changed helper, directly or through other helpers."""
     while True:
         helpers = {name for d in changed if d.kind == "helper" for name in d.names}
-        users = {d for d in declarations if helpers.intersection(re.findall(r"\w+", d.code))}
+        users = {d for d in declarations if helpers & mentions(d.code)}
         if users <= changed:
             return changed
         changed = changed | users
+
+
+def mentions(code: str) -> set[str]:
+    """Return the identifiers in code. A selector counts both with its dot, as Go methods are named, and without."""
+    return {*re.findall(r"\w+", code), *re.findall(r"\.\w+", code)}
 
 
 def test_names(file: str, declarations: list[Declaration], changed: set[Declaration]) -> list[str]:
@@ -75,4 +81,6 @@ def test_names(file: str, declarations: list[Declaration], changed: set[Declarat
     if Path(file).parent == Path(SCENARIO_TABLE).parent:
         tests.discard(SCENARIO_TEST)  # it would run every scenario
         tests.update(f"{SCENARIO_TEST}/{d.names[0]}" for d in changed if d.kind == "scenario")
+        if changed and Path(file).name.startswith("generated"):
+            tests.add(GENERATED_TEST)
     return sorted(tests)

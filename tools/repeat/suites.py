@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from selection import WHOLE_FILE
+from selection import GENERATED_TEST, WHOLE_FILE
 
 Results = dict[str, bool]  # whether each test passed; skipped tests are absent
 
@@ -23,6 +23,11 @@ class Suite:
     command: list[str]
     tests: list[str]
     parse: Callable[[str], Results]
+
+    def command_for(self, repetition: int) -> list[str]:
+        if self.tests == [GENERATED_TEST]:  # each seed starts a cluster and all drivers, so a run has only one
+            return [*self.command, "-seeds", "1", "-first-seed", str(repetition)]
+        return self.command
 
 
 class Plan:
@@ -40,7 +45,7 @@ class Plan:
         python = [f"{file.removeprefix('python/')}::{n}" for file in tests if file.endswith(".py") for n in tests[file]]
         self.suites = [
             *self._python(python),
-            *(self._go(package, failpoint, sorted(names)) for (package, failpoint), names in packages.items()),
+            *(suite for (path, failpoint), names in packages.items() for suite in self._go(path, failpoint, names)),
             *(self._node(file, names) for file, names in tests.items() if file.endswith("js")),
         ]
 
@@ -56,20 +61,19 @@ class Plan:
             self._build("npm", "--prefix", "typescript", "ci", "--prefer-offline", "--no-audit", "--ignore-scripts")
         self._build("npm", "--prefix", "typescript", "run", "build")
 
-    def _go(self, package: Path, failpoint: bool, names: list[str]) -> Suite:
+    def _go(self, package: Path, failpoint: bool, names: set[str]) -> Iterator[Suite]:
         binary = str(self._scratch / f"{len(self.builds)}.test")
         flags = ["-race"] * self._race + ["-tags=failpoint"] * failpoint
         self._build("go", "test", "-C", str(package), "-c", "-vet=off", *flags, "-o", binary)
-        pattern = "|".join("^" + name.replace("/", "$/^") + "$" for name in names)
-        command = [binary, "-test.v", "-test.run", pattern]
+        command = [binary, "-test.v", "-test.parallel", "8"]
         if package == Path("conformance"):
             self._build_semanode()
             if self._drivers == "all" or "typescript" in self._drivers:
                 self._build_typescript()
             command += ["-drivers", self._drivers, "-python", sys.executable, "-semanode", self.semanode]
-        else:
-            command += ["-test.parallel", "8"]
-        return Suite(str(package), package, command, names, parse_go)
+        for batch in filter(None, (sorted(names & {GENERATED_TEST}), sorted(names - {GENERATED_TEST}))):
+            pattern = "|".join("^" + name.replace("/", "$/^") + "$" for name in batch)
+            yield Suite(str(package), package, [*command, "-test.run", pattern], batch, parse_go)
 
     def _python(self, names: list[str]) -> Iterator[Suite]:
         pytest = ["env", f"SEMANODE={self.semanode}", sys.executable, "-m", "pytest", "-v", "-p", "no:cacheprovider"]

@@ -12,6 +12,7 @@ import pytest
 COMMAND = [sys.executable, str(Path(__file__).with_name("main.py")), "HEAD", "--load=0"]
 GO, PYTHON, NODE = "module/a_test.go", "python/tests/test_a.py", "typescript/test/a.test.mjs"
 TABLE, SCENARIO = "conformance/scenarios_test.go", "conformance/scenario_a_test.go"
+GENERATED = "conformance/generated_run_test.go"
 FILES = {
     "go.mod": "module sample\n",
     "cmd/semanode/main.go": "package main\nfunc main() {}\n",
@@ -53,6 +54,7 @@ describe("suite", () => {
 """,
     TABLE: 'var scenarios = []scenario{\n\t{name: "A", run: first},\n\t{name: "B", run: second(0)},\n}\n',
     SCENARIO: "func first(s *scene) {}\n",
+    GENERATED: "func (g *generated) run() {}\n",
 }
 
 
@@ -93,6 +95,7 @@ def repeat(*args: str, code: int = 0) -> str:
         (NODE, "${0}", "${1}", ["*"]),
         (TABLE, "second(0)", "second(1)", ["TestConformance/B"]),
         (SCENARIO, "{}", "{ s.wait() }", ["TestConformance/A"]),
+        (GENERATED, "{}", "{ g.wait() }", ["TestConformance/Generated"]),
     ],
 )
 def test_change_selects_affected_tests(file: str, old: str, new: str, selected: list[str]) -> None:
