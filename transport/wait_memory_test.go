@@ -98,7 +98,7 @@ func TestFullLeaderAcceptsForwardedRetry(t *testing.T) {
 		holdA(t, leader.client)
 		direct := openTestExchange(t, testContext(t), leader.client)
 		for id := uint64(1); id <= 10; id++ {
-			direct.send(retriedWait(id, byte(id)))
+			direct.send(retriedWait(id, byte(20+id)))
 			direct.expectPositions(id)
 		}
 		direct.send(retriedWait(11, 11))
