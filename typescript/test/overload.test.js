@@ -181,3 +181,15 @@ virtual("the connections to a frozen node are bounded and closed", async () => {
   await delay(12_000);
   assert.equal(node.open, 0);
 });
+
+virtual("the connections of waiters are bounded, also if their node freezes", async () => {
+  const node = await fakeNode((op, body) => (op === "acquire" ? busy(isLong(body) ? NEVER : 50) : success(0)));
+  const session = sessionOf(node);
+  inBackground(times(300, () => acquire(session, 60_000)));
+  await delay(2000);
+  const limit = 192 + 64 + 32 + 1; // connected waiters, first tries, polls and a probe
+  assertBetween(node.open, 192, limit);
+  node.reply = () => success(NEVER);
+  await delay(8000);
+  assertBetween(node.open, 192, limit + 128 + 192);
+});

@@ -64,9 +64,14 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
     await eventually(t, async () => (await list(`${prefix}/`)).length === 0);
   }
 
-  it("10,000 waiters for one name starve neither renewals nor other names", (t) => crowd(t, "one", 1, 128));
+  /** The tries that may stay open if the machine stalls. overload.test.js checks the limit without them. */
+  const lateTries = (connectedWaiters) => 128 + connectedWaiters;
 
-  it("10,000 waiters for 250 names starve neither renewals nor other names", (t) => crowd(t, "many", 250, 400));
+  it("10,000 waiters for one name starve neither renewals nor other names", (t) =>
+    crowd(t, "one", 1, 128 + lateTries(96)));
+
+  it("10,000 waiters for 250 names starve neither renewals nor other names", (t) =>
+    crowd(t, "many", 250, 400 + lateTries(192)));
 
   it("waiters that are aborted together do not connect one after another", async (t) => {
     // The TLS handshake never completes, so each admitted waiter leaves as soon as it is aborted.

@@ -10,6 +10,7 @@ os.uptime = () => (now() + suspended) / 1000;
 syncBuiltinESMExports();
 
 // These modules must load after the clocks have been replaced.
+const { leaseTime } = await import("../dist/esm/clock.js");
 const { Acquire } = await import("../dist/esm/worker/acquire.js");
 const { Renewal } = await import("../dist/esm/worker/renewal.js");
 const { Session } = await import("../dist/esm/worker/session.js");
@@ -34,7 +35,7 @@ virtual(
   "a suspension ends a renewal long before its timer",
   async () => {
     const session = sessionOf(await fakeNode((_, body) => grant(body)));
-    const running = new Renewal(session, await acquire(session, {}), TTL).run(new Scope(), () => {});
+    const running = (await acquire(session, {})).renewal.run(new Scope(), () => {});
     await delay(5500);
     suspended += TTL;
     await running;
@@ -95,7 +96,7 @@ virtual("a timeout discards the idle connections to its node", async () => {
   });
   const session = sessionOf(node);
   await Promise.all(times(40, (i) => acquire(session, { name: String(i) })));
-  await session.renew("a", 1n, now() + 10_000, new Scope());
+  await session.renew("a", 1n, { deadline: now() + 10_000, scope: new Scope() });
   assert.equal(dead.size, 40);
   assert.equal(node.times("touch").length, 2);
 });
@@ -103,8 +104,9 @@ virtual("a timeout discards the idle connections to its node", async () => {
 virtual("renewals that are due at about the same time start together", async () => {
   const node = await fakeNode((_, body) => grant(body));
   const [session, scopes] = [sessionOf(node), times(100, () => new Scope())];
-  const { hold, since } = await acquire(session, {});
-  const runs = scopes.map((scope, i) => new Renewal(session, { hold, since: since + i }, 30_000).run(scope, () => {}));
+  const since = leaseTime();
+  const { hold } = await acquire(session, {});
+  const runs = scopes.map((scope, i) => new Renewal(session, hold, since + i, 30_000).run(scope, () => {}));
   await delay(10_200);
   const first = node.times("touch").filter((at, i, all) => i === 0 || at - all[i - 1] > 0);
   for (const scope of scopes) scope.cancel();
