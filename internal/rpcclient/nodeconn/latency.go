@@ -82,11 +82,19 @@ func (l *latency) current() time.Duration {
 	return l.recent
 }
 
+// tooSlowForWaiters reports whether the last response would have made waiters leave. l.mu must be held.
+func (l *latency) tooSlowForWaiters() bool {
+	return min(l.last, l.current()) >= retry.WaiterProbeTimeout
+}
+
 // isDue reports whether the node should be probed only to update the estimate. It returns true once per measurement,
 // and not while there are other signs of load.
 func (l *latency) isDue() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.tooSlowForWaiters() && l.waiters.Load() > 0 {
+		return true // their long timeout must end with the slow responses
+	}
 	if !isSlow(l.current()) || time.Now().Before(l.dueAt) || processDelay() > 0 || l.calls.Backlog() > 0 {
 		return false
 	}
@@ -102,7 +110,7 @@ func (l *latency) probeTimeout() time.Duration {
 	switch {
 	case l.waiters.Load() == 0:
 		return timeout
-	case min(l.last, l.current()) < retry.WaiterProbeTimeout:
+	case !l.tooSlowForWaiters():
 		return min(timeout, retry.WaiterProbeTimeout)
 	}
 	// The waiters have found no faster node. If they kept leaving, they would never receive a grant.
@@ -128,7 +136,7 @@ func (l *latency) usualSilence() (checks int) {
 // toleratedSilence is like usualSilence, but leaves waiters the time to reach another node.
 func (l *latency) toleratedSilence() (checks int) {
 	if l.waiters.Load() > 0 {
-		return min(1, l.usualSilence())
+		return 0
 	}
 	return l.usualSilence()
 }
