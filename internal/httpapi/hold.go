@@ -43,10 +43,8 @@ func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {
 	if err := validateHold(req.Name, req.Token); err != nil {
 		return response{}, err
 	}
-	op := a.newOperation(a.Backend(r))
-	op.budget = nil
-	info, err := invoke(r.Context(), &op, op.backend.Touch, wire.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
-	return response{status: http.StatusOK, body: heldToJSON(info)}, op.result(err)
+	info, err := a.renew(r.Context(), a.Backend(r), wire.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
+	return response{status: http.StatusOK, body: heldToJSON(info)}, err
 }
 
 func validateHold(name string, t token) error {

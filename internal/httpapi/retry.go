@@ -34,6 +34,7 @@ type operation struct {
 	stopping  context.Context
 	budget    *retry.Budget    // of all requests to this node; nil for a renewal, which is exempt
 	slowCalls *retry.SlowCalls // of all requests to this node
+	keepOpen  bool             // a try may take all of responseTime
 
 	// submitted is true if a try may have taken effect that the response does not report.
 	submitted bool
@@ -109,6 +110,9 @@ func invoke[Request, Result any](ctx context.Context, op *operation, method func
 // tryLimit returns the time limit of the next try. The backend uses most of it to wait for a leader, so it must not
 // extend far beyond leaderlessTime.
 func (op *operation) tryLimit() time.Duration {
+	if op.keepOpen {
+		return responseTime
+	}
 	if op.leaderSeen.IsZero() {
 		return tryTime + op.slowCalls.Backlog()
 	}

@@ -1,0 +1,36 @@
+package httpapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// renew makes the calls of a renewal. A slow commit may still save the lock, so a try stays open for the whole request.
+// In case that try hangs at a former leader, ordinary tries run concurrently after tryTime, and the first success counts.
+func (a *api) renew(ctx context.Context, backend Backend, req wire.TouchRequest) (sema.Info, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	op := a.newOperation(backend)
+	op.budget = nil
+	second, secondDone := op, make(chan struct{})
+	var secondInfo sema.Info
+	var secondErr error
+	timer := time.AfterFunc(tryTime, func() {
+		defer close(secondDone)
+		if secondInfo, secondErr = invoke(ctx, &second, backend.Touch, req); secondErr == nil {
+			cancel()
+		}
+	})
+	op.keepOpen = true
+	info, err := invoke(ctx, &op, backend.Touch, req)
+	if cancel(); !timer.Stop() {
+		if <-secondDone; secondErr == nil {
+			return secondInfo, nil
+		}
+		op.submitted = op.submitted || second.submitted
+	}
+	return info, op.result(err)
+}

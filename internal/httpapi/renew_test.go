@@ -1,0 +1,42 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/internal/fakenode"
+)
+
+func TestRenewalSucceedsWithItsFirstCommit(t *testing.T) {
+	for name, tt := range map[string]struct{ first, later, want time.Duration }{
+		"slow commits":        {3 * time.Second, 3 * time.Second, 3 * time.Second},
+		"the slowest commits": {9999 * time.Millisecond, time.Hour, 9999 * time.Millisecond},
+		"a try that hangs":    {time.Hour, 0, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Config{}, func(h *harness) {
+				token := h.want(http.StatusOK, "POST", "/v1/acquire", `{"name": "a"}`).str("token")
+				var retried atomic.Bool
+				h.node.Intercept(func(ctx context.Context, _ any, apply func() error) error {
+					delay := tt.first
+					if retried.Swap(true) {
+						delay = tt.later
+					}
+					select {
+					case <-time.After(delay):
+						return apply()
+					case <-ctx.Done():
+						return fakenode.ErrLost
+					}
+				})
+				began := time.Now()
+				if h.want(http.StatusOK, "POST", "/v1/touch", `{"name": "a", "token": "`+token+`"}`); time.Since(began) != tt.want {
+					h.t.Errorf("the renewal took %v, want %v", time.Since(began), tt.want)
+				}
+			})
+		})
+	}
+}
