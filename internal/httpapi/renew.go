@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/semanode/sema"
@@ -9,7 +10,7 @@ import (
 )
 
 // renew makes the calls of a renewal. A slow commit may still save the lock, so a try stays open for the whole request.
-// In case that try hangs at a former leader, ordinary tries run concurrently after tryTime, and the first success counts.
+// In case that try hangs at a former leader, ordinary tries run concurrently after tryTime, and the first result counts.
 func (a *api) renew(ctx context.Context, backend Backend, req wire.TouchRequest) (sema.Info, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -20,17 +21,20 @@ func (a *api) renew(ctx context.Context, backend Backend, req wire.TouchRequest)
 	var secondErr error
 	timer := time.AfterFunc(tryTime, func() {
 		defer close(secondDone)
-		if secondInfo, secondErr = invoke(ctx, &second, backend.Touch, req); secondErr == nil {
+		if secondInfo, secondErr = invoke(ctx, &second, backend.Touch, req); decided(secondErr) {
 			cancel()
 		}
 	})
 	op.keepOpen = true
 	info, err := invoke(ctx, &op, backend.Touch, req)
 	if cancel(); !timer.Stop() {
-		if <-secondDone; secondErr == nil {
-			return secondInfo, nil
+		if <-secondDone; decided(secondErr) {
+			return secondInfo, secondErr
 		}
 		op.submitted = op.submitted || second.submitted
 	}
 	return info, op.result(err)
 }
+
+// decided reports whether err is the log's result for a renewal.
+func decided(err error) bool { return err == nil || errors.Is(err, sema.ErrNotHeld) }
