@@ -61,7 +61,7 @@ type Config struct {
 	// TryTimeout is how long to wait for one node before trying the next. The default is 2 s. A try
 	// also takes at most half of the context's remaining time, which leaves time for another node if
 	// one hangs. While the cluster responds slowly, the timeout grows by up to 8 s, and a busy node gets
-	// a second try. It does not apply to background renewals, whose timing follows from the TTL.
+	// a second try. For background renewals, it affects only the size of batches.
 	TryTimeout time.Duration
 	// BackoffBase and BackoffMax control the delay after a failed try. The delay is random, up to a
 	// limit that starts at BackoffBase and doubles until it reaches BackoffMax. The defaults are 25 ms

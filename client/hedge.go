@@ -19,9 +19,10 @@ import (
 // errTryLeftOpen is recorded for a try that has timed out but may still succeed.
 var errTryLeftOpen = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 
-// A hedgedTry is one try of [caller.hedge]. The fields after node are its result.
+// A hedgedTry is one try of [caller.hedge]. The fields after due are its result.
 type hedgedTry struct {
 	node   *node
+	due    time.Time
 	leader string
 	sent   bool
 	err    error
@@ -53,10 +54,9 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 			}
 			if open[try.node]--; try == latest {
 				latest = nil
-			} else { // the result replaces the suspicion
-				t.tried = slices.DeleteFunc(t.tried, func(n *node) bool { return n == try.node })
-				c.nodes.markHealthy(try.node)
 			}
+			t.tried = slices.DeleteFunc(t.tried, func(n *node) bool { return n == try.node })
+			c.nodes.markHealthy(try.node) // the result replaces the suspicion
 			again, err := t.handleFailure(ctx, try.node, try.err, try.sent)
 			if err != nil {
 				return err
@@ -69,7 +69,9 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 		case <-c.life.Done():
 		case <-ctx.Done():
 		}
-		if latest != nil {
+		if latest != nil && ctx.Err() == nil && time.Now().Before(latest.due) { // an earlier try has failed
+			t.tried, t.maybeApplied = append(t.tried, latest.node), true
+		} else if latest != nil {
 			_, _ = t.handleFailure(ctx, latest.node, errTryLeftOpen, true) // a timeout is never final
 		}
 		if ctx.Err() != nil {
@@ -86,8 +88,8 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 		if open[n]++; newRound {
 			t.tried = nil
 		}
-		try := &hedgedTry{node: n}
-		latest, next = try, time.Now().Add(switchTime)
+		try := &hedgedTry{node: n, due: time.Now().Add(switchTime)}
+		latest, next = try, try.due
 		running.Go(func() {
 			defer conn.renewals.Done()
 			limited, cancel := context.WithTimeout(nodeconn.KeepOpen(ctx), retry.OpenTryTime)
@@ -119,11 +121,28 @@ func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *nod
 		return nil, nil, false, sema.ErrClosed
 	}
 	if !ns.local && (open[n] > 0 || n.down() || n.retired) { // n's connection may hang, or be waiting for gRPC's backoff
-		if conn, err = ns.newNode(n.endpoint, n.resolved); err != nil {
+		if conn, err = ns.extraConnection(n); err != nil {
 			return nil, nil, false, err
 		}
-		defer ns.closeLater(conn)
 	}
 	conn.renewals.Add(1)
 	return n, conn, newRound, nil
+}
+
+// extraConnection returns a new connection to n, which is closed when its renewals have ended. Renewals that start at
+// about the same time share it, so that many locks cannot cause many handshakes. ns.mu must be held.
+func (ns *nodes) extraConnection(n *node) (_ *node, err error) {
+	if n.extra == nil {
+		if n.extra, err = ns.newNode(n.endpoint, n.resolved); err != nil {
+			return nil, err
+		}
+		ns.closing.Go(func() {
+			time.Sleep(retry.MinTryTimeout / 2)
+			ns.mu.Lock()
+			defer ns.mu.Unlock()
+			ns.closeLater(n.extra)
+			n.extra = nil
+		})
+	}
+	return n.extra, nil
 }

@@ -46,6 +46,7 @@ type node struct {
 
 	// Guarded by nodes.mu.
 	spare      *node     // a second connection, or nil; see dialSpare
+	extra      *node     // likewise; see extraConnection
 	retired    bool      // the connection is being closed
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
 	hungUntil  time.Time // the node did not respond to calls; avoid it until this time or until it responds

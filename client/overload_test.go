@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/transport"
 )
 
@@ -469,4 +470,31 @@ func releaseBehindAcquires(t *testing.T) error {
 	}
 	synctest.Wait()
 	return c.Release(withTimeout(t, time.Second), "held")
+}
+
+func TestSlowConfirmationsShareTheirExtraConnections(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		m, dials := serve(t, nil), new(atomic.Int64)
+		c := dialWith(t, client.Config{Endpoints: []string{m.addr}, DialOptions: []grpc.DialOption{countDials(dials, m.addr)}})
+		writer := lock(t, c, "job", client.LockOptions{Timeout: time.Hour})
+		var readers sync.WaitGroup
+		for range 50 {
+			readers.Go(func() {
+				if _, err := c.Lock(t.Context(), "job", client.LockOptions{Shared: true}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(15 * time.Second)
+		m.Intercept(func(ctx context.Context, req any, apply func() error) error {
+			if _, ok := req.(transport.TouchRequest); ok && !wakeup.Sleep(ctx, 5*time.Second) {
+				return ctx.Err()
+			}
+			return apply()
+		})
+		unlock(t, writer)
+		if readers.Wait(); dials.Load() != 3 {
+			t.Errorf("the client dialed %d times, want once at first and once after each switch time", dials.Load())
+		}
+	})
 }

@@ -35,7 +35,7 @@ const (
 // If the next heartbeat starts first, heartbeat leaves the remaining locks to it.
 func (k *keepAlive) heartbeat(ctx context.Context, due []*renewal, number int) (ok bool) {
 	if len(due) > minBatch && !failpoint.On(failpoint.WholeRenewal) {
-		sortByDeadline(due)
+		k.sortByDeadline(due)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -55,9 +55,9 @@ func (k *keepAlive) heartbeat(ctx context.Context, due []*renewal, number int) (
 	return true
 }
 
-// sortByDeadline sorts locks by the end of their leases. Equal deadlines are ordered by token, which
-// keeps the order stable from one heartbeat to the next.
-func sortByDeadline(locks []*renewal) {
+// sortByDeadline sorts locks by the end of their leases, assuming that pending requests succeed. Equal deadlines are
+// ordered by token, which keeps the order stable from one heartbeat to the next.
+func (k *keepAlive) sortByDeadline(locks []*renewal) {
 	type keyed struct {
 		left  time.Duration
 		token uint64
@@ -65,9 +65,11 @@ func sortByDeadline(locks []*renewal) {
 	}
 	now := boottime.Now()
 	keys := make([]keyed, len(locks))
-	for i, l := range locks {
-		keys[i] = keyed{l.timeLeft(now), l.id.Token, l}
+	k.mu.Lock()
+	for i, r := range locks {
+		keys[i] = keyed{max(r.timeLeft(now), r.lease.ValidFor()-now.Sub(r.startedAt)), r.id.Token, r}
 	}
+	k.mu.Unlock()
 	slices.SortFunc(keys, func(a, b keyed) int { return cmp.Or(cmp.Compare(a.left, b.left), cmp.Compare(a.token, b.token)) })
 	for i := range keys {
 		locks[i] = keys[i].lock
@@ -150,7 +152,8 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 			again = append(again, r)
 		}
 	}
-	k.retrySoon(again...)
+	again = append(again, resp.omitted...)
+	k.retrySoon(again...) // in case this heartbeat ends first
 	took, before, behind := now.Sub(began), k.batch, late || k.tooLate > 0
 	k.resize(len(locks)-len(again), took, target, behind)
 	if behind {
@@ -173,16 +176,23 @@ type renewalResponse struct {
 	sent     boottime.Time
 	locks    []*renewal
 	outcomes []wire.TouchOutcome // one for each of locks
+	omitted  []*renewal          // did not fit into the try
 }
 
 // send sends a renewal until it has a response. Each try omits the locks that have ended, or that a later request has
-// renewed. If that leaves none, the response is empty.
+// renewed. If that leaves none, the response is empty. Only the first try has more than minBatch locks, because its size
+// may be the reason why it is slow.
 func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.Time, target time.Duration) (first renewalResponse, err error) {
 	var once sync.Once
 	var invalid error
+	limit := len(locks)
 	err = k.caller.hedge(ctx, semav1.Sema_TouchAll_FullMethodName, func() (rpcFunc, time.Duration) {
 		try, req, switchTime := renewalResponse{sent: boottime.Now()}, wire.TouchAllRequest{Attempt: k.session.Ack()}, retry.TryTimeout
-		for _, r := range locks {
+		for i, r := range locks {
+			if len(try.locks) == limit {
+				try.omitted = locks[i:]
+				break
+			}
 			if !r.lease.Ended() && r.lease.Sent().Sub(began) <= 0 {
 				try.locks, req.Holds, switchTime = append(try.locks, r), append(req.Holds, r.id), min(switchTime, retry.SwitchTime(r.ttl))
 			}
@@ -190,8 +200,8 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 		if len(try.locks) == 0 {
 			return nil, 0
 		}
-		if len(try.locks) > minBatch { // its size makes the request slow, and copies would add to the load
-			switchTime = max(switchTime, 2*target)
+		if len(try.locks) > minBatch && !failpoint.On(failpoint.WholeRenewal) {
+			switchTime, limit = max(switchTime, 2*target), minBatch
 		}
 		return func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
 			resp, err := sc.TouchAll(ctx, wire.TouchAllToWire(req), opts...)

@@ -187,3 +187,16 @@ func TestDeniedRenewalsDoNotBlockOthers(t *testing.T) {
 		wantHeld(t, locks, len(locks))
 	})
 }
+
+// One request for all locks would suddenly take longer than their leases last.
+func TestRenewalFollowsALateLargeRequestWithSmallOnes(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	withSlowLeader(t, time.Millisecond, func(t *testing.T, leader *slowLeader, c *client.Client) {
+		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 9 * time.Second})
+		time.Sleep(10 * time.Second)
+		leader.entryTime.Store(int64(800 * time.Millisecond))
+		time.Sleep(30 * time.Second)
+		wantHeld(t, locks, 4*entryLocks)
+	})
+}

@@ -26,7 +26,7 @@ var ErrSilent = status.Error(codes.Unavailable, "the node does not respond")
 // report a vanished machine, a stopped process or a network that drops packets. While calls are pending
 // and no data arrives, Conn therefore probes the node's health service, which requires no permission.
 // If still no data arrives, the pending calls fail as if the node had crashed. Conn closes the
-// connection a few seconds later, or as soon as another call needs it, and gRPC then reconnects.
+// connection a few seconds later, or as soon as another call needs it (but see [KeepIfSilent]), and gRPC then reconnects.
 //
 // A busy node differs from a frozen one in that it responds late. Conn then keeps the connection, and
 // probes later and with a longer timeout until the node responds quickly again; see [latency].

@@ -147,9 +147,9 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 	for silentSince, gaveUp := began, false; ; {
 		deadline := silentSince.Add(timeout())
 		if gaveUp && c.keepIfSilent {
-			deadline = time.Now().Add(retry.MaxResponseTime)
+			deadline = silentSince.Add(retry.MaxResponseTime)
 		} else if gaveUp {
-			deadline = time.Now().Add(retry.LateProbeTime)
+			deadline = silentSince.Add(retry.LateProbeTime)
 		}
 		select {
 		case err := <-done:
@@ -158,7 +158,7 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 				c.latency.observe(time.Since(began))
 			}
 			return
-		case <-time.After(time.Until(deadline)):
+		case <-time.After(min(time.Until(deadline), retry.ProbeInterval)):
 		}
 		catchUp()
 		switch now := c.received.Load(); {
@@ -168,14 +168,17 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 			}
 			c.latency.unanswered(time.Since(began))
 			received, silentSince, gaveUp = now, time.Now(), false
+		case time.Now().Before(deadline):
 		case time.Since(deadline) > timeout()/4: // this process was paused, and a response may be waiting to be read
 			silentSince = time.Now()
 		case gaveUp:
-			c.closeSilent(conn)
+			if silentSince = time.Now(); !c.keepIfSilent || c.calls.Load() == 0 { // the remaining calls are renewals
+				c.closeSilent(conn)
+			}
 		case time.Since(silentSince) >= timeout():
 			c.latency.unanswered(time.Since(began))
 			c.giveUpCalls(conn)
-			gaveUp = true
+			silentSince, gaveUp = time.Now(), true
 		}
 	}
 }
