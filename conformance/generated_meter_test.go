@@ -13,6 +13,7 @@ import (
 	"github.com/semanode/sema/conformance/internal/judge"
 	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/conformance/internal/schedule"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -34,6 +35,8 @@ type meter struct {
 	mu       sync.Mutex
 	measured judge.Measurements
 	stalls   map[*driver.Driver][]judge.Span
+	outages  [schedule.Nodes]int // in progress
+	lastRead time.Duration       // when a direct read last succeeded
 }
 
 // startMeter starts to measure. The caller must call stop, unless there is an error.
@@ -50,7 +53,10 @@ func startMeter(ctx context.Context, cluster *nodes.Cluster, subjects []*subject
 		renew := func(ctx context.Context) error { return node.RenewThroughProxy(ctx, probeName, token) }
 		m.repeat(func(due time.Duration) {
 			m.tasks.Go(func() { // a slow probe must not delay the next
-				p := m.probe(ctx, due, renew)
+				p := judge.Probe{Span: judge.Span{From: due, To: m.now()}}
+				if m.worthProbing(i) {
+					p = m.probe(ctx, due, renew)
+				}
 				m.update(func() { m.measured.Nodes[i].Probes = append(m.measured.Nodes[i].Probes, p) })
 			})
 		})
@@ -60,9 +66,15 @@ func startMeter(ctx context.Context, cluster *nodes.Cluster, subjects []*subject
 		return err
 	}
 	m.repeat(func(due time.Duration) {
-		if p := m.probe(ctx, due, read); !p.OK || p.Length() > minFailover {
-			m.update(func() { m.measured.Failovers = append(m.measured.Failovers, p.Span) })
-		}
+		p := m.probe(ctx, due, read)
+		m.update(func() {
+			if !p.OK || p.Length() > minFailover {
+				m.measured.Failovers = append(m.measured.Failovers, p.Span)
+			}
+			if p.OK {
+				m.lastRead = p.To
+			}
+		})
 	})
 	for _, s := range subjects {
 		m.repeat(func(due time.Duration) {
@@ -93,8 +105,24 @@ func (m *meter) probe(ctx context.Context, due time.Duration, call func(context.
 	return judge.Probe{Span: judge.Span{From: due, To: m.now()}, OK: err == nil}
 }
 
-func (m *meter) recordOutage(node int, outage judge.Span) {
-	m.update(func() { m.measured.Nodes[node].Outages = append(m.measured.Nodes[node].Outages, outage) })
+// worthProbing reports whether a probe could show that the node works. Other probes count as failed without being sent.
+// They would pile up, each with new connections, and keep an overloaded machine from recovering.
+func (m *meter) worthProbing(node int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.outages[node] == 0 && m.now()-m.lastRead < judge.Spare
+}
+
+// beginOutage records an outage of a node that lasts until end is called.
+func (m *meter) beginOutage(node int) (end func()) {
+	from := m.now()
+	m.update(func() { m.outages[node]++ })
+	return func() {
+		m.update(func() {
+			m.outages[node]--
+			m.measured.Nodes[node].Outages = append(m.measured.Nodes[node].Outages, judge.Span{From: from, To: m.now()})
+		})
+	}
 }
 
 func (m *meter) update(f func()) {

@@ -109,13 +109,12 @@ func (r *seedRun) runFaults(ctx context.Context) (err error) {
 				processes[f.Node].Lock()
 				defer processes[f.Node].Unlock()
 			}
-			from := r.meter.now()
+			if f.Kind != schedule.Delay {
+				defer r.meter.beginOutage(f.Node)()
+			}
 			heal, err := r.inject(ctx, f)
 			<-r.at(f.To)
 			errs[i] = errors.Join(err, heal())
-			if f.Kind != schedule.Delay {
-				r.meter.recordOutage(f.Node, judge.Span{From: from, To: r.meter.now()})
-			}
 		})
 	}
 	faults.Wait()

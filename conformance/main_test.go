@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -37,6 +38,7 @@ const defaultParallel = "24"
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", defaultParallel) // before parsing, so that the command line overrides it
+	debug.SetGCPercent(800)                        // this process carries all traffic, which each collection delays on a busy machine
 	proc.KillAllOnInterrupt()
 	m.Run()
 }

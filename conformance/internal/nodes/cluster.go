@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -114,7 +115,9 @@ func (n *Node) listen() (err error) {
 	if n.Proxy, err = proxy.ListenAndRecord(loopback.FreeAddr(), n.clientAddr); err != nil {
 		return err
 	}
-	n.raftProxy, err = proxy.ListenAndRecord(loopback.FreeAddr(), n.raftAddr)
+	n.raftProxy, err = proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", n.raftAddr)
+	})
 	return err
 }
 
