@@ -15,8 +15,8 @@ import (
 	"github.com/semanode/sema/conformance/protocol"
 )
 
-// sparseChecks is the check interval of the blocks under faults, of which hundreds run at once.
-const sparseChecks = 100 * time.Millisecond
+// sparseChecks is the check interval of the blocks under faults, of which over a hundred run at once.
+const sparseChecks = 200 * time.Millisecond
 
 // lockName returns a name that is not part of any other, so that a fault can select it.
 func (s *subject) lockName(role string, index int) string {

@@ -62,8 +62,8 @@ func (r *results) fail(report string) {
 
 // testGenerated runs the schedule of each seed with all drivers at once, and reports the results in a subtest for each.
 func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
-	// The start of a seed needs the most CPU time, so seeds start one after the other.
-	const startInterval = 700 * time.Millisecond // for each driver
+	// A seed needs about 2 s of CPU time for each driver. At this pace, two cores have time to spare.
+	const startInterval = 1500 * time.Millisecond // for each driver
 	all := map[string]*results{}
 	for _, d := range drivers {
 		all[d.Name] = &results{cases: map[property]int{}, judged: map[property]int{}}
