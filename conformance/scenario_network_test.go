@@ -73,6 +73,8 @@ func lostGrant(s *scene) {
 func expiredGrant(s *scene) {
 	waiter := s.stallGrant(options{ttl: shortTTL / 2})
 	waiter.exemptFromFIFO() // it has had its turn, so the rival may overtake it
+
+	s.network().Inject(onlyMarked(stallRequests)) // each retry of the acquire would renew the grant
 	rival := s.rival(job).awaitAcquired()
 	s.network().Heal()
 
