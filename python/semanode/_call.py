@@ -55,6 +55,8 @@ class Call(Generic[T]):
     """The request keeps a lock or a queue position, so its retries do not wait for the retry budget."""
     headers: Mapping[str, str] | None = None
     renewal: Renewal | None = None
+    keeps_lease: bool = False
+    """A `Renewer` sends the request, so one node's rejection must not keep it from the others."""
 
     unsettled: int = 0
     """The number of tries that were sent and are not known to have had no effect."""

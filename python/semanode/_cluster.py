@@ -80,7 +80,7 @@ class Cluster:
     async def renew(self, name: str, token: int, within: float = CALL_TIME, renewal: Renewal | None = None) -> Hold:
         fields, slots = _hold(name, token), self.limits.renewals
         call = Call("POST", "/v1/touch", fields, _wire.to_own_hold, name, slots, within, urgent=True, exempt=True)
-        call.renewal = renewal or Renewal()
+        call.renewal, call.keeps_lease = renewal or Renewal(), renewal is not None
         return await self._send(call)
 
     async def release(self, name: str, token: int, within: float = CALL_TIME, retry: bool = False) -> bool:

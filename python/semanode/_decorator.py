@@ -69,13 +69,14 @@ def decorate(function: F, lock_for: LockFor, *, skip: bool = False) -> F:
 def _call(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> Any:
     try:
         with lock:
+            entry = lock._entry_of_block(sys._getframe())
             skip_later, skip = skip, False  # the run has begun, so a LockHeld no longer means that the lock is busy
             result = _reject_task(function, _reject_generator(function, work()))
             if not inspect.iscoroutine(result):
                 return result
             # The coroutine may never be awaited, so it acquires the lock for itself. A release would start the minimum
             # hold time and keep it out.
-            lock._entry_of_block(sys._getframe()).unused = True
+            entry.unused = True
         return _await_later(lock, function, result, skip_later)
     except LockHeld as held:
         if skip and not isinstance(held, SelfDeadlock):

@@ -77,9 +77,15 @@ class Failover:
                 node = sent.open[sent.final].node
                 assert node
                 call.node = node.name
+                if sent.is_inconclusive(sent.final.exception()):
+                    self._nodes.avoid(node)
                 result = sent.final.result()
                 self._nodes.prefer(node)
                 return result
+        except asyncio.CancelledError:
+            if call.wait:
+                self._avoid_silent_nodes(sent)
+            raise
         except UnicodeEncodeError:
             raise InvalidRequest("a string cannot be encoded as UTF-8", name=call.name) from None
         except SemaError as err:
@@ -92,6 +98,14 @@ class Failover:
             while sent.open:
                 sent.open.popitem()[0].cancel()
         raise call.no_response()
+
+    def _avoid_silent_nodes(self, sent: OpenTries[T]) -> None:
+        """Keep the request that follows an interrupted wait away from nodes whose sign of life is overdue."""
+        cutoff = _clock.monotonic() - _timeouts.PROBE_INTERVAL - _timeouts.SHORT_WAIT
+        for each in sent.open.values():
+            if each.node and max(each.began, each.node.shared.probe_returned) < cutoff:
+                self._nodes.avoid(each.node)
+                each.node.origin.close_idle()
 
     async def _keep_trying(self, sent: OpenTries[T]) -> None:
         """Start a try whenever the latest one has failed or is overdue."""
@@ -121,7 +135,8 @@ class Failover:
                 tries.backoff = Backoff()
             pause = self._note_failure(node, failure, call, tries)
             if node and not task.done():
-                node.origin.close_idle()  # they may hang too
+                if failure.avoid:
+                    node.origin.close_idle()  # they may hang too
                 if not call.renewal:  # the next try takes over its share of the connections
                     self.limits.add_overdue(task)
             if call.renewal:
@@ -196,9 +211,8 @@ class Failover:
                         yield change
                 raise Failed("the node ended the watch", maybe_applied=False)
             except Failed as err:
-                if (
-                    _clock.monotonic() - accepted > _timeouts.MAX_PAUSE
-                ):  # otherwise back off: each connection resends the state
+                # Back off after a short connection, because each one resends the state.
+                if _clock.monotonic() - accepted > _timeouts.MAX_PAUSE:
                     tries, call.failures = _Round(), {}
                 pause = self._note_failure(node, err, call, tries)
                 if _clock.monotonic() + pause >= deadline:
@@ -260,14 +274,15 @@ class Failover:
         request = node.origin.request(call.method, call.target(), headers, body, connect=within, respond=wait + within)
         try:
             with self._probed(node, call.name) if wait > _timeouts.FIRST_PROBE_AFTER else nullcontext():
-                async with slot or nullcontext(), request as reply:
-                    if (
-                        wait <= _timeouts.FIRST_PROBE_AFTER and reply.status < 500
-                    ):  # waiting does not help without a leader
-                        node.latency.record(_clock.monotonic() - this.began - wait)
-                    if not call.writes:  # a list may be long
-                        this.due = math.inf
-                    text = await reply.read(_timeouts.CALL_TIME)
+                async with slot or nullcontext():
+                    this.admitted = _clock.monotonic()
+                    async with request as reply:
+                        # A node without a leader is slow too, but waiting for it does not help.
+                        if wait <= _timeouts.FIRST_PROBE_AFTER and reply.status < 500:
+                            node.latency.record(_clock.monotonic() - this.admitted - wait)
+                        if not call.writes:  # a list may be long
+                            this.due = math.inf
+                        text = await reply.read(_timeouts.CALL_TIME)
             result = read_response(reply, text, call)
         except HTTPError as err:
             raise Failed.of(err) from err
@@ -343,7 +358,9 @@ class Failover:
         except Denied:
             self._may_read = False
         except Exception:  # a rejection, or an error of the token source, is no evidence against the node
-            pass
+            if this.admitted == math.inf:
+                node.probe_skipped = _clock.monotonic()
+                return
         returned = _clock.monotonic()
         if previous:  # if its connection hangs, those of the waiters may hang too
             await asyncio.wait([previous], timeout=_timeouts.MAX_SILENCE)

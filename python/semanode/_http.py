@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from semanode import _clock, _native, _process
 from semanode._endpoint import Endpoint
 from semanode._limits import Limits
-from semanode._response import MAX_HEAD, HTTPError, Response, Silence, as_http_error, buffered, describe
+from semanode._response import MAX_HEAD, HTTPError, Response, as_http_error, buffered, describe
 from semanode._timeouts import MAX_IDLE_TIME
 
 
@@ -160,7 +160,7 @@ class Origin:
                 writer.transport.max_size = MAX_HEAD // 2
             return _Connection(reader, writer)
         except TimeoutError as err:
-            raise Silence("connection timed out", sent=False) from err
+            raise HTTPError("connection timed out", sent=False) from err
         except (OSError, ValueError) as err:
             raise HTTPError(describe(err), sent=False) from err
 

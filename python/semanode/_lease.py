@@ -124,11 +124,8 @@ class Lease:
     def acquire_blocking(self) -> None:
         """Block until `acquired` is done."""
         tried = self._tried
-        if (
-            tried
-            and self._ttl >= _timeouts.MIN_DIRECT_TTL
-            and (grant := self.session.try_directly(self.request, tried))
-        ):
+        can_defer = self._ttl >= _timeouts.MIN_DIRECT_TTL
+        if tried and can_defer and (grant := self.session.try_directly(self.request, tried)):
             self.grant, tried.attempt = grant, None
             _runtime.loop().defer(self._start_renewal, min(self._ttl / 10, _timeouts.MAX_DIRECT_TIME))
             self.acquired.skip(None)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
-from types import FrameType, TracebackType
+from types import FrameType
 from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
 from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime, _statement
@@ -27,6 +27,7 @@ from semanode._promise import DONE, Promise
 from semanode._renewer import Grant
 from semanode._results import Answer
 from semanode._session import Deadline, Session
+from semanode._statement import Statement
 from semanode._timeouts import UNDO_PATIENCE
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -237,9 +238,9 @@ class Lock:
 
     @_statement.watched
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+        self, kind: type[BaseException] | None, error: object, trace: object, _from: Statement | None = None
     ) -> None:
-        self._exit(self._entry_of_block(sys._getframe(1)), kind)
+        self._exit(self._entry_of_block(sys._getframe(1), _from), kind)
 
     async def __aenter__(self) -> Lock:
         await self._enter_async(self._options.wait, sys._getframe(1))
@@ -247,9 +248,9 @@ class Lock:
 
     @_statement.watched
     async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+        self, kind: type[BaseException] | None, error: object, trace: object, _from: Statement | None = None
     ) -> None:
-        await self._exit_async(self._entry_of_block(sys._getframe(1)), kind)
+        await self._exit_async(self._entry_of_block(sys._getframe(1), _from), kind)
 
     def __call__(self, function: F) -> F:
         """Decorate a function or coroutine function, so that each call holds the lock."""
@@ -427,15 +428,22 @@ class Lock:
             raise NotHeld(f"{text}: pass the token to it, or use one object for each holder", name=self.name)
         return entries[-1]
 
-    def _entry_of_block(self, frame: FrameType) -> Entry:
+    def _entry_of_block(self, frame: FrameType, statement: Statement | None = None) -> Entry:
         """Return the entry that a `with` statement began. A generator may resume it in another thread or task."""
+        outer = statement.outer if statement else ()
         for entry in reversed(list(self._entries)):
-            if entry.frame is frame:
+            if entry.frame is frame and entry not in outer:
                 return entry
-        return self._entry_to_end(blocks=True)  # an ExitStack, or release() was called inside the block
+        entry = self._entry_to_end(blocks=True)  # an ExitStack, or release() was called inside the block
+        if entry in outer:
+            raise NotHeld("the lock was already released inside its block", name=self.name)
+        return entry
 
     def _entry_to_release(self) -> Entry:
         entry = self._entry_to_end(blocks=False)
+        if entry.statement and entry.frame:  # a plain block may take over from `acquire`, as with `threading.RLock`
+            decorated = entry.frame.f_globals is vars(_decorator)
+            entry.statement.outer = [other for other in list(self._entries) if other.frame or decorated]
         if entry.caller == Caller.current():
             self._outsiders.add(Scope.current())
         return entry

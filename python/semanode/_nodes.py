@@ -29,6 +29,8 @@ class Node:
     """The lock name of each request that waits at this node."""
     probe: asyncio.TimerHandle | asyncio.Task[None] | None = None
     """Checks the node while requests wait there."""
+    probe_skipped: float = float("-inf")
+    """When this client last had no token for a probe. Its waiters stay, because they could not send a request either."""
 
 
 class Nodes:

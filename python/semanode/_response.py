@@ -30,10 +30,6 @@ class HTTPError(Exception):
         """The connection had been used before, and the server has probably closed it for being idle."""
 
 
-class Silence(HTTPError):
-    """The server did not respond in time."""
-
-
 class Malformed(Exception):
     """The data is not HTTP/1.1."""
 
@@ -160,7 +156,7 @@ def as_http_error(*, begun: bool = False, stale: bool = False) -> Iterator[None]
     try:
         yield
     except TimeoutError as err:
-        raise Silence("incomplete response" if begun else "no response in time", sent=True) from err
+        raise HTTPError("incomplete response" if begun else "no response in time", sent=True) from err
     except (OSError, EOFError) as err:
         why = "connection closed before the end of the response" if isinstance(err, EOFError) else describe(err)
         raise HTTPError(why, sent=True, stale=stale) from err

@@ -45,10 +45,8 @@ class Deadline:
         now = _clock.monotonic()
         if wait is None:
             return Deadline(math.inf, math.inf)
-        return Deadline(
-            now + wait,
-            now + (max(wait + _timeouts.RESPONSE_TIME, _timeouts.MIN_TIME_LIMIT) if wait else _timeouts.CALL_TIME),
-        )
+        limit = max(wait + _timeouts.RESPONSE_TIME, _timeouts.MIN_TIME_LIMIT) if wait else _timeouts.CALL_TIME
+        return Deadline(now + wait, now + limit)
 
     def left(self) -> float:
         return self.wait - _clock.monotonic()
@@ -145,10 +143,9 @@ class Session:
 
         async def undo() -> None:
             lifetime = max(request.ttl, request.terms.at_least).total_seconds()
+            within = min(lifetime + _timeouts.CALL_TIME, _timeouts.MAX_UNDO_TIME)
             try:
-                await self.backend.undo(
-                    request.name, attempt, min(lifetime + _timeouts.CALL_TIME, _timeouts.MAX_UNDO_TIME)
-                )
+                await self.backend.undo(request.name, attempt, within)
             except Exception as error:
                 _log.log(logging.WARNING, "could not undo an acquire of %r, which will expire: %s", request.name, error)
             finally:
@@ -319,10 +316,8 @@ class Session:
                 # A full node rejects new waiters and keeps spare memory for retries. The flag is not set on every
                 # request, because then a caller without permission to read would not learn that the lock is held.
                 # An older node also rejects a request that it has queued, which shows only in the time that it took.
-                queued, acquire.needs_undo = (
-                    acquire.needs_undo or _clock.monotonic() - began > _timeouts.SWITCH_TIME,
-                    True,
-                )
+                queued = acquire.needs_undo or _clock.monotonic() - began > _timeouts.SWITCH_TIME
+                acquire.needs_undo = True
                 if not queued or attempt.retry and deadline.passed():
                     raise
                 if attempt.retry:
@@ -358,9 +353,8 @@ class Session:
                     with ticket.interruptible(timeout, not_before=_clock.monotonic() + short):
                         return await send(min(left, _timeouts.MAX_WAIT_PER_REQUEST))
                 if acquire.needs_undo and not attempt.retry:
-                    await asyncio.sleep(
-                        _timeouts.NESTED_POLL_INTERVAL if acquire.request.under else _timeouts.POLL_INTERVAL
-                    )
+                    pause = _timeouts.NESTED_POLL_INTERVAL if acquire.request.under else _timeouts.POLL_INTERVAL
+                    await asyncio.sleep(pause)
                 async with self.backend.limits.polls:
                     return await send(short)
         except TimeoutError:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import opcode
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from types import FrameType, MethodType
 from typing import Any, TypeVar, cast
@@ -30,6 +30,8 @@ class Statement:
         self._lock, self._frame = lock, frame
         self.recover: Callable[[], object] | None = None
         """Called if the statement ends before `disarm`."""
+        self.outer: Collection[object] = ()
+        """The entries that the statement must not end in place of its own, once `release` has ended that."""
 
     def watch(self, kept: T) -> T:
         """Treat the end of an object as the end of the statement."""
@@ -60,11 +62,13 @@ class _Exit:
             return method
         statement = Statement(lock, frame)
         # The interpreter would drop a plain method before the call. `async with` keeps only the call's coroutine.
-        call: Any = method if method.__name__ == "__exit__" else lambda *error: statement.watch(method(*error))
-        bound, starting[lock, frame] = statement.watch(partial(call)), statement
+        leave = partial(method, _from=statement)
+        bound = leave if method.__name__ == "__exit__" else partial(lambda *error: statement.watch(leave(*error)))
+        statement.watch(bound)
+        starting[lock, frame] = statement
         return bound
 
 
 def watched(function: T) -> T:
-    """Decorate `__exit__` or `__aexit__`."""
+    """Decorate `__exit__` or `__aexit__`. A statement passes itself as the argument `_from`."""
     return cast(T, _Exit(function))

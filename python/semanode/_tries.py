@@ -9,6 +9,7 @@ from typing import Generic, TypeVar
 
 from semanode import _clock
 from semanode._call import Call, Failed
+from semanode._errors import NotHeld, SemaError
 from semanode._nodes import Node
 from semanode._timeouts import MAX_SILENCE, MAX_TRY_TIME, SWITCH_TIME, WAITER_SWITCH_TIME
 
@@ -26,12 +27,15 @@ class Try:
     optional: bool = False
     """The call continues if the node is full."""
     began: float = field(default_factory=lambda: _clock.monotonic())
+    admitted: float = math.inf
+    """When it got its share of the connections."""
 
     def switch_at(self) -> float:
         """Return when the next try must start. During a wait, each successful probe postpones that."""
         if not self.node or self.wait_until <= self.began:
             return self.due
-        return min(self.due, max(self.began + WAITER_SWITCH_TIME, self.node.shared.probe_returned + MAX_SILENCE))
+        probed = max(self.node.shared.probe_returned, self.node.probe_skipped)
+        return min(self.due, max(self.began + WAITER_SWITCH_TIME, probed + MAX_SILENCE))
 
 
 class OpenTries(Generic[T]):
@@ -56,10 +60,18 @@ class OpenTries(Generic[T]):
                     other.cancel()
             await asyncio.wait([task], timeout=min(left, SWITCH_TIME))
         error = self._finish(task) if task.done() else None
-        return error or Failed("no response in time", maybe_applied=True)
+        # A try that spent most of its time waiting for a connection is no evidence against its node.
+        queued = latest.admitted > (latest.began + latest.due) / 2
+        return error or Failed("no response in time", maybe_applied=True, avoid=not queued)
+
+    def is_inconclusive(self, error: BaseException | None) -> bool:
+        """Report whether another node may accept a rejected renewal, as during the rollout of an access token."""
+        return self.call.keeps_lease and isinstance(error, SemaError) and not isinstance(error, NotHeld)
 
     def _finish(self, task: asyncio.Task[T]) -> Failed | None:
         error = Failed("no response in time", maybe_applied=True) if task.cancelled() else task.exception()
+        if self.is_inconclusive(error) and self.open.keys() - {task} and not self.final:
+            error = Failed(str(error), maybe_applied=False)
         if isinstance(error, Failed):
             self.open.pop(task, None)
             return error

@@ -14,7 +14,7 @@ from semanode import _response
 from semanode._endpoint import Endpoint
 from semanode._http import Origin
 from semanode._limits import Limits
-from semanode._response import HTTPError, Silence
+from semanode._response import HTTPError
 
 
 def origin_of(server: Server, **options) -> Origin:
@@ -93,7 +93,7 @@ async def test_concurrent_requests_use_separate_connections() -> None:
 async def test_timeout_discards_the_idle_connections() -> None:
     async with serving(responding(LENGTH)) as (origin, server):  # each connection is silent after one response
         await asyncio.gather(*(fetch(origin) for _ in range(5)))
-        with pytest.raises(Silence):
+        with pytest.raises(HTTPError, match="no response in time|incomplete response"):
             await fetch(origin, respond=0.01)
         assert await fetch(origin) == (200, b"hello")
         assert server.connections == 6
@@ -134,7 +134,7 @@ async def test_truncated_response_raises(reply: bytes) -> None:
             await fetch(origin)
         assert failure.value.sent and not failure.value.stale
     async with serving(responding(reply)) as (origin, _):
-        with pytest.raises(Silence) as failure:
+        with pytest.raises(HTTPError, match="no response in time|incomplete response") as failure:
             await fetch(origin, respond=0.05, body=0.05)
         assert failure.value.sent
 
@@ -187,7 +187,7 @@ async def test_refused_connection_is_reported_as_not_sent() -> None:
 async def test_tls_handshake_timeout_is_reported_as_not_sent() -> None:
     async with serving(responding()) as (_, server):
         origin = origin_of(server, tls=ssl.create_default_context)
-        with pytest.raises(Silence, match="timed out") as failure:
+        with pytest.raises(HTTPError, match="timed out") as failure:
             async with origin.request("GET", "/", {}, connect=0.05, respond=10):
                 pass
         assert not failure.value.sent

@@ -8,11 +8,14 @@ import random
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time, no_leader, now, success
 
 import semanode
+from semanode import _http, _nodes
+from semanode._backend import Renewal
 
 EPSILON = 0.001
 seeds = pytest.mark.parametrize("seed", range(12))
@@ -145,6 +148,28 @@ async def test_open_tries_are_closed_within_15_seconds() -> None:
                 assert now() - sent > 10 if connection.done() else now() - sent < 15
 
 
+@seeds
+@pytest.mark.parametrize("error", [(401, "UNAUTHENTICATED"), (403, "DENIED")])
+@pytest.mark.parametrize("order", [1, -1])
+@in_virtual_time
+async def test_node_that_rejects_the_token_does_not_cost_the_lock(
+    seed: int, error: tuple[int, str], order: int
+) -> None:
+    case = Case(seed)
+    case.wind_down = 0
+    nodes = [node(touch=delays(then=1.5 * case.switch)), node(touch=lambda: rejection(0, *error))]
+    await case.assert_kept(*nodes[::order])
+
+
+@in_virtual_time
+async def test_wait_for_a_connection_does_not_count_against_the_node() -> None:
+    async with connected(node(touch=delays(then=0.04))) as backend:
+        with patch.object(_http.Origin, "close_idle") as close_idle, patch.object(_nodes.Nodes, "avoid") as avoid:
+            await asyncio.gather(*(backend.renew("a", 1, renewal=Renewal(0.1)) for _ in range(150)))
+        assert not close_idle.called and not avoid.called
+        assert backend._failover._nodes.preferred.latency.peak == pytest.approx(0.04)
+
+
 # Safety.
 
 
@@ -271,6 +296,40 @@ async def test_waiters_of_many_clients_stay_at_a_node_while_their_probes_wait_fo
     async with connected(first, second):
         await asyncio.gather(*map(enter, range(50)))
     assert not second.requests
+
+
+@pytest.mark.parametrize("silence", [0.5, 1, 1.2, 2.8])
+@in_virtual_time
+async def test_second_local_waiter_does_not_keep_the_first_at_a_frozen_node(silence: float) -> None:
+    frozen, other = node(acquire=delays(), get=delays(0)), node()
+
+    async def enter(after: float) -> None:
+        await asyncio.sleep(after)
+        async with client.lock("a"):
+            pass
+
+    async with connected(frozen, other) as backend:
+        client = semanode.Client(backend=backend)
+        await asyncio.gather(enter(0), enter(0.5 + silence))
+    assert other.times("acquire")[0] <= frozen.times("get")[0] + 3
+
+
+@in_virtual_time
+async def test_unsent_probes_do_not_keep_another_client_at_a_frozen_node() -> None:
+    async def token(urgent: bool) -> str:
+        if 0 < now() < 10:
+            raise OSError("no token")
+        return "token"
+
+    async def enter(client: semanode.Client, name: str) -> float:
+        async with client.lock(name):
+            return now()
+
+    async with connected(node(acquire=delays(), get=delays()), node()) as backend:
+        backend._failover._token = token
+        async with semanode.Client(["127.0.0.1:1", "127.0.0.1:2"]) as other:
+            _, entered = await asyncio.gather(enter(semanode.Client(backend=backend), "a"), enter(other, "b"))
+    assert entered <= 3
 
 
 # Nothing left behind.

@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from semanode import _clock, _http, _limits, _process, _retry, _runtime, _settings
 from semanode._cluster import Cluster
-from semanode._response import Silence
+from semanode._response import HTTPError
 
 Reply = tuple[float, int, object]
 """The delay, status and body of a response."""
@@ -127,7 +127,7 @@ async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
         node = nodes[origin._port - 1]
         await asyncio.sleep(min(within, node.handshake))
         if within < node.handshake:
-            raise Silence("connection timed out", sent=False)
+            raise HTTPError("connection timed out", sent=False)
         return _http._Connection(*await node.connect())
 
     backend = Cluster(_settings.read([f"127.0.0.1:{port + 1}" for port in range(len(nodes))]))
