@@ -15,6 +15,8 @@ import {
 import { delay, fakeNode, NEVER, now } from "./virtual.js";
 
 // These modules must load after the clock has been replaced.
+const { acquireRequest } = await import("../dist/esm/arguments.js");
+const { Acquire } = await import("../dist/esm/worker/acquire.js");
 const { Budget } = await import("../dist/esm/worker/retry.js");
 const { watch } = await import("../dist/esm/worker/watch.js");
 
@@ -124,7 +126,8 @@ for (const fastest of [1000, 3000]) {
         const requests = sum(nodes, (node) => node.times("acquire").length + node.times("release").length);
         const connections = sum(nodes, (node) => node.connections);
         assertBetween(requests, workers * cycles * perCycle, workers * (cycles * perCycle + repeats));
-        assertBetween(connections, workers, workers * (1 + repeats) + sum(nodes, (node) => node.times("get").length));
+        const probes = queues ? size * cycles : 0; // one that times out loses its connection
+        assertBetween(connections, workers, workers * (1 + repeats) + probes);
       });
     }
   }
@@ -192,4 +195,22 @@ virtual("the connections of waiters are bounded, also if their node freezes", as
   node.reply = () => success(NEVER);
   await delay(8000);
   assertBetween(node.open, 192, limit + 128 + 192);
+});
+
+virtual("the waiters for one name use at most 128 connections", async () => {
+  const node = await fakeNode((op, body) => (op === "acquire" ? busy(isLong(body) ? NEVER : 50) : success(0)));
+  const session = sessionOf(node);
+  const request = acquireRequest("a", { wait: 60_000, ttl: TTL }, "owner", 0);
+  inBackground(times(1000, () => new Acquire(session, request, new Scope()).run()));
+  await delay(15_000);
+  assertBetween(node.connections, 96, 128);
+});
+
+virtual("renewals with a switch time of 2 s keep at most 512 connections to a frozen node", async () => {
+  const node = await fakeNode(() => success(NEVER));
+  const session = sessionOf(node);
+  inBackground(times(200, () => session.renew("a", 1n, { deadline: 30_000, scope: new Scope(), switchTime: 2000 })));
+  let peak = 0;
+  for (; now() < 20_000; await delay(500)) peak = Math.max(peak, node.open);
+  assert.equal(peak, 512);
 });

@@ -58,9 +58,8 @@ export class Acquire {
     this.#scope = scope;
     this.#name = request.fields.name;
     this.#waitUntil = monotonic() + wait;
-    this.#respondBy =
-      monotonic() +
-      (wait > 0 ? Math.max(wait + timeouts.RESPONSE_TIME, timeouts.MIN_ACQUIRE_TIME) : timeouts.CALL_TIME);
+    const limit = wait > 0 ? Math.max(wait + timeouts.RESPONSE_TIME, timeouts.MIN_ACQUIRE_TIME) : timeouts.CALL_TIME;
+    this.#respondBy = monotonic() + limit;
   }
 
   async run(): Promise<Acquired> {
@@ -159,9 +158,8 @@ export class Acquire {
       if (!(error instanceof NotHeldError)) throw error;
       return undefined;
     } finally {
-      const patience = this.#scope.canceled
-        ? timeouts.UNDO_PATIENCE
-        : Math.min(timeouts.UNDO_PATIENCE, this.#respondBy - monotonic());
+      const left = this.#scope.canceled ? Number.POSITIVE_INFINITY : this.#respondBy - monotonic();
+      const patience = Math.min(timeouts.UNDO_PATIENCE, left);
       if (attempt.needsUndo) await this.#session.undo(this.#name, attempt.key, this.#request.lifetime, patience);
       else this.#session.attempts.end(attempt.key);
     }
@@ -204,11 +202,8 @@ export class Acquire {
       const connected = queues.connect(ticket);
       const wait = queued && connected ? Math.min(this.#left, timeouts.MAX_WAIT_PER_REQUEST) : 0;
       try {
-        const body = await this.#send(
-          attempt,
-          Math.max(wait, timeouts.SHORT_WAIT),
-          connected ? undefined : lanes.polls,
-        );
+        const lane = connected ? undefined : lanes.polls;
+        const body = await this.#send(attempt, Math.max(wait, timeouts.SHORT_WAIT), lane);
         if (body.status === "ACQUIRED" && !queued) queues.noteTry(ticket, true);
         if (body.status !== BUSY) return body;
         attempt.needsUndo = true;
