@@ -26,6 +26,8 @@ EVERY_POINT = """
     def interrupt(frame, event, _):
         global left
         caller = frame.f_back if event == "call" else frame
+        if event == "call" and caller.f_code.co_name == "_finish":
+            return  # asyncio loses the wakeup of a task if its own call_soon is interrupted
         if event in ("call", "c_return") and any(f.f_globals.get("__package__") == "semanode" for f in (frame, caller)):
             if (left := left - 1) == 0:
                 raise Interrupt
