@@ -121,16 +121,15 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 		k.retrySoon(locks...)
 		return locks
 	}
-	now, late := boottime.Now(), false
+	now := boottime.Now()
+	late := slices.ContainsFunc(locks, func(r *renewal) bool { return r.timeLeft(now) <= 0 })
 	if failpoint.On(failpoint.LateLease) {
 		resp.sent = now
 	}
 	for i, r := range resp.locks {
 		switch outcome := resp.outcomes[i]; {
 		case outcome.Err == nil:
-			if !r.lease.ExtendAt(now, resp.sent) { // the lease ran out, or the lock was unlocked
-				late = late || r.timeLeft(now) <= 0
-			} else if r.lease.Sent() == resp.sent { // responses can arrive out of order
+			if r.lease.ExtendAt(now, resp.sent) && r.lease.Sent() == resp.sent { // responses can arrive out of order
 				r.expiresAt = outcome.ExpiresAt
 			}
 			if outcome.Cutoff != 0 && outcome.Cutoff != sema.MaxHoldTime { // the maximum was scheduled at the grant
