@@ -146,8 +146,13 @@ func keepBusy(t *testing.T, clients []*client.Client, cycles *atomic.Int64) (sto
 func overloadSlowLeader(t *testing.T, clients int, endpointsPerClient int) error {
 	nodes, endpoints := slowCluster(t)
 	all := make([]*client.Client, clients+1)
+	var holderDials atomic.Int64 // with one endpoint, each further try of a renewal takes a connection
 	for i := range all {
-		all[i] = dialWith(t, client.Config{Endpoints: endpoints[:endpointsPerClient]})
+		cfg := client.Config{Endpoints: endpoints[:endpointsPerClient]}
+		if i == clients {
+			cfg.DialOptions = []grpc.DialOption{countDials(&holderDials, endpoints[0])}
+		}
+		all[i] = dialWith(t, cfg)
 		if _, err := all[i].Get(t.Context(), "job"); !errors.Is(err, sema.ErrNotFound) {
 			t.Fatal(err)
 		}
@@ -161,15 +166,18 @@ func overloadSlowLeader(t *testing.T, clients int, endpointsPerClient int) error
 	const measured = 30 * time.Second
 	time.Sleep(30 * time.Second)
 	cycles.Store(0)
+	holderDials.Store(0)
 	accepted := nodes[0].accepted.Load()
 	time.Sleep(measured)
-	got, capacity, dials := cycles.Load(), int64(measured/(2*readCost)), nodes[0].accepted.Load()-accepted
+	got, capacity, dials := cycles.Load(), int64(measured/(2*readCost)), nodes[0].accepted.Load()-accepted-holderDials.Load()
 	t.Logf("%d of %d possible cycles, %d new connections", got, capacity, dials)
 	switch {
 	case got < capacity*60/100:
 		return fmt.Errorf("%d cycles, want at least 60%% of %d", got, capacity)
 	case dials > int64(clients)/10:
 		return fmt.Errorf("the clients opened %d more connections to the busy leader", dials)
+	case holderDials.Load() > int64(measured/(lock.Info().Timeout/15)):
+		return fmt.Errorf("the holder opened %d connections, want at most one per switch time", holderDials.Load())
 	case lock.Context().Err() != nil:
 		return fmt.Errorf("the holder lost its lock: %w", context.Cause(lock.Context()))
 	}

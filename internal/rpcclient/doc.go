@@ -20,14 +20,15 @@
 // respond, the client avoids it for five times the call's timeout.
 //
 // A busy node misses that timeout too, and a probe or a handshake costs it several times as much as a call. The client
-// therefore keeps the connection for 4 s more, and probes later and with a longer timeout after any sign of load:
+// therefore keeps the connection for 10 s more (a follower for 4 s), and probes later
+// and with a longer timeout after any sign of load:
 //
-//   - A probe or handshake is slow: the node lacks CPU time.
+//   - The last probe or handshake was slow: the node lacks CPU time.
 //   - Two calls in a row are slow: the leader's queue is long.
 //   - Ready goroutines wait for 25 ms: the client's own process lacks CPU time.
 //
-// A client's only endpoint may be a load balancer, so the client races a new connection against the silent one. A
-// renewal keeps its earlier tries open, because a busy node responds to the oldest first.
+// These signs delay neither a renewal, which moves on after a fixed time and keeps its earlier tries open, nor a queued
+// waiter. A client without a better node races a new connection against the silent one. Package retry has all timeouts.
 //
 // A client redials a node that is down at growing intervals of up to 5 s, and stops once another node has served it
 // (client/redial.go). Nodes redial each other within 1 s, and at once after an election. A node yields after every 16

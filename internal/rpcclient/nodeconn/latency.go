@@ -1,7 +1,6 @@
 package nodeconn
 
 import (
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,13 +9,8 @@ import (
 	"github.com/semanode/sema/internal/retry"
 )
 
-const (
-	// loadValidFor is how long a slow response counts as a sign of load. While calls are pending, it is measured
-	// again after a third to two thirds of this time.
-	loadValidFor = 15 * time.Second
-	// idleLatency is the longest response time that shows at once that a node is no longer busy.
-	idleLatency = 20 * time.Millisecond
-)
+// loadValidFor is how long a slow probe counts as a sign of load.
+const loadValidFor = 15 * time.Second
 
 // latency estimates how long a live node takes to respond. A probe involves neither Raft nor the disk, so its time is
 // the distance plus the wait for a CPU at both ends. It is safe for concurrent use.
@@ -24,12 +18,11 @@ type latency struct {
 	base    atomic.Int64 // the probe timeout without load, a time.Duration; it only decreases during a connection
 	waiters atomic.Int64 // see AddWaiters
 
-	mu         sync.Mutex
-	recent     time.Duration // the response time under the current load
-	last       time.Duration // that of the last probe or handshake
-	measuredAt time.Time
-	dueAt      time.Time        // when to measure again if recent is slow
-	calls      *retry.SlowCalls // may be nil
+	mu          sync.Mutex
+	last        time.Duration // the response time of the last probe or handshake
+	measuredAt  time.Time
+	unconfirmed bool             // a slow probe or handshake may be due to a pause, which must not delay the next failover
+	calls       *retry.SlowCalls // may be nil
 }
 
 // connected starts the estimate for a new connection from the time until the node's first bytes.
@@ -37,16 +30,7 @@ func (l *latency) connected(handshake time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.base.Store(int64(min(max(retry.MinProbeTimeout, 4*handshake), retry.MaxDistanceTimeout)))
-	l.last = handshake
-	l.recent, l.measuredAt, l.dueAt = max(handshake, l.current()), time.Now(), time.Time{} // it may only be starting up
-}
-
-// unanswered records that a probe has had no response for this long. That counts as its response time until the next
-// measurement, so that timeouts grow with each failure even if the load keeps every probe from completing.
-func (l *latency) unanswered(waited time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.recent, l.measuredAt, l.dueAt = max(waited, l.current()), time.Now(), time.Time{}
+	l.last, l.measuredAt, l.unconfirmed = handshake, time.Now(), isSlow(handshake)
 }
 
 // limitBase lowers the base timeout after a fast response. That takes one round trip, and a handshake at least two.
@@ -60,46 +44,31 @@ func (l *latency) limitBase(took time.Duration) {
 func (l *latency) observe(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, now := l.current(), time.Now()
 	l.limitBase(took)
-	l.recent, l.last, l.measuredAt, l.dueAt = took, took, now, now.Add(loadValidFor/3+rand.N(loadValidFor/3))
-	if took > idleLatency && took < before/2 { // response times vary widely under load
-		l.recent = before / 2
-	}
-	if !isSlow(before) {
-		l.dueAt = now // one slow response may be due to a pause, which must not delay the next failover
-	}
+	l.unconfirmed = isSlow(took) && !isSlow(l.current())
+	l.last, l.measuredAt = took, time.Now()
 }
 
 // isSlow reports whether a response time calls for more than the minimum timeout.
 func isSlow(took time.Duration) bool { return 4*took > retry.MinProbeTimeout }
 
-// current returns recent, or 0 if it is outdated. l.mu must be held.
+// current returns last, or 0 if it is outdated. l.mu must be held.
 func (l *latency) current() time.Duration {
-	if l.recent == 0 || time.Since(l.measuredAt) > loadValidFor {
+	if l.last == 0 || time.Since(l.measuredAt) > loadValidFor {
 		return 0
 	}
-	return l.recent
+	return l.last
 }
 
-// tooSlowForWaiters reports whether the last response would have made waiters leave. l.mu must be held.
-func (l *latency) tooSlowForWaiters() bool {
-	return min(l.last, l.current()) >= retry.WaiterProbeTimeout
-}
-
-// isDue reports whether the node should be probed only to update the estimate. It returns true once per measurement,
-// and not while there are other signs of load.
+// isDue reports whether the node should be probed only to update the estimate.
 func (l *latency) isDue() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.tooSlowForWaiters() && l.waiters.Load() > 0 {
-		return true // their long timeout must end with the slow responses
+	if l.unconfirmed && processDelay() == 0 && l.calls.Backlog() == 0 {
+		l.unconfirmed = false
+		return true
 	}
-	if !isSlow(l.current()) || time.Now().Before(l.dueAt) || processDelay() > 0 || l.calls.Backlog() > 0 {
-		return false
-	}
-	l.dueAt = time.Now().Add(loadValidFor)
-	return true
+	return l.waiters.Load() > 0 && l.current() >= retry.WaiterProbeTimeout // their long timeout must end with its cause
 }
 
 // probeTimeout returns how long a probed node has to send any byte.
@@ -110,7 +79,7 @@ func (l *latency) probeTimeout() time.Duration {
 	switch {
 	case l.waiters.Load() == 0:
 		return timeout
-	case !l.tooSlowForWaiters():
+	case l.current() < retry.WaiterProbeTimeout:
 		return min(timeout, retry.WaiterProbeTimeout)
 	}
 	// The waiters have found no faster node. If they kept leaving, they would never receive a grant.

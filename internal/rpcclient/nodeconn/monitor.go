@@ -166,7 +166,6 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 			if time.Since(began) > retry.MaxResponseTime {
 				cancel()
 			}
-			c.latency.unanswered(time.Since(began))
 			received, silentSince, gaveUp = now, time.Now(), false
 		case time.Now().Before(deadline):
 		case time.Since(deadline) > timeout()/4: // this process was paused, and a response may be waiting to be read
@@ -176,7 +175,6 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 				c.closeSilent(conn)
 			}
 		case time.Since(silentSince) >= timeout():
-			c.latency.unanswered(time.Since(began))
 			c.giveUpCalls(conn)
 			silentSince, gaveUp = time.Now(), true
 		}
