@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -480,11 +481,11 @@ func TestRenewalToleratesSlowResponses(t *testing.T) {
 func TestSlowRenewalLeavesTimeForTheNext(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: time.Second})
-		touches := 0
+		var touches atomic.Int64
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			time.Sleep(100 * time.Millisecond)
 			if _, ok := req.(transport.TouchAllRequest); ok {
-				if touches++; touches == 1 {
+				if touches.Add(1) == 1 {
 					time.Sleep(500 * time.Millisecond)
 				}
 			}
@@ -492,7 +493,7 @@ func TestSlowRenewalLeavesTimeForTheNext(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		if err := l.Context().Err(); err != nil {
-			t.Errorf("lost the lock after %d renewals: %v", touches, context.Cause(l.Context()))
+			t.Errorf("lost the lock after %d renewals: %v", touches.Load(), context.Cause(l.Context()))
 		}
 		unlock(t, l)
 	})
