@@ -19,7 +19,7 @@ type latency struct {
 	waiters atomic.Int64 // see AddWaiters
 
 	mu          sync.Mutex
-	last        time.Duration // the response time of the last probe or handshake
+	last        time.Duration // the response time of the last probe
 	measuredAt  time.Time
 	unconfirmed bool             // a slow probe or handshake may be due to a pause, which must not delay the next failover
 	calls       *retry.SlowCalls // may be nil
@@ -30,7 +30,7 @@ func (l *latency) connected(handshake time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.base.Store(int64(min(max(retry.MinProbeTimeout, 4*handshake), retry.MaxDistanceTimeout)))
-	l.last, l.measuredAt, l.unconfirmed = handshake, time.Now(), isSlow(handshake)
+	l.unconfirmed = isSlow(handshake)
 }
 
 // limitBase lowers the base timeout after a fast response. That takes one round trip, and a handshake at least two.
