@@ -94,6 +94,7 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		Version:      cmp.Or(b.cfg.Version, moduleVersion()),
 		Level:        level,
 		MaxLevel:     b.ownLevel(),
+		Warnings:     strings.Join(b.warnings(), "\n"),
 	}
 }
 

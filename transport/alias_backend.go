@@ -302,6 +302,7 @@ type ClusterStatus = wire.ClusterStatus
 //     the active access file
 //   - Version string: the version of the node's program
 //   - Level, MaxLevel int: the feature level of the log that the node has applied, and the highest that it supports
+//   - Warnings string: one line for each problem that the node has detected
 //
 // Room, Access, Version and the levels are zero if the node does not report them.
 type NodeStatus = wire.NodeStatus

@@ -3,6 +3,7 @@ package wire
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -301,7 +302,7 @@ func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
 			Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access,
-			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel)})
+			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: n.warningList()})
 	}
 	return m
 }
@@ -313,7 +314,8 @@ func StatusFromWire(m *semav1.StatusResponse) ClusterStatus {
 		st.Nodes = append(st.Nodes, NodeStatus{ID: n.GetId(), RaftAddr: n.GetRaftAddr(), GRPCAddr: n.GetGrpcAddr(), Leader: n.GetLeader(),
 			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
 			Err: n.GetError(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
-			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel())})
+			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()),
+			Warnings: strings.Join(n.GetWarnings(), "\n")})
 	}
 	return st
 }

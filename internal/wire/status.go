@@ -48,6 +48,12 @@ type NodeStatus struct {
 	Version  string // empty if the node does not report it
 	Level    int    // feature level of the log that the node has applied; 0 if unknown
 	MaxLevel int    // highest feature level that the node supports; 0 if unknown
+	// Warnings has one line for each problem that the node has detected. A slice would make the type incomparable.
+	Warnings string
+}
+
+func (n NodeStatus) warningList() []string {
+	return strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })
 }
 
 // HasLeader reports whether one of the nodes is serving as leader.
@@ -63,9 +69,16 @@ func (st ClusterStatus) FeatureLevel() (level int) {
 	return level
 }
 
-// Warnings returns human-readable warnings about disagreeing endpoints, an unfinished upgrade and access control.
+// Warnings returns human-readable warnings about disagreeing endpoints, an unfinished upgrade and access control,
+// followed by those of each node.
 func (st ClusterStatus) Warnings() []string {
-	return slices.Concat(st.Disagreements, st.upgradeWarnings(), st.AccessWarnings())
+	warnings := slices.Concat(st.Disagreements, st.upgradeWarnings(), st.AccessWarnings())
+	for _, n := range st.Nodes {
+		for _, warning := range n.warningList() {
+			warnings = append(warnings, n.ID+": "+warning)
+		}
+	}
+	return warnings
 }
 
 // upgradeWarnings names the nodes that keep the feature level down, or else those whose versions differ.

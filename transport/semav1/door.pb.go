@@ -110,9 +110,14 @@ type IdentifyResponse struct {
 	// The node's member name. Empty until it participates in the cluster.
 	Member string `protobuf:"bytes,13,opt,name=member,proto3" json:"member,omitempty"`
 	// The highest feature level that the node supports. 0 means 1.
-	Level         uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
+	// 16 random bytes, generated at each start. They distinguish a node from a copy of its disk.
+	// Empty if the node's version does not report them.
+	Process []byte `protobuf:"bytes,15,opt,name=process,proto3" json:"process,omitempty"`
+	// The caller's Raft address in the membership at membership_index, if it is a member.
+	MemberRaftAddr string `protobuf:"bytes,16,opt,name=member_raft_addr,json=memberRaftAddr,proto3" json:"member_raft_addr,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *IdentifyResponse) Reset() {
@@ -243,6 +248,20 @@ func (x *IdentifyResponse) GetLevel() uint32 {
 	return 0
 }
 
+func (x *IdentifyResponse) GetProcess() []byte {
+	if x != nil {
+		return x.Process
+	}
+	return nil
+}
+
+func (x *IdentifyResponse) GetMemberRaftAddr() string {
+	if x != nil {
+		return x.MemberRaftAddr
+	}
+	return ""
+}
+
 var File_sema_v1_door_proto protoreflect.FileDescriptor
 
 const file_sema_v1_door_proto_rawDesc = "" +
@@ -251,7 +270,7 @@ const file_sema_v1_door_proto_rawDesc = "" +
 	"\x0fIdentifyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x16\n" +
-	"\x06member\x18\x03 \x01(\tR\x06member\"\xb3\x03\n" +
+	"\x06member\x18\x03 \x01(\tR\x06member\"\xf7\x03\n" +
 	"\x10IdentifyResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x1d\n" +
@@ -268,7 +287,9 @@ const file_sema_v1_door_proto_rawDesc = "" +
 	"\brestored\x18\v \x01(\tR\brestored\x12#\n" +
 	"\rfounder_disks\x18\f \x01(\tR\ffounderDisks\x12\x16\n" +
 	"\x06member\x18\r \x01(\tR\x06member\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level2G\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\x12\x18\n" +
+	"\aprocess\x18\x0f \x01(\fR\aprocess\x12(\n" +
+	"\x10member_raft_addr\x18\x10 \x01(\tR\x0ememberRaftAddr2G\n" +
 	"\x04Door\x12?\n" +
 	"\bIdentify\x12\x18.sema.v1.IdentifyRequest\x1a\x19.sema.v1.IdentifyResponseB2Z0github.com/semanode/sema/transport/semav1;semav1b\x06proto3"
 

@@ -3041,7 +3041,9 @@ type Node struct {
 	// The feature level of the log that the node has applied. 0 if unknown, as without a leader.
 	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
 	// The highest feature level that the node supports. 0 if unknown.
-	MaxLevel      uint32 `protobuf:"varint,15,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
+	MaxLevel uint32 `protobuf:"varint,15,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
+	// Problems that the node has detected and an operator should fix. Each is one line for people to read.
+	Warnings      []string `protobuf:"bytes,16,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3179,6 +3181,13 @@ func (x *Node) GetMaxLevel() uint32 {
 		return x.MaxLevel
 	}
 	return 0
+}
+
+func (x *Node) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // Room describes a node's capacity for locks and waiters.
@@ -4951,7 +4960,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x03(\v2#.sema.v1.StatusResponse.AccessEntryR\x06access\x1a9\n" +
 	"\vAccessEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8e\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -4968,7 +4977,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\f \x01(\tR\x06access\x12\x18\n" +
 	"\aversion\x18\r \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x1b\n" +
-	"\tmax_level\x18\x0f \x01(\rR\bmaxLevel\"\xdf\x01\n" +
+	"\tmax_level\x18\x0f \x01(\rR\bmaxLevel\x12\x1a\n" +
+	"\bwarnings\x18\x10 \x03(\tR\bwarnings\"\xdf\x01\n" +
 	"\x04Room\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\x04R\x05state\x12\x1d\n" +
 	"\n" +

@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/internal/wakeup"
+)
+
+// warningPeriod is the interval at which a node looks for new warnings to log.
+const warningPeriod = time.Second
+
+// warnings returns the mistakes in this node's configuration that could cause an outage or data loss later. Each names
+// its remedy, and keeps the same text for as long as it applies. Every status request calls warnings, so it must be cheap.
+func (n *Node) warnings() []string {
+	return slices.Concat(n.peersWarnings())
+}
+
+// peersWarnings warns if this node would bootstrap a second cluster after losing its disk.
+func (n *Node) peersWarnings() []string {
+	if len(n.cfg.Peers) != 1 || len(n.otherMembers()) == 0 {
+		return nil
+	}
+	return []string{"--peers lists only this node, so it could bootstrap a second cluster if it lost its disk: " +
+		"replace --peers with --join and the addresses of the other members"}
+}
+
+// logWarnings logs each warning when it appears, until ctx is done.
+func (n *Node) logWarnings(ctx context.Context) {
+	var logged []string
+	for running := true; running; running = wakeup.Sleep(ctx, warningPeriod) {
+		current := n.warnings()
+		for _, warning := range current {
+			if !slices.Contains(logged, warning) {
+				n.log.Warn(warning)
+			}
+		}
+		logged = current
+	}
+}
