@@ -146,10 +146,8 @@ func combine(views []view) (_ wire.ClusterStatus, source *node) {
 		}
 	}
 	for _, v := range views {
-		if text := v.disagreement(st); text != "" {
-			st.Disagreements = append(st.Disagreements, text)
-			st.OtherCluster = st.OtherCluster || v.ClusterID != "" && v.ClusterID != st.ClusterID
-		}
+		st.Disagreements = append(st.Disagreements, v.disagreements(st)...)
+		st.OtherCluster = st.OtherCluster || v.ClusterID != "" && v.ClusterID != st.ClusterID
 	}
 	return st, best.node
 }
@@ -161,14 +159,15 @@ func count(b bool) uint64 {
 	return 0
 }
 
-// disagreement describes how v differs from the combined status, or returns "".
-func (v view) disagreement(st wire.ClusterStatus) string {
+// disagreements describes how v differs from the combined status. That includes v's errors for the nodes that another
+// endpoint reached, because the combined status has no other place for them.
+func (v view) disagreements(st wire.ClusterStatus) (texts []string) {
 	var reached, missed []string
 	for _, n := range v.Nodes {
 		if n.Err == "" {
 			reached = append(reached, n.ID)
 		} else if slices.ContainsFunc(st.Nodes, func(own wire.NodeStatus) bool { return own.ID == n.ID && own.Err == "" }) {
-			missed = append(missed, n.ID)
+			missed = append(missed, n.ID+" ("+n.Err+")")
 		}
 	}
 	who := "the node at " + v.node.addr
@@ -177,17 +176,18 @@ func (v view) disagreement(st wire.ClusterStatus) string {
 	}
 	switch {
 	case v.failed() && strings.Contains(v.err.Error(), "connection refused"): // without the advice for new users
-		return "cannot query " + v.node.addr + " (connection refused)"
+		return []string{"cannot query " + v.node.addr + " (connection refused)"}
 	case v.failed():
-		return "cannot query " + EndpointError{v.node.addr, v.err}.Error()
+		return []string{"cannot query " + EndpointError{v.node.addr, v.err}.Error()}
 	case v.ClusterID == "":
-		return who + " belongs to no cluster: it has lost its disk, or waits for a new cluster to form"
+		texts = []string{who + " belongs to no cluster: it has lost its disk, or waits for a new cluster to form"}
 	case v.ClusterID != st.ClusterID:
-		return fmt.Sprintf("%s belongs to another cluster, %s: two clients could hold the same lock, so correct the endpoints", who, v.ClusterID)
+		texts = []string{who + " belongs to another cluster, " + v.ClusterID + ": two clients could hold the same lock, so correct the endpoints"}
 	case !slices.EqualFunc(v.Nodes, st.Nodes, func(a, b wire.NodeStatus) bool { return a.ID == b.ID }):
-		return who + " has a different list of members: it is behind, or was removed"
-	case len(missed) > 0:
-		return fmt.Sprintf("%s cannot reach running nodes (%s): check the network between the Raft ports", who, strings.Join(missed, ", "))
+		texts = []string{who + " has a different list of members: it is behind, or was removed"}
 	}
-	return ""
+	if len(missed) > 0 && v.ClusterID == st.ClusterID {
+		texts = append(texts, who+" cannot reach running nodes on their Raft ports: "+strings.Join(missed, ", "))
+	}
+	return texts
 }

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -25,11 +26,13 @@ func parseView(text string) transport.ClusterStatus {
 	words := strings.Split(text, " ")
 	st := transport.ClusterStatus{ClusterID: words[0]}
 	for _, word := range words[1:] {
-		f := append(strings.Split(strings.Replace(word, "=", "/", 1), "/"), "")
+		f := append(strings.Split(strings.Replace(word, "=", "/", 1), "/"), "", "")
 		term, _ := strconv.ParseUint(f[2], 10, 64)
 		n := transport.NodeStatus{ID: f[0], State: f[1], Leader: f[1] == "leader", Term: term, Version: f[3]}
 		if n.State == "unreachable" {
-			n.Err = "gone"
+			n.Err = cmp.Or(f[4], "gone")
+		} else {
+			n.Warnings = f[4]
 		}
 		st.Nodes = append(st.Nodes, n)
 	}
@@ -91,10 +94,13 @@ func TestStatusCombinesViews(t *testing.T) {
 				if want := parseView(tc.Want); err != nil || st.ClusterID != want.ClusterID || !reflect.DeepEqual(st.Nodes, want.Nodes) {
 					t.Fatalf("got %+v, %v, want %+v", st, err, want)
 				}
-				if !slices.EqualFunc(st.Disagreements, tc.Warnings, func(got, want string) bool {
+				for i := range st.Nodes {
+					st.Nodes[i].Version = "" // the cases omit upgrade warnings, which the other clients receive from a node
+				}
+				if !slices.EqualFunc(st.Warnings(), tc.Warnings, func(got, want string) bool {
 					return strings.HasPrefix(got, strings.NewReplacer(placeholders...).Replace(want))
 				}) {
-					t.Errorf("got the warnings %q, want %q", st.Disagreements, tc.Warnings)
+					t.Errorf("got the warnings %q, want %q", st.Warnings(), tc.Warnings)
 				}
 				if !slices.Equal(st.Queried, queried) || st.OtherCluster != strings.HasPrefix(tc.Views[0], "B ") {
 					t.Errorf("Queried is %v, want %v; OtherCluster is %v", st.Queried, queried, st.OtherCluster)
@@ -135,6 +141,18 @@ func TestStatusReportsWrongCAAtOnce(t *testing.T) {
 		_, err := c.Status(withTimeout(t, time.Minute))
 		if !errors.Is(err, sema.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "no leader") ||
 			!strings.Contains(err.Error(), "TLS handshake failed") || !strings.Contains(err.Error(), "not signed by a CA") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestCallReportsTLSErrorAmongOtherFailures(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		addr, _, _ := serveTLS(t, "127.0.0.1:0")
+		endpoints := []string{refusingAddr(t), addr, silentAddr(t)}
+		c := dialWith(t, client.Config{Endpoints: endpoints, TLS: &tls.Config{RootCAs: x509.NewCertPool()}})
+		_, err := c.Acquire(withTimeout(t, 10*time.Second), "job", "alice", time.Minute)
+		if err == nil || !strings.Contains(err.Error(), "not signed by a CA") {
 			t.Errorf("got %v", err)
 		}
 	})

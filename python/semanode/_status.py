@@ -18,20 +18,23 @@ def combine(views: Mapping[str, ClusterStatus], failures: Mapping[str, str]) -> 
 
     best = max(views.values(), key=rank)
     same = [view for view in (*views.values(), best) if view.cluster_id == best.cluster_id]
-    running = {node.id: node for view in same for node in view.nodes if not node.error}
+    members = [node.id for node in best.nodes]
+    running = {node.id: node for view in same for node in view.nodes if not node.error and node.id in members}
     warnings = [f"cannot query {endpoint} ({why})" for endpoint, why in failures.items() if endpoint not in views]
     for endpoint, view in views.items():
         reached = [node.id for node in view.nodes if not node.error]
-        missed = ", ".join(node.id for node in view.nodes if node.error and node.id in running)
+        missed = ", ".join(f"{node.id} ({node.error})" for node in view.nodes if node.error and node.id in running)
         who = f"{reached[0] if len(reached) == 1 else 'the node'} at {endpoint}"  # a node always reaches itself
         if not view.cluster_id:
             warnings.append(f"{who} belongs to no cluster: it has lost its disk, or waits for a new cluster to form")
         elif view.cluster_id != best.cluster_id:
             risk = "two clients could hold the same lock, so correct the endpoints"
             warnings.append(f"{who} belongs to another cluster, {view.cluster_id}: {risk}")
-        elif [node.id for node in view.nodes] != [node.id for node in best.nodes]:
+        elif [node.id for node in view.nodes] != members:
             warnings.append(f"{who} has a different list of members: it is behind, or was removed")
-        elif missed:
-            warnings.append(f"{who} cannot reach running nodes ({missed}): check the network between the Raft ports")
+        if missed and view.cluster_id == best.cluster_id:
+            warnings.append(f"{who} cannot reach running nodes on their Raft ports: {missed}")
     nodes = tuple(running.get(node.id, node) for node in best.nodes)
-    return replace(best, nodes=nodes, warnings=(*warnings, *best.warnings))
+    # A node's own warnings start with its ID. The best view lacks those of the nodes that it cannot reach.
+    own = [text for view in same for text in view.warnings if text.partition(": ")[0] in running]
+    return replace(best, nodes=nodes, warnings=tuple(dict.fromkeys([*warnings, *best.warnings, *own])))

@@ -19,13 +19,15 @@ CASES = json.loads((Path(__file__).parents[2] / "conformance" / "status.json").r
 
 def parse(view: str) -> dict[str, Any]:
     cluster, *members = view.split(" ")
-    nodes = []
+    nodes, warnings = [], []
     for member in members:
-        id, state, term, version, *_ = [*member.replace("=", "/").split("/"), ""]
+        id, state, term, version, problem, *_ = [*member.replace("=", "/").split("/"), "", ""]
         node = {"id": id, "state": state, "term": int(term), "version": version, "leader": state == "leader"}
         unused = {"grpcAddr": "", "raftAddr": "", "commitIndex": 0, "appliedIndex": 0}
-        nodes.append(node | unused | {"error": "gone" if state == "unreachable" else ""})
-    return {"clusterId": cluster, "nodes": nodes}
+        nodes.append(node | unused | {"error": (problem or "gone") if state == "unreachable" else ""})
+        if problem and state != "unreachable":
+            warnings.append(f"{id}: {problem}")
+    return {"clusterId": cluster, "nodes": nodes, "warnings": warnings}
 
 
 def node(view: str) -> FakeNode:

@@ -9,19 +9,23 @@ const faults = { down: disconnect, hangs: () => [NEVER], denies: () => rejection
 
 function parse(view) {
   const [clusterId, ...members] = view.split(" ");
+  const warnings = [];
   const nodes = members.map((member) => {
-    const [id, state, term, version = ""] = member.split(/[=/]/);
-    const error = state === "unreachable" ? "gone" : "";
+    const [id, state, term, version = "", problem] = member.split(/[=/]/);
+    const error = state === "unreachable" ? (problem ?? "gone") : "";
+    if (problem && !error) warnings.push(`${id}: ${problem}`);
     return { id, state, term: Number(term), version, leader: state === "leader", error };
   });
-  return { clusterId, term: nodes.find((node) => node.leader)?.term ?? 0, nodes };
+  const term = nodes.find((node) => node.leader)?.term ?? 0;
+  return { clusterId, term, nodes, ...(warnings.length > 0 && { warnings }) };
 }
 
 for (const { name, views, want, warnings } of cases) {
   virtual(`status: ${name}`, async () => {
     const nodes = await Promise.all(views.map((view) => fakeNode(faults[view] ?? (() => [0, 200, parse(view)]))));
     const { warnings: got = [], ...status } = await sessionOf(...nodes).status(new Scope());
-    assert.deepEqual(status, parse(want));
+    const { warnings: _, ...wanted } = parse(want);
+    assert.deepEqual(status, wanted);
     assert.equal(got.length, warnings.length, got.join("\n"));
     for (const [i, text] of warnings.entries()) {
       assert.ok(got[i].startsWith(text.replace(/\$(\d)/, (_, n) => `127.0.0.1:${nodes[n].endpoint.port}`)), got[i]);

@@ -18,9 +18,11 @@ export function combine(views: Map<string, ClusterStatus>, failures: Map<string,
     versions(a) - versions(b);
   const best = all.reduce((a, b) => (compare(a, b) < 0 ? b : a));
   const running = new Map([...sameCluster(best), best].flatMap(reached).map((node) => [node.id, node]));
+  const nodes = best.nodes.map((node) => running.get(node.id) ?? node);
+  const isRunning = (id?: string) => nodes.some((node) => node.id === id && !node.error);
   const warnings = [...failures].map(([endpoint, why]) => `cannot query ${endpoint} (${why})`);
   for (const [endpoint, view] of views) {
-    const missed = ids(view.nodes.filter((node) => node.error && running.has(node.id)));
+    const missed = view.nodes.filter((node) => node.error && isRunning(node.id));
     const who = `${reached(view).length === 1 ? ids(reached(view)) : "the node"} at ${endpoint}`; // it reaches itself
     if (!view.clusterId) {
       warnings.push(`${who} belongs to no cluster: it has lost its disk, or waits for a new cluster to form`);
@@ -29,11 +31,14 @@ export function combine(views: Map<string, ClusterStatus>, failures: Map<string,
       warnings.push(`${who} belongs to another cluster, ${view.clusterId}: ${risk}`);
     } else if (ids(view.nodes) !== ids(best.nodes)) {
       warnings.push(`${who} has a different list of members: it is behind, or was removed`);
-    } else if (missed) {
-      warnings.push(`${who} cannot reach running nodes (${missed}): check the network between the Raft ports`);
+    }
+    if (missed.length > 0 && view.clusterId === best.clusterId) {
+      const causes = missed.map((node) => `${node.id} (${node.error})`).join(", ");
+      warnings.push(`${who} cannot reach running nodes on their Raft ports: ${causes}`);
     }
   }
-  warnings.push(...(best.warnings ?? []));
-  const nodes = best.nodes.map((node) => running.get(node.id) ?? node);
+  // A node's own warnings start with its ID. The best view lacks those of the nodes that it cannot reach.
+  const own = sameCluster(best).flatMap((view) => view.warnings?.filter((w) => isRunning(w.split(": ")[0])) ?? []);
+  warnings.push(...new Set([...(best.warnings ?? []), ...own]));
   return { ...best, nodes, ...(warnings.length > 0 && { warnings }) };
 }
