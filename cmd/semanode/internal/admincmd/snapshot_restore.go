@@ -3,6 +3,7 @@ package admincmd
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -17,6 +18,9 @@ const restoreHelp = `Restore initializes the empty data directory of one node of
 backup. Run it for each node with the same FILE and flags, changing only --id
 and --data-dir, and then start the nodes with serve. Run it as the user that
 runs serve, because only the owner can read the files.
+
+--config reads id, data-dir, peers, cluster-name and log-store from the node's
+config file. Restore ignores $SEMANODE_CONFIG.
 
 Stop the old cluster first. Then wait for the longest TTL in use, unless every
 write is checked against its fencing token: the new cluster has no record of
@@ -37,11 +41,13 @@ func newSnapshotRestoreCmd() *cobra.Command {
 		SuggestFor: strings.Fields("load import apply"),
 		Long:       restoreHelp,
 		Example: `  semanode snapshot restore sema.backup --id n1 --data-dir /var/lib/semanode \
-    --peers n1=10.0.0.1:7373,n2=10.0.0.2:7373,n3=10.0.0.3:7373`,
+    --peers n1=10.0.0.1:7373,n2=10.0.0.2:7373,n3=10.0.0.3:7373
+  semanode snapshot restore sema.backup --config /etc/semanode/semanode.yaml`,
 		Args: cobra.ExactArgs(1),
 	}
 	var cfg cluster.RestoreConfig
 	flags := cmd.Flags()
+	flags.String(settings.ConfigFlag, "", "YAML config `FILE` of the node; flags and environment variables override it")
 	flags.StringVar(&cfg.ID, "id", "", "node `ID`, one of --peers")
 	flags.StringVar(&cfg.DataDir, "data-dir", "", "data `DIR` of the node, empty or missing")
 	peers := flags.String("peers", "", "members of the new cluster and their Raft addresses, `ID=HOST:PORT,...`")
@@ -62,6 +68,10 @@ func newSnapshotRestoreCmd() *cobra.Command {
 		cfg.LogStore = cluster.LogStore(store.Value)
 		if err := cfg.Validate(); err != nil {
 			return err
+		}
+		// A node that resolved the path differently would find no data, bootstrap an empty cluster and repeat tokens.
+		if settings.Of(cmd).InFile("data-dir") && !filepath.IsAbs(cfg.DataDir) {
+			return settings.Invalid("data-dir", cfg.DataDir, "an absolute path or --data-dir, because serve may run in another directory")
 		}
 		f, err := os.Open(args[0])
 		if err != nil {
@@ -103,6 +113,9 @@ func printRestored(p output.Printer, cfg cluster.RestoreConfig, r cluster.Restor
 	t.Row("cluster:", r.Founding.ClusterID+", the same on every node until the nodes first connect")
 	if r.Founding.ClusterName != "" {
 		t.Row("name:", output.Quote(r.Founding.ClusterName)+"; pass it to serve as --cluster-name")
+	}
+	for _, peer := range cfg.Peers { // those of a config file may predate a membership change
+		t.Row("member:", peer.ID+"="+peer.Addr)
 	}
 	holds := strconv.Itoa(r.Holds)
 	if cfg.DropHolds || len(cfg.DropPrefixes) > 0 {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -78,24 +79,29 @@ func Load(cmd *cobra.Command, env func(string) string) error {
 		}
 	})
 	if config := flags.Lookup(ConfigFlag); config != nil && config.Value.String() != "" {
-		errs = append(errs, s.loadFile(flags, config.Value.String()))
+		errs = append(errs, s.loadFile(cmd, config.Value.String()))
 	}
 	errs = append(errs, s.checkTLSScheme(flags), mergeTTL(flags))
 	return exit.AsUsage(errors.Join(errs...))
 }
 
-// loadFile sets the flags that have no value yet from a config file.
-func (s *Sources) loadFile(flags *pflag.FlagSet, path string) error {
+// loadFile sets the flags that have no value yet from a node's config file. Its keys are the flags of serve, and
+// those that cmd does not have are skipped.
+func (s *Sources) loadFile(cmd *cobra.Command, path string) error {
+	serve, _, err := cmd.Root().Find([]string{"serve"})
+	if err != nil {
+		return err
+	}
 	data, err := readConfig(path)
 	if err != nil {
 		return err
 	}
-	entries, err := parseConfig(path, data, flags)
+	entries, err := parseConfig(path, data, serve.Flags())
 	errs := []error{err}
 	s.base = filepath.Dir(path)
 	for _, e := range entries {
-		if s.byFlag[e.key] == "" {
-			errs = append(errs, s.set(flags, flags.Lookup(e.key), e.value, fmt.Sprintf("%s:%d", path, e.line)))
+		if f := cmd.Flags().Lookup(e.key); f != nil && s.byFlag[e.key] == "" {
+			errs = append(errs, s.set(cmd.Flags(), f, e.value, fmt.Sprintf("%s:%d", path, e.line)))
 		}
 	}
 	return errors.Join(errs...)
@@ -142,6 +148,11 @@ func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, source string) 
 // Source returns where the value of a flag came from.
 func (s *Sources) Source(flag string) string {
 	return cmp.Or(s.byFlag[flag], FromDefault)
+}
+
+// InFile reports whether the value of a flag came from the config file.
+func (s *Sources) InFile(flag string) bool {
+	return !slices.Contains([]string{FromFlag, FromDefault, "$" + EnvName(flag)}, s.Source(flag))
 }
 
 // Locate prefixes each validation error in err with the source of the value, if that is a variable or a
