@@ -96,8 +96,8 @@ type Config struct {
 
 	// TLS, if set, secures client connections at GRPCAddr.
 	TLS *tls.Config `json:"-"`
-	// PeerTLS, if set, enables mutual TLS between nodes. It is called before every handshake, so it
-	// can return renewed certificates. The node uses the Certificates and RootCAs of the result.
+	// PeerTLS, if set, enables mutual TLS between nodes. It is called before every handshake and once a second,
+	// so it can return renewed certificates. The node uses the Certificates and RootCAs of the result.
 	// Each node's certificate must include the name [transport.NodeName]; see
 	// [transport.CheckNode]. Set PeerTLS on all nodes or on none.
 	PeerTLS func() *tls.Config `json:"-"`

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -31,17 +30,11 @@ func (n *Node) registerMetrics() error {
 
 func (n *Node) sampleMetrics() metrics.Sample {
 	current, _ := n.watcher.get()
-	s := metrics.Sample{
+	peer, client, _ := n.certificateChains()
+	return metrics.Sample{
 		Leader: n.leader.Load(), HasLeader: current.ID != "", Ready: len(n.Unready()) == 0, SinceContact: n.sinceContact(),
-		Capacity: n.ownCapacity(), Access: n.memberAccess(), ClientTLS: n.cfg.TLS,
+		Capacity: n.ownCapacity(), Access: n.memberAccess(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
 	}
-	if n.cfg.PeerTLS != nil {
-		s.PeerTLS = n.cfg.PeerTLS()
-	}
-	if c := n.cfg.TLS; c != nil && c.GetConfigForClient != nil {
-		s.ClientTLS = cmp.Or(probeTLSConfig(c), c)
-	}
-	return s
 }
 
 // logSizePeriod is the interval at which the size of the log is measured.

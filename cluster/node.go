@@ -68,6 +68,7 @@ type Node struct {
 	access            *access.Control // nil without an access file
 	accessWithoutFile string          // this node's access mode if access is nil
 	accessByMember    accessByMember
+	certificates      certificateCheck
 
 	history       *history.Recorder
 	expiries      *expiryLog

@@ -14,7 +14,7 @@ const warningPeriod = time.Second
 // warnings returns the mistakes in this node's configuration that could cause an outage or data loss later. Each names
 // its remedy, and keeps the same text for as long as it applies. Every status request calls warnings, so it must be cheap.
 func (n *Node) warnings() []string {
-	return slices.Concat(n.peersWarnings())
+	return slices.Concat(n.peersWarnings(), n.certificateWarnings())
 }
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.

@@ -40,8 +40,10 @@ func urgencyOf(c *x509.Certificate, now time.Time) urgency {
 // rises. f.mu must be held, unless f is not shared yet.
 func (f *Files) warnOfExpiry(m *material, now time.Time) {
 	worst, path, first := notExpiring, f.cfg.Cert, m.leaf
-	if first != nil {
-		worst = urgencyOf(first, now)
+	for _, c := range m.chain {
+		if u := urgencyOf(c, now); u > worst {
+			worst, first = u, c
+		}
 	}
 	for _, a := range m.authorities {
 		if u := urgencyOf(a, now); u > worst {

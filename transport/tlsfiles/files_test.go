@@ -220,6 +220,15 @@ func TestExpiryIsLogged(t *testing.T) {
 	})
 }
 
+func TestExpiryOfIntermediateIsLogged(t *testing.T) {
+	dir := newTLSDir(t)
+	dir.put(pkitest.Chain(t, time.Hour, time.Minute, time.Hour))
+	dir.open()
+	if logged := dir.takeLog(); !strings.Contains(logged, "renew it") || !strings.Contains(logged, "CN=intermediate") {
+		t.Errorf("got log %q, want a warning about the intermediate CA", logged)
+	}
+}
+
 // Open reports the errors of all files at once.
 func TestOpenReportsAllErrors(t *testing.T) {
 	ca := pkitest.New(t)

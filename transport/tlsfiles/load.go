@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/identity"
+	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/internal/text/textfile"
 )
@@ -23,8 +24,9 @@ const maxFileBytes = 1 << 20
 
 // material is one validated and parsed version of the files. It is immutable.
 type material struct {
-	sum          [sha256.Size]byte // of all files
-	leaf         *x509.Certificate // nil without Cert
+	sum          [sha256.Size]byte   // of all files
+	leaf         *x509.Certificate   // nil without Cert
+	chain        []*x509.Certificate // all certificates in Cert
 	authorities  []*x509.Certificate
 	server, peer *tls.Config
 }
@@ -82,6 +84,7 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	m.peer = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, RootCAs: pool}
 	// Without session tickets, every connection presents its certificate in a full handshake.
 	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, SessionTicketsDisabled: true}
+	m.chain, _ = pki.ChainOf(m.peer)
 	if pool != nil {
 		m.server.ClientCAs, m.server.ClientAuth = pool, tls.RequireAndVerifyClientCert
 		if cfg.Optional {

@@ -3,7 +3,7 @@ package metrics
 
 import (
 	"cmp"
-	"crypto/tls"
+	"crypto/x509"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -44,12 +44,12 @@ type Collector struct {
 
 // A Sample holds the values that a node computes for each scrape.
 type Sample struct {
-	Leader             *leader.Leader // nil unless this node leads
-	HasLeader, Ready   bool
-	SinceContact       time.Duration // with the leader
-	Capacity           transport.Room
-	Access             map[string]string // the members' access modes
-	PeerTLS, ClientTLS *tls.Config       // the ports' current configurations, or nil
+	Leader               *leader.Leader // nil unless this node leads
+	HasLeader, Ready     bool
+	SinceContact         time.Duration // with the leader
+	Capacity             transport.Room
+	Access               map[string]string // the members' access modes
+	PeerCert, ClientCert *x509.Certificate // the first to expire in each port's chain, or nil
 }
 
 // Describe implements [prometheus.Collector].
@@ -78,8 +78,8 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	access := transport.AccessControlOf(now.Access)
 	out.gauge(descUnchecked, float64(len(access.Less)))
 	out.gauge(descAccessFiles, float64(access.Files))
-	out.certificateValidity("raft", now.PeerTLS)
-	out.certificateValidity("grpc", now.ClientTLS)
+	out.certificateValidity("raft", now.PeerCert)
+	out.certificateValidity("grpc", now.ClientCert)
 	if now.Leader != nil {
 		c.leader(out, now.Leader.Gauges())
 	}

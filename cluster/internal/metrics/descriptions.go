@@ -96,7 +96,7 @@ var (
 		"It grows while the cluster is idle.")
 
 	descCertificate = describe("certificate_not_after_seconds",
-		"Expiry of the TLS certificate on the client or peer port, as a Unix timestamp. Absent without TLS.", "port")
+		"Earliest expiry of the TLS certificate and its CAs on the client or peer port, as a Unix timestamp. Absent without TLS.", "port")
 	descCertificateBegin = describe("certificate_not_before_seconds",
-		"Start of the validity period of the TLS certificate on the client or peer port, as a Unix timestamp.", "port")
+		"Start of the validity period of the certificate that expires first on the client or peer port, as a Unix timestamp.", "port")
 )

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"time"
 
@@ -54,17 +53,10 @@ func (w writer) calls(from string, c *transport.Calls) {
 	w.gauge(descExchanges, float64(exchanges), from)
 }
 
-func (w writer) certificateValidity(port string, c *tls.Config) {
-	if c == nil || len(c.Certificates) == 0 {
-		return
-	}
-	leaf := c.Certificates[0].Leaf
-	if leaf == nil && len(c.Certificates[0].Certificate) > 0 {
-		leaf, _ = x509.ParseCertificate(c.Certificates[0].Certificate[0]) // nil on error, in which case handshakes fail too
-	}
-	if leaf != nil {
-		w.gauge(descCertificate, float64(leaf.NotAfter.UnixNano())/float64(time.Second), port)
-		w.gauge(descCertificateBegin, float64(leaf.NotBefore.UnixNano())/float64(time.Second), port)
+func (w writer) certificateValidity(port string, cert *x509.Certificate) {
+	if cert != nil {
+		w.gauge(descCertificate, float64(cert.NotAfter.UnixNano())/float64(time.Second), port)
+		w.gauge(descCertificateBegin, float64(cert.NotBefore.UnixNano())/float64(time.Second), port)
 	}
 }
 

@@ -2,8 +2,13 @@
 package pkitest
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -66,6 +71,35 @@ func (ca *CA) Cert(change func(*pki.Request)) tls.Certificate {
 func (ca *CA) Config(change func(*pki.Request)) *tls.Config {
 	ca.t.Helper()
 	return &tls.Config{Certificates: []tls.Certificate{ca.Cert(change)}, RootCAs: ca.Pool(), MinVersion: tls.VersionTLS13}
+}
+
+// Chain creates a node's certificate, an intermediate CA and a root CA that expire after the given durations, in any
+// order. They are named "leaf", "intermediate" and "root". The pair contains the first two.
+func Chain(t testing.TB, leaf, intermediate, root time.Duration) (pair pki.Pair, rootPEM []byte) {
+	t.Helper()
+	var parent *x509.Certificate
+	var signer ed25519.PrivateKey
+	issue := func(name string, validity time.Duration) []byte {
+		public, key, keyErr := ed25519.GenerateKey(nil)
+		cert := &x509.Certificate{Subject: pkix.Name{CommonName: name}, DNSNames: []string{"node.sema"},
+			BasicConstraintsValid: true, IsCA: name != "leaf"}
+		cert.NotBefore, cert.NotAfter = pki.Valid(validity)
+		if parent == nil {
+			parent, signer = cert, key
+		}
+		der, certErr := x509.CreateCertificate(rand.Reader, cert, parent, public, signer)
+		secret, err := x509.MarshalPKCS8PrivateKey(key)
+		if err := errors.Join(keyErr, certErr, err); err != nil {
+			t.Fatal(err)
+		}
+		parent, signer = cert, key
+		pair.Key = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})
+		return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	}
+	rootPEM = issue("root", root)
+	issuer := issue("intermediate", intermediate)
+	pair.Cert = append(issue("leaf", leaf), issuer...)
+	return pair, rootPEM
 }
 
 // AsClient changes a request into one for a client's certificate.
