@@ -49,7 +49,7 @@ func TestCertCreatesAndShowsCertificates(t *testing.T) {
 	semanode(t, in("client", "blocked", "--force")...).mustFail(t, exitFailed)
 	must(t, os.Remove(filepath.Join(dir, "blocked-key.pem")))
 	expectUnchanged(t, before, contents(t, dir))
-	semanode(t, in("node", "n1", "--force")...).mustSucceed(t)
+	semanode(t, in("node", "n1", "--force", "--host", "10.0.0.1,n1.example.com")...).mustSucceed(t)
 	semanode(t, in("node", "n2", "--host", "*.example.com,::1", "--validity", "10m")...).mustSucceed(t)
 	expectContains(t, semanode(t, in("client", "long", "--validity", "200000h")...).stderr, "when its CA expires")
 	expectContains(t, semanode(t, "cert", "show", filepath.Join(dir, "n1-key.pem")).mustFail(t, exitFailed), "no PEM certificate found")

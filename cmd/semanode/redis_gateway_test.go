@@ -174,7 +174,7 @@ func TestRedisGatewayWithTLSAndPassword(t *testing.T) {
 	t.Parallel()
 	s, dir := startTLSCluster(t, 1), t.TempDir()
 	issue := func() {
-		semanode(t, "cert", "node", "gateway", "--force", "--dir", dir, "--host", "127.0.0.1").mustSucceed(t)
+		semanode(t, "cert", "gateway", "gateway", "--force", "--dir", dir, "--host", "127.0.0.1").mustSucceed(t)
 	}
 	semanode(t, "cert", "ca", "--dir", dir).mustSucceed(t)
 	issue()

@@ -75,7 +75,7 @@ func TestUsageErrors(t *testing.T) {
 		{"client CA without a certificate", with("--tls-client-ca", "ca.pem"), []string{"--tls-client-ca requires --tls-cert"}},
 		{"peer certificate without a CA", with("--peer-tls-cert", "n1.pem"), []string{"require --peer-tls-ca"}},
 		{"client certificate without a CA", []string{"get", "a", "--tls-cert", "c.pem"}, []string{"require --tls-ca"}},
-		{"cert alone", []string{"cert"}, []string{"ca, node, client or show"}},
+		{"cert alone", []string{"cert"}, []string{"ca, node, client, gateway or show"}},
 		{"a node without name", []string{"cert", "node"}, []string{"accepts 1 arg(s), received 0"}},
 		{"a node called ca", []string{"cert", "node", "ca"}, []string{`invalid name "ca"`}},
 		{"a client that is a path", []string{"cert", "client", "../a"}, []string{`invalid name "../a"`}},

@@ -64,9 +64,12 @@ func NewAuthority(name string, from, to time.Time) (*Authority, Pair, error) {
 	return &Authority{cert, key}, pair, err
 }
 
-// LoadAuthority reads an authority from PEM.
+// LoadAuthority reads an authority from PEM. In a bundle, it selects the first certificate that matches the key.
 func LoadAuthority(pair Pair) (*Authority, error) {
 	loaded, err := pair.TLS()
+	for block, rest := pem.Decode(pair.Cert); err != nil && block != nil; block, rest = pem.Decode(rest) {
+		loaded, err = tls.X509KeyPair(pem.EncodeToMemory(block), pair.Key)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -43,10 +43,10 @@ key is enough to add a node to the cluster, so do not store it on the nodes.` + 
   semanode cert show n1.pem`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return exit.Usagef("cert requires a subcommand: ca, node, client or show")
+			return exit.Usagef("cert requires a subcommand: ca, node, client, gateway or show")
 		},
 	}
-	cmd.AddCommand(newCertCACmd(), newCertNodeCmd(), newCertClientCmd(), newCertShowCmd())
+	cmd.AddCommand(newCertCACmd(), newCertNodeCmd(), newCertClientCmd(), newCertGatewayCmd(), newCertShowCmd())
 	return cmd
 }
 
@@ -58,6 +58,8 @@ type certFlags struct {
 	withCA    bool
 	force     bool
 	keep      bool
+
+	replaceHosts bool // drop the hosts of the previous certificate
 }
 
 func addCertFlags(cmd *cobra.Command, validity time.Duration) *certFlags {
@@ -66,7 +68,7 @@ func addCertFlags(cmd *cobra.Command, validity time.Duration) *certFlags {
 	cmd.Flags().DurationVar(&f.validity, "validity", validity, "certificate lifetime, 1m or more")
 	cmd.Flags().BoolVar(&f.force, "force", false, "overwrite existing files")
 	cmd.Flags().BoolVar(&f.keep, "keep", false,
-		"keep existing files, but renew a certificate that lacks a --host or is in the last third of its lifetime")
+		"keep existing files, but renew a certificate that lacks a --host,\nis in the last third of its lifetime, or is from a CA that no longer signs")
 	return f
 }
 
@@ -124,25 +126,45 @@ func newCertNodeCmd() *cobra.Command {
 
 Pass --host for each IP address or DNS name that clients use to reach the node.
 The certificate always includes localhost and node.sema. The CA is read from
---dir unless you set --ca and --ca-key. To renew a certificate, add --force.` + output.DocsLink + "docs/security.md#certificates",
+--dir unless you set --ca and --ca-key. To renew a certificate, add --force.
+It keeps its hosts, unless you also pass --host.` + output.DocsLink + "docs/security.md#certificates",
 		Example: `  semanode cert node n1 --host 10.0.0.1 --host n1.example.com`,
 		Args:    cobra.ExactArgs(1),
 	}
-	hosts := cmd.Flags().StringSlice("host", nil, "`HOST` that clients use to reach the node; repeatable")
+	return issueForHosts(cmd, pki.Request{Hosts: []string{transport.NodeName}, Server: true, Client: true})
+}
+
+func newCertGatewayCmd() *cobra.Command {
+	return issueForHosts(&cobra.Command{
+		Use:   "gateway NAME --host HOST ...",
+		Short: "Create a certificate for the Redis gateway",
+		Long: `Create NAME.pem and NAME-key.pem, for the --listen-tls-cert and --listen-tls-key
+flags of "semanode redis-gateway". The flags are those of "semanode cert node",
+but this certificate can neither join the cluster nor identify a client.` + output.DocsLink + "docs/redis.md#security",
+		Example: `  semanode cert gateway gateway --host 10.0.0.9`,
+		Args:    cobra.ExactArgs(1),
+	}, pki.Request{Server: true})
+}
+
+// issueForHosts makes cmd issue r for localhost and the hosts of its --host flag.
+func issueForHosts(cmd *cobra.Command, r pki.Request) *cobra.Command {
+	hosts := cmd.Flags().StringSlice("host", nil, "`HOST` that clients use to reach the "+cmd.Name()+"; repeatable")
 	f := addCertFlags(cmd, oneYear)
 	f.addAuthority(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		names := []string{transport.NodeName}
 		for _, text := range append(*hosts, "localhost", "127.0.0.1", "::1") {
 			host := hostport.Host(settings.Unquote(text)) // certificates have hosts without ports
-			if net.ParseIP(host) == nil && (len(host) > 253 || !regexp.MustCompile(dnsName).MatchString(host)) {
+			if ip := net.ParseIP(host); ip != nil {
+				host = ip.String()
+			} else if len(host) > 253 || !regexp.MustCompile(dnsName).MatchString(host) {
 				return settings.Invalid("host", text, "an IP address or a DNS name")
 			}
-			if !slices.Contains(names, host) {
-				names = append(names, host)
+			if !slices.Contains(r.Hosts, host) {
+				r.Hosts = append(r.Hosts, host)
 			}
 		}
-		return f.issue(cmd, pki.Request{Name: args[0], Hosts: names, Server: true, Client: true})
+		r.Name, f.replaceHosts = args[0], f.force && len(*hosts) > 0
+		return f.issue(cmd, r)
 	}
 	return cmd
 }
@@ -192,9 +214,13 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if kept {
 		return f.print(cmd, r.Name)
 	}
-	authority, err := readAuthority(f.ca, f.caKey)
+	authority, err := f.authority()
 	if err != nil {
 		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", err)
+	}
+	previous, action := f.previousHosts(r), "drops"
+	if !f.replaceHosts {
+		r.Hosts, action = append(r.Hosts, previous...), "keeps"
 	}
 	r.From, r.To = pki.Valid(f.validity)
 	pair, err := authority.Issue(r)
@@ -203,6 +229,9 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	}
 	if err := f.write(cmd, r.Name, pair); err != nil {
 		return err
+	}
+	if len(previous) > 0 {
+		cmd.PrintErrf("semanode: the new certificate %s these hosts of the previous one: %q\n", action, previous)
 	}
 	if end := authority.Cert.NotAfter; r.To.After(end) {
 		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n",

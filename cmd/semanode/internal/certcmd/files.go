@@ -2,35 +2,41 @@ package certcmd
 
 import (
 	"bytes"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
-	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/textfile"
 )
 
-func readAuthority(cert, key string) (*pki.Authority, error) {
-	certPEM, certErr := os.ReadFile(cert)
-	keyPEM, keyErr := os.ReadFile(key)
+// authority loads the CA that signs. With --with-ca, the copy in the output directory must already trust it.
+func (f *certFlags) authority() (*pki.Authority, error) {
+	certPEM, certErr := os.ReadFile(f.ca)
+	keyPEM, keyErr := os.ReadFile(f.caKey)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
 	authority, err := pki.LoadAuthority(pki.Pair{Cert: textfile.Plain(certPEM), Key: textfile.Plain(keyPEM)})
 	if err != nil {
-		return nil, fmt.Errorf("%s with %s: %w", cert, key, err)
+		return nil, fmt.Errorf("%s with %s: %w", f.ca, f.caKey, err)
+	}
+	if path, _ := f.paths(caName); f.withCA {
+		sameKey := func(ca *x509.Certificate) bool {
+			return bytes.Equal(ca.RawSubjectPublicKeyInfo, authority.Cert.RawSubjectPublicKeyInfo)
+		}
+		if copied, err := readCertificates(path); err != nil || !slices.ContainsFunc(copied, sameKey) {
+			return nil, errors.Join(err, fmt.Errorf("%s lacks the CA that now signs: replace it with %s", path, f.ca))
+		}
 	}
 	return authority, nil
 }
@@ -57,45 +63,6 @@ func (f *certFlags) keepExisting(name string) (bool, error) {
 		return true, nil
 	}
 	return false, exit.Usagef("%s already exists: use --force to overwrite it", existing[0])
-}
-
-// isCurrent reports whether an existing certificate can be kept. It must be renewed if it lacks a host
-// or is in the last third of its lifetime. A certificate from another CA is an error. Without the CA's
-// key renewal is impossible, so a certificate that has all hosts is kept, with a warning, until it
-// expires.
-func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
-	path, key := f.paths(r.Name)
-	pair, err := tls.LoadX509KeyPair(path, key)
-	if err != nil {
-		return false, exit.Usagef("cannot load %s with key %s: %w; use --force to overwrite them", path, key, err)
-	}
-	cert := pair.Leaf
-	ca, err := os.ReadFile(f.ca)
-	if err == nil {
-		roots := x509.NewCertPool()
-		roots.AppendCertsFromPEM(textfile.Plain(ca))
-		_, err = cert.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: cert.NotAfter,
-			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
-		if err != nil {
-			return false, exit.Usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
-		}
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return false, err
-	}
-	lacks := slices.ContainsFunc(r.Hosts, func(host string) bool {
-		ip := net.ParseIP(host)
-		return !slices.Contains(cert.DNSNames, host) && !slices.ContainsFunc(cert.IPAddresses, ip.Equal)
-	})
-	left, life := time.Until(cert.NotAfter), cert.NotAfter.Sub(cert.NotBefore)
-	if left > life/3 && !lacks {
-		return true, nil
-	}
-	if _, err := readAuthority(f.ca, f.caKey); err != nil && left > 0 && !lacks {
-		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n",
-			path, output.Time(cert.NotAfter), err)
-		return true, nil
-	}
-	return false, nil
 }
 
 func (f *certFlags) print(cmd *cobra.Command, name string) error {
@@ -130,7 +97,7 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
-	if err := writeAtomic(path, ca, 0o644); err != nil {
+	if err := writeAtomic(cmd, path, ca, 0o644); err != nil {
 		return err
 	}
 	return printPaths(cmd, path)
@@ -147,16 +114,17 @@ func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error 
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
-	if err := writeAtomic(key, pair.Key, 0o600); err != nil { // first, because the certificate is useless without it
+	if err := writeAtomic(cmd, key, pair.Key, 0o600); err != nil { // first, because the certificate is useless without it
 		return err
 	}
-	if err := writeAtomic(cert, pair.Cert, 0o644); err != nil {
+	if err := writeAtomic(cmd, cert, pair.Cert, 0o644); err != nil {
 		return fmt.Errorf("%w; the new key %s has no matching certificate: run the command again with --force", err, key)
 	}
 	return f.print(cmd, name)
 }
 
-func writeAtomic(path string, data []byte, mode fs.FileMode) (err error) {
+// writeAtomic creates or replaces a file. A replaced file keeps its owner and group access, which a service may need.
+func writeAtomic(cmd *cobra.Command, path string, data []byte, mode fs.FileMode) (err error) {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to // replace the file, not the link to it
 	}
@@ -169,6 +137,11 @@ func writeAtomic(path string, data []byte, mode fs.FileMode) (err error) {
 			err = errors.Join(err, os.Remove(file.Name()))
 		}
 	}()
+	if old, err := os.Stat(path); err == nil && old.Mode().IsRegular() {
+		if mode, err = settings.InheritAccess(file, old, mode); err != nil {
+			cmd.PrintErrf("semanode: check that the service can still read %s: %v\n", path, err)
+		}
+	}
 	_, writeErr := file.Write(data)
 	if err := errors.Join(writeErr, file.Chmod(mode), file.Sync(), file.Close()); err != nil {
 		return err
@@ -176,9 +149,8 @@ func writeAtomic(path string, data []byte, mode fs.FileMode) (err error) {
 	return os.Rename(file.Name(), path)
 }
 
-// writeNew writes a file that only its owner can read. It overwrites an existing file only if replace
-// is true.
-func writeNew(path string, data []byte, replace bool) error {
+// writeNew writes a secret. It overwrites an existing file only if replace is true.
+func writeNew(cmd *cobra.Command, path string, data []byte, replace bool) error {
 	if !replace {
 		if _, err := os.Lstat(path); err == nil {
 			return exit.Usagef("%s already exists: use --force to overwrite it", path)
@@ -186,5 +158,5 @@ func writeNew(path string, data []byte, replace bool) error {
 			return err
 		}
 	}
-	return writeAtomic(path, data, 0o600)
+	return writeAtomic(cmd, path, data, 0o600)
 }

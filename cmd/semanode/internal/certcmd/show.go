@@ -79,15 +79,12 @@ func certToJSON(c *x509.Certificate) certJSON {
 		Subject:     c.Subject.String(),
 		Issuer:      c.Issuer.String(),
 		Serial:      c.SerialNumber.Text(16),
-		Names:       append([]string{}, c.DNSNames...),
+		Names:       hostsOf(c),
 		Usage:       []string{},
 		NotBefore:   c.NotBefore.UTC(),
 		NotAfter:    c.NotAfter.UTC(),
 		Fingerprint: hex.EncodeToString(sum[:]),
 		Node:        !c.IsCA && transport.CheckNode(c) == nil,
-	}
-	for _, ip := range c.IPAddresses {
-		out.Names = append(out.Names, ip.String())
 	}
 	if c.IsCA {
 		out.Usage = append(out.Usage, "authority")

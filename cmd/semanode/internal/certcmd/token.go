@@ -44,7 +44,7 @@ new token, and then remove the old hash.` + output.DocsLink + "docs/security.md#
 		Args: cobra.ExactArgs(1),
 	}
 	out := cmd.Flags().String("out", "", "write the token to `FILE`, with mode 0600")
-	force := cmd.Flags().Bool("force", false, "overwrite FILE if it exists")
+	force := cmd.Flags().Bool("force", false, "overwrite FILE if it exists, keeping its owner and group access")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !access.ValidName(args[0]) {
 			return exit.Usagef("invalid name %q: want 1 to %d of a-z A-Z 0-9 . _ - @ / :", args[0], access.MaxIdentityBytes)
@@ -70,7 +70,7 @@ new token, and then remove the old hash.` + output.DocsLink + "docs/security.md#
 // which is how shells create them.
 func writeToken(cmd *cobra.Command, token access.Token, out string, force bool) error {
 	if out != "" {
-		return writeNew(out, []byte(token+"\n"), force)
+		return writeNew(cmd, out, []byte(token+"\n"), force)
 	}
 	if _, err := fmt.Fprintln(cmd.OutOrStdout(), token); err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/identity"
 	"github.com/semanode/sema/internal/redis"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
@@ -141,6 +142,9 @@ func (f *flags) run(cmd *cobra.Command) error {
 			return fmt.Errorf("TLS for clients (--listen-tls-cert, --listen-tls-key): %w", err)
 		}
 		defer files.Close()
+		if identity.CheckNode(files.Leaf()) == nil {
+			log.Warn(`--listen-tls-cert can join a cluster that trusts its CA: replace it with one from "semanode cert gateway"`)
+		}
 		cfg.tls, reloadable = files.Server(), append(reloadable, files)
 	}
 	hangups.Reload(reloadable...)

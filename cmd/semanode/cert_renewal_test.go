@@ -1,0 +1,135 @@
+//go:build unix
+
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/transport"
+)
+
+// certDir is a directory with a CA.
+type certDir struct {
+	t   *testing.T
+	dir string
+}
+
+func newCertDir(t *testing.T) certDir {
+	d := certDir{t, dataDir(t)}
+	d.cert("ca").mustSucceed(t)
+	return d
+}
+
+func (d certDir) cert(args string, more ...string) result {
+	return semanode(d.t, append(append(strings.Fields("cert "+args), "--dir", d.dir), more...)...)
+}
+
+func (d certDir) path(name string) string { return filepath.Join(d.dir, name) }
+func (d certDir) read(name string) string { return contents(d.t, d.dir)[name] }
+func (d certDir) write(name, text string) { must(d.t, writeWhole(d.path(name), []byte(text), 0o600)) }
+
+func (d certDir) load(name string) *x509.Certificate {
+	pair, err := tls.LoadX509KeyPair(d.path(name+".pem"), d.path(name+"-key.pem"))
+	must(d.t, err)
+	return pair.Leaf
+}
+
+func TestCertRenewalKeepsHosts(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"node", "gateway"} {
+		for flags, action := range map[string]string{
+			"--force": "keeps", "--keep": "keeps", "--keep --host b": "keeps", "--force --host b": "drops",
+		} {
+			d := newCertDir(t)
+			d.cert(kind + " a --validity 1m --host *.example.com,127.0.0.2,2001:DB8:0::1").mustSucceed(t)
+			expectContains(t, d.cert(kind+" a "+flags).stderr, action, `["*.example.com" "127.0.0.2" "2001:db8::1"]`)
+			for _, host := range []string{"a.example.com", "127.0.0.2", "2001:db8::1"} {
+				if err := d.load("a").VerifyHostname(host); (err == nil) != (action == "keeps") {
+					t.Errorf("cert %s %s %s %s, but verifying it returned %v", kind, flags, action, host, err)
+				}
+			}
+		}
+	}
+}
+
+func TestReplacedSecretsKeepOwnerAndGroupAccess(t *testing.T) {
+	t.Parallel()
+	uid, gid := os.Geteuid(), os.Getegid()
+	if uid == 0 {
+		uid, gid = 1234, 5678
+	}
+	d := newCertDir(t)
+	for name, replace := range map[string]func() result{
+		"ca-key.pem": func() result { return d.cert("ca --force") },
+		"n-key.pem":  func() result { return d.cert("node n --force") },
+		"c-key.pem":  func() result { return d.cert("client c --force") },
+		"g-key.pem":  func() result { return d.cert("gateway g --force") },
+		"token":      func() result { return semanode(t, "token", "new", "a", "--force", "--out", d.path("token")) },
+	} {
+		for before, want := range map[os.FileMode]os.FileMode{0o600: 0o600, 0o640: 0o640, 0o644: 0o640} {
+			d.write(name, "old")
+			must(t, os.Chown(d.path(name), uid, gid))
+			must(t, os.Chmod(d.path(name), before))
+			if r := replace(); r.code != exitOK || strings.Contains(r.stderr, "can still read") != (before != want) {
+				t.Errorf("replacing %s with mode %v: %+v", name, before, r)
+			}
+			info, err := os.Stat(d.path(name))
+			must(t, err)
+			if owner := info.Sys().(*syscall.Stat_t); info.Mode() != want || int(owner.Uid) != uid || int(owner.Gid) != gid {
+				t.Errorf("%s has %v %d:%d, want %v %d:%d", name, info.Mode(), owner.Uid, owner.Gid, want, uid, gid)
+			}
+		}
+	}
+}
+
+func TestCertKeepRenewsWhenAnotherCASigns(t *testing.T) {
+	t.Parallel()
+	old, next := newCertDir(t), newCertDir(t)
+	for _, kind := range []string{"node", "client", "gateway"} {
+		for _, bundle := range []string{old.read("ca.pem") + next.read("ca.pem"), next.read("ca.pem") + old.read("ca.pem")} {
+			source, d := certDir{t, dataDir(t)}, certDir{t, dataDir(t)}
+			keep := func(signer certDir) result {
+				return d.cert(kind+" a --keep --with-ca", "--ca", source.path("ca.pem"), "--ca-key", signer.path("ca-key.pem"))
+			}
+			source.write("ca.pem", old.read("ca.pem"))
+			keep(old).mustSucceed(t)
+			before := contents(t, d.dir)
+			expectContains(t, keep(next).stderr, "cannot be renewed", "does not match")
+			source.write("ca.pem", bundle)
+			keep(old).mustSucceed(t)
+			expectContains(t, keep(next).stderr, d.path("ca.pem")+" lacks the CA that now signs")
+			expectUnchanged(t, before, contents(t, d.dir))
+
+			d.write("ca.pem", bundle)
+			keep(next).mustSucceed(t)
+			must(t, d.load("a").CheckSignatureFrom(next.load("ca")))
+			before = contents(t, d.dir)
+			keep(next).mustSucceed(t)
+			expectUnchanged(t, before, contents(t, d.dir))
+		}
+	}
+}
+
+// The gateway warns about a node certificate, and its replacement inherits none of a node's privileges.
+func TestGatewayCertificateCannotJoin(t *testing.T) {
+	t.Parallel()
+	d := newCertDir(t)
+	d.cert("node a").mustSucceed(t)
+	p, _ := startGateway(t, nil, loopback.FreeAddr(), "--listen-tls-cert", d.path("a.pem"), "--listen-tls-key", d.path("a-key.pem"))
+	p.waitForStderr("can join a cluster")
+	d.cert("gateway a --keep").mustSucceed(t)
+	if d.load("a").VerifyHostname(transport.NodeName) == nil {
+		t.Error("the certificate inherited the node name")
+	}
+	d.cert("gateway a --force --host " + transport.NodeName).mustSucceed(t)
+	if transport.CheckNode(d.load("a")) == nil {
+		t.Error("--host turned the certificate into a node's")
+	}
+}

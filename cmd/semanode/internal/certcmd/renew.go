@@ -1,0 +1,77 @@
+package certcmd
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/transport"
+)
+
+// isCurrent reports whether an existing certificate can be kept. It must be renewed if it does not fit the request, is
+// in the last third of its lifetime, or if another CA of the bundle now signs. A certificate from a CA outside the bundle
+// is an error. If renewal is impossible, a certificate that fits is kept, with a warning, until it expires.
+func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
+	path, key := f.paths(r.Name)
+	pair, err := tls.LoadX509KeyPair(path, key)
+	if err != nil {
+		return false, exit.Usagef("cannot load %s with key %s: %w; use --force to overwrite them", path, key, err)
+	}
+	cert := pair.Leaf
+	issuedBy := func(ca *x509.Certificate) bool {
+		return bytes.Equal(cert.RawIssuer, ca.RawSubject) && cert.CheckSignatureFrom(ca) == nil
+	}
+	if bundle, err := readCertificates(f.ca); !unreadable(err) && !slices.ContainsFunc(bundle, issuedBy) {
+		return false, exit.Usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	left, life := time.Until(cert.NotAfter), cert.NotAfter.Sub(cert.NotBefore)
+	gatewayCanJoin := !r.Client && transport.CheckNode(cert) == nil
+	if left <= 0 || gatewayCanJoin || len(hostsExcept(r.Hosts, hostsOf(cert))) > 0 {
+		return false, nil
+	}
+	authority, err := f.authority()
+	if err == nil {
+		return left > life/3 && issuedBy(authority.Cert), nil
+	}
+	if !unreadable(err) || left <= life/3 { // the key of a CA is often kept offline
+		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n",
+			path, output.Time(cert.NotAfter), err)
+	}
+	return true, nil
+}
+
+func unreadable(err error) bool { return errors.As(err, new(*fs.PathError)) }
+
+// previousHosts returns the hosts that r lacks but the certificate that it replaces has. It omits the node name, which
+// only "cert node" may issue.
+func (f *certFlags) previousHosts(r pki.Request) []string {
+	path, _ := f.paths(r.Name)
+	old, err := readCertificates(path)
+	if err != nil {
+		return nil // --force also replaces a missing or damaged certificate
+	}
+	return hostsExcept(hostsOf(old[0]), append([]string{transport.NodeName}, r.Hosts...))
+}
+
+func hostsOf(cert *x509.Certificate) []string {
+	hosts := append([]string{}, cert.DNSNames...)
+	for _, ip := range cert.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return hosts
+}
+
+func hostsExcept(hosts, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return slices.Contains(others, host) })
+}
