@@ -201,7 +201,7 @@ func TestMinimumHoldTimeAndFailedWaits(t *testing.T) {
 		return err == nil && r.Names[0].FailedWaits == 1
 	})
 	p := open(t, c.url(0)+"?view=contention")
-	p.shows("#ranking", "nightly", "1 failed wait")
+	p.shows("#ranking", "nightly", "s\n1 failed wait") // on a line below the total
 	p.press("#to-history")
 	p.search("at", released.Add(time.Second).UTC().Format(time.RFC3339))
 	p.shows("#records", "nightly", "released", "minimum hold time until")

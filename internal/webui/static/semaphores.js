@@ -2,6 +2,7 @@
 // The UI's view of the locks under a prefix.
 
 import { get, Refusal, watch } from './api.js';
+import { heldFor, now } from './time.js';
 
 /** @import { Ended, Page, Semaphore } from './api.js' */
 
@@ -11,11 +12,11 @@ const mostEnded = 50;
 const refreshEvery = 3000;
 const longestPause = 5000;
 
-/** The values by which locks can be sorted. @type {Map<string, (s: Semaphore) => string | number>} */
+/** The values by which locks can be sorted. @type {Map<string, (s: Semaphore, at: number) => string | number>} */
 export const sortKeys = new Map(Object.entries({
   name: (/** @type {Semaphore} */ s) => s.name,
   owner: (/** @type {Semaphore} */ s) => s.holders[0]?.owner ?? '',
-  held: (/** @type {Semaphore} */ s) => (s.holders[0] ? -Date.parse(s.holders[0].createdAt) : -Infinity),
+  held: (/** @type {Semaphore} */ s, /** @type {number} */ at) => (s.holders[0] ? heldFor(s.holders[0], at) : -Infinity),
   waiting: (/** @type {Semaphore} */ s) => s.waiting,
 }));
 
@@ -69,7 +70,8 @@ export class Semaphores {
   get shown() {
     const text = this.text.toLowerCase();
     const keyOf = sortKeys.get(this.sortKey) ?? ((s) => s.name);
-    const all = [...this.held.values()].filter((s) => s.name.startsWith(this.prefix) && matches(s, text)).map((s) => ({ s, key: keyOf(s) }));
+    const at = now();
+    const all = [...this.held.values()].filter((s) => s.name.startsWith(this.prefix) && matches(s, text)).map((s) => ({ s, key: keyOf(s, at) }));
     all.sort((a, b) => (this.descending ? -1 : 1) * compare(a.key, b.key) || compare(a.s.name, b.s.name));
     return { all: all.length, first: all.slice(0, this.wanted).map(({ s }) => s) };
   }

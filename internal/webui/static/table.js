@@ -4,7 +4,7 @@
 import { byID, cell, element, markSorted, plural, readable, setText, syncChildren, tableRow } from './dom.js';
 import { askToEnd } from './release.js';
 import { historyOf, link } from './route.js';
-import { between, clock, duration, lastLeaseEnd, now } from './time.js';
+import { between, clock, duration, heldFor, lastLeaseEnd, now } from './time.js';
 
 /** @import { Holder, Part, Reservation, Semaphore, Waiter } from './api.js' */
 /** @import { Semaphores } from './semaphores.js' */
@@ -87,7 +87,7 @@ function updateRow(row, s) {
   setText(holder.children[1], s.holding > 1 ? `and ${(s.holding - 1).toLocaleString()} more` : '');
   holder.dataset.label = oldest ? 'Held by' : '';
   drawNotes(holder.children[2], summaryNotes(s));
-  setText(held, oldest ? duration(between(oldest.createdAt)) : '');
+  setText(held, oldest ? duration(heldFor(oldest)) : '');
   setText(left, oldest ? timeLeft(oldest) : '');
   left.classList.toggle('overdue', Boolean(oldest) && isOverdue(oldest));
   const longest = s.line?.[0];

@@ -17,6 +17,12 @@ export const now = () => Date.now() + ahead;
 /** @param {string} from a time @param {string | number} [to] */
 export const between = (from, to = now()) => Math.max(0, (typeof to === 'string' ? Date.parse(to) : to) - Date.parse(from));
 
+/**
+ * Returns how long a lock has been held, in ms. The time between its expiry and its reclamation does not count.
+ * @param {import('./api.js').Holder} holder
+ */
+export const heldFor = ({ createdAt, expired, expiresAt }, at = now()) => between(createdAt, expired && expiresAt ? expiresAt : at);
+
 const units = /** @type {const} */ ([['d', 86400], ['h', 3600], ['min', 60], ['s', 1]]);
 
 /**
