@@ -115,7 +115,10 @@ func openNode(t *testing.T, cfg cluster.Config) (*cluster.Node, *grpc.ClientConn
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { n.Close() })
+	t.Cleanup(func() {
+		expectHealthy(t, n)
+		n.Close()
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.WaitLeader(ctx); err != nil {

@@ -113,6 +113,7 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 		}
 		p.Stop(syscall.SIGTERM)
 	}
+	c.expectNoWarnings()
 }
 
 // TestRollingUpgradeKeepsMultiLocks upgrades a cluster that is at feature level 6. At each step, the multi-lock,
@@ -164,7 +165,7 @@ func TestRollingUpgradeKeepsMultiLocks(t *testing.T) {
 	})
 }
 
-// mixed is a cluster whose nodes run two versions.
+// mixed is a cluster whose nodes run two versions. It fails the test if a node stops by itself or reports a problem.
 type mixed struct {
 	t                *testing.T
 	from             release
@@ -202,13 +203,20 @@ var upgradeSteps = []upgradeStep{
 
 func (c *mixed) advance(step upgradeStep) {
 	c.t.Helper()
-	program := currentProgram(c.t)
-	if c.programs[step.upgraded] != program {
-		c.processes[step.upgraded].Stop(syscall.SIGTERM)
-		c.launch(step.upgraded, program)
-		c.processes[step.upgraded].AwaitOutput()
+	if program := currentProgram(c.t); c.programs[step.upgraded] != program {
+		c.restart(step.upgraded, program)
 	}
 	c.makeLeader(step.leader)
+	c.expectNoWarnings()
+}
+
+// restart stops a node, and starts another program on its data directory.
+func (c *mixed) restart(i int, program string) {
+	c.t.Helper()
+	c.expectRunning(i)
+	c.processes[i].Stop(syscall.SIGTERM)
+	c.launch(i, program)
+	c.processes[i].AwaitOutput()
 }
 
 func (c *mixed) launch(i int, program string) {
@@ -220,6 +228,13 @@ func (c *mixed) launch(i int, program string) {
 	c.programs[i] = program
 	c.processes[i] = launch(c.t, program, append([]string{"serve", "--id", fmt.Sprint("n", i+1), "--data-dir", c.dirs[i],
 		"--raft-addr", c.raft[i], "--grpc-addr", c.grpc[i], "--peers", strings.Join(peers, ",")}, c.node...)...)
+	p := c.processes[i]
+	c.t.Cleanup(func() { // runs before p is killed
+		if c.processes[i] == p {
+			c.expectRunning(i)
+		}
+		expectNoLostEntries(c.t, p.Stderr.String())
+	})
 }
 
 // args adds the flags that a command needs to reach this cluster.
