@@ -28,13 +28,14 @@ field() { sed -nE "s/.*\"$1\":\"([^\"]*)\".*/\1/p" <<<"$answer"; }
 wait_for() {
 	local text=$1
 	shift
+	local deadline=$((SECONDS + patience))
 	until answer=$("$@" -sS 2>&1) && [[ $answer == *"$text"* ]]; do
-		((SECONDS < patience)) || fail "timed out waiting for $text, got $answer from: $*"
+		((SECONDS < deadline)) || fail "timed out waiting for $text, got $answer from: $*"
 		sleep 0.05
 	done
 }
 
-patience=100 # time limit for the whole script in seconds, generous for busy machines
+patience=100 # time limit for each wait in seconds, generous for busy machines
 
 dir=$(mktemp -d)
 pids=() # indexed by node number
@@ -144,7 +145,8 @@ pids[4]=$!
 disown
 exec 3<"$dir/changes"
 await_change() { # await_change TEXT: reads changes until one contains TEXT
-	while ((SECONDS < patience)) && read -r -t $patience change <&3; do
+	local deadline=$((SECONDS + patience))
+	while ((SECONDS < deadline)) && read -r -t $patience change <&3; do
 		[[ $change != *"$1"* ]] || { printf '%s\n' "$change" && return; }
 	done
 	fail "no change contains $1"
