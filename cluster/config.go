@@ -86,6 +86,10 @@ type Config struct {
 	// cannot set both, because after losing its disk the node would bootstrap a second cluster if
 	// no other node responded.
 	Join []string
+	// ListenBeforeBootstrap makes a new node that is alone in Peers wait before it bootstraps a cluster, for 3 s with
+	// the default ElectionTimeout. If an existing cluster contacts it as a member, the node must have lost its disk, and
+	// stops with [ErrQuarantined]. Set it if other nodes may join later.
+	ListenBeforeBootstrap bool
 	// RaftAdvertise is the host:port at which other nodes reach RaftAddr. Set it if that is neither
 	// this node's address in Peers nor the bound address. A node that restarts with a different
 	// address announces it to the cluster.

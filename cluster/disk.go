@@ -1,13 +1,21 @@
 package cluster
 
 import (
+	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"sync"
+	"syscall"
+	"time"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/internal/wakeup"
 )
 
 // bootstrapRecord holds the bootstrap record of a running node.
@@ -65,7 +73,7 @@ func (n *Node) openDisk() (datadir.BootstrapRecord, error) {
 // openLog opens the log, votes and snapshots in the data directory.
 func (n *Node) openLog(record datadir.BootstrapRecord) error {
 	if n.disk != nil {
-		return nil // a disk from Config.Host is already open
+		return datadir.RemoveStaleLog(n.disk, n.disk) // a disk from Config.Host is already open
 	}
 	disk, err := datadir.Open(datadir.Options{
 		Dir: n.cfg.DataDir, Record: record, Level: n.ownLevel(), MaxState: n.memory.StartLimit(),
@@ -102,6 +110,26 @@ func (n *Node) writeRecord(record datadir.BootstrapRecord) error {
 		return err
 	}
 	return n.disk.Set(bootstrapKey, data)
+}
+
+// recordPath returns a path of the bootstrap record that stays valid if the program changes its working directory.
+// [filepath.Abs] would resolve ".." incorrectly if $PWD contains a symbolic link.
+func recordPath(dir string) string {
+	if wd, err := syscall.Getwd(); err == nil && !filepath.IsAbs(dir) && !os.IsPathSeparator(dir[0]) {
+		dir = filepath.Join(wd, dir)
+	}
+	return filepath.Join(dir, datadir.RecordFile)
+}
+
+// watchDirectory stops the node if its data directory is deleted. Writes to the open files would still succeed, but a
+// restart would lose them. Other errors, such as a missing permission, do not show that any data is lost.
+func (n *Node) watchDirectory(ctx context.Context, file string) {
+	for wakeup.Sleep(ctx, time.Second) {
+		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+			n.fail(fmt.Errorf("disk failed: %s no longer exists, so the data directory was deleted or moved: %s", file, datadir.RecoveryAdvice))
+			return
+		}
+	}
 }
 
 // logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is

@@ -49,6 +49,8 @@
 //   - A node that hears from no leader queries its peers. It shuts down if it was removed, and
 //     requests an update if its address changed. A removed node that reaches no member keeps
 //     retrying, without a vote.
+//   - A node shuts down with [ErrQuarantined] if it is a copy of a running member, or has applied
+//     entries that the leader lacks.
 //
 // # Request path
 //
@@ -76,6 +78,8 @@
 //	pollLeader      fetches the leader's address and status   watchLeader; periodic
 //	watchMachine    stops the node if the FSM fails           fsm.Machine.Failed
 //	watchDiskSpace  checks free space, compacts the log       periodic
+//	watchDirectory  stops the node if its data is deleted     periodic
+//	logWarnings     logs mistakes in the configuration        periodic
 //	liftStartLimit  lifts the memory limit for startup        until the node has caught up
 //	history         writes the history files                  ended locks; periodic
 //	watchExpiries   logs expired locks, on the leader         periodic

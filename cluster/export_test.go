@@ -178,3 +178,8 @@ func (n *Node) Machine() *fsm.Machine { return n.machine }
 
 // RaiseLevel commits the mark of a feature level. The node must be the leader.
 func (n *Node) RaiseLevel(level int) error { return n.leader.Load().RaiseLevel(level) }
+
+// MoveUnchecked changes the address of an initial member without contacting it.
+func (n *Node) MoveUnchecked(id, addr string) error {
+	return n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0).Error()
+}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/failpoint"
@@ -51,44 +51,23 @@ const (
 var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to rejoin, start it with an empty data directory "+
 	"and --join", sema.ErrMembership)
 
-// ErrFoundedAgain is returned by [Node.Err] when the node stopped because it bootstrapped its own
-// cluster while another cluster lists it as a member.
-var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own "+
-	"single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), "+
-	"empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the "+
-	"address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
-
-// claimedByOtherCluster is called when a node of another cluster lists this node as a member. If this
-// node is alone in its cluster, it probably belonged to the other one before it lost its disk. It then
-// shuts down, so that it does not grant locks that are held there. A cluster that was restored from a
-// backup replaces the other one on purpose, however, so in that case the caller is a leftover and is
-// merely rejected.
-func (n *Node) claimedByOtherCluster() {
-	if n.record.get().Restored != "" {
-		n.claimedOnce.Do(func() {
-			n.log.Warn("rejected a node of another cluster that lists this node as a member: " +
-				"if it is left over from before the restore, stop it and remove its data directory")
-		})
-		return
-	}
-	if _, members := n.members.get(); len(members) == 1 {
-		n.fail(ErrFoundedAgain)
-	}
-}
-
-// joinCluster makes the node a member if it is not one yet, admits Raft traffic, and then monitors the
-// node's membership until ctx is done.
+// joinCluster makes the node a member if it is not one yet, and otherwise checks that it is not a copy. It then admits
+// Raft traffic, and monitors the node's membership until ctx is done.
 func (n *Node) joinCluster(ctx context.Context) {
 	if !n.record.get().IsMember() {
 		attempt := n.bootstrap
 		if n.record.get().Joined {
 			attempt = n.requestJoin
 		}
-		if !n.retry(ctx, attempt) {
+		if !n.listenBeforeBootstrap(ctx) || !n.retry(ctx, attempt) {
 			return
 		}
+	} else if n.stopIfCopy(ctx, n.survey(ctx, n.memberAddrs()...)) || ctx.Err() != nil {
+		return
 	}
 	n.mux.Admit(string(n.serverID()))
+	n.listenIfClaimedBefore(ctx)
+	close(n.verified)
 	n.watchMembership(ctx)
 }
 
@@ -181,14 +160,15 @@ func (n *Node) Identify(in transport.Introduction) transport.Identity {
 	i := transport.Identity{ID: r.NodeID, Incarnation: r.Incarnation, ClusterName: r.ClusterName, Founders: r.Peers,
 		Restored: r.Restored, Founded: r.IsMember(), Known: r.Incarnations()[in.ID]}
 	i.ClusterID, _ = r.Cluster()
-	i.Disks, i.Level = r.Founders, n.ownLevel()
+	i.Disks, i.Level, i.Process = r.Founders, n.ownLevel(), n.process
 	if r.IsMember() {
 		i.Member = string(r.ServerID())
 	}
 	i.LeaderRaftAddr = n.Leader().RaftAddr
 	index, members := n.members.get()
 	i.MembershipIndex = index
-	i.IsMember = slices.ContainsFunc(members, func(s raft.Server) bool { return string(s.ID) == in.Member })
+	i.MemberRaftAddr = consensus.AddressOf(members, raft.ServerID(in.Member))
+	i.IsMember = i.MemberRaftAddr != ""
 	return i
 }
 

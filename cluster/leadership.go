@@ -29,6 +29,11 @@ func (n *Node) newLeaderEnv() *leader.Env {
 
 // lead starts and stops terms as leader, following Raft's state, until ctx is done.
 func (n *Node) lead(ctx context.Context) {
+	select { // a sole voter elects itself even while its Raft port is blocked
+	case <-n.verified:
+	case <-ctx.Done():
+		return
+	}
 	stop := func() {}
 	defer func() { stop() }()
 	for {

@@ -131,10 +131,8 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 		event := "member joined"
 		if known {
 			event = "member moved"
-			// A wrong address would make the member unreachable, and the cluster would lose its vote.
-			if !b.isReachable(ctx, raft.Server{ID: name, Address: raft.ServerAddress(req.RaftAddr)}) {
-				return membershipError("node %s is not reachable at its advertised address %s: "+
-					"start it with the correct --raft-advertise", req.ID, req.RaftAddr)
+			if err := b.checkMove(ctx, name, consensus.AddressOf(m.Servers, name), req); err != nil {
+				return err
 			}
 		}
 		b.raft.AwaitTransfer(ctx)

@@ -2,16 +2,19 @@ package cluster
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
 // watchMembership announces this node's address if it has changed, and shuts the node down if it was
-// removed. In both cases no leader can reach the node, so it queries the others only if it has no
+// removed or is a copy. In these cases no leader can reach the node, so it queries the others only if it has no
 // leader or has moved.
 func (n *Node) watchMembership(ctx context.Context) {
 	failureLogs := ratelimit.New(time.Minute, 1)
@@ -28,61 +31,55 @@ func (n *Node) watchMembership(ctx context.Context) {
 			continue
 		case <-again:
 		}
-		if err := n.checkMembership(ctx, failureLogs); err != nil && ctx.Err() == nil {
-			n.log.Debug("failed to check this node's membership", "error", err)
-		}
+		n.checkMembership(ctx, failureLogs)
 	}
 }
 
-// otherAddrs returns the Raft addresses of the other members, followed by joinAddrs.
-func (n *Node) otherAddrs() (addrs []string) {
-	for _, s := range n.otherMembers() {
+// memberAddrs returns the Raft addresses of all members, followed by joinAddrs.
+func (n *Node) memberAddrs() (addrs []string) {
+	for _, s := range n.latestMembership().Servers {
 		addrs = append(addrs, string(s.Address))
 	}
 	return append(addrs, n.joinAddrs()...)
 }
 
+// listedAddr returns this node's address in the membership, or "" if it is not listed.
+func (n *Node) listedAddr() string {
+	return consensus.AddressOf(n.latestMembership().Servers, n.serverID())
+}
+
 // hasMoved reports whether this node's address differs from the one in the membership.
 func (n *Node) hasMoved() bool {
-	for _, s := range n.latestMembership().Servers {
-		if s.ID == n.serverID() {
-			return s.Address != n.trans.LocalAddr()
-		}
-	}
-	return false
+	listed := n.listedAddr()
+	return listed != "" && listed != n.RaftAdvertise()
 }
 
 // checkMembership asks the other nodes whether this node is still a member, and announces its address
 // if it has moved. failureLogs rate-limits the warning about a failed announcement.
-func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limiter) error {
-	addrs := n.otherAddrs()
+func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limiter) {
 	index, _ := n.members.get()
 	since := max(index, n.record.get().Admitted, 1)
-	var errs []error
-	for _, addr := range addrs {
-		i, err := n.fetchIdentity(ctx, addr)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		if i.MembershipIndex >= since && !i.IsMember && hex.EncodeToString(i.ClusterID[:]) == n.clusterID() {
+	nodes := n.survey(ctx, n.memberAddrs()...)
+	for _, i := range nodes {
+		if i.MembershipIndex >= since && !i.IsMember {
 			n.fail(ErrRemoved)
-			return nil
+			return
 		}
 	}
-	if n.hasMoved() {
-		_, err := n.announce(ctx, addrs, true)
-		if errors.Is(err, sema.ErrNotFound) {
-			n.fail(ErrRemoved)
-			return nil
-		}
-		if err != nil {
-			if _, ok := failureLogs.Allow(); ok {
-				n.log.Warn("failed to announce this node's new address", "raftAddr", string(n.trans.LocalAddr()), "error", err)
-			}
-			return nil
-		}
-		n.log.Info("announced this node's new address", "raftAddr", string(n.trans.LocalAddr()))
+	if n.stopIfCopy(ctx, nodes) || !n.hasMoved() {
+		return
 	}
-	return errors.Join(errs...)
+	// This node is queried last, because it may be the leader itself.
+	switch _, err := n.announce(ctx, append(slices.Collect(maps.Keys(nodes)), n.RaftAdvertise()), true); {
+	case err == nil:
+		n.log.Info("announced this node's new address", "raftAddr", n.RaftAdvertise())
+	case errors.Is(err, sema.ErrNotFound):
+		n.fail(ErrRemoved)
+	case errors.Is(err, sema.ErrMembership) && strings.Contains(err.Error(), copyMessage):
+		n.quarantine(err)
+	default:
+		if _, ok := failureLogs.Allow(); ok {
+			n.log.Warn("failed to announce this node's new address", "raftAddr", n.RaftAdvertise(), "error", err)
+		}
+	}
 }

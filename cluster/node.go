@@ -50,6 +50,9 @@ type Node struct {
 	members        committedMembership
 	membershipLock chan struct{} // a mutex that supports cancellation; locked while it contains a value
 	claimedOnce    sync.Once     // logs the warning of claimedByOtherCluster only once
+	dialed         chan struct{} // signaled when a cluster dials this node as its member during bootstrap
+	process        [16]byte      // see [transport.Identity]
+	verified       chan struct{} // closed once the node has passed the checks of joinCluster
 	peers          *transport.Peers
 	clientAddrs    addressBook
 

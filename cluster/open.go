@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/diskspace"
+	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/cluster/internal/metrics"
 	"github.com/semanode/sema/cluster/internal/watch"
 	"github.com/semanode/sema/fsm"
@@ -39,6 +40,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		machine:        fsm.New(),
 		watcher:        newLeaderWatcher(),
 		membershipLock: make(chan struct{}, 1),
+		dialed:         make(chan struct{}, 1),
+		process:        member.NewIncarnation(),
+		verified:       make(chan struct{}),
 		lifecycle: lifecycle{
 			stopping: make(chan struct{}), stopNow: make(chan struct{}), aborted: make(chan struct{}), done: make(chan struct{}),
 		},
@@ -125,7 +129,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock,
 		Timeout: n.cfg.WatchdogTimeout, SlowWrite: n.cfg.ElectionTimeout / 4,
 		Fail: n.fail, OnSlow: n.logSlowDisk, Logger: n.log, LogWrites: n.counters.LogWrites, TermWrites: n.counters.TermWrites})
-	if err := context.Cause(ctx); err != nil {
+	if err := cmp.Or(context.Cause(ctx), n.checkQuarantine()); err != nil {
 		return err
 	}
 	if err := n.openHistory(record); err != nil {
@@ -224,6 +228,10 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.logWarnings(ctx) })
 	// A busy machine can also delay Raft's main loop, so its timeout is never below the default.
 	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)) })
+	if n.cfg.Host.OpenDisk == nil {
+		file := recordPath(n.cfg.DataDir)
+		n.wg.Go(func() { n.watchDirectory(ctx, file) })
+	}
 	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {
 		n.wg.Go(func() { n.watchLogSize(ctx) })
 	}

@@ -43,7 +43,7 @@ func (n *Node) listen(ctx context.Context, record datadir.BootstrapRecord) error
 		return fmt.Errorf("raft address: %w", err)
 	}
 	n.mux = raftport.NewMux(raftport.MuxConfig{Listener: lis, TLS: n.cfg.PeerTLS, Dial: network.Dial, Logger: n.log,
-		Returning: record.IsMember(), Claimed: n.claimedByOtherCluster})
+		Returning: record.IsMember(), Claimed: n.claimedByOtherCluster, Dialed: n.noteDialed})
 	peers, err := member.ParsePeers(record.Peers)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (n *Node) listen(ctx context.Context, record datadir.BootstrapRecord) error
 			return n.mux.Dial(ctx, raftport.RaftStream, addr, member)
 		},
 		Dial: network.Dial, ElectionTimeout: n.cfg.ElectionTimeout, Clock: n.cfg.Host.Clock, Logger: n.log,
-		OnLeader: n.watcher.wake, Fail: n.fail,
+		OnLeader: n.watcher.wake, Fail: n.fail, Quarantine: n.quarantine,
 	})
 	n.peers = transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
 		return n.mux.Dial(ctx, raftport.GRPCStream, addr, "")

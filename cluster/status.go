@@ -94,7 +94,7 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		Version:      cmp.Or(b.cfg.Version, moduleVersion()),
 		Level:        level,
 		MaxLevel:     b.ownLevel(),
-		Warnings:     strings.Join(b.warnings(), "\n"),
+		Warnings:     strings.Join(slices.Concat(b.warnings(), b.memberWarnings()), "\n"),
 	}
 }
 

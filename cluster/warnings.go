@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/wakeup"
 )
 
@@ -19,11 +20,26 @@ func (n *Node) warnings() []string {
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.
 func (n *Node) peersWarnings() []string {
-	if len(n.cfg.Peers) != 1 || len(n.otherMembers()) == 0 {
+	if len(n.cfg.Peers) != 1 || len(n.cfg.Join) > 0 || len(n.otherMembers()) == 0 {
 		return nil
 	}
 	return []string{"--peers lists only this node, so it could bootstrap a second cluster if it lost its disk: " +
 		"replace --peers with --join and the addresses of the other members"}
+}
+
+// memberWarnings returns the problems with members that this node logs when they occur.
+func (n *Node) memberWarnings() (warnings []string) {
+	for _, s := range n.otherMembers() {
+		if n.raft.LostEntries(s.ID) {
+			warnings = append(warnings, "node "+member.NodeID(s.ID)+" has lost entries that it acknowledged: its disk was reverted, "+
+				"or ignores fsync; correct the cause, then remove that node and add it again with an empty data directory")
+		}
+	}
+	if n.hasMoved() && n.Leader().ID == "" {
+		warnings = append(warnings, "no leader has accepted this node's move from "+n.listedAddr()+" to "+n.RaftAdvertise()+
+			`: if a majority has moved, see "Moving a majority" in docs/backup.md`)
+	}
+	return warnings
 }
 
 // logWarnings logs each warning when it appears, until ctx is done.

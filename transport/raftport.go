@@ -57,7 +57,11 @@ const (
 // NewMux returns a [Mux] that accepts connections.
 //
 // Deprecated: see [Mux].
-func NewMux(cfg MuxConfig) *Mux { return &Mux{raftport.NewMux(raftport.MuxConfig(cfg))} }
+func NewMux(cfg MuxConfig) *Mux {
+	return &Mux{raftport.NewMux(raftport.MuxConfig{
+		Listener: cfg.Listener, TLS: cfg.TLS, Dial: cfg.Dial, Logger: cfg.Logger, Returning: cfg.Returning, Claimed: cfg.Claimed,
+	})}
+}
 
 // Found sets the ID of the node's cluster.
 func (m *Mux) Found(cluster [16]byte) { m.mux.Found(cluster) }

@@ -64,4 +64,6 @@ const (
 	NamesUncounted             // the quota on names ignores those that waiting multi-locks have not reached yet
 	OneLane                    // renewals and releases queue behind acquires
 	ProbeLoop                  // a client closes the connection to a node that is slow to respond to a probe, and reconnects
+	CopiesAccepted             // a copy of a running member takes its place, and the original's acknowledgements still count
+	SilentDivergence           // a node replaces applied entries in its log
 )

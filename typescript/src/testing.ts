@@ -60,7 +60,8 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   for (let attempt = 1; ; attempt++) {
     const raft = await freeAddress();
     const addresses = ["--grpc-addr", "127.0.0.1:0", "--raft-addr", raft, "--peers", `test=${raft}`];
-    const started = await launch(timeout, [binary, "serve", "--id", "test", ...addresses, ...flags]);
+    const fast = ["--election-timeout", "100ms"]; // A new node waits for four of these before it bootstraps.
+    const started = await launch(timeout, [binary, "serve", "--id", "test", ...addresses, ...fast, ...flags]);
     if (!("log" in started)) return started;
     if (started.log.startsWith(`spawn ${binary} ENOENT`)) {
       throw new Error(

@@ -71,6 +71,8 @@
 //     heartbeat response.
 //   - In raft, a pipeline can block forever (#612). Here it is closed after two election timeouts
 //     without progress.
+//   - In raft, a member's old address can acknowledge entries after a move. Here its responses are discarded.
+//   - In raft, a follower replaces even applied entries if they differ from the leader's. Here it stops.
 //
 // # Timeouts
 //

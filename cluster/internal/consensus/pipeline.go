@@ -21,6 +21,7 @@ type pipeline struct {
 	raft.AppendPipeline // from raft's network transport
 	trans               *Transport
 	member              raft.ServerID
+	address             raft.ServerAddress
 	responses           chan raft.AppendFuture // responses that raft may act on
 	once                sync.Once
 	broken              chan struct{} // closed by disconnect
@@ -41,7 +42,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, trans: t, member: id, responses: make(chan raft.AppendFuture),
+	p := &pipeline{AppendPipeline: inner, trans: t, member: id, address: target, responses: make(chan raft.AppendFuture),
 		broken: make(chan struct{}), closed: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,7 +87,7 @@ func (p *pipeline) forward() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
-			if p.trans.newerTerm(f.Request().Term) != 0 {
+			if p.trans.newerTerm(f.Request().Term) != 0 || p.trans.hasMoved(p.member, p.address) {
 				p.disconnect()
 				return
 			}

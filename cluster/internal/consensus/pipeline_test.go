@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/testutil"
@@ -45,7 +46,7 @@ func TestPipelineRefusedUntilFollowerCatchesUp(t *testing.T) {
 			}
 		}
 	}()
-	leader := newTransport(listen(), TransportConfig{ElectionTimeout: time.Minute / 2})
+	leader := newTransport(listen(), TransportConfig{ElectionTimeout: time.Minute / 2, Logger: hclog.NewNullLogger()})
 	t.Cleanup(func() {
 		leader.closePipelines()
 		if err := errors.Join(leader.Close(), follower.Close()); err != nil {
@@ -92,7 +93,7 @@ func TestResponseReaderExitsAfterDiskFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		defer there.Close()
-		leader := newTransport(raft.NewNetworkTransport(pipeStream{here, make(chan struct{})}, 1, time.Second, io.Discard), TransportConfig{ElectionTimeout: time.Minute / 2})
+		leader := newTransport(raft.NewNetworkTransport(pipeStream{here, make(chan struct{})}, 1, time.Second, io.Discard), TransportConfig{ElectionTimeout: time.Minute / 2, Logger: hclog.NewNullLogger()})
 		leader.log = newAsyncLogStore(raft.NewInmemStore())
 		leader.store = NewStore(StoreConfig{})
 		broken := errors.New("read: input/output error")

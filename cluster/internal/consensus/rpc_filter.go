@@ -17,7 +17,7 @@ import (
 // at a time. It modifies, delays or responds to five kinds of requests that raft would mishandle:
 //
 //   - Heartbeats; see handleHeartbeat.
-//   - Entries; see termBeyondSender and amendAppend.
+//   - Entries; see termBeyondSender, checkApplied and amendAppend.
 //   - Vote requests; see filterVoteRequest.
 //   - Snapshots; see receiveSnapshot.
 //   - Leadership transfers; see endLostCandidacy.
@@ -35,11 +35,14 @@ type rpcFilter struct {
 	supported    atomicTime                   // when this node last supported a candidate whose log is at least as long as its own
 	ownSnapshots ownSnapshots
 	receiving    atomic.Int64 // number of snapshots being received
+	checkedTerm  uint64       // the highest term that checkApplied has seen; used only by run
+	diverged     atomic.Bool  // the node is stopping, and its data must not change
 }
 
 type filterConfig struct {
-	fail     func(error) // stops the node
-	onLeader func()      // called when newLeader changes; must not block
+	fail       func(error) // stops the node
+	quarantine func(error) // stops it permanently
+	onLeader   func()      // called when newLeader changes; must not block
 	// votesFrom is the earliest time at which the node may vote. Before a restart, it may have
 	// acknowledged a leader whose lease lasts until then.
 	votesFrom time.Time
@@ -90,12 +93,15 @@ func (f *rpcFilter) dispatch(rpc raft.RPC) {
 			f.queue(rpc)
 			return
 		}
+		f.checkApplied(&raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term,
+			PrevLogEntry: req.LastLogIndex, PrevLogTerm: req.LastLogTerm})
 		f.wg.Go(func() { f.receiveSnapshot(rpc, req) })
 	case *raft.AppendEntriesRequest:
 		if newer := termBeyondSender(req); newer != 0 { // the sender was deposed, and stops when it sees the newer term
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: newer}, nil)
 			return
 		}
+		f.checkApplied(req)
 		f.amendAppend(req)
 		f.queue(rpc)
 	case *raft.RequestPreVoteRequest:
@@ -135,6 +141,10 @@ func (f *rpcFilter) endLostCandidacy(req *raft.TimeoutNowRequest) {
 
 // queue hands a request to raft's main loop.
 func (f *rpcFilter) queue(rpc raft.RPC) {
+	if f.diverged.Load() {
+		rpc.Respond(nil, errDiverged)
+		return
+	}
 	select {
 	case f.toRaft <- rpc:
 	case <-f.ctx.Done(): // its connection is closed, too

@@ -38,6 +38,7 @@ type Transport struct {
 	backoff     *backoff
 	disconnects *disconnects
 	contacts    contacts
+	followers   followerLogs
 	store       *Store // store and log are set before raft runs
 	log         *asyncLogStore
 	raft        atomic.Pointer[raft.Raft] // nil until it runs
@@ -69,6 +70,8 @@ type TransportConfig struct {
 	OnLeader func()
 	// Fail stops the node. It must not block.
 	Fail func(error)
+	// Quarantine stops the node, and prevents it from starting again with the same data.
+	Quarantine func(error)
 }
 
 var (
@@ -93,8 +96,8 @@ func NewTransport(cfg TransportConfig) *Transport {
 func newTransport(inner *raft.NetworkTransport, cfg TransportConfig) *Transport {
 	return &Transport{
 		NetworkTransport: inner, cfg: cfg, backoff: newBackoff(), contacts: contacts{clock: cfg.Clock}, stopped: make(chan struct{}),
-		filter: newRPCFilter(inner.Consumer(),
-			filterConfig{fail: cfg.Fail, onLeader: cfg.OnLeader, votesFrom: time.Now().Add(LeaseDuration(cfg.ElectionTimeout))}),
+		filter: newRPCFilter(inner.Consumer(), filterConfig{fail: cfg.Fail, quarantine: cfg.Quarantine, onLeader: cfg.OnLeader,
+			votesFrom: time.Now().Add(LeaseDuration(cfg.ElectionTimeout))}),
 		pipelines: map[*pipeline]struct{}{}, progress: map[raft.ServerID]uint64{},
 	}
 }
@@ -184,7 +187,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 // InstallSnapshot implements [raft.Transport].
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	newer, err := t.send(id, args.Term, true, func() error {
+	newer, err := t.send(id, target, args.Term, true, func() error {
 		return t.NetworkTransport.InstallSnapshot(id, memberAddress(id, target), args, resp, data)
 	})
 	if newer != 0 {
@@ -198,11 +201,12 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	var sent time.Duration
+	var acked uint64
 	attempt := func() error {
-		sent = t.contacts.now()
+		sent, acked = t.contacts.now(), t.followers.highest(id, args.Term)
 		return t.NetworkTransport.AppendEntries(id, memberAddress(id, target), args, resp)
 	}
-	newer, err := t.send(id, args.Term, !isHeartbeat(args), func() error {
+	newer, err := t.send(id, target, args.Term, !isHeartbeat(args), func() error {
 		if len(args.Entries) == 0 { // a heartbeat must not be lost only because the member was restarted
 			return t.retry(attempt)
 		}
@@ -216,6 +220,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	t.contacts.responded(id)
+	if resp.Term == args.Term {
+		t.checkFollowerLog(id, acked, resp.LastLog)
+	}
 	t.answered(id, args, resp)
 	if !t.awaitQuorum(id, args, resp) {
 		return errShuttingDown
@@ -234,7 +241,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 // response is ignored, because a newer leader may have overwritten the member's entries. In both cases
 // send returns the newer term. The caller passes it to raft as the member's response, which stops
 // raft's replication goroutine.
-func (t *Transport) send(id raft.ServerID, term uint64, entries bool, attempt func() error) (newer uint64, err error) {
+func (t *Transport) send(id raft.ServerID, target raft.ServerAddress, term uint64, entries bool,
+	attempt func() error) (newer uint64, err error) {
 	if entries {
 		t.backoff.wait(id)
 	}
@@ -243,6 +251,8 @@ func (t *Transport) send(id raft.ServerID, term uint64, entries bool, attempt fu
 	}
 	err = attempt()
 	switch {
+	case t.hasMoved(id, target):
+		err = errMoved
 	case err == nil:
 		t.backoff.answered(id)
 	case entries:
@@ -251,11 +261,15 @@ func (t *Transport) send(id raft.ServerID, term uint64, entries bool, attempt fu
 	return t.newerTerm(term), err
 }
 
-// answered records the term of a response and, during a leadership transfer, the member's progress.
+// answered records the term of a response and the member's progress.
 func (t *Transport) answered(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	for known := t.newestTerm.Load(); resp.Term > known && !t.newestTerm.CompareAndSwap(known, resp.Term); known = t.newestTerm.Load() {
 	}
-	if tr := t.transfer.Load(); tr != nil && resp.Success {
+	if !resp.Success {
+		return
+	}
+	t.followers.raise(id, args.Term, lastEntry(args))
+	if tr := t.transfer.Load(); tr != nil {
 		tr.acknowledged(id, lastEntry(args))
 	}
 }

@@ -81,7 +81,7 @@ func (c *conversion) copy(ctx context.Context, from raft.LogStore) error {
 	if err != nil {
 		return err
 	}
-	if err := removeStaleLog(from, snapshots); err != nil {
+	if err := RemoveStaleLog(from, snapshots); err != nil {
 		return err
 	}
 	first, last, err := indexRange(from)

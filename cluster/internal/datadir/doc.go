@@ -3,7 +3,8 @@
 //
 //	node.json   the node and cluster that the directory belongs to; see [BootstrapRecord]
 //	raft.db     term and vote, and the log if it is stored in BoltDB; the process
-//	            that has this file open owns the directory
+//	            that has this file open owns the directory; the key SemaQuarantined,
+//	            if present, holds the reason why no node may start here
 //	wal/        the log, if it is stored in a WAL: segments <first index>-<id>.wal,
 //	            the preallocated next, and a reserve for a full disk; see package disklog
 //	snapshots/  the two newest snapshots, each a meta.json and a state.bin with a CRC-64

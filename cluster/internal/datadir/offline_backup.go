@@ -132,7 +132,7 @@ func (b *offlineBackup) restoreSnapshot() error {
 }
 
 // logContinues reports whether the log continues the snapshot. It does not if the node crashed after
-// receiving a snapshot and before removing the old log; see removeStaleLog.
+// receiving a snapshot and before removing the old log; see RemoveStaleLog.
 func (b *offlineBackup) logContinues() (bool, error) {
 	var entry raft.Log
 	first, err := b.log.FirstIndex()

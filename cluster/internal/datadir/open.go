@@ -95,7 +95,7 @@ func (d *Disk) open(o Options) error {
 	}
 	d.LogStore, d.FileSnapshotStore, d.close = log, snapshots, closeLog
 	d.Segments, _ = log.(*disklog.Log)
-	if err := removeStaleLog(log, snapshots); err != nil {
+	if err := RemoveStaleLog(log, snapshots); err != nil {
 		return fmt.Errorf("the log in %s: %w", o.Dir, err)
 	}
 	return nil
@@ -137,10 +137,10 @@ func checkRecordUnchanged(dir string, f BootstrapRecord) error {
 	return err
 }
 
-// removeStaleLog removes the entries that an installed snapshot replaced, in case the node crashed
+// RemoveStaleLog removes the entries that an installed snapshot replaced, in case the node crashed
 // before raft removed them. Some of them may never have been committed, and the log could not continue
 // after the snapshot without a gap.
-func removeStaleLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
+func RemoveStaleLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	metas, err := snapshots.List()
 	if err != nil || len(metas) == 0 {
 		return err

@@ -166,6 +166,9 @@ func (m *Mux) checkHello(version byte, kind StreamKind, cluster [16]byte, member
 	case kind == GuestStream:
 		return codeOK
 	case ours == [16]byte{}: // this node does not know its cluster yet
+		if kind == RaftStream && m.cfg.Dialed != nil {
+			m.cfg.Dialed(string(member))
+		}
 		return notMember
 	case cluster != ours:
 		if kind == RaftStream && len(member) > 0 && string(member) == self && m.cfg.Claimed != nil {

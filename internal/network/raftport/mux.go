@@ -47,8 +47,10 @@ type MuxConfig struct {
 	// nodes with "starting" instead of "not a member".
 	Returning bool
 	// Claimed, if set, is called when a node of another cluster dials this node's member name, which
-	// means that the other cluster lists it as a member. It must not block.
+	// means that the other cluster lists it as a member. Close waits for it.
 	Claimed func()
+	// Dialed, if set, is called when a node opens a raft stream to a member before [Mux.Found]. It must not block.
+	Dialed func(member string)
 }
 
 // Mux shares one port between raft and gRPC, so that a node has only one peer address to advertise and

@@ -167,7 +167,8 @@ func diagnose(st transport.ClusterStatus) error {
 	case st.ClusterID == "":
 		return errors.New("no queried node belongs to a cluster, but other nodes may have a leader; " + queried)
 	case votes <= 0:
-		return fmt.Errorf("no leader found, and no majority: %d of %d nodes are reachable; %s; the others are down, are cut off or have lost their disks",
+		return fmt.Errorf("no leader found, and no majority: %d of %d nodes are reachable; %s; the others are down, are cut off or have lost their disks; "+
+			`if their addresses have changed, see "Moving a majority" in docs/backup.md`,
 			reachable, len(st.Nodes), queried)
 	}
 	return fmt.Errorf("no leader: %d of %d nodes are reachable; %s", reachable, len(st.Nodes), queried)

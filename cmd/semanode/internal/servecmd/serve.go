@@ -138,6 +138,7 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 		unreachable = &sema.InvalidError{Field: "grpc-addr", Limit: "HOST:PORT"}
 	}
 	cfg.Version = version.Current().Version
+	cfg.ListenBeforeBootstrap = true
 	cfg.NoHistory = cfg.HistorySize == 0
 	cfg.LogStore = cluster.LogStore(s.store.Value)
 	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && daemon.OnLoopback(cfg.GRPCAddr)

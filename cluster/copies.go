@@ -1,0 +1,111 @@
+package cluster
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/transport"
+)
+
+// A copy of a member's disk, as in a cloned virtual machine, has the member's name but lacks its later entries and
+// votes. If both took part in Raft, two majorities would no longer overlap. The member is the process that responds at
+// the address in the newest membership, and any other process with its name is a copy. Two checks apply this rule:
+//
+//   - A node checks its own address before it admits Raft traffic, and again whenever it has no leader. This also finds
+//     a copy that advertises the original's address, and an original that returns after its copy has replaced it.
+//   - The leader checks the old address before it moves a member, because the copy may be unable to reach it.
+//
+// If the original does not respond, a copy is indistinguishable from a node that has moved.
+
+// copyMessage identifies a copyError in the leader's response, so it must not change.
+const copyMessage = "this node is a copy of a running member"
+
+func copyError(original string) error {
+	return fmt.Errorf("%s, which responds at %s: to add a node, start it with an empty data directory, a new --id and --join; "+
+		"to move the member, stop it before you copy its directory", copyMessage, original)
+}
+
+// A survey holds the identities of the nodes of this cluster that responded, by Raft address.
+type survey map[string]transport.Identity
+
+// survey queries the addresses concurrently.
+func (n *Node) survey(ctx context.Context, addrs ...string) survey {
+	found := survey{}
+	var mu sync.Mutex // guards found
+	var wg sync.WaitGroup
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
+		wg.Go(func() {
+			if i, err := n.fetchIdentity(ctx, addr); err != nil {
+				n.log.Debug("failed to identify a node", "error", err)
+			} else if hex.EncodeToString(i.ClusterID[:]) == n.clusterID() {
+				mu.Lock()
+				defer mu.Unlock()
+				found[addr] = i
+			}
+		})
+	}
+	wg.Wait()
+	return found
+}
+
+// stopIfCopy quarantines this node if another process responds under its name at its address, and reports whether it
+// did. nodes must be a survey of memberAddrs.
+func (n *Node) stopIfCopy(ctx context.Context, nodes survey) bool {
+	addr := n.newestAddr(nodes)
+	if addr != n.listedAddr() {
+		nodes = n.survey(ctx, addr)
+	}
+	i := nodes[addr]
+	if i.Member != string(n.serverID()) || i.Process == n.process || failpoint.On(failpoint.CopiesAccepted) {
+		return false
+	}
+	n.quarantine(copyError(addr))
+	return true
+}
+
+// newestAddr returns this node's address in the newest membership that it or any of the nodes has.
+func (n *Node) newestAddr(nodes survey) string {
+	addr, index := n.listedAddr(), uint64(0)
+	for _, i := range nodes {
+		if i.MemberRaftAddr != "" && i.MembershipIndex > index && n.raft.LacksMembership(i.MembershipIndex) {
+			addr, index = i.MemberRaftAddr, i.MembershipIndex
+		}
+	}
+	return addr
+}
+
+// checkMove returns an error unless the member with the given name may move from its old address to the requested one.
+func (b backend) checkMove(ctx context.Context, name raft.ServerID, old string, req transport.JoinRequest) error {
+	nodes := b.survey(ctx, old, req.RaftAddr)
+	original, mover := nodes[old], nodes[req.RaftAddr]
+	if name == b.serverID() && mover.Process != b.process { // a node may be unable to reach its own address
+		original = b.Identify(b.introduction())
+	}
+	switch silence := b.raft.Silence(req.ID); {
+	case mover.Member != string(name): // the cluster would lose the member's vote
+		return membershipError("node %s is not reachable at its advertised address %s: "+
+			"start it with the correct --raft-advertise", req.ID, req.RaftAddr)
+	case failpoint.On(failpoint.CopiesAccepted):
+	case original.Member != string(name):
+		if silence > 0 && silence < b.cfg.ElectionTimeout { // the node retries
+			return membershipError("node %s has just responded to a heartbeat at its old address %s", req.ID, old)
+		}
+	case original.Process != mover.Process:
+		b.log.Warn("rejected a copy of a running member", "id", req.ID, "raft-addr", old, "copy", req.RaftAddr)
+		return fmt.Errorf("%w: %w", sema.ErrMembership, copyError(old))
+	case mover.Process == [16]byte{}: // older versions do not identify their process, but report the address that it advertises
+		ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
+		defer cancel()
+		if st, _, err := b.fetchStatus(ctx, old); err != nil || st.RaftAddr != req.RaftAddr {
+			return membershipError("node %s still responds at its old address %s: if this node is a copy of it, stop the copy", req.ID, old)
+		}
+	}
+	return nil
+}
