@@ -26,7 +26,7 @@ var (
 	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
 	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
 	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
+	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "mixed" (random features), "operator" (also clones and reverts), "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -113,7 +113,22 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		options{Nodes: 5, MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second}, workload{})
 	mixedLong := mixed("mixed, long", time.Hour, time.Minute, options{ElectionTimeout: 20 * time.Second},
 		workload{Think: 20 * time.Second, Timeout: 20 * time.Second})
+	mistakes := []testcluster.Fault{fault(t, "clone"), fault(t, "revert")}
+	for i := range 14 { // each name is drawn equally often, and these apply only while no other fault is active
+		again := mistakes[i%2]
+		again.Name += fmt.Sprint("-", 2+i/2)
+		mistakes = append(mistakes, again)
+	}
+	operator := func(name string, length, gap time.Duration, o options, w workload) chaosRun {
+		return chaosRun{name, chaos{Duration: length, Gap: gap, Options: o, Workload: w, MinOps: int(length / time.Minute),
+			Faults: append(testcluster.Faults(), mistakes...)}}
+	}
 	profiles := map[string][]chaosRun{
+		"operator": {
+			operator("operator, fast", 15*time.Minute, 20*time.Second, options{}, workload{}),
+			operator("operator, five nodes", 45*time.Minute, 40*time.Second, options{Nodes: 5, ElectionTimeout: 5 * time.Second}, slow),
+			operator("operator, long", 9*time.Hour, 90*time.Second, options{ElectionTimeout: 10 * time.Second}, slow),
+		},
 		"mixed": slices.Concat([]chaosRun{mixedFast, mixedFar}, slices.Repeat([]chaosRun{mixedLong}, 20)),
 		"normal": { // the short runs come first, so that ten hours cover all workloads
 			{"default", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Think: time.Second, Semaphores: 3}}},
@@ -267,7 +282,9 @@ func TestChaos(t *testing.T) {
 		left := length
 		for i := 0; left > 0; i++ {
 			p := runs[i%len(runs)]
-			p.opts.Faults = faults
+			if faults != nil {
+				p.opts.Faults = faults
+			}
 			p.opts.Duration = min(p.opts.Duration, left)
 			if p.opts.Schedule = scheduleFromFlag(t); len(p.opts.Schedule) > 0 {
 				p.opts.Duration = max(p.opts.Duration, p.opts.Schedule[len(p.opts.Schedule)-1].At+time.Minute)

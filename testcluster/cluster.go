@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -44,6 +45,7 @@ type Cluster struct {
 	tuneClient func(machine string, cfg *client.Config)
 	// transferring is true while the transfer-series fault waits for a leadership transfer.
 	transferring atomic.Bool
+	lossReports  lossReports
 
 	mu         sync.Mutex
 	clients    []*Client
@@ -86,7 +88,7 @@ func New(tb testing.TB, opts Options) *Cluster {
 		journal: journal.New(),
 	}
 	c.operatorCtx, c.stopOperators = context.WithCancel(context.Background())
-	c.logger = hclog.New(&hclog.LoggerOptions{Output: c.logs, Level: opts.LogLevel})
+	c.logger = hclog.New(&hclog.LoggerOptions{Output: io.MultiWriter(c.logs, &c.lossReports), Level: opts.LogLevel})
 	c.createMachines()
 	tb.Cleanup(c.close)
 	for _, m := range c.machines {

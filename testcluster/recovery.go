@@ -90,6 +90,9 @@ func (r *chaosRun) checkRecovery(report *ChaosReport) {
 		report.violated("line empties", err)
 	}
 	applied, err := r.c.settle()
+	if err := r.c.lossReports.err(); err != nil {
+		report.violated(verdictNoFalseAlarm, err)
+	}
 	if err != nil {
 		report.violated("recovery", err)
 		return
