@@ -108,6 +108,10 @@ const recoveryTimeout = 100 * time.Millisecond
 func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.NodeStatus {
 	id := member.NodeID(server.ID)
 	st, _, err := n.fetchStatus(ctx, string(server.Address))
+	if err != nil && n.clusterID() == "" { // only discovery can connect yet, so it has the cause
+		_, cause := n.fetchIdentity(ctx, string(server.Address))
+		err = cmp.Or(cause, err)
+	}
 	if err == nil && st.ID != id {
 		err = fmt.Errorf("its address now belongs to node %s", st.ID)
 	}

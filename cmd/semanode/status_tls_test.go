@@ -25,4 +25,12 @@ func TestStatusAndMembersReportPeerTLSError(t *testing.T) {
 			return strings.Contains(causes, "--peer-tls-ca")
 		})
 	}
+
+	forming := newNodes(t, 2)
+	forming.start(0)
+	forming.more = c.more
+	forming.start(1)
+	testutil.Until(t, "status reports the TLS error before the cluster has formed", func() bool {
+		return strings.Contains(semanode(t, "status", "--endpoints", forming.grpc[0]).stdout, "--peer-tls-ca")
+	})
 }

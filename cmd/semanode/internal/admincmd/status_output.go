@@ -80,6 +80,7 @@ func freeDisk(r transport.Room) string {
 // shortCause returns the last part of an error text, which is its cause. The whole text would not fit
 // in a table.
 func shortCause(text string) string {
+	text, _, _ = strings.Cut(text, " (possibly because of") // a hint that package x509 appends to the cause
 	text = strings.TrimRight(strings.TrimSpace(text), `"`)
 	if i := strings.LastIndex(text, ": "); i >= 0 {
 		text = text[i+2:]

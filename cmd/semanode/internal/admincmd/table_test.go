@@ -11,6 +11,7 @@ import (
 
 func TestShortCauseReturnsLastPartOfError(t *testing.T) {
 	for text, want := range map[string]string{
+		`x509: certificate signed by unknown authority (possibly because of "x509: ECDSA verification failure")`: "certificate signed by unknown authority",
 		"":          "",
 		"no answer": "no answer",
 		`connection error: desc = "transport: authentication handshake failed: x509: certificate has expired"`: "certificate has expired",
