@@ -20,6 +20,8 @@ import (
 	"github.com/semanode/sema/testcluster/internal/simclock"
 )
 
+const faultRevert = "revert"
+
 // The checks that the faults in this file add to a run.
 const (
 	verdictCopyStops     = "copy stops"
@@ -42,7 +44,7 @@ func operatorFaults() []Fault {
 	}
 	return []Fault{
 		fault("clone", "a copy of a running node's disk is started on another machine", (*Cluster).cloneNode),
-		fault("revert", "a node restarts from an earlier image of its disk; an operator replaces the nodes that report it", (*Cluster).revertNode),
+		fault(faultRevert, "a node restarts from an earlier image of its disk; an operator replaces the nodes that report it", (*Cluster).revertNode),
 	}
 }
 
