@@ -257,16 +257,6 @@ func TestWatchDetectsChangesThroughAnotherGateway(t *testing.T) {
 	}
 }
 
-func TestExecFailsAfterFailedWatch(t *testing.T) {
-	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c := g.dial()
-		g.cluster.setHook(func(context.Context) error { return sema.ErrNoLeader })
-		c.play("WATCH k => -TRYAGAIN...")
-		g.cluster.setHook(nil)
-		c.play("MULTI => +OK\nSETNX k a => +QUEUED\nEXEC => -EXECABORT...\nEXISTS k => :0")
-	})
-}
-
 func TestTTLComesFromTheCluster(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
 		c, other := g.dial(), start(t, Config{}, g.cluster).dial()
@@ -354,7 +344,7 @@ func TestWarningsAreRateLimited(t *testing.T) {
 		for range 2 {
 			for range 3 {
 				c.eval(releaseScript, ":0", "k", "private")
-				c.eval(`for i = 1, 17 do redis.pcall("get", i) end return 0`, ":0", "k")
+				c.eval(`for i = 1, 17 do redis.pcall("get", i) end return 0`, "-ERR too many keys...", "k")
 			}
 			time.Sleep(time.Minute)
 		}

@@ -49,6 +49,9 @@ func (c *conn) scriptJob(args [][]byte, find func() (*script.Script, resp.Value)
 		holder := func() bool { return tx.LikelyHolds(rest[:count], rest[count:]) }
 		return c.withScriptSlot(holder, func() resp.Value {
 			reply, err := found.Run(rest[:count], rest[count:], tx.Call)
+			if tx.Unsupported != nil { // like every error reply, this discards the script's writes
+				return resp.Error("ERR " + tx.Unsupported.Error())
+			}
 			if err != nil {
 				c.server.metrics.limited("script")
 				return resp.Error(err.Error())

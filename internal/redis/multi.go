@@ -1,8 +1,12 @@
 package redis
 
 import (
+	"crypto/sha256"
+	"slices"
+
 	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/redis/resp"
+	"github.com/semanode/sema/internal/wire"
 )
 
 // Limits of a transaction.
@@ -14,13 +18,21 @@ const (
 
 // transaction is a connection's state from WATCH or MULTI until EXEC or DISCARD.
 type transaction struct {
-	watched     keyspace.Watch
-	watchFailed bool // a WATCH returned an error, so EXEC cannot check its keys
+	watched keyspace.Watch
+	// unwatched holds the keys for which WATCH returned an error and has not succeeded since, so EXEC cannot check them.
+	// It is limited to one more than can be watched at once, because it can then never become empty again.
+	unwatched []keyDigest
 
 	open     bool // after MULTI
 	rejected bool // a command could not be queued
 	queued   []queuedCommand
 	bytes    int
+}
+
+// keyDigest identifies a key, whose length has not been checked, in constant space.
+type keyDigest struct {
+	db  int
+	sum [sha256.Size]byte
 }
 
 type queuedCommand struct {
@@ -72,7 +84,7 @@ func (c *conn) exec([][]byte) *job {
 		return replyWith(resp.Error("ERR EXEC without MULTI"))
 	}
 	c.tx = transaction{}
-	if t.rejected || t.watchFailed {
+	if t.rejected || len(t.unwatched) > 0 {
 		return replyWith(resp.Error("EXECABORT Transaction discarded because of previous errors."))
 	}
 	var parts []*job
@@ -115,10 +127,17 @@ func (c *conn) watch(args [][]byte) *job {
 		return resp.OK()
 	})
 	j.done = func(reply resp.Value) {
-		if reply.IsError() {
-			c.tx.watchFailed = true
-		} else {
+		if !reply.IsError() {
 			c.tx.watched = watched
+		}
+		for _, name := range args[1:] {
+			key := keyDigest{c.db, sha256.Sum256(name)}
+			switch i := slices.Index(c.tx.unwatched, key); {
+			case reply.IsError() && i < 0 && len(c.tx.unwatched) <= wire.MaxSwapSteps:
+				c.tx.unwatched = append(c.tx.unwatched, key)
+			case !reply.IsError() && i >= 0:
+				c.tx.unwatched = slices.Delete(c.tx.unwatched, i, i+1)
+			}
 		}
 	}
 	return j

@@ -67,8 +67,9 @@ func (c Command) Run(tx *Tx, args [][]byte) resp.Value {
 func (tx *Tx) Call(args [][]byte) resp.Value {
 	command, ok := Lookup(Commands, args[0])
 	switch {
-	case !ok:
-		return resp.Error("ERR Unknown Redis command called from script: " + Supported)
+	case !ok: // Redis probably has the command
+		err := tx.unsupported(fmt.Errorf("%s: %s", "Unknown Redis command called from script", Supported))
+		return resp.Error("ERR " + err.Error())
 	case !MatchesArity(command.Arity, args):
 		return resp.Error("ERR Wrong number of args calling Redis command from script")
 	}

@@ -29,6 +29,9 @@ var (
 	ErrDropped = errors.New("the connection is closed")
 
 	errLostRead = fmt.Errorf("%w: the response to a read was lost", sema.ErrNoLeader)
+	// errLockEnded replaces a success, from which the library would count the TTL. It is not a refusal, because the
+	// command's other writes remain.
+	errLockEnded = &sema.OutcomeUnknownError{Cause: errors.New("the response was delayed, and the lock has already ended")}
 )
 
 // Session runs the jobs of one connection in order. It is not safe for concurrent use.
@@ -89,6 +92,11 @@ func (s *Session) finishSome(ctx context.Context, jobs []*Job) int {
 		applied, err := s.commit(ctx, b)
 		switch {
 		case err == nil && applied && !jobs[0].tx.usedGuessedTTL():
+			for _, job := range jobs[:b.jobs] {
+				if slices.ContainsFunc(job.steps, s.latest.showsLost) {
+					job.fail(errLockEnded)
+				}
+			}
 			return b.jobs
 		case err == nil:
 			sent = b

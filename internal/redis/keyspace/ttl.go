@@ -89,7 +89,7 @@ func expire(command string, e expiry) func(*Tx, [][]byte) (resp.Value, error) {
 		if err != nil || !k.exists || !flags.allow(k, ms) {
 			return resp.Int(0), err
 		}
-		if err := k.writable(); err != nil {
+		if err := tx.writable(k); err != nil {
 			return resp.Value{}, err
 		}
 		k.expireIn(ms)
@@ -102,7 +102,7 @@ func persist(tx *Tx, args [][]byte) (resp.Value, error) {
 	if err != nil || !k.exists || k.left() == wire.NoTTL {
 		return resp.Int(0), err
 	}
-	if err := k.writable(); err != nil {
+	if err := tx.writable(k); err != nil {
 		return resp.Value{}, err
 	}
 	k.ttl, k.newTTL = wire.NoTTL, true

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -19,6 +20,15 @@ type Tx struct {
 	known view
 
 	tooManyKeys bool // a command failed with errTooManyKeys
+	// Unsupported is the first error of the run that Redis would not have returned, or nil. A script that was written
+	// for Redis does not expect it, so it must not be able to catch it.
+	Unsupported error
+}
+
+// unsupported records err, which may be nil, in tx.Unsupported and returns it.
+func (tx *Tx) unsupported(err error) error {
+	tx.Unsupported = cmp.Or(tx.Unsupported, err)
+	return err
 }
 
 // view holds the state of the names of a swap, as its response returned them.
@@ -26,6 +36,14 @@ type view struct {
 	steps     []wire.SwapStep
 	states    []wire.KeyState
 	confirmed bool // a reply may rely on the states; otherwise they are guesses
+}
+
+// showsLost reports whether the lock that an applied step acquired or extended is already gone. That can happen if the
+// swap was repeated, because the response then has the original outcome and the current state.
+func (v view) showsLost(step wire.SwapStep) bool {
+	now := v.states[indexOf(v.steps, step.Name)]
+	return step.Action == wire.SwapSetTTL && now.Token != step.Token ||
+		step.Action == wire.SwapGrant && (now.Native || now.Owner != step.Owner)
 }
 
 // reset prepares tx for a new run.
@@ -56,7 +74,7 @@ type key struct {
 func (tx *Tx) key(redisKey []byte, optimistic bool) (*key, error) {
 	name, err := lockName(tx.db, redisKey)
 	if err != nil {
-		return nil, err
+		return nil, tx.unsupported(err)
 	}
 	for _, k := range tx.keys {
 		if k.name == name {
@@ -65,7 +83,7 @@ func (tx *Tx) key(redisKey []byte, optimistic bool) (*key, error) {
 	}
 	if len(tx.keys) == wire.MaxSwapSteps {
 		tx.tooManyKeys = true
-		return nil, errTooManyKeys
+		return nil, tx.unsupported(errTooManyKeys)
 	}
 	return tx.add(name, optimistic), nil
 }
@@ -111,9 +129,10 @@ func (k *key) left() time.Duration {
 }
 
 // writable returns an error if the key belongs to a native client. The state machine enforces this too.
-func (k *key) writable() error {
+func (tx *Tx) writable(k *key) error {
 	if k.before.Native {
-		return fmt.Errorf("cannot change %q: it is held or reserved by a native Sema client, or by a gateway with another identity", k.name)
+		return tx.unsupported(fmt.Errorf(
+			"cannot change %q: it is held or reserved by a native Sema client, or by a gateway with another identity", k.name))
 	}
 	return nil
 }

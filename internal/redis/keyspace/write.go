@@ -85,13 +85,14 @@ func parseSetOptions(args [][]byte, now time.Time) (o setOptions, err error) {
 
 // prepareSet checks that a value can be written to a key, and returns its owner.
 func (tx *Tx) prepareSet(k *key, value []byte, c condition) (owner string, err error) {
-	if err := k.writable(); err != nil {
+	if err := tx.writable(k); err != nil {
 		return "", err
 	}
 	if !k.exists && !k.read && c == always && !tx.space.allowPlainSet {
-		return "", errPlainSet
+		return "", tx.unsupported(errPlainSet)
 	}
-	return ownerOf(value)
+	owner, err = ownerOf(value)
+	return owner, tx.unsupported(err)
 }
 
 func (k *key) set(value []byte, owner string, ttl time.Duration) {
@@ -206,7 +207,7 @@ func (tx *Tx) deleteAll(redisKeys [][]byte, c condition, operand []byte) (resp.V
 			return resp.Value{}, err
 		}
 		if c.holds(k, operand) {
-			if err := k.writable(); err != nil {
+			if err := tx.writable(k); err != nil {
 				return resp.Value{}, err
 			}
 			matches = append(matches, k)
