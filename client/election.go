@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/semanode/sema"
@@ -23,15 +22,21 @@ const leaderCheckTimeout = 5 * time.Second
 // grant begins a term with its own context and fencing token. Unless the lock is released by force, a term's
 // context is canceled before the next term begins on any candidate. An Election is safe for concurrent use.
 type Election struct {
-	client *Client
-	name   string
-	life   context.Context // canceled, with the reason as its cause, when the campaign ends
-	end    context.CancelCauseFunc
-	done   chan struct{} // closed when run has returned
+	client   *Client
+	name     string
+	life     context.Context // canceled, with the reason as its cause, when the campaign ends
+	end      context.CancelCauseFunc
+	done     chan struct{} // closed when run has returned
+	unclosed *time.Timer   // warns of a missing Close; set before done is closed
+
+	joining   sync.Once
+	joined    chan struct{} // closed when the cluster first queues or elects this candidate
+	unopposed *Lock         // the first grant, unless it was queued; set before joined is closed
 
 	mu      sync.Mutex
 	lock    *Lock         // of the latest term, which may have ended; nil before the first
 	elected chan struct{} // closed and replaced when a term begins
+	rejoin  func()        // lets an on-demand campaign continue after the latest term
 }
 
 // Campaign joins the queue for the lock name in the background, and joins it again whenever a term ends. Set
@@ -43,8 +48,20 @@ type Election struct {
 // the cluster has never queued or elected this candidate, because a [Config.TokenSource] can fail temporarily.
 //
 // If a term is lost or revoked, its work may still be running. The Election therefore releases the lock only in
-// Resign and Close, and otherwise lets it expire.
+// Resign and Close, and otherwise lets it expire. When ctx is done, a leader keeps renewing the lock until one of
+// those calls, and logs a warning to [Config.Logger] after one TTL.
 func (c *Client) Campaign(ctx context.Context, name string, opts LockOptions) (*Election, error) {
+	return c.campaign(ctx, name, opts, false)
+}
+
+// CampaignOnDemand is like Campaign, but after a term it joins the queue again only when [Election.Await] is called.
+// A leader whose work hangs is therefore not elected again after a revocation. Call Await only from the loop that does
+// the work, and use Term elsewhere. A scheduler that calls only IsLeader needs Campaign.
+func (c *Client) CampaignOnDemand(ctx context.Context, name string, opts LockOptions) (*Election, error) {
+	return c.campaign(ctx, name, opts, true)
+}
+
+func (c *Client) campaign(ctx context.Context, name string, opts LockOptions, onDemand bool) (*Election, error) {
 	errs := []error{sema.ValidateName(name), opts.validateFor(name)}
 	if opts.Wait > 0 {
 		errs = append(errs, invalidDuration("Wait", opts.Wait, "0, because a campaign lasts until it is closed"))
@@ -58,18 +75,17 @@ func (c *Client) Campaign(ctx context.Context, name string, opts LockOptions) (*
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	e := &Election{client: c, name: name, done: make(chan struct{}), elected: make(chan struct{})}
+	e := &Election{client: c, name: name, done: make(chan struct{}), joined: make(chan struct{}), elected: make(chan struct{})}
 	e.life, e.end = context.WithCancelCause(ctx)
-	go e.run(opts)
+	go e.run(opts.withDefaults(), onDemand)
 	return e, nil
 }
 
-func (e *Election) run(opts LockOptions) {
+func (e *Election) run(opts LockOptions, onDemand bool) {
 	defer close(e.done)
-	var accepted atomic.Bool // the cluster has queued or elected this candidate
 	notify := opts.Notify
 	opts.Notify = func(place sema.Place) {
-		accepted.Store(true)
+		e.join(nil)
 		if notify != nil {
 			notify(place)
 		}
@@ -78,15 +94,20 @@ func (e *Election) run(opts LockOptions) {
 	for backoff := initial; e.life.Err() == nil; {
 		switch lock, err := e.client.Lock(e.life, e.name, opts); {
 		case err == nil:
-			accepted.Store(true)
+			idle, rejoin := context.WithCancel(e.life)
 			e.mu.Lock()
 			close(e.elected)
-			e.lock, e.elected = lock, make(chan struct{})
+			e.lock, e.elected, e.rejoin = lock, make(chan struct{}), rejoin
 			e.mu.Unlock()
+			e.join(lock)
 			<-lock.Context().Done()
+			if !onDemand {
+				rejoin()
+			}
+			<-idle.Done()
 			backoff = initial
 		case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrClosed),
-			errors.Is(err, sema.ErrUnauthenticated) && !accepted.Load():
+			errors.Is(err, sema.ErrUnauthenticated) && !e.hasJoined():
 			e.end(err)
 		case e.life.Err() == nil:
 			e.client.caller.log.Warn("campaign failed, retrying", "name", e.name, "error", err)
@@ -96,18 +117,40 @@ func (e *Election) run(opts LockOptions) {
 			}
 		}
 	}
+	e.unclosed = time.AfterFunc(opts.Timeout, func() {
+		if lock := e.latest(); lock != nil && !lock.lease.Check() {
+			e.client.caller.log.Warn("campaign ended but still holds its lock, call Close", "name", e.name, "token", lock.Token())
+		}
+	})
 }
 
-func (e *Election) latest() (*Lock, <-chan struct{}) {
+// join records the cluster's first response to the campaign: a grant, or nil for a queue position.
+func (e *Election) join(granted *Lock) {
+	e.joining.Do(func() {
+		e.unopposed = granted
+		close(e.joined)
+	})
+}
+
+func (e *Election) hasJoined() bool {
+	select {
+	case <-e.joined:
+		return true
+	default:
+		return false
+	}
+}
+
+func (e *Election) latest() *Lock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.lock, e.elected
+	return e.lock
 }
 
 // Term returns the context and the fencing token of this candidate's current term, and whether there is one. The
 // context is a [Lock.Context]. Term neither blocks nor sends a request, and is accurate after a pause of the process.
 func (e *Election) Term() (term context.Context, token uint64, ok bool) {
-	lock, _ := e.latest()
+	lock := e.latest()
 	if lock == nil || lock.Context().Err() != nil {
 		return nil, 0, false
 	}
@@ -117,9 +160,14 @@ func (e *Election) Term() (term context.Context, token uint64, ok bool) {
 // Await is like Term, but waits until this candidate is the leader. ctx limits only the wait.
 func (e *Election) Await(ctx context.Context) (term context.Context, token uint64, err error) {
 	for {
-		_, elected := e.latest()
-		if term, token, ok := e.Term(); ok {
-			return term, token, nil
+		e.mu.Lock()
+		lock, elected, rejoin := e.lock, e.elected, e.rejoin
+		e.mu.Unlock()
+		if lock != nil {
+			if lock.Context().Err() == nil {
+				return lock.Context(), lock.Token(), nil
+			}
+			rejoin()
 		}
 		select {
 		case <-elected:
@@ -133,18 +181,29 @@ func (e *Election) Await(ctx context.Context) (term context.Context, token uint6
 
 // IsLeader returns nil if this candidate is the leader. It implements the Elector interface of gocron.
 //
-// Otherwise it reads the lock from the cluster, for up to 5 s, and returns [ErrNotElected] if that succeeds. That needs
-// the read permission. After any other error, such as [sema.ErrNoLeader], the work might not be running anywhere.
+// At the start of a campaign, it waits until the first acquire is granted or queued. A follower then reads the lock
+// from the cluster, which needs the read permission, and returns [ErrNotElected] if that succeeds. Both steps together
+// take up to 5 s. After any other error, such as [sema.ErrNoLeader], the work might not be running anywhere.
 // IsLeader also logs such errors to [Config.Logger], because schedulers tend to discard them. On a hot path, use Term.
 func (e *Election) IsLeader(ctx context.Context) error {
 	if _, _, ok := e.Term(); ok {
 		return nil
 	}
-	// A term that begins during the read does not count: the previous leader may have done this run.
+	ctx, cancel := context.WithTimeout(ctx, leaderCheckTimeout)
+	defer cancel()
+	select {
+	case <-e.joined:
+	case <-e.life.Done():
+	case <-ctx.Done():
+	}
 	err := context.Cause(e.life)
-	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, leaderCheckTimeout)
-		defer cancel()
+	switch {
+	case err != nil:
+	case !e.hasJoined():
+		err = apierror.WithKind(sema.ErrNoLeader, fmt.Errorf("not yet queued or elected: %w", apierror.FromContext(ctx)))
+	case e.unopposed != nil && e.unopposed.Context().Err() == nil:
+		return nil
+	default: // any other term that begins during the call does not count: the previous leader may have done this run
 		if _, err = e.Leader(ctx); err == nil || errors.Is(err, sema.ErrNotFound) {
 			return ErrNotElected
 		}
@@ -167,10 +226,12 @@ func (e *Election) Leader(ctx context.Context) (owner string, err error) {
 }
 
 // Resign ends the term with the given token, whose work must have stopped, and lets the next candidate take over at
-// once. This candidate joins the back of the queue. Resign does nothing if the term's lock is already gone. After an
-// error the term has ended too, but the next one may begin only when the TTL has passed.
+// once. This candidate joins the back of the queue, which after [Client.CampaignOnDemand] takes a call of Await.
+// Resign does nothing if the term's lock is already gone.
+//
+// After an error the term has ended too, but the next one may begin only when the TTL has passed.
 func (e *Election) Resign(ctx context.Context, token uint64) error {
-	lock, _ := e.latest()
+	lock := e.latest()
 	if lock == nil || lock.Token() != token || lock.lease.Check() && time.Until(lock.Deadline()) <= 0 {
 		return nil
 	}
@@ -185,7 +246,8 @@ func (e *Election) Resign(ctx context.Context, token uint64) error {
 func (e *Election) Close(ctx context.Context) error {
 	e.end(sema.ErrClosed)
 	<-e.done
-	if lock, _ := e.latest(); lock != nil {
+	e.unclosed.Stop()
+	if lock := e.latest(); lock != nil {
 		return e.Resign(ctx, lock.Token())
 	}
 	return nil

@@ -256,3 +256,110 @@ func TestElectionRetriesAuthenticationThatOnceSucceeded(t *testing.T) {
 		}
 	})
 }
+
+func TestIsLeaderWaitsForFirstAcquire(t *testing.T) {
+	for name, tt := range map[string]struct {
+		held         bool // by a leader that resigns as soon as the candidate is queued
+		delay        time.Duration
+		reject, want error
+	}{
+		"granted":                {delay: time.Second},
+		"granted after queueing": {delay: time.Second, held: true, want: client.ErrNotElected},
+		"denied":                 {delay: time.Second, reject: &sema.DeniedError{}, want: sema.ErrDenied},
+		"no response":            {delay: time.Hour, want: sema.ErrNoLeader},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+				var opts client.LockOptions
+				if tt.held {
+					previous := campaign(t, c, "previous")
+					opts.Notify = func(sema.Place) { closeElection(t, previous) }
+				}
+				node.Intercept(func(ctx context.Context, req any, apply func() error) error {
+					if _, ok := req.(fakenode.Wait); ok {
+						select {
+						case <-time.After(tt.delay):
+						case <-ctx.Done():
+							return ctx.Err()
+						}
+						if tt.reject != nil {
+							return tt.reject
+						}
+					}
+					return apply()
+				})
+				e, err := c.Campaign(t.Context(), "leader", opts)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer closeElection(t, e)
+				began, wait := time.Now(), min(tt.delay, 5*time.Second)
+				if err := e.IsLeader(t.Context()); !errors.Is(err, tt.want) || time.Since(began) != wait {
+					t.Errorf("got %v after %v of virtual time, want %v after %v", err, time.Since(began), tt.want, wait)
+				}
+				if tt.held {
+					awaitTerm(t, e)
+				}
+			})
+		})
+	}
+}
+
+func TestCampaignOnDemandQueuesAgainOnlyInAwait(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		e, err := c.CampaignOnDemand(t.Context(), "leader", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer closeElection(t, e)
+		for range 3 { // the application never sees the first term
+			synctest.Wait()
+			node.End("leader")
+			time.Sleep(time.Minute)
+			err := e.IsLeader(t.Context())
+			synctest.Wait()
+			if holder := node.Holder("leader"); err != client.ErrNotElected || holder.Token != 0 {
+				t.Fatalf("without Await, IsLeader returned %v; holder: %+v", err, holder)
+			}
+			awaitTerm(t, e)
+			awaitTerm(t, e) // a call during a term does not request the next one
+		}
+	})
+}
+
+func TestCanceledElectionWarnsWhileItHoldsLock(t *testing.T) {
+	for then, want := range map[string]int64{"nothing": 1, "resign": 0, "close": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: new(fakenode.Node)})
+			defer local.Stop()
+			var warnings atomic.Int64
+			c := client.NewLocal(local, hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Exclude: func(hclog.Level, string, ...any) bool {
+				warnings.Add(1)
+				return true
+			}}))
+			defer c.Close()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			e, err := c.Campaign(ctx, "leader", client.LockOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer closeElection(t, e)
+			_, token := awaitTerm(t, e)
+			cancel()
+			time.Sleep(sema.DefaultTimeout - time.Second)
+			switch then {
+			case "resign":
+				if err := e.Resign(t.Context(), token); err != nil {
+					t.Error(err)
+				}
+			case "close":
+				closeElection(t, e)
+			}
+			time.Sleep(2 * time.Second)
+			if got := warnings.Load(); got != want {
+				t.Errorf("cancel, then %s: %d warnings, want %d", then, got, want)
+			}
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/sematest"
 )
 
@@ -52,6 +53,32 @@ func TestLeaderElection(t *testing.T) {
 		synctest.Wait()
 		if want := []string{"", "a", "b", "a"}; !slices.Equal(seen, want) {
 			t.Errorf("observed leaders %q, want %q", seen, want)
+		}
+	})
+}
+
+func TestHungLeaderIsNotElectedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := sematest.New(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() {
+			hang := func(context.Context, uint64) { <-ctx.Done() }
+			if err := campaign(ctx, locks.NewClient(), "hung", hang); !errors.Is(err, context.Canceled) {
+				t.Errorf("the campaign ended: %v", err)
+			}
+		})
+		synctest.Wait()
+		locks.RevokeHolder("billing/leader", 0)
+		time.Sleep(time.Minute)
+		lock, err := locks.Client.TryLock(ctx, "billing/leader", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := lock.Unlock(ctx); err != nil {
+			t.Error(err)
 		}
 	})
 }

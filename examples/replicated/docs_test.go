@@ -2,70 +2,106 @@ package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
-	"github.com/google/uuid"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
-	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/sematest"
 )
 
-// locker is the gocron.Locker that docs/go.md shows.
+// onOneReplica returns the options for a job. period is the shortest time between two of its runs.
+func onOneReplica(c *client.Client, name string, period time.Duration) []gocron.JobOption {
+	return []gocron.JobOption{gocron.WithName(name), gocron.WithDistributedJobLocker(locker{c, period})}
+}
+
 type locker struct {
 	client *client.Client
 	period time.Duration
 }
 
 func (l locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.period/20)
+	ctx, cancel := context.WithTimeout(ctx, min(l.period/20, time.Minute))
 	defer cancel()
-	lock, err := l.client.TryLock(ctx, "jobs/"+job, client.LockOptions{AtLeast: l.period * 95 / 100})
+	hold := min(l.period-l.period/20, 7*24*time.Hour) // the limit of AtLeast
+	lock, err := l.client.TryLock(ctx, "jobs/"+job, client.LockOptions{AtLeast: hold})
 	if err != nil {
 		return nil, err
 	}
 	return lock, nil
 }
 
-func TestLockerSkipsSecondRunOfPeriod(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+// startScheduler starts a scheduler that runs until the test ends.
+func startScheduler(t *testing.T, options ...gocron.SchedulerOption) gocron.Scheduler {
+	t.Helper()
+	scheduler, err := gocron.NewScheduler(options...)
+	if err != nil {
+		t.Fatal(err)
 	}
-	addr := loopback.FreeAddr()
-	node, err := cluster.Open(t.Context(), cluster.Config{
-		ID: "n1", DataDir: t.TempDir(), RaftAddr: addr, Peers: []cluster.Peer{{ID: "n1", Addr: addr}},
+	scheduler.Start()
+	t.Cleanup(func() {
+		if err := scheduler.Shutdown(); err != nil {
+			t.Error(err)
+		}
 	})
-	must(err)
-	defer node.Close()
-	must(node.WaitReady(t.Context()))
+	return scheduler
+}
 
-	for _, want := range []error{nil, sema.ErrHeld} {
-		c := node.Client()
-		defer c.Close()
-		scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker{c, time.Hour}), gocron.WithStopTimeout(testutil.Timeout))
-		must(err)
-		result := make(chan error, 1)
-		_, err = scheduler.NewJob(gocron.DurationJob(time.Hour), gocron.NewTask(func() { result <- nil }),
-			gocron.WithName("report"), gocron.WithStartAt(gocron.WithStartImmediately()),
-			gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) { result <- err })))
-		must(err)
-		scheduler.Start()
-		if got := testutil.Receive(t, "the job's result", result); !errors.Is(got, want) {
-			t.Errorf("got %v, want %v", got, want)
-		}
-		must(scheduler.Shutdown()) // waits for Unlock
+// countRuns adds a job that is due at once and then after each period. All such jobs have the same function.
+func countRuns(t *testing.T, s gocron.Scheduler, period time.Duration, runs *atomic.Int64, options ...gocron.JobOption) {
+	t.Helper()
+	options = append(options, gocron.WithStartAt(gocron.WithStartImmediately()))
+	if _, err := s.NewJob(gocron.DurationJob(period), gocron.NewTask(func() { runs.Add(1) }), options...); err != nil {
+		t.Fatal(err)
 	}
+}
+
+func TestLockerRunsEachJobOncePerPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		periods := []time.Duration{6 * time.Hour, day, day, 7 * day, 28 * day, 365 * day}
+		locks, runs := sematest.New(t), make([]atomic.Int64, len(periods))
+		for range 3 {
+			c, scheduler := locks.NewClient(), startScheduler(t)
+			for i, period := range periods {
+				countRuns(t, scheduler, period, &runs[i], onOneReplica(c, strconv.Itoa(i), period)...)
+			}
+			time.Sleep(time.Hour)
+		}
+		time.Sleep(28 * day)
+		for i, period := range periods {
+			if got, want := runs[i].Load(), int64(1+28*day/period); got != want {
+				t.Errorf("job %d with a period of %v ran %d times, want %d", i, period, got, want)
+			}
+		}
+	})
+}
+
+func TestElectorRunsImmediateJobOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks, runs := sematest.New(t), make([]atomic.Int64, 20)
+		for i := range 3 * len(runs) { // three replicas of each application
+			election, err := locks.NewClient().Campaign(t.Context(), strconv.Itoa(i/3), client.LockOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer election.Close(t.Context())
+			countRuns(t, startScheduler(t, gocron.WithDistributedElector(election)), time.Hour, &runs[i/3])
+		}
+		time.Sleep(10 * time.Second)
+		for i := range runs {
+			if got := runs[i].Load(); got != 1 {
+				t.Errorf("application %d ran its job %d times", i, got)
+			}
+		}
+	})
 }
 
 // The code blocks on elections and embedding in docs/go.md are excerpts of this module, apart from indentation.
