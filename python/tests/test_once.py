@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import logging
+import random
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
+from nodes import Nodes
 from servers.harness import require
 from support import Network, cut, output_of
 
@@ -123,15 +126,16 @@ class Beat:
 
     def __init__(self) -> None:
         self.fake, self.now, self.sent = FakeCluster(), datetime(2030, 1, 1, tzinfo=UTC), 0
+        self.fake._memory._epoch += self.now - self.fake._memory.now()
 
     def advance(self, **duration: float) -> None:
         self.now += timedelta(**duration)
         self.fake.advance(timedelta(**duration))
 
-    def scheduler(self, schedule: Any) -> Any:
+    def scheduler(self, schedule: Any, name: str = "{job}", mixin: type = BeatMixin) -> Any:
         from celery import Celery, beat
 
-        class Scheduler(BeatMixin, beat.Scheduler):
+        class Scheduler(mixin, beat.Scheduler):
             sema_client, producer = self.fake.client(), None
 
             def apply_async(_, *args: Any, **kwargs: Any) -> Any:
@@ -140,7 +144,7 @@ class Beat:
 
         app = Celery(set_as_current=False)
         app.now = lambda: self.now
-        app.conf.update(result_expires=None, beat_schedule={"{job}": {"task": "job", "schedule": schedule}})
+        app.conf.update(result_expires=None, beat_schedule={name: {"task": "job", "schedule": schedule}})
         return Scheduler(app)
 
 
@@ -170,6 +174,115 @@ def test_beat_holds_an_interval_for_most_of_its_period(
     scheduler.tick()
     assert [(lock.name, lock.terms.at_least) for lock in held] == [("beat/{job}", timedelta(seconds=hold))]
     assert ("exceeds 7 days" in caplog.text) == (period > 7 * 86400)
+
+
+class ReleasedMixin:
+    """Takes the lock that the BeatMixin of 94fc6ebe takes."""
+
+    def apply_entry(self: Any, entry: Any, producer: Any = None) -> None:
+        schedule, name = entry.schedule, f"beat/{entry.name}"
+        if hasattr(schedule, "remaining_delta"):
+            now, delta, _ = schedule.remaining_delta(schedule.now())
+            end = (now + delta).astimezone(UTC)
+            name, hold = f"{name}/until-{end:%Y-%m-%dT%H:%MZ}", end - now + timedelta(minutes=1)
+        else:
+            hold = timedelta(seconds=0.9 * schedule.is_due(entry.last_run_at)[1])
+        self.sema_client.once(lambda _: name, at_least=min(hold, timedelta(days=7)))(super().apply_entry)(entry)
+
+
+def schedule_of(text: str) -> Any:
+    """Parse "every MINUTES", "at MINUTES" after the start of the test, or the arguments of a crontab."""
+    from celery.schedules import crontab
+
+    kind, *fields = text.split()
+    if kind == "at":
+        require(modules=["django_celery_beat"])
+        from django_celery_beat.clockedschedule import clocked
+
+        return clocked(datetime(2030, 1, 1, tzinfo=UTC) + timedelta(minutes=float(fields[0])))
+    return timedelta(minutes=float(fields[0])) if kind == "every" else crontab(kind, *fields)
+
+
+@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin])
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        *((before, after) for before in ("every 60", "at 60") for after in ("every 5", "at 65", "5 1")),
+        ("0 1", "0,5 1"),
+        ("0 1 tue", "0,5 1 tue"),
+        ("0 1", "every 5"),
+    ],
+)
+def test_beat_sends_a_rescheduled_task_once(beat: Beat, first: type, before: str, after: str) -> None:
+    scheduler = beat.scheduler(schedule_of(before), mixin=first)
+    beat.advance(minutes=60)
+    scheduler.tick()
+    replicas = [beat.scheduler(schedule_of(after)) for _ in range(2)]
+    beat.advance(minutes=5)
+    assert beat.sent == 1
+    assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 2), (0, 2)]
+
+
+@pytest.mark.parametrize("mixins", [(BeatMixin, ReleasedMixin), (ReleasedMixin, BeatMixin), (BeatMixin, BeatMixin)])
+@pytest.mark.parametrize("schedule", ["every 59.99999", "at 60", "0 *", "0 1", "0 1 tue", "0 1 * 1"])
+def test_beat_sends_an_unchanged_task_once_during_an_upgrade(
+    beat: Beat, caplog: pytest.LogCaptureFixture, mixins: tuple[type, type], schedule: str
+) -> None:
+    caplog.set_level(logging.INFO, "semanode.celery")
+    replicas, delays = [beat.scheduler(schedule_of(schedule), mixin=m) for m in mixins * 3], random.Random(schedule)
+    beat.advance(minutes=60)
+    for replica in replicas:
+        assert (replica.tick(), beat.sent) == (0, 1)
+        beat.advance(minutes=delays.uniform(0, 5))
+    assert caplog.text.count("skipped {job}, which") == (mixins * 3)[1:].count(BeatMixin)
+
+
+@pytest.mark.parametrize(
+    ("first", "schedules"),
+    [(ReleasedMixin, ("every 1440", "every 60")), (ReleasedMixin, ("0 0", "0 0,1")), (BeatMixin, ("at 1", "at 2"))],
+)
+def test_beat_detects_rescheduling_on_real_nodes(
+    beat: Beat, cluster: Nodes, name: str, first: type, schedules: tuple[str, str]
+) -> None:
+    client = Client(cluster.endpoints)
+    for sent, schedule, mixin, hours in (1, schedules[0], first, 24), (2, schedules[1], BeatMixin, 1):
+        replicas = [beat.scheduler(schedule_of(schedule), name, m) for m in (mixin, BeatMixin)]
+        beat.advance(hours=hours)
+        for replica in replicas:
+            replica.sema_client = client
+            assert (replica.tick(), beat.sent) == (0, sent)
+
+
+def test_beat_sends_the_common_run_of_two_crontabs_once(beat: Beat) -> None:
+    replicas = [beat.scheduler(schedule_of(schedule)) for schedule in ("0 1,2", "0 1,2,3")]
+    beat.advance(minutes=60)
+    assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 1), (0, 1)]
+
+
+@pytest.mark.parametrize(("second", "sent"), [(60, 2), (30, 3)])
+def test_beat_keeps_the_schedule_lock_only_after_sending(beat: Beat, second: int, sent: int) -> None:
+    old, new = beat.scheduler(3600, mixin=ReleasedMixin), [beat.scheduler(second * 60) for _ in range(3)]
+    for scheduler, minutes in zip([old, *new], (60, 40, 20, 15), strict=True):  # the old lock ends at 114
+        beat.advance(minutes=minutes)
+        assert scheduler.tick() == 0
+    assert beat.sent == sent
+
+
+@pytest.mark.parametrize("stem", ["x" * 506, "x" * 507, "é" * 600, "a\n\x85\ud800"], ids=len)
+def test_beat_accepts_any_entry_name(beat: Beat, stem: str) -> None:
+    replicas = [beat.scheduler(3600, stem + end) for end in "abab"] + [beat.scheduler(3600, stem + "a", ReleasedMixin)]
+    beat.advance(minutes=60)
+    for replica in replicas[: 5 if len(stem) == 506 else 4]:  # the longest name that the released mixin accepts
+        replica.tick()
+    assert beat.sent == 2
+
+
+def test_mixin_rejects_redbeat() -> None:
+    require(modules=["redbeat"])
+    from redbeat import RedBeatScheduler
+
+    with pytest.raises(TypeError, match="RedBeat bypasses"):
+        type("Scheduler", (BeatMixin, RedBeatScheduler), {})
 
 
 def test_beat_logs_an_unreachable_cluster_and_continues(
