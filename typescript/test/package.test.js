@@ -131,6 +131,34 @@ describe("the installed package", { concurrency: 4 }, () => {
     }
   });
 
+  test("runs the election recipe, which campaigns again after a loss", async () => {
+    const [, recipe] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/recipes.md"), "utf8"));
+    const program = `${recipe}
+      import assert from "node:assert/strict";
+      const [client, operator] = [new sema.Client(), new sema.Client()];
+      let token = 0n;
+      async function nextTerm(after: bigint) {
+        while (token <= after || !isLeader()) await setTimeout(20);
+      }
+      const running = campaign(client, (lock) => {
+        token = lock.token;
+        return setTimeout(3_600_000, undefined, { signal: lock.signal });
+      });
+      assert.equal(isLeader(), false);
+      await nextTerm(0n);
+      await operator.releaseToken("billing/leader", token);
+      const rival = await operator.lock("billing/leader", { ttl: 3_600_000 });
+      while (isLeader()) await setTimeout(20);
+      await rival.release();
+      await nextTerm(rival.token);
+      await client.close();
+      await running;
+      assert.equal(isLeader(), false);
+      await assert.rejects(campaign(operator, () => Promise.reject(new RangeError())), RangeError);`;
+    await compile("election", { "election.mts": program });
+    await runProgram("election.mjs");
+  });
+
   test("supports await using and strict types in both module systems", async () => {
     const program = withoutTopLevelAwait(`import assert from "node:assert/strict";
 import { Client } from "semanode";

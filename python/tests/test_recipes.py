@@ -1,0 +1,90 @@
+"""The Python code in docs/recipes.md behaves as the page describes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from nodes import Nodes
+from servers.harness import PATIENCE, require
+
+from semanode.testing import FakeCluster, redirect
+
+CHECKOUT = Path(__file__).parents[2]
+APSCHEDULER = """
+import datetime, sys, threading, semanode
+from apscheduler import events
+from apscheduler.schedulers.background import BackgroundScheduler
+
+client, finished = semanode.Client({endpoints}), threading.Semaphore(0)
+scheduler = BackgroundScheduler(timezone="UTC", job_defaults=dict(misfire_grace_time=None))
+{recipe}
+if __name__ == "__main__":
+    scheduler.{setup}
+    scheduler.add_listener(lambda _: finished.release(), events.EVENT_JOB_EXECUTED | events.EVENT_JOB_ERROR)
+    scheduler.start(paused=True)
+    jobs = scheduler.get_jobs()
+    scheduler.resume()
+    for job in jobs:
+        job.modify(next_run_time=datetime.datetime.now(datetime.UTC))
+        finished.acquire()
+    scheduler.shutdown()
+"""
+
+
+def recipe(text: str) -> str:
+    """Return the code block that contains the text."""
+    page = (CHECKOUT / "docs/recipes.md").read_text("utf-8")
+    (block,) = (block for block in re.findall(r"^```python\n(.*?)^```", page, re.M | re.S) if text in block)
+    return block
+
+
+@pytest.mark.parametrize("end", [FakeCluster.lose, FakeCluster.revoke])
+async def test_election_campaigns_again_after_a_loss(end: Any) -> None:
+    fake, terms, module = FakeCluster(), asyncio.Queue(), {}
+    exec(recipe("def campaign"), module)
+    is_leader = module["is_leader"]
+
+    async def lead(token: int) -> None:
+        terms.put_nowait(token)
+        await asyncio.Event().wait()
+
+    with redirect(module["client"], fake):
+        async with asyncio.timeout(PATIENCE):
+            campaign = asyncio.create_task(module["campaign"](lead))
+            assert not is_leader()
+            await terms.get()
+            assert is_leader() and await asyncio.to_thread(is_leader)
+            end(fake, "billing/leader")
+            assert not is_leader()
+            async with fake.client().lock("billing/leader"):
+                assert not is_leader()
+            await terms.get()
+            campaign.cancel()
+            await asyncio.wait([campaign])
+            assert campaign.cancelled() and not is_leader()
+            await fake.client().wait_until_free("billing/leader")
+
+
+@pytest.mark.parametrize(
+    "setup",
+    ["add_jobstore('sqlalchemy', url='sqlite:///' + sys.argv[1])", "add_executor('processpool', max_workers=1)"],
+    ids=["store", "pool"],
+)
+def test_apscheduler_locks_only_the_right_form(cluster: Nodes, name: str, tmp_path: Path, setup: str) -> None:
+    require(modules=["apscheduler", "sqlalchemy"])
+    jobs = recipe("add_job").replace("jobs/", name).replace("minute=0", "year=2999")  # the test starts each run
+    (tmp_path / "app.py").write_text(APSCHEDULER.format(endpoints=cluster.endpoints, recipe=jobs, setup=setup))
+    environment = {key: value for key, value in os.environ.items() if not key.startswith("SEMANODE_")}
+    environment["PYTHONPATH"] = os.pathsep.join([str(CHECKOUT / "python"), os.environ.get("PYTHONPATH", "")])
+    runs = []
+    for replica in "ab":
+        command = [sys.executable, "-u", "app.py", replica]
+        runs += subprocess.check_output(command, cwd=tmp_path, env=environment, text=True, timeout=PATIENCE).split()
+    assert sorted(runs) == ["cleanup", "cleanup", "report"]
