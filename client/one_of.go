@@ -56,7 +56,7 @@ type poolRequest struct {
 	names  []string
 	opts   LockOptions
 	wait   bool
-	busy   *sema.HeldError // a member's refusal, once all members were found busy
+	busy   *sema.HeldError // what the caller last had to wait for: an earlier caller, or a member's holder
 }
 
 func (p *poolRequest) validate() error {
@@ -115,10 +115,7 @@ func (p *poolRequest) enter(ctx context.Context) (session.Granted, error) {
 	s, req := p.client.session, wire.AcquireRequest{Name: p.queue, Owner: p.opts.Owner, Timeout: queueTTL}
 	try, wait := session.ObtainRequest{AcquireRequest: req}, session.ObtainRequest{AcquireRequest: req, Wait: true}
 	if p.wait {
-		if wait.Positions = p.opts.Notify != nil; wait.Positions { // the holder of the queue lock is position 1
-			wait.OnPosition = func(place sema.Place) { place.Position++; p.opts.Notify(place) }
-		}
-		return s.Obtain(ctx, wait)
+		return p.waitInQueue(ctx, wait)
 	}
 	head, err := s.Obtain(ctx, try)
 	if held := (*sema.HeldError)(nil); !errors.As(err, &held) || held.Info.UpdatedAt.After(held.Info.CreatedAt) {
@@ -130,6 +127,29 @@ func (p *poolRequest) enter(ctx context.Context) (session.Granted, error) {
 		return head, err
 	}
 	return s.Obtain(ctx, try) // only a refusal shows that the pool is still busy
+}
+
+// waitInQueue waits for the queue lock. If the waits of several callers end together, each is granted that lock just
+// before its deadline and has no time to try a member. Its queue position then shows that the pool was busy.
+func (p *poolRequest) waitInQueue(ctx context.Context, req session.ObtainRequest) (session.Granted, error) {
+	req.Positions = p.opts.Notify != nil
+	req.OnPosition = func(place sema.Place) {
+		p.busy = &sema.HeldError{Info: place.Holder}
+		p.busy.Info.Name = p.queue
+		if p.opts.Notify != nil {
+			place.Position++ // the holder of the queue lock is position 1
+			p.opts.Notify(place)
+		}
+	}
+	late := false // the deadline interrupted the renewal that confirms a grant
+	req.Keep = func(session.Granted) func() {
+		return func() { late = errors.Is(ctx.Err(), context.DeadlineExceeded) }
+	}
+	head, err := p.client.session.Obtain(ctx, req)
+	if late && p.busy != nil && !errors.Is(err, sema.ErrOutcomeUnknown) { // the cluster has responded to the undo
+		err = &sema.HeldError{Info: p.busy.Info, Cause: apierror.FromContext(ctx)}
+	}
+	return head, err
 }
 
 // leave releases the queue lock, even if ctx is done.
@@ -170,6 +190,9 @@ func (p *poolRequest) poll(ctx context.Context, token uint64) (*Lock, error) {
 			}
 			if member, err := p.client.TryLock(ctx, name, p.opts); !errors.As(err, &held) || held.Cause != nil {
 				return member, err
+			}
+			if p.wait { // the wait may end before the round does
+				p.busy = held
 			}
 		}
 		if p.busy = held; !p.wait {

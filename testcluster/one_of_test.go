@@ -329,3 +329,33 @@ func TestPoolLeavesNothingIfWaitEndsDuringAcquire(t *testing.T) {
 		}
 	})
 }
+
+// Each caller that gives up passes the queue lock to the next, which has only the gap between them left.
+func TestPoolIsBusyForCallersWhoseWaitsEndTogether(t *testing.T) {
+	testutil.Slow(t)
+	withPool(t, 16, func(t *testing.T, p *rigPool) {
+		for _, name := range p.names {
+			p.hold(name)
+		}
+		cl := p.c.Client()
+		cl.calls.Add(&callfault.Fault{Kind: callfault.Delay, Chance: 1, MaxDelay: 20 * time.Millisecond})
+		// The first wait is shorter than a round. After the last, the client has to confirm the grant of the queue lock.
+		for _, wait := range []time.Duration{120 * time.Millisecond, time.Second, 4 * time.Second} {
+			for gap := 10 * time.Millisecond; gap <= 50*time.Millisecond; gap += 10 * time.Millisecond {
+				var wg sync.WaitGroup
+				for range 6 {
+					wg.Go(func() {
+						_, err := cl.LockOneOf(t.Context(), rigQueue, p.names, client.LockOptions{Wait: wait})
+						held := (*sema.HeldError)(nil)
+						if !errors.As(err, &held) || held.Info.Status != sema.OwnedBySomeoneElse || errors.Is(err, sema.ErrNoLeader) {
+							t.Errorf("with a wait of %v and a gap of %v: %v", wait, gap, err)
+						}
+					})
+					<-time.After(gap)
+				}
+				wg.Wait()
+				p.wantFree(rigQueue)
+			}
+		}
+	})
+}
