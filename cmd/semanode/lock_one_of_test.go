@@ -55,7 +55,7 @@ func TestAcquireOneOfPrintsTheMember(t *testing.T) {
 	if other == "" || grant["status"] != "ACQUIRED" || grant["token"] != fmt.Sprint(l.get(name).Token) {
 		t.Fatalf("got %v", grant)
 	}
-	expectContains(t, sh.run(acquireRig("--ttl 1h --wait 1m")...).mustSucceed(t), "ACQUIRED", other)
+	expectContains(t, sh.run(acquireRig("--ttl 1h --wait 1m")...).stdout, "ACQUIRED", other)
 	for flags, want := range map[string]int{"": exitBusy, "-E 9": 9} {
 		if code, got := sh.json(acquireRig(flags)...); code != want || got["status"] != "OWNED_BY_SOMEONE_ELSE" || got["token"] != nil {
 			t.Errorf("acquire %s on a full pool: exit code %d, %v", flags, code, got)
@@ -69,6 +69,25 @@ func TestAcquireOneOfPrintsTheMember(t *testing.T) {
 	sh.run("release", name, "--token", grant["token"].(string)).mustSucceed(t)
 	expectContains(t, waiter.result().stdout, "ACQUIRED", name)
 	l.wantFree("rigs")
+}
+
+func TestAcquireOneOfPrintsWorkingReleaseCommand(t *testing.T) {
+	t.Parallel()
+	l, doc := startLocks(t), newDocRunner(t)
+	sh := shell{t, l.endpoints}
+	for member, format := range map[string]string{"rig/a": "json", "Bob's $rig *": "text", "-rig": "text"} {
+		args := []string{"acquire", "rigs", "--one-of=" + member, "--ttl", "1h", "-o", format}
+		got := sh.run(args...)
+		command, ok := strings.CutPrefix(got.stderr, "semanode: to release this member, run: ")
+		if got.code != exitOK || !ok || !strings.Contains(command, l.endpoints) {
+			t.Fatalf("acquiring %q: %+v", member, got)
+		}
+		if got := sh.run(args...); got.code != exitBusy || got.stderr != "" {
+			t.Errorf("acquiring %q again: %+v", member, got)
+		}
+		doc.run(command)
+		l.wantFree(member)
+	}
 }
 
 func TestAcquireOneOfUndoesUnprintedGrant(t *testing.T) {

@@ -38,6 +38,7 @@ lock at once, even with --at-least.
 With --also, acquire gets all names or none. Renew or release them together
 with any one name and the token. A refusal describes the name that is busy.
 With --one-of, NAME is only a queue, and the output names the acquired member.
+Release that member, not NAME: acquire prints the command on stderr.
 
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
 enclosing "semanode lock", 1 failure, 2 usage error. --conflict-exit-code
@@ -122,6 +123,9 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 	}
 	switch {
 	case info.Status == sema.Acquired:
+		if a.pool != nil { // a release of the queue would succeed and leave the member held
+			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: to release this member, run: "+releaseCommand(cmd, info))
+		}
 		return nil
 	case info.Status == sema.OwnedBySomeoneElse && a.conflict.given:
 		return &exit.Error{Code: a.conflict.code}

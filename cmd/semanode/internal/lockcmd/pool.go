@@ -3,13 +3,18 @@ package lockcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // pool holds the members given with --one-of. It is nil for an ordinary lock.
@@ -38,6 +43,22 @@ func (p pool) check(ctx context.Context, c *client.Client, h holds, name string,
 		}
 	}
 	return err
+}
+
+// releaseCommand returns the shell command that releases a member, with the connection settings of cmd.
+func releaseCommand(cmd *cobra.Command, member sema.Info) string {
+	flags := fmt.Sprintf("--token %d", member.Token)
+	var connection cobra.Command
+	new(connect.Flags).AddEndpoints(&connection)
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if connection.Flag(f.Name) != nil {
+			flags += " --" + f.Name + "=" + shellquote.Quote(f.Value.String())
+		}
+	})
+	if strings.HasPrefix(member.Name, "-") {
+		return "semanode release " + flags + " -- " + shellquote.Quote(member.Name)
+	}
+	return "semanode release " + shellquote.Quote(member.Name) + " " + flags
 }
 
 // poolService makes acquire request a member of a pool. The member is renewed only until the client is closed.
