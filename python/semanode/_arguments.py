@@ -80,6 +80,13 @@ def also(value: Iterable[Part | str]) -> tuple[Part, ...]:
     return tuple(Part(text("a name in also", p.name), p.permits, p.weight, p.shared) for p in parts)
 
 
+def one_of(value: Iterable[str]) -> tuple[str, ...]:
+    """Return the members of a pool, sorted."""
+    if isinstance(value, str) or not isinstance(value, Iterable):
+        raise InvalidRequest(f"one_of must be a list of names, not {type(value).__name__}")
+    return tuple(sorted(text("a name in one_of", name) for name in value))
+
+
 def wait(argument: str, value: Seconds | None) -> float | None:
     """Return a wait in seconds, or None for no limit."""
     if value is None:

@@ -81,6 +81,8 @@ class Entry:
     statement: Statement | None = None
     unused: bool = False
     """No work has run under the entry, so its end undoes the acquire."""
+    candidates: tuple[str, ...] = ()
+    """The members of a pool, any of which the lease may come to hold."""
 
     def open(self) -> None:
         """Join the entries of the lease. The caller must call `close` even if this is interrupted."""
@@ -140,5 +142,6 @@ def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
         and entry.caller.task in (caller.task, None)  # None: the holder started the caller's event loop
     ]
     if blocking and caller.task:  # the wait stops every task of the event loop
-        entries += [entry for entry in list(caller.thread.task_entries) if name in entry.enclosing_names]
+        stopped = list(caller.thread.task_entries)
+        entries += [entry for entry in stopped if name in (*entry.enclosing_names, *entry.candidates)]
     return list(dict.fromkeys(entry.lease for entry in entries))

@@ -98,6 +98,7 @@ class Client:
         at_least: Seconds = 0,
         at_most: Seconds | None = None,
         also: Iterable[Part | str] = (),
+        one_of: Iterable[str] | None = None,
         ttl: Seconds | None = None,
         reentrant: bool = False,
         wind_down: Seconds = 0,
@@ -117,6 +118,7 @@ class Client:
             at_least: The minimum hold time, which applies even if the lock is released earlier.
             at_most: The maximum hold time. After it, the work is stopped with `LockRevoked` and renewal ends.
             also: Further names to acquire together with `name`, all or none. A string is an exclusive `Part`.
+            one_of: Acquire any one of these names, the members of a pool. `name` is then only their FIFO queue.
             reentrant: Let a thread or task that holds the lock through this client enter it again.
             wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
             on_lost: Called with the error, in a thread of its own, when the lock is lost.
@@ -132,7 +134,8 @@ class Client:
             raise InvalidRequest("on_lost must be a plain function: in a coroutine, use lost.wait_async()", name=name)
         times = _arguments.duration("at_least", at_least), _arguments.at_most(at_most)
         request = Request(name, owner, ttl, Terms(permits, weight, shared, *times, _arguments.also(also)))
-        return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost))
+        members = None if one_of is None else _arguments.one_of(one_of)
+        return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost, members))
 
     def synchronized(
         self,
@@ -159,7 +162,7 @@ class Client:
 
         The arguments are those of `synchronized`, except `wait`, `reentrant` and those that allow several holders.
         """
-        if rejected := sorted(options.keys() & {"wait", "reentrant", "permits", "weight", "shared"}):
+        if rejected := sorted(options.keys() & {"wait", "reentrant", "permits", "weight", "shared", "one_of"}):
             raise InvalidRequest(f"once does not take {rejected[0]}, which would let a run repeat: use synchronized")
         if _arguments.duration("at_least", at_least) <= timedelta():
             raise InvalidRequest(f"at_least must be more than 0, not {at_least}: a late replica would repeat the run")

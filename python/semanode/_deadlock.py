@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
+from semanode import _pool
 from semanode._backend import Request
 from semanode._caller import Caller, blocked_by
 from semanode._errors import Denied, LockHeld, NotHeld, SelfDeadlock
 from semanode._lease import Lease
 from semanode._model import Hold, Part, Semaphore, Terms, fit_together
-from semanode._nesting import Command
+from semanode._nesting import Command, enclosing_commands
 from semanode._renewer import Grant
 from semanode._session import Deadline, Session
 from semanode._timeouts import CHECK_INTERVAL, CHECK_TIME
@@ -61,6 +63,21 @@ def find_enclosing(caller: Caller, request: Request, commands: Sequence[Command]
     return [enclosing for enclosing in found if enclosing]
 
 
+def pool_check(
+    session: Session, caller: Caller, request: Request, members: Sequence[str], blocking: bool
+) -> Callable[[], Awaitable[SelfDeadlock | None]]:
+    """Return a function that checks whether the caller's enclosing locks block a pool's queue, or every member."""
+    find = partial(find_enclosing, caller, commands=enclosing_commands(), blocking=blocking)
+    queue, each = find(_pool.queue_request(request)), [find(replace(request, name=name)) for name in members]
+
+    async def check() -> SelfDeadlock | None:
+        if all(each) and all(found := [await _check(session, request, enclosing) for enclosing in each]):
+            return found[0]
+        return await _check(session, request, queue)
+
+    return check
+
+
 async def declare(
     session: Session,
     request: Request,
@@ -79,11 +96,19 @@ async def declare(
 
 async def acquire(session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]) -> Grant:
     """Acquire a lock like `Session.acquire`, but raise `SelfDeadlock` instead of waiting for an enclosing lock."""
+    check = partial(_check, session, request, enclosing)
+    return await guard(partial(session.acquire, request, deadline), check, deadline)
+
+
+async def guard(
+    acquire: Callable[[], Awaitable[Grant]], check: Callable[[], Awaitable[SelfDeadlock | None]], deadline: Deadline
+) -> Grant:
+    """Run an acquire, and raise the deadlock instead if `check` finds one."""
     if deadline.passed():
         try:
-            return await session.acquire(request, deadline)
+            return await acquire()
         except LockHeld as held:
-            raise await _check(session, request, enclosing) or held from None
+            raise await check() or held from None
 
     deadlock: SelfDeadlock | None = None
     interrupt = asyncio.timeout(None)
@@ -91,7 +116,7 @@ async def acquire(session: Session, request: Request, deadline: Deadline, enclos
     async def watch() -> None:
         nonlocal deadlock
         # Other holders and waiters come and go, so a deadlock can also form later.
-        while not (deadlock := await _check(session, request, enclosing)):
+        while not (deadlock := await check()):
             await asyncio.sleep(CHECK_INTERVAL)
         interrupt.reschedule(0)
 
@@ -99,7 +124,7 @@ async def acquire(session: Session, request: Request, deadline: Deadline, enclos
         async with interrupt:
             watcher = asyncio.create_task(watch())
             try:
-                return await session.acquire(request, deadline)
+                return await acquire()
             finally:
                 watcher.cancel()
     except TimeoutError as timeout:
@@ -114,10 +139,10 @@ async def _check(session: Session, request: Request, enclosing: Sequence[Enclosi
 
 
 async def _check_name(session: Session, request: Request, enclosing: Enclosing) -> SelfDeadlock | None:
-    enclosing = replace(enclosing, leases=[lease for lease in enclosing.leases if lease.grant and not lease.lapsed])
-    if not enclosing:
+    name = enclosing.wanted.name  # a lease of a pool gets its final name with its grant
+    leases = [lease for lease in enclosing.leases if lease.grant and not lease.lapsed and name in lease.request.names]
+    if not (enclosing := replace(enclosing, leases=leases)):
         return None
-    name = enclosing.wanted.name
     try:
         try:
             semaphore = await session.backend.get(name, CHECK_WAITERS if request.terms.also else 0, CHECK_TIME)

@@ -42,6 +42,8 @@ class Lease:
         self.grant: Grant | None = None
         self.acquired = _runtime.Job(partial(self._acquire, acquire, renew))
         """The creator starts this job. It is done when the lock is held or the acquire has failed."""
+        self.cleanup = DONE
+        """Work that `acquire` has left in the background. `acquired` waits for it, but renewal does not."""
         self.ended: Promise[bool] = Promise()
         """Resolves with True when the holder must stop its work, or with False when it releases the lock."""
         self._process = _process.current()
@@ -192,12 +194,19 @@ class Lease:
     # The rest runs on the I/O thread.
 
     async def _acquire(self, acquire: Callable[[], Awaitable[Grant]], renew: bool) -> None:
-        self.grant = await acquire()
+        try:
+            self.grant = await acquire()
+        except Exception:
+            if not self.cleanup.done:
+                await self.cleanup
+            raise
         self.note_cutoff(self.hold.cutoff)
         if renew:
             self._start_renewal()
         elif self.grant.renewer:
             self.grant.renewer.cancel()
+        if not self.cleanup.done:
+            await self.cleanup
 
     def _start_renewal(self) -> None:
         assert self.grant
@@ -273,3 +282,5 @@ class Lease:
             self._free_permits()
         elif self._tried and self._tried.attempt:
             await self.session.undo(self.request, self._tried.attempt)
+        if not self.cleanup.done:
+            await self.cleanup

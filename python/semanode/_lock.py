@@ -8,13 +8,14 @@ import socket
 import sys
 import weakref
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
 from types import FrameType
 from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
-from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _runtime, _statement
+from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _pool, _runtime, _statement
 from semanode._arguments import Seconds
 from semanode._backend import Request, Tried
 from semanode._caller import Caller, Entry, Scope
@@ -44,6 +45,11 @@ class Options:
     reentrant: bool = False
     wind_down: float = 0
     on_lost: Callable[[LockLost], object] | None = None
+    one_of: tuple[str, ...] | None = None
+
+    def __post_init__(self) -> None:
+        if self.one_of is not None:
+            _pool.validate(self.request, self.one_of)
 
 
 class _Client(Protocol):
@@ -80,7 +86,10 @@ class Lock:
 
     @property
     def name(self) -> str:
-        """The name of the lock, or the first name of a multi-lock."""
+        """The name of the lock, or the first name of a multi-lock. For a pool, the held member, or else the queue."""
+        if self._options.one_of:
+            with suppress(NotHeld):
+                return self._entry().lease.request.name
         return self._options.request.name
 
     # The state of the caller's entry.
@@ -140,7 +149,7 @@ class Lock:
         return self.owned()
 
     def locked(self) -> bool:
-        """Report whether any client holds, has reserved or waits for any name of the lock.
+        """Report whether any client holds, has reserved or waits for any name of the lock, or every member of a pool.
 
         Expired holders do not count. This sends a request for each name, and the result may be out of date at once.
         """
@@ -154,6 +163,8 @@ class Lock:
         backend = self._client._session().backend
 
         async def locked() -> bool:
+            if members := self._options.one_of:
+                return all([await backend.locked(name) for name in members])
             for name in self._options.request.names:
                 if await backend.locked(name):
                     return True
@@ -299,18 +310,25 @@ class Lock:
         held = _caller.runs_under(caller, blocking=blocking)
         nested = commands or held or blocking and caller.task
         enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking) if nested else []
-        tried = Tried() if blocking and session.fast_path and not commands and not enclosing else None
+        members = self._options.one_of or ()
+        pool_check = _deadlock.pool_check(session, caller, request, members, blocking) if members else None
+        tried = Tried() if blocking and session.fast_path and not (commands or enclosing or members) else None
 
         async def acquire() -> Grant:
             declared = request
             if wait != 0 and (commands or held):
                 declared = await _deadlock.declare(session, request, deadline, commands, held)
+            if pool_check:
+                any_member = partial(_pool.acquire, lease, _pool.queue_request(declared), members, deadline, wait != 0)
+                return await _deadlock.guard(any_member, pool_check, deadline)
             if tried:
                 return await session.acquire(declared, deadline, tried)
             return await self._acquire(session, declared, deadline, enclosing)
 
         lease = Lease(session, request, acquire, tried=tried)
-        return Entry(self, lease, caller, frame, set())
+        return Entry(
+            self, lease, caller, frame, set(), candidates=members if frame or request.terms.permits == 1 else ()
+        )
 
     def _open(self, entry: Entry, *, blocking: bool) -> None:
         if statement := _statement.starting.pop((self, entry.frame), None):
@@ -322,7 +340,9 @@ class Lock:
         entry.open()
 
     def _can_reenter(self, outer: object) -> bool:
-        if not isinstance(outer, Lock) or not outer._options.reentrant or outer.name != self.name:
+        if not isinstance(outer, Lock) or not outer._options.reentrant:
+            return False
+        if (outer._options.request.name, outer._options.one_of) != (self._options.request.name, self._options.one_of):
             return False
         held, wanted = outer._options.request.terms, self._options.request.terms
         if wanted.at_least > held.at_least or wanted.at_most and not timedelta() < held.at_most <= wanted.at_most:
@@ -420,12 +440,12 @@ class Lock:
         """Return the innermost entry of the current context, or else the only grant of this object."""
         if entries := self._in_context():
             return entries[-1]
-        entries = list(self._entries)
+        entries, name = list(self._entries), self._options.request.name
         if not entries:
-            raise NotHeld("the lock is not held: enter its block or call acquire() first", name=self.name)
+            raise NotHeld("the lock is not held: enter its block or call acquire() first", name=name)
         if any(entry.lease is not entries[0].lease for entry in entries):
             text = "several threads or tasks hold this lock object, and the caller is none of them"
-            raise NotHeld(f"{text}: pass the token to it, or use one object for each holder", name=self.name)
+            raise NotHeld(f"{text}: pass the token to it, or use one object for each holder", name=name)
         return entries[-1]
 
     def _entry_of_block(self, frame: FrameType, statement: Statement | None = None) -> Entry:

@@ -21,6 +21,11 @@ MIN_TIME_LIMIT = 1.0  # the time that even the shortest wait has for connecting 
 STALL_TIME = 1.0  # a local queue is stalled if none of the waiters that have joined has left it for this long
 CHECK_INTERVAL, CHECK_TIME = 1.0, 1.0  # of the checks for deadlocks
 
+# Pools. The Go client uses the same values.
+POOL_POLL_INTERVAL = 0.25  # the pause after all members were found busy
+QUEUE_TTL, QUEUE_RENEWAL_INTERVAL = 10.0, 1.0  # of the queue lock
+QUEUE_GRACE = 2.0  # how long a single try waits for callers that pass through the queue
+
 # Cleanup. A caller waits for the "patience", and the work then continues in the background.
 RELEASE_PATIENCE, MAX_RELEASE_TIME = 5.0, 60.0
 LAPSED_PATIENCE, OUTAGE_PATIENCE = 1.0, 0.25  # for a lapsed lease, and for one whose renewal has also failed

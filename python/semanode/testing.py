@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from enum import Enum
 
-from semanode import _arguments
+from semanode import _arguments, _pool
 from semanode._arguments import Seconds
 from semanode._client import Client
 from semanode._errors import NotHeld
@@ -63,8 +63,10 @@ class FakeCluster:
 
         async def advance() -> None:
             leases = self._leases()
-            for token, cutoff in self._memory.advance(duration, keep=leases).items():
-                leases[token].note_cutoff(cutoff)
+            queues = {token for backend, token in _pool.heads if backend is self._memory}
+            cutoffs = self._memory.advance(duration, keep={*leases, *queues})
+            for token, lease in leases.items():
+                lease.note_cutoff(cutoffs.get(token))
 
         Answer(advance).result()
 

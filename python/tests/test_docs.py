@@ -25,6 +25,7 @@ EXPECTED_OUTPUT = {
     "Maximum hold time and revocation": "stopped: revoked",
     "Multi-locks": "deploying on runner 0",
     "Scheduled jobs": "sent None",
+    "Pools": "1 passed",
     "Servers": "200 {'closed under': ",
     "Inspecting locks": "ran for",
     "Testing your code": "1 passed",

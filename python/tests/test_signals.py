@@ -80,6 +80,13 @@ def test_exception_at_any_point_releases_the_lock(form: str) -> None:
     )
 
 
+@pytest.mark.parametrize("form", ["block", "async_block"])
+def test_exception_at_any_point_releases_the_member_and_the_queue_of_a_pool(form: str) -> None:
+    script = EVERY_POINT.replace("reentrant=True", "one_of=['member']")
+    script += f"loop.run_until_complete(main({form})); print(list(client.list()))"
+    assert output_of(script, name="a", patience=5 * PATIENCE) == "True False {} set()\n[]"
+
+
 def test_exception_at_any_point_of_the_direct_path_releases_the_lock(cluster: Nodes, name: str) -> None:
     script = f"{EVERY_POINT}loop.run_until_complete(main(block))"
     assert output_of(script, cluster.endpoints, name, patience=5 * PATIENCE) == "True False {} set()"
