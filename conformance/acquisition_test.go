@@ -86,6 +86,14 @@ func (a *acquisition) observations() observations {
 
 func (a *acquisition) token() uint64 { return a.observations().acquired.Token }
 
+// heldName returns the member that a request for a pool has acquired, and otherwise the name of the request.
+func (a *acquisition) heldName() string {
+	if a.OneOf != nil && closed(a.acquired) {
+		return a.observations().acquired.Name
+	}
+	return a.Name
+}
+
 // leave makes the block end, now or as soon as it is entered, and does not wait for the result.
 func (a *acquisition) leave() *acquisition {
 	a.send(protocol.OpRelease)
@@ -104,7 +112,7 @@ func (a *acquisition) release() { a.awaitAcquired().leave().awaitOutcome(protoco
 // forceRelease ends the lock in the cluster, as an administrator would.
 func (a *acquisition) forceRelease() {
 	a.update(func(o *observations) { o.forced = protocol.Now() })
-	a.scene.must(a.scene.cluster.Observer().ForceRelease(a.scene.ctx, a.Name, a.token()))
+	a.scene.must(a.scene.cluster.Observer().ForceRelease(a.scene.ctx, a.heldName(), a.token()))
 }
 
 // releaseAll releases acquisitions concurrently.

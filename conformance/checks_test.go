@@ -28,6 +28,7 @@ func (s *scene) checkNoLeaks() {
 // names returns the names of all acquisitions.
 func (s *scene) names() (names []string) {
 	for _, a := range s.allAcquisitions() {
+		names = append(names, a.OneOf...)
 		for _, part := range a.Parts() {
 			names = append(names, part.Name)
 		}
@@ -60,6 +61,7 @@ func (s *scene) history(name string) history.History {
 	var h history.History
 	for _, a := range s.allAcquisitions() {
 		parts := a.Parts()
+		parts[0].Name = a.heldName()
 		i := slices.IndexFunc(parts, func(p protocol.Part) bool { return name == "" || p.Name == name })
 		if i < 0 {
 			continue

@@ -28,6 +28,7 @@ type options struct {
 	atLeast time.Duration
 	atMost  time.Duration
 	also    []protocol.Part
+	oneOf   []string
 	owner   string // the acquisition's ID if empty
 	object  string
 	block   protocol.Block
@@ -87,6 +88,7 @@ func (c *client) acquire(name string, opts options) *acquisition {
 		AtLeast: protocol.ToMicros(opts.atLeast),
 		AtMost:  protocol.ToMicros(opts.atMost),
 		Also:    opts.also,
+		OneOf:   opts.oneOf,
 		Object:  opts.object,
 		Block:   opts.block,
 

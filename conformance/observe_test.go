@@ -117,7 +117,7 @@ func (s *scene) awaitFallback() {
 
 // requireHolder requires that the acquisition is the only holder of its lock in the cluster.
 func (s *scene) requireHolder(a *acquisition) {
-	if lock := s.lockState(a.Name); len(lock.Holders) != 1 || lock.Holders[0].Token != a.token() {
-		s.failf("lock %q is %+v, want it held by %s with token %d", a.Name, lock, a.ID, a.token())
+	if lock := s.lockState(a.heldName()); len(lock.Holders) != 1 || lock.Holders[0].Token != a.token() {
+		s.failf("lock %q is %+v, want it held by %s with token %d", a.heldName(), lock, a.ID, a.token())
 	}
 }

@@ -54,6 +54,10 @@ var scenarios = []scenario{
 	{name: "MultiLockLostReclaim", run: multiLockLostReclaim, requires: features{protocol.FeatureMulti}},
 	{name: "MultiLockAllOrNothing", run: multiLockAllOrNothing, requires: features{protocol.FeatureMulti}},
 
+	{name: "PoolAcrossFailover", run: poolAcrossFailover, target: nodes.Leader, requires: features{protocol.FeaturePool}},
+	{name: "PoolBusy", run: poolBusy, requires: features{protocol.FeaturePool}},
+	{name: "PoolCanceled", run: poolCanceled, requires: features{protocol.FeaturePool, protocol.FeatureCancel}},
+
 	{name: "SlowResponses", run: slowResponses},
 	{name: "ExpiredGrant", run: expiredGrant},
 	{name: "LostAcquireRequest", run: lostAcquire(stallRequests)},

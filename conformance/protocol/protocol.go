@@ -50,6 +50,8 @@ type Command struct {
 	Also    []Part  `json:"also,omitempty"`    // further names; requires FeatureMulti
 	Object  string  `json:"object,omitempty"`  // acquires with the same value share a lock object; requires FeatureShare
 
+	OneOf []string `json:"oneOf,omitempty"` // acquire: the members of a pool whose queue is Name; requires FeaturePool
+
 	Block Block `json:"block,omitempty"` // acquire
 
 	WindDown   Micros `json:"windDown,omitempty"`   // acquire: zero is the client's default; requires FeatureWindDown
@@ -106,6 +108,8 @@ type Event struct {
 	Token uint64 `json:"token,omitempty,string"` // acquired
 	At    Micros `json:"at,omitempty"`           // acquired, ended: read inside the block, at its start or its end
 
+	Name string `json:"name,omitempty"` // acquired: the lock's name according to the client; required only for a pool
+
 	Outcome   Outcome `json:"outcome,omitempty"`   // ended
 	Reason    Reason  `json:"reason,omitempty"`    // ended: set if the outcome is Lost because of a cutoff
 	Confirmed Micros  `json:"confirmed,omitempty"` // ended: read before the last successful check of the lock
@@ -149,6 +153,7 @@ const (
 	FeatureShare      Feature = "share"       // concurrent blocks can share a lock object
 	FeatureCutoff     Feature = "cutoff"      // the client supports a maximum hold time and reports revocations
 	FeatureMulti      Feature = "multi"       // the client supports multi-locks
+	FeaturePool       Feature = "pool"        // the client can acquire any one member of a pool
 	FeatureWatch      Feature = "watch"       // a watch can be closed while the program continues
 	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
 	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands

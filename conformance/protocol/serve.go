@@ -36,13 +36,15 @@ type Acquisition struct {
 	Command
 	// Leave is closed when the block must end.
 	Leave <-chan struct{}
+	// Member is the name that was acquired. A client with [FeaturePool] sets it before it calls Acquired.
+	Member string
 
 	emit func(Event)
 }
 
 // Acquired reports that the block was running at the given time.
 func (a *Acquisition) Acquired(token uint64, at Micros) {
-	a.emit(Event{Type: EventAcquired, ID: a.ID, Token: token, At: at})
+	a.emit(Event{Type: EventAcquired, ID: a.ID, Name: a.Member, Token: token, At: at})
 }
 
 // Lost reports that the client notified the block of a lost lock.

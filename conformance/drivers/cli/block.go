@@ -51,7 +51,7 @@ func runBlock(block protocol.Block, every string, nested []string) error {
 		}()
 	}
 	for stopping := false; ; {
-		fmt.Println(os.Getenv("SEMA_TOKEN"), protocol.Now(), stopping)
+		fmt.Printf("%q %s %d %t\n", os.Getenv("SEMA_NAME"), os.Getenv("SEMA_TOKEN"), protocol.Now(), stopping)
 		stopping = false
 		select {
 		case <-leave:
@@ -70,7 +70,7 @@ func followBlock(heartbeats io.Reader, a *protocol.Acquisition) (last protocol.M
 		var token uint64
 		var at protocol.Micros
 		var stopping bool
-		if _, err := fmt.Fscanln(heartbeats, &token, &at, &stopping); err != nil {
+		if _, err := fmt.Fscanf(heartbeats, "%q %d %d %t\n", &a.Member, &token, &at, &stopping); err != nil {
 			return last
 		}
 		if last == 0 {

@@ -88,6 +88,9 @@ func (c cli) args(cmd protocol.Command) []string {
 	if cmd.AtMost != 0 {
 		args = append(args, "--at-most", cmd.AtMost.Duration().String())
 	}
+	for _, member := range cmd.OneOf {
+		args = append(args, "--one-of", member)
+	}
 	for _, part := range cmd.Also {
 		args = append(args, "--also", part.Name)
 		if part.Permits != 0 {

@@ -36,7 +36,7 @@ func main() {
 	server := protocol.Server{
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeaturePromptLoss,
-			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown,
+			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown, protocol.FeaturePool,
 		},
 		Open: func(endpoints []string) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, endpoints: endpoints}, nil

@@ -35,7 +35,7 @@ func main() {
 		},
 	}
 	if !*isolate {
-		server.Features = append(server.Features, protocol.FeatureWindDown)
+		server.Features = append(server.Features, protocol.FeatureWindDown, protocol.FeaturePool)
 	}
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)
@@ -73,6 +73,7 @@ func (c goClient) Run(ctx context.Context, a *protocol.Acquisition) protocol.Eve
 			return protocol.Event{Outcome: protocol.Failed, Error: err.Error()}
 		}
 	}
+	a.Member = lock.Name()
 	var b block
 	b.run(lock.Context(), lock.Token(), a)
 	// A Go program learns of a loss from the lock's context or from Unlock.
@@ -106,10 +107,15 @@ func (c goClient) acquire(ctx context.Context, cmd protocol.Command) (*client.Lo
 		WindDown: cmd.WindDown.Duration(),
 	}
 	if cmd.Wait != nil {
-		if *cmd.Wait == 0 {
-			return c.client.TryLock(ctx, cmd.Name, opts)
-		}
 		opts.Wait = cmd.Wait.Duration()
+	}
+	switch try := cmd.Wait != nil && *cmd.Wait == 0; {
+	case cmd.OneOf != nil && try:
+		return c.client.TryLockOneOf(ctx, cmd.Name, cmd.OneOf, opts)
+	case cmd.OneOf != nil:
+		return c.client.LockOneOf(ctx, cmd.Name, cmd.OneOf, opts)
+	case try:
+		return c.client.TryLock(ctx, cmd.Name, opts)
 	}
 	return c.client.Lock(ctx, cmd.Name, opts)
 }

@@ -20,6 +20,8 @@ class Driver(abc.ABC):
     features += ("ping",)
     if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
         features += ("wind-down",)
+    if "one_of" in inspect.signature(semanode.Client.lock).parameters:
+        features += ("pool",)
     if hasattr(semanode, "Part"):  # earlier packages lack both features
         features += ("cutoff", "multi")
 
@@ -93,6 +95,8 @@ class Driver(abc.ABC):
             optional["at_most"] = command["atMost"] / 1e6
         if "windDown" in command:
             optional["wind_down"] = command["windDown"] / 1e6
+        if "oneOf" in command:
+            optional["one_of"] = command["oneOf"]
         if "also" in command:
             optional["also"] = [semanode.Part(**part) for part in command["also"]]
         lock = self._clients[command["client"]].lock(

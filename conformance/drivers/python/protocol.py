@@ -49,7 +49,7 @@ class Acquisition:
     def entered(self) -> None:
         if self.block == "signal":
             self._is_lost = self.lock.lost.is_set
-        emit("acquired", id=self.id, token=str(self.lock.token), at=clock.now())
+        emit("acquired", id=self.id, name=self.lock.name, token=str(self.lock.token), at=clock.now())
 
     def check(self) -> bool:
         """Return whether the client still considers the lock held."""
