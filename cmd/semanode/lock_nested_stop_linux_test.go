@@ -62,7 +62,13 @@ func (l *locks) startNest(name, job string, flags []string, levels ...level) *ne
 	p.begin()
 	n.lockProcess = &lockProcess{p, file}
 	p.waitForStdoutCount("ready\n", stubbornProcesses)
-	all, ctx := pids(p.stdout.String()), l.t.Context()
+	l.queueWaiters(n)
+	return n
+}
+
+// queueWaiters queues the waiters whose results [nest.wantNoOverlap] checks.
+func (l *locks) queueWaiters(n *nest) {
+	all, ctx := pids(n.stdout.String()), l.t.Context()
 	killAfterFailure(l.t, all)
 	for _, name := range n.names {
 		overlap := make(chan error, 1)
@@ -78,7 +84,6 @@ func (l *locks) startNest(name, job string, flags []string, levels ...level) *ne
 			overlap <- err
 		}()
 	}
-	return n
 }
 
 // wantNoOverlap waits for the next grant of the locks at the given depths.

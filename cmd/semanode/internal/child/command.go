@@ -24,7 +24,7 @@ const HoldsEnv = "SEMA_HOLDS"
 
 // A Command is a program that may run only while a lock is held. The guarantee that it stops in time
 // covers its whole process group, because its children do the protected work too. On Linux it also covers
-// descendants in other groups of the session, such as the command of a nested lock.
+// descendants in other groups of the session, such as the command of a nested lock, and in sessions of wrappers like su.
 type Command struct {
 	Path     string   // result of LookPath
 	Args     []string // includes the program name as Args[0]
@@ -53,7 +53,7 @@ type Lease interface {
 type Outcome struct {
 	Code      int  // exit code, or 128+n if signal n terminated it, as in a shell
 	Lost      bool // the lease's context was canceled before the last process of the group exited
-	Survivors bool // processes of the group still exist after SIGKILL
+	Survivors bool // processes of the job still exist after SIGKILL, or may be hidden
 }
 
 // KillAt returns when to send SIGKILL to processes that got SIGTERM at began: after three quarters of

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -32,6 +33,7 @@ type group struct {
 	terminal terminal
 	watchdog watchdog
 	tripwire tripwire
+	sessions wrappedSessions
 	// inherited lists the descendants that this process had before the command started. A shell creates them for
 	// "> >(tee log)" and "helper & exec semanode lock". They are not part of the job.
 	inherited []process
@@ -88,6 +90,13 @@ func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
 		c.Report(stopReason(lease) + " by the time the command exited")
 	}
 	g.close()
+	if g.outcome.Lost {
+		reportSurvivors(g.allDescendants(), c.Report)
+	}
+	if (g.outcome.Lost || g.shared != 0) && hasChildren() && !seesAllProcesses() {
+		g.outcome.Survivors = true
+		c.Report("cannot confirm that the command has stopped: /proc does not show all processes")
+	}
 	return g.outcome, nil
 }
 
@@ -96,7 +105,7 @@ func (c *Command) start(lease Lease) (*group, error) {
 	t := openTerminal()
 	attr := &syscall.SysProcAttr{Setpgid: true}
 	shared, alone := 0, isTerminal(c.Files[0]) && isTerminal(c.Files[1])
-	if t.fd >= 0 {
+	if t.fd >= 0 && seesAllProcesses() { // the members of a shared group are signaled one by one
 		shared = sharedGroup(alone)
 	}
 	release := func() {}
@@ -111,7 +120,7 @@ func (c *Command) start(lease Lease) (*group, error) {
 	} else if t.isOurs() && alone {
 		attr.Foreground, attr.Ctty = true, t.fd
 	}
-	g := &group{Command: c, shared: shared, lease: lease, terminal: t}
+	g := &group{Command: c, shared: shared, lease: lease, terminal: t, sessions: wrappedSessions{}}
 	if err := g.exec(attr); err != nil {
 		if attr.Foreground { // the child may have taken the terminal before exec failed
 			t.allowChanges()
@@ -131,19 +140,15 @@ func (c *Command) start(lease Lease) (*group, error) {
 
 // exec starts the watchdog and then the command.
 func (g *group) exec(attr *syscall.SysProcAttr) (err error) {
-	g.inherited = g.descendants(readProcessTable(0))
+	g.inherited = g.allDescendants()
 	g.tripwire = newTripwire()
-	// If this process dies, the kernel kills a group that the command has to itself. In a shared group, the command
-	// must live until the watchdog has found its children, so the watchdog keeps the tripwire open.
-	var keep tripwire
-	if g.shared != 0 {
-		keep = g.tripwire
-	}
+	// If this process dies, the command must live until the watchdog has found its children and their sessions, so the
+	// watchdog keeps the tripwire open.
 	job := rand.Text()
-	if err := g.watchdog.start(job, lookupEnv(g.Env, HoldsEnv), keep); err != nil {
+	if err := g.watchdog.start(job, lookupEnv(g.Env, HoldsEnv), g.Files[2], g.tripwire); err != nil {
 		g.Report(fmt.Sprintf("cannot start the watchdog: %v: %s", err, withoutWatchdog))
 	}
-	if keep == nil || g.watchdog.pid == 0 {
+	if g.tripwire == nil || g.watchdog.pid == 0 {
 		dieWithParent(attr)
 	}
 	g.updateWatchdog()
@@ -285,12 +290,19 @@ func (g *group) forward(sig os.Signal) {
 }
 
 func (g *group) signal(sig syscall.Signal) {
+	if !g.gone && (sig == syscall.SIGINT || sig == syscall.SIGTERM || sig == syscall.SIGKILL) {
+		g.recordSessions()
+	}
 	switch {
 	case g.gone:
 	case g.shared == 0:
 		_ = syscall.Kill(-g.pid, sig) // done checks whether it had an effect
 	default:
-		sendAll(g.members(), sig)
+		members := g.members()
+		g.send(members, sig)
+		if !g.reaped && !slices.ContainsFunc(members, func(p process) bool { return p.pid == g.pid }) {
+			_ = syscall.Kill(g.pid, sig) // /proc no longer shows the command
+		}
 	}
 }
 
@@ -342,6 +354,9 @@ func (g *group) enforceStop() {
 		g.Report("command exited but left processes running: stopping them before releasing the lock")
 		g.stop()
 	}
+	if len(g.sessions) > 0 {
+		g.recordSessions() // keeps their members up to date
+	}
 	if !g.stopping() {
 		return
 	}
@@ -349,16 +364,17 @@ func (g *group) enforceStop() {
 	case !now.Before(g.killAt()):
 		g.firstKill = cmp.Or(g.firstKill, now)
 		g.signal(syscall.SIGKILL) // repeated, because a process may have forked since the last signal
-		sendAll(g.outsiders(), syscall.SIGKILL)
+		g.send(g.outsiders(), syscall.SIGKILL)
 	case g.gone && !g.outsidersStopped:
 		// Until now, a nested lock in the group could forward SIGTERM. Many programs skip their cleanup at a second one.
 		g.outsidersStopped = true
 		outsiders := g.outsiders()
-		sendAll(outsiders, syscall.SIGTERM)
+		g.send(outsiders, syscall.SIGTERM)
 		sendAll(outsiders, syscall.SIGCONT)
 	}
 	if !g.reaped && !g.warnedUnkillable && g.unkillable() {
 		g.warnedUnkillable = true
 		g.Report(fmt.Sprintf("process %d is still running after SIGKILL: another client may acquire the lock while it runs", g.pid))
+		reportSurvivors(g.allDescendants(), g.Report)
 	}
 }

@@ -4,21 +4,45 @@ package child
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"syscall"
 )
 
-// descendants returns the command and its descendants, except those that have left the session. It omits zombies
-// that another process must reap. An orphan becomes a child of this process (see [adoptOrphans]), so it remains a
-// descendant.
+// descendants returns the command and its descendants, as far as the table lists them. It omits zombies that another
+// process must reap. An orphan becomes a child of this process (see [adoptOrphans]), so it remains a descendant. The
+// watchdog counts once it has fired, because it must be allowed to finish.
 func (g *group) descendants(t processTable) []process {
 	self := os.Getpid()
 	all := t.families(func(p process) bool {
-		return p.parent == self && p.pid != g.watchdog.pid && !slices.ContainsFunc(g.inherited, p.same)
+		return p.parent == self && (p.pid != g.watchdog.pid || g.watchdog.fired()) && !slices.ContainsFunc(g.inherited, p.same)
 	})
 	return slices.DeleteFunc(all, func(p process) bool { return p.ended && p.parent != self })
+}
+
+// allDescendants returns the descendants in all sessions.
+func (g *group) allDescendants() []process {
+	if !hasChildren() {
+		return nil
+	}
+	t := readProcessTable(0)
+	t.include(slices.Collect(maps.Keys(t.unlisted))...)
+	return g.descendants(t)
+}
+
+// recordSessions updates the [wrappedSessions], also in the watchdog, and returns a table that lists them.
+func (g *group) recordSessions() processTable {
+	t := readProcessTable(g.pid)
+	g.sessions.search(&t, g.descendants)
+	for id, s := range g.sessions {
+		if g.watchdog.pid != 0 {
+			g.watchdog.send(order{Session: uint64(id), Newest: s.newest})
+		}
+	}
+	return t
 }
 
 // contains reports whether a descendant is in the command's group. With a shared group, it also accepts the group with
@@ -34,11 +58,17 @@ func (g *group) members() []process {
 
 // outsiders returns the descendants outside the command's group that must exit before the lock is released. If this lock
 // or an enclosing one may be lost, those are all of them. Otherwise the command may leave processes behind in other
-// groups, but not the command or the watchdog of a nested lock.
+// groups, but not the command or the watchdog of a nested lock, or a wrapped session after an interrupt.
 func (g *group) outsiders() []process {
-	t := readProcessTable(g.pid)
+	t := g.recordSessions()
 	all := slices.DeleteFunc(g.descendants(t), g.contains)
-	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil || g.mayBeStoppedByOuterLock() {
+	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil {
+		return all
+	}
+	if !g.gotTerminate && !g.gotInterrupt {
+		all = slices.DeleteFunc(all, g.sessions.contains)
+	}
+	if g.mayBeStoppedByOuterLock() {
 		return all
 	}
 	ours := lookupEnv(g.Env, HoldsEnv)
@@ -47,15 +77,64 @@ func (g *group) outsiders() []process {
 			return false
 		}
 		holds := p.getenv(HoldsEnv)
-		return !strings.HasPrefix(ours, holds) || p.exiting // the environment of an exiting process is gone
+		return g.sessions.contains(p) || !strings.HasPrefix(ours, holds) || p.exiting // the environment of an exiting process is gone
 	})
 	return slices.DeleteFunc(nested, func(p process) bool { return !slices.Contains(all, p) })
 }
 
 // mayBeStoppedByOuterLock reports whether the command may have exited because an enclosing lock command stopped it. That
-// command sends SIGTERM to this process or, in a shared group, directly to the command.
+// command sends SIGTERM to this process or, in older releases, directly to the command.
 func (g *group) mayBeStoppedByOuterLock() bool {
 	return os.Getenv(HoldsEnv) != "" && (g.gotTerminate || g.outcome.Code != 0)
+}
+
+// send signals descendants. For the job of a nested lock command, that command receives SIGTERM instead, so that it can
+// record the job's sessions, and SIGKILL first. Otherwise it would release its lock as soon as a wrapper exits.
+func (g *group) send(targets []process, sig syscall.Signal) {
+	if sig == syscall.SIGTERM || sig == syscall.SIGKILL {
+		t := g.recordSessions()
+		for _, p := range g.descendants(t) {
+			lock := t.byPID[p.parent]
+			if lock.pid == os.Getpid() || !p.isWatchdog() {
+				continue
+			}
+			job := t.families(lock.same)
+			inJob := func(p process) bool { return slices.ContainsFunc(job, p.same) }
+			if !slices.ContainsFunc(targets, inJob) {
+				continue
+			}
+			if sig == syscall.SIGTERM {
+				targets = slices.DeleteFunc(slices.Clone(targets), inJob)
+			}
+			targets = append([]process{lock}, targets...)
+		}
+	}
+	sendToJob(targets, sig)
+}
+
+// sendToJob is like sendAll, but only resumes watchdogs. A watchdog may have recorded sessions that no other process
+// can find, and it exits by itself when it has killed them.
+func sendToJob(processes []process, sig syscall.Signal) {
+	for _, p := range processes {
+		if p.isWatchdog() {
+			p.send(syscall.SIGCONT)
+		} else {
+			p.send(sig)
+		}
+	}
+}
+
+// reportSurvivors names the processes that are running without the lock, if there are any.
+func reportSurvivors(processes []process, report func(string)) {
+	var names []string
+	for _, p := range processes {
+		if !p.ended && !p.isWatchdog() {
+			names = append(names, fmt.Sprintf("%d %q", p.pid, p.name))
+		}
+	}
+	if len(names) > 0 {
+		report("processes of the command are still running without the lock: " + strings.Join(names, ", "))
+	}
 }
 
 // empty reports whether every process of the group has exited. The command itself must have been reaped.

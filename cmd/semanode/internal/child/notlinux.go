@@ -45,7 +45,13 @@ const listsProcesses = false
 
 func readProcessTable(int) processTable { return processTable{} }
 
-func (process) getenv(string) string { return "" }
+func seesAllProcesses() bool { return false }
+
+func hasChildren() bool { return false } // init adopts the command's orphans
+
+func readProcess(int) (process, bool) { return process{}, false }
+
+func (process) read(string) string { return "" }
 
 func (process) send(syscall.Signal) {}
 

@@ -35,6 +35,11 @@ func (t tripwire) arm(target int) {
 	}
 }
 
+// hasChildren reports whether this process has a child, even one that /proc does not show.
+func hasChildren() bool {
+	return unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD
+}
+
 // adoptOrphans makes this process the parent of the processes that the command leaves behind, so that
 // it can reap them. In a container, no other process may do so.
 func adoptOrphans() {

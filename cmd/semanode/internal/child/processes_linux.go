@@ -1,6 +1,7 @@
 package child
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strconv"
@@ -16,9 +17,18 @@ const listsProcesses = true
 // executable returns a path of this program that stays valid if an upgrade replaces the file.
 func executable() (string, error) { return "/proc/self/exe", nil }
 
+// seesAllProcesses reports whether [readProcessTable] can find every descendant. The mount option hidepid hides even
+// the user's own processes if they run a setgid or setcap program.
+func seesAllProcesses() bool {
+	self, _ := os.Readlink("/proc/self")
+	mounts, err := os.ReadFile("/proc/self/mounts")
+	options, _, _ := strings.Cut(string(mounts[strings.LastIndex(string(mounts), " /proc ")+1:]), "\n")
+	return err == nil && self == strconv.Itoa(os.Getpid()) && (os.Geteuid() == 0 || !strings.Contains(options, "hidepid="))
+}
+
 // readProcessTable reads /proc. command is the pid of the command, or 0.
 func readProcessTable(command int) processTable {
-	t := processTable{byPID: map[int]process{}}
+	t := processTable{byPID: map[int]process{}, unlisted: map[int][]int{}}
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return t // /proc is missing, or belongs to another PID namespace
 	}
@@ -28,66 +38,41 @@ func readProcessTable(command int) processTable {
 	}
 	defer proc.Close()
 	names, _ := proc.Readdirnames(-1)
-	session, _ := unix.Getsid(0) // cannot fail for the caller
-	listed := func(other int) bool { return other == session || command != 0 && other == command }
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
 			continue
 		}
-		if other, err := unix.Getsid(pid); err != nil || !listed(other) { // much cheaper than reading /proc
-			continue
-		}
-		t.addWithAncestors(pid)
-		if p, ok := t.byPID[pid]; ok && listed(p.session) {
-			t.inSession = append(t.inSession, p)
+		if session, err := unix.Getsid(pid); err == nil { // much cheaper than reading /proc
+			t.unlisted[session] = append(t.unlisted[session], pid)
 		}
 	}
+	session, _ := unix.Getsid(0) // cannot fail for the caller
+	t.include(session, cmp.Or(command, session))
 	return t
 }
 
-// addWithAncestors adds a process to byPID, and reports whether it exists.
-func (t processTable) addWithAncestors(pid int) bool {
-	if _, ok := t.byPID[pid]; ok {
-		return true
-	}
-	for {
-		p, ok := readProcess(pid)
-		before, again := t.byPID[pid]
-		if !ok || again && p.parent == before.parent {
-			return again
-		}
-		t.byPID[pid] = p
-		if p.parent == 0 || t.addWithAncestors(p.parent) {
-			return true
-		}
-		// The parent is hidden, or has just exited, in which case the process has a new one.
-	}
-}
-
 func readProcess(pid int) (p process, ok bool) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return p, false
-	}
-	text := string(stat) // PID (NAME) STATE PARENT GROUP SESSION ..., where NAME may contain any character
-	f := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	text := process{pid: pid}.read("stat") // PID (NAME) STATE PARENT GROUP SESSION ..., where NAME may contain any character
+	nameEnd := strings.LastIndexByte(text, ')')
+	f := strings.Fields(text[nameEnd+1:])
 	if len(f) < 20 {
 		return p, false
 	}
 	var flags, threads uint64
-	_, err = fmt.Sscan(strings.Join([]string{f[1], f[2], f[3], f[6], f[17], f[19]}, " "),
-		&p.parent, &p.group, &p.session, &flags, &threads, &p.began)
+	_, p.name, _ = strings.Cut(text[:nameEnd], "(")
+	_, err := fmt.Sscan(strings.Join([]string{f[1], f[2], f[3], f[4], f[6], f[17], f[19]}, " "),
+		&p.parent, &p.group, &p.session, &p.terminal, &flags, &threads, &p.began)
 	const pfExiting = 0x4
 	alone := threads <= 1 // the state and flags describe only the first thread
 	p.pid, p.exiting, p.ended = pid, alone && flags&pfExiting != 0, alone && strings.Contains("ZXx", f[0])
 	return p, err == nil
 }
 
-// getenv returns a variable of the environment with which the process started, or "" if it is not readable.
-func (p process) getenv(key string) string {
-	env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid))
-	return lookupEnv(strings.Split(string(env), "\x00"), key)
+// read returns a file of the process in /proc, or "" if it is not readable.
+func (p process) read(file string) string {
+	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.pid, file))
+	return string(data)
 }
 
 // send signals the process, unless its pid has been reused since.

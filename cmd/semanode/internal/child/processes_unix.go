@@ -2,12 +2,17 @@
 
 package child
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // process describes a process as /proc does.
 type process struct {
 	pid, parent    int
 	group, session int
+	terminal       int // device number of the controlling terminal, or 0
+	name           string
 	exiting        bool   // it runs no more code, but may still have open files
 	ended          bool   // it is a zombie
 	began          uint64 // start time; together with pid it identifies a process even if the pid is reused
@@ -16,14 +21,53 @@ type process struct {
 // same reports whether both values describe one process.
 func (p process) same(other process) bool { return p.pid == other.pid && p.began == other.began }
 
+// getenv returns a variable of the environment with which the process started, or "" if it is not readable.
+func (p process) getenv(key string) string {
+	return lookupEnv(strings.Split(p.read("environ"), "\x00"), key)
+}
+
+func (p process) isWatchdog() bool { return strings.HasPrefix(p.read("cmdline"), watchdogName+"\x00") }
+
 // A processTable lists the processes of this process's session, and their ancestors. If the command itself has started a
 // session, it lists that one too. It is empty on systems without /proc.
 type processTable struct {
 	inSession []process
 	byPID     map[int]process
+	unlisted  map[int][]int // pids of the other sessions, by session ID
 }
 
-// families returns the processes of the session that match or have an ancestor that does. It calls match at most
+// include lists the processes of more sessions.
+func (t *processTable) include(sessions ...int) {
+	for _, session := range sessions {
+		for _, pid := range t.unlisted[session] {
+			if t.addWithAncestors(pid) && slices.Contains(sessions, t.byPID[pid].session) {
+				t.inSession = append(t.inSession, t.byPID[pid])
+			}
+		}
+		delete(t.unlisted, session)
+	}
+}
+
+// addWithAncestors adds a process to byPID, and reports whether it exists.
+func (t processTable) addWithAncestors(pid int) bool {
+	if _, ok := t.byPID[pid]; ok {
+		return true
+	}
+	for {
+		p, ok := readProcess(pid)
+		before, again := t.byPID[pid]
+		if !ok || again && p.parent == before.parent {
+			return again
+		}
+		t.byPID[pid] = p
+		if p.parent == 0 || t.addWithAncestors(p.parent) {
+			return true
+		}
+		// The parent is hidden, or has just exited, in which case the process has a new one.
+	}
+}
+
+// families returns the listed processes that match or have an ancestor that does. It calls match at most
 // once for each process.
 func (t processTable) families(match func(process) bool) (all []process) {
 	known := map[int]bool{}

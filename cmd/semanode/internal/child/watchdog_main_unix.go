@@ -4,6 +4,7 @@ package child
 
 import (
 	"encoding/binary"
+	"fmt"
 	"os"
 	"os/signal"
 	"slices"
@@ -34,17 +35,18 @@ func init() {
 	if lock, err := strconv.Atoi(os.Args[1]); err == nil {
 		runWatchdog(lock, os.Args[2])
 	}
-	os.Exit(0)
+	syscall.Exit(0) // with the race detector, os.Exit would delay a waiting lock command by a second
 }
 
 // runWatchdog is the main function of a [watchdog]. lock is the pid of the process that started it.
 func runWatchdog(lock int, job string) {
-	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP)
-	killJob(lock, int(awaitOrder().PID), job)
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP, syscall.SIGTTOU, syscall.SIGPIPE)
+	sessions := wrappedSessions{}
+	killJob(lock, int(awaitOrder(sessions).PID), job, sessions)
 }
 
 // awaitOrder reads orders from stdin, and returns the last one when it is due or the pipe has ended.
-func awaitOrder() (last order) {
+func awaitOrder(sessions wrappedSessions) (last order) {
 	for {
 		wait := time.Hour
 		if last.Due != 0 {
@@ -61,18 +63,23 @@ func awaitOrder() (last order) {
 			if binary.Read(os.Stdin, binary.NativeEndian, &next) != nil {
 				return last
 			}
-			last = next
+			if next.Session != 0 {
+				sessions[int(next.Session)] = wrappedSession{newest: next.Newest}
+			} else {
+				last = next
+			}
 		}
 	}
 }
 
-// killJob kills the command with the given pid, its group, and the descendants that are still in the session. It returns
+// killJob kills the command with the given pid, its group, and the descendants that have not detached. It returns
 // when they have exited, because an enclosing lock command releases its lock only after the watchdog has.
-func killJob(lock, pid int, job string) {
+func killJob(lock, pid int, job string, sessions wrappedSessions) {
+	sessions.dropStale(readProcessTable(pid))
 	seen := map[int]uint64{} // start times by pid; a killed process loses its parent and its environment
 	self := os.Getpid()
-	search := func() []process {
-		t, suspended := readProcessTable(pid), os.Getppid() == lock
+	find := func(t processTable) []process {
+		suspended := os.Getppid() == lock
 		found := t.families(func(p process) bool {
 			if p.pid == self {
 				return false
@@ -80,20 +87,30 @@ func killJob(lock, pid int, job string) {
 			began, ok := seen[p.pid]
 			adopted := suspended && p.parent == lock && p.began >= t.byPID[self].began // older children are inherited
 			return ok && began == p.began || pid != 0 && (p.pid == pid || p.group == pid) || adopted ||
-				slices.Contains(strings.Fields(p.getenv(jobsEnv)), job)
+				sessions.contains(p) || slices.Contains(strings.Fields(p.getenv(jobsEnv)), job)
 		})
 		for _, p := range found {
 			seen[p.pid] = p.began
 		}
 		return slices.DeleteFunc(found, func(p process) bool { return p.ended })
 	}
+	search := func() []process {
+		t := readProcessTable(pid)
+		return sessions.search(&t, find)
+	}
 	search() // records the descendants while their parents live
 	if pid != 0 {
 		_ = syscall.Kill(-pid, syscall.SIGKILL)
 	}
+	warn := time.After(2 * time.Second)
 	killAll := func() []process {
 		found := search()
-		sendAll(found, syscall.SIGKILL)
+		sendToJob(found, syscall.SIGKILL)
+		select {
+		case <-warn: // in a goroutine, because stderr may block
+			go reportSurvivors(found, func(line string) { fmt.Fprintln(os.Stderr, watchdogName+": "+line) })
+		default:
+		}
 		return found
 	}
 	for pause, end := time.Millisecond, time.Now().Add(killTimeout); !none(killAll) && time.Now().Before(end); {

@@ -31,6 +31,8 @@ type watchdog struct {
 type order struct {
 	PID int64         // of the command and its group; 0 before the start, and once the ID could be reused
 	Due time.Duration // on the [monotonic] clock; 0 means no limit
+
+	Session, Newest uint64 // if not 0, the order only updates this one of the [wrappedSessions]
 }
 
 // monotonic reads a clock that all processes share.
@@ -42,7 +44,7 @@ func monotonic() time.Duration {
 
 // start starts the process for the job with the given ID (see [jobsEnv]). holds is the command's value of [HoldsEnv],
 // which makes an enclosing lock command wait for the watchdog. The watchdog keeps the files in keep open.
-func (w *watchdog) start(job, holds string, keep []int) error {
+func (w *watchdog) start(job, holds string, stderr uintptr, keep []int) error {
 	path, err := executable()
 	if err != nil {
 		return err
@@ -55,7 +57,7 @@ func (w *watchdog) start(job, holds string, keep []int) error {
 		return err
 	}
 	in := uintptr(w.pipe[0])
-	files := []uintptr{in, in, in} // it writes nothing, and /dev/null may not exist
+	files := []uintptr{in, in, stderr} // /dev/null may not exist
 	for _, fd := range keep {
 		files = append(files, uintptr(fd))
 	}
@@ -70,18 +72,23 @@ func (w *watchdog) update(pid int, killAt time.Time) {
 	if w.pid == 0 {
 		return
 	}
-	next, now := order{int64(pid), w.last.Due}, monotonic()
-	if due := now + time.Until(killAt); due > max(now, next.Due+time.Millisecond) {
+	next, now := order{PID: int64(pid), Due: w.last.Due}, monotonic()
+	if due := now + time.Until(killAt); !w.overdue && due > max(now, next.Due+time.Millisecond) {
 		next.Due = due
 	}
-	if next == w.last {
+	if next == w.last && !w.overdue { // an overdue order is repeated, in case a late one has replaced it
 		return
 	}
-	message, _ := binary.Append(nil, binary.NativeEndian, next) // an order has a fixed size
-	_, err := syscall.Write(w.pipe[1], message)                 // atomic; if the pipe is full, the next update repeats it
-	if !w.fired() && err == nil {                               // checked after the write, which may have come too late
+	if sent := w.send(next); !w.fired() && sent { // checked after the write, which may have come too late
 		w.last = next
 	}
+}
+
+// send writes an order atomically. It fails if the pipe is full, in which case the next update repeats the order.
+func (w *watchdog) send(o order) bool {
+	message, _ := binary.Append(nil, binary.NativeEndian, o) // an order has a fixed size
+	_, err := syscall.Write(w.pipe[1], message)
+	return err == nil
 }
 
 // fired reports whether an order has become due.

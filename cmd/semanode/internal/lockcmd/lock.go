@@ -193,7 +193,7 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 // signals do not interrupt it.
 func (l *lockCmd) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
 	if end.Survivors {
-		l.report(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v",
+		l.report(fmt.Sprintf("the command left processes that could not be stopped: not releasing %q, which expires within %v",
 			l.name, l.maxRemaining()))
 		return end.Lost
 	}

@@ -1,0 +1,71 @@
+//go:build unix
+
+package child
+
+import (
+	"slices"
+	"strings"
+)
+
+// wrappedSessions records, by ID, the sessions that su, runuser, sudo and script have started for the job. Once its
+// wrapper or leader has exited, such a session looks like a daemon's, so it must be recorded before either is signaled.
+type wrappedSessions map[int]wrappedSession
+
+type wrappedSession struct {
+	newest uint64 // latest start time of a member; in a session that reuses the ID, all members are newer
+	misses int    // consecutive searches that found no member
+}
+
+// search extends the table by the job's sessions, records the new ones, and returns what find selects as the job.
+func (w wrappedSessions) search(t *processTable, find func(processTable) []process) (job []process) {
+	for id, s := range w {
+		if leader, ok := readProcess(id); ok && leader.began > s.newest || s.misses >= 2 { // see [none]
+			delete(w, id)
+			continue
+		}
+		w[id] = wrappedSession{s.newest, s.misses + 1}
+		t.include(id)
+	}
+	for known := -1; known != len(w); { // a new session may contain another wrapper
+		known, job = len(w), find(*t)
+		if !slices.ContainsFunc(job, process.isWrapper) {
+			break
+		}
+		for id := range t.unlisted {
+			leader, _ := readProcess(id)
+			if parent := t.byPID[leader.parent]; parent.isWrapper() && slices.Contains(job, parent) && parent.wraps(leader) {
+				w[id] = wrappedSession{newest: leader.began}
+				t.include(id)
+			}
+		}
+	}
+	for _, p := range job {
+		if w.contains(p) {
+			w[p.session] = wrappedSession{newest: max(w[p.session].newest, p.began)}
+		}
+	}
+	return job
+}
+
+func (w wrappedSessions) contains(p process) bool { return w[p.session].newest != 0 }
+
+// dropStale removes the sessions in which no recorded member is left, because their IDs may have been reused.
+func (w wrappedSessions) dropStale(t processTable) {
+	for id, s := range w {
+		t.include(id)
+		if !slices.ContainsFunc(t.inSession, func(p process) bool { return p.session == id && p.began <= s.newest }) {
+			delete(w, id)
+		}
+	}
+}
+
+func (p process) isWrapper() bool { return p.name == "sudo" || p.name == "script" || p.isSu() }
+
+func (p process) isSu() bool { return p.name == "su" || p.name == "runuser" }
+
+// wraps reports whether a wrapper started the session of its child, as opposed to running setsid for the user.
+func (p process) wraps(leader process) bool {
+	options, _, _ := strings.Cut(p.read("cmdline"), "\x00--\x00")
+	has := func(option string) bool { return strings.Contains(options, "\x00"+option) }
+	return leader.terminal != 0 || p.isSu() && !has("-u") && !has("--user") && !has("--session-command")
+}
