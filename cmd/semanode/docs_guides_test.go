@@ -226,6 +226,17 @@ func TestCIRecipeHoldsLockBetweenSteps(t *testing.T) {
 	r.locks.wantFree("staging")
 }
 
+func TestCIRecipeReleasesPoolMember(t *testing.T) {
+	needPrograms(t, "jq")
+	r := newRecipe(t)
+	const firstStep, finalStep = "acquire rigs", `release "$rig"`
+	r.run(r.block("recipes.md", "broken fan"))
+	r.wantResult(r.start(finalStep), 0, "")
+	r.wantResult(r.start(firstStep), 0, "")
+	r.wantResult(r.start(finalStep), 0, "\"rig/a\" released\n")
+	r.locks.wantFree("rig/a")
+}
+
 func TestRebootRecipeRebootsOneHostAtATime(t *testing.T) {
 	needPrograms(t, "jq")
 	r := newRecipe(t)
