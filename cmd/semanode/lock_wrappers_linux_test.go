@@ -140,6 +140,22 @@ func TestLockIsKeptIfJobMayNotBeSignaled(t *testing.T) {
 	}
 }
 
+func TestForwardedSignalStopsWrappedJob(t *testing.T) {
+	needWrappers(t)
+	t.Parallel()
+	l := startLocks(t)
+	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGTERM} {
+		p, lock := startWrapped(t, false, "env --default-signal", []string{"lock", sig.String(), "--ttl", "1h", "--wind-down", "200ms",
+			"--endpoints", l.endpoints, "sh", "-c", "ulimit -c 0; " + suNobody + ` "$0"; :`, wrappedJob})
+		step := pids(p.stdout.String())
+		killAtEnd(t, step[0])
+		p.signal(sig)
+		if waitUntilGone(t, []int{lock}); len(running(step)) > 0 {
+			t.Errorf("%v: the job has outlived the lock", sig)
+		}
+	}
+}
+
 // After su has exited, only the record of the lock command that signaled it identifies the session.
 func TestWatchdogKillsSessionOfExitedWrapper(t *testing.T) {
 	needWrappers(t)

@@ -44,6 +44,7 @@ type group struct {
 
 	gotInterrupt     bool      // this process received SIGINT and forwarded it
 	gotTerminate     bool      // likewise for SIGTERM
+	gotHangupOrQuit  bool      // likewise for SIGHUP or SIGQUIT, which the command may treat as harmless
 	stopBegan        time.Time // when the group was sent SIGTERM, or zero
 	cutOff           bool      // the stop began with a revocation or the maximum hold time
 	leftoversUntil   time.Time // end of the grace period for processes that outlive the command
@@ -284,13 +285,14 @@ func (g *group) done() bool {
 func (g *group) forward(sig os.Signal) {
 	g.gotInterrupt = g.gotInterrupt || sig == syscall.SIGINT
 	g.gotTerminate = g.gotTerminate || sig == syscall.SIGTERM
+	g.gotHangupOrQuit = g.gotHangupOrQuit || sig == syscall.SIGHUP || sig == syscall.SIGQUIT
 	if sig != syscall.SIGPIPE { // concerns this process's stderr, not the command
 		g.signal(sig.(syscall.Signal))
 	}
 }
 
 func (g *group) signal(sig syscall.Signal) {
-	if !g.gone && (sig == syscall.SIGINT || sig == syscall.SIGTERM || sig == syscall.SIGKILL) {
+	if !g.gone && slices.Contains([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGKILL}, sig) {
 		g.recordSessions()
 	}
 	switch {

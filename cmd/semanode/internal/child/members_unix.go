@@ -65,7 +65,7 @@ func (g *group) outsiders() []process {
 	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil {
 		return all
 	}
-	if !g.gotTerminate && !g.gotInterrupt {
+	if interrupted := g.gotTerminate || g.gotInterrupt || g.gotHangupOrQuit && g.outcome.Code != 0; !interrupted {
 		all = slices.DeleteFunc(all, g.sessions.contains)
 	}
 	if g.mayBeStoppedByOuterLock() {

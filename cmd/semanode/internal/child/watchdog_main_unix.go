@@ -75,6 +75,9 @@ func awaitOrder(sessions wrappedSessions) (last order) {
 // killJob kills the command with the given pid, its group, and the descendants that have not detached. It returns
 // when they have exited, because an enclosing lock command releases its lock only after the watchdog has.
 func killJob(lock, pid int, job string, sessions wrappedSessions) {
+	if pid != 0 && os.Getppid() != lock { // a living lock command would take this for job control
+		_ = syscall.Kill(-pid, syscall.SIGSTOP) // so that no wrapper starts a session during the search
+	}
 	sessions.dropStale(readProcessTable(pid))
 	seen := map[int]uint64{} // start times by pid; a killed process loses its parent and its environment
 	self := os.Getpid()
