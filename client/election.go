@@ -226,7 +226,7 @@ func (e *Election) Leader(ctx context.Context) (owner string, err error) {
 }
 
 // Resign ends the term with the given token, whose work must have stopped, and lets the next candidate take over at
-// once. This candidate joins the back of the queue, which after [Client.CampaignOnDemand] takes a call of Await.
+// once. This candidate joins the back of the queue. With [Client.CampaignOnDemand], it does so at the next Await.
 // Resign does nothing if the term's lock is already gone.
 //
 // After an error the term has ended too, but the next one may begin only when the TTL has passed.
