@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from semanode._client import Client
-from semanode._errors import LockHeld
+from semanode._errors import Denied, LockHeld
 from semanode._model import Hold
 
 _MAX_HOLD, _MAX_NAME_BYTES = timedelta(days=7), 512  # the cluster's limits
@@ -27,7 +27,7 @@ class BeatMixin:
     """A mixin for a beat scheduler: `class Scheduler(BeatMixin, PersistentScheduler)`.
 
     A crontab entry has one lock for each period. Other entries have one lock, which is held for 90% of the period.
-    A second lock is named after the schedule. It decides alone while the first is left over from another schedule.
+    If that lock is still held under another schedule, a second lock, named after the new schedule, takes its place.
     If the cluster is unreachable, beat logs an error after about 10 seconds, drops that run and continues.
 
     No lock lasts more than 7 days. With a longer period, a replica that is due over 7 days after another repeats the
@@ -59,23 +59,30 @@ class BeatMixin:
             owner = f"{socket.gethostname()}:{os.getpid()}{_OWNER_TAG}{run.version}"
             schedule_lock = client.lock(_valid_name(f"{name}/{run.version}"), wait=0, at_least=hold)
             with schedule_lock, ExitStack() as stack:
-                schedule_lock._entry().unused = True  # no minimum hold time unless the task is sent
+                schedule_lock._entry().unused = True  # no minimum hold time unless it replaces the other lock
                 try:
                     stack.enter_context(client.lock(_valid_name(name), wait=0, at_least=hold, owner=owner))
                 except LockHeld as held:
-                    # The error does not include the holder's minimum hold time.
-                    holders = client.get(_valid_name(name)).result().holders if held.holder else ()
-                    if not any(map(run.was_rescheduled_since, holders)):
+                    if not _was_rescheduled(client, _valid_name(name), run, held.holder):
                         raise
-                schedule_lock._entry().unused = False
+                    schedule_lock._entry().unused = False
                 super().apply_entry(entry, producer=producer)  # type: ignore[misc]
         except LockHeld as held:
-            if held.holder:
-                _logger.info("skipped %s, which %s has sent in this period", entry.name, held.holder.owner)
-            else:
-                _logger.warning("skipped %s, and cannot detect a changed schedule without read permission", entry.name)
+            sender = held.holder.owner if held.holder else "another replica"
+            _logger.info("skipped %s, which %s has sent in this period", entry.name, sender)
         except Exception:  # any exception would end beat
             _logger.exception("could not get or keep the lock for %s, so the task may not have been sent", entry.name)
+
+
+def _was_rescheduled(client: Client, name: str, run: _Run, holder: Hold | None) -> bool:
+    """Report whether the entry's lock is held for another schedule. A refusal omits the holder's minimum hold time."""
+    if holder and holder.owner.endswith(_OWNER_TAG + run.version):
+        return False
+    try:
+        return any(map(run.was_rescheduled_since, client.get(name).result().holders))
+    except Denied:
+        _logger.warning("cannot detect a changed schedule without the read permission for %s", name)
+        return False
 
 
 class _Run:
@@ -113,7 +120,9 @@ class _Run:
         # A replica of an earlier version does not record its schedule.
         if hasattr(schedule, "clocked_time"):
             return bool(schedule.clocked_time > sent)
-        return hasattr(schedule, "run_every") and bool(hold > 0.9 * schedule.run_every + _ROUNDING)
+        # A subclass may have periods longer than run_every.
+        plain = type(schedule).__module__ == "celery.schedules" and hasattr(schedule, "run_every")
+        return plain and bool(hold > 0.9 * schedule.run_every + _ROUNDING)
 
 
 def _canonical(field: object) -> object:

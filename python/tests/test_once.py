@@ -16,7 +16,7 @@ from nodes import Nodes
 from servers.harness import require
 from support import Network, cut, output_of
 
-from semanode import Client, InvalidRequest, LockHeld, SelfDeadlock, Unavailable, current_lock
+from semanode import Client, Denied, InvalidRequest, LockHeld, SelfDeadlock, Unavailable, current_lock
 from semanode.celery import BeatMixin
 from semanode.testing import FakeCluster, redirect
 
@@ -275,6 +275,33 @@ def test_beat_accepts_any_entry_name(beat: Beat, stem: str) -> None:
     for replica in replicas[: 5 if len(stem) == 506 else 4]:  # the longest name that the released mixin accepts
         replica.tick()
     assert beat.sent == 2
+
+
+def test_beat_sends_an_unchanged_custom_schedule_once(beat: Beat) -> None:
+    from celery.schedules import schedule
+
+    class PausesOvernight(schedule):
+        def is_due(self, last_run_at: datetime) -> tuple[bool, float]:
+            return super().is_due(last_run_at)[0], 12 * 3600
+
+    replicas = [beat.scheduler(PausesOvernight(3600), mixin=mixin) for mixin in (ReleasedMixin, BeatMixin)]
+    beat.advance(minutes=60)
+    assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 1), (0, 1)]
+
+
+@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin])
+def test_unchanged_schedule_keeps_one_lock_and_works_without_read_permission(
+    beat: Beat, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch, first: type
+) -> None:
+    def deny(*_: object) -> None:
+        raise Denied("no read permission")
+
+    monkeypatch.setattr(Client, "get", deny)
+    replicas = [beat.scheduler(3600, "job", mixin) for mixin in (first, BeatMixin)]
+    beat.advance(minutes=60)
+    assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 1), (0, 1)]
+    assert [record.levelname for record in caplog.records] == ([] if first is BeatMixin else ["WARNING"])
+    assert [state.name for state in beat.fake.client().list("beat/")] == ["beat/job"]
 
 
 def test_mixin_rejects_redbeat() -> None:
