@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"runtime"
+	"runtime/metrics"
 	"testing"
 	"time"
 
@@ -133,8 +134,16 @@ func BenchmarkSnapshot(b *testing.B) {
 	runtime.KeepAlive(m)
 }
 
-// heap returns the live bytes of the heap after a collection.
+// heap returns the live bytes of the heap after a collection. Package unique frees its entries in cleanups, which run
+// in the background, so heap waits for those and collects again.
 func heap() uint64 {
+	runtime.GC()
+	cleanups := []metrics.Sample{{Name: "/gc/cleanups/executed:cleanups"}, {Name: "/gc/cleanups/queued:cleanups"}}
+	metrics.Read(cleanups)
+	counted := cleanups[0].Value.Kind() == metrics.KindUint64 // not by every supported Go release
+	for ; counted && cleanups[0].Value.Uint64() < cleanups[1].Value.Uint64(); metrics.Read(cleanups) {
+		runtime.GC()
+	}
 	runtime.GC()
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
