@@ -74,9 +74,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 	if t.countRejection(err) {
 		return false, t.finalError(rejectionError(err))
 	}
-	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n {
+	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n && (t.kind != waitCall || t.nodes.local) {
 		// The node is healthy but has just lost its leader. It will be among the first to learn of the
-		// next one.
+		// next one. A waiter cannot afford to stay: if only this node is cut off, its queue position is running out.
 		t.lastUnknown, action = n, tryAgain
 	}
 	if timedOut(err) && err != errTryLeftOpen && n.backlog() > 0 && !n.silent() && (!sent || t.lastBusy != n) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -86,4 +87,30 @@ func servingOrder(t *testing.T, c *Cluster, inject func(c *Cluster, next string)
 	}
 	waiting.Wait()
 	return order
+}
+
+// The leader is alive, so the queue position runs out while the waiter's node waits 3 s for an election.
+func TestWaiterLeavesNodeThatIsCutOffFromItsPeers(t *testing.T) {
+	Run(t, Options{Tune: func(cfg *cluster.Config) { cfg.WaiterLinger = 2 * time.Second }}, func(t *testing.T, c *Cluster) {
+		leader, follower := c.Leader(), c.Follower().ID()
+		_, err := leader.Acquire(t.Context(), "job", "holder", time.Hour)
+		testutil.Must(t, err)
+		cl, queued := c.ClientOf(follower, leader.ID()), make(chan struct{}, 1)
+		c.Partition([]string{cl.Name}, []string{leader.ID()})
+		defer background(func(ctx context.Context) {
+			_, _ = cl.Lock(ctx, "job", client.LockOptions{Notify: func(sema.Place) { signalOnce(queued) }}) // ends canceled
+		})()
+		<-queued
+		c.Heal()
+		time.Sleep(15 * time.Second)
+
+		c.Partition([]string{follower}, c.others(follower))
+		c.net.Reset(partitioned([]string{follower}, c.others(follower)))
+		for range 600 {
+			time.Sleep(10 * time.Millisecond)
+			if info, err := leader.Get(t.Context(), "job"); err != nil || info.Waiting != 1 {
+				t.Fatalf("got %d waiters, %v, want 1", info.Waiting, err)
+			}
+		}
+	})
 }
