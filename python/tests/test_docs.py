@@ -19,6 +19,7 @@ CHECKOUT = Path(__file__).parents[2]
 EXPECTED_OUTPUT = {
     "Quick start": "writing under token",
     "Locks": "closing under accounts/7",
+    "Read-write locks and semaphores": "read [4, 4]",
     "Lock loss": "importing under token",
     "Shutdown": "leading",
     "Blocking work in a coroutine": "exported 3 pages",
