@@ -60,7 +60,7 @@ var timedCurl = regexp.MustCompile(`(curl .*)--max-time 1 (.*)`)
 // The console examples in docs/http.md, run in order, print the documented output.
 func TestHTTPDocExamples(t *testing.T) {
 	t.Parallel()
-	needPrograms(t, "bash", "curl")
+	needPrograms(t, "bash", "curl", "openssl")
 	_, endpoints := startDev(t)
 	doc := newDocRunner(t)
 	doc.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
