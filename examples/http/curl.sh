@@ -24,6 +24,9 @@ expect() {
 # field NAME: prints a string field of $answer.
 field() { sed -nE "s/.*\"$1\":\"([^\"]*)\".*/\1/p" <<<"$answer"; }
 
+# new_key: prints a random idempotency key.
+new_key() { od -An -N16 -tx1 /dev/urandom | tr -d ' \n'; }
+
 # wait_for TEXT curl …: repeats the request until the response contains TEXT.
 wait_for() {
 	local text=$1
@@ -109,12 +112,13 @@ leaves_the_queue() {
 leaves_the_queue || leaves_the_queue || leaves_the_queue || fail "the lock was granted to a disconnected waiter"
 
 say "A request with an idempotency key takes effect once, even if it is sent to two nodes."
-expect 200 ACQUIRED curl -d '{"name": "invoices", "attempt": "host-a 4711"}' $n1/v1/acquire
+key=$(new_key)
+expect 200 ACQUIRED curl -d "{\"name\": \"invoices\", \"attempt\": \"$key\"}" $n1/v1/acquire
 token=$(field token)
-expect 200 "\"token\":\"$token\"" curl -d '{"name": "invoices", "attempt": "host-a 4711"}' $n2/v1/acquire
-expect 409 '"holderToken"' curl -d '{"name": "invoices", "attempt": "host-a 4712"}' $n3/v1/acquire
+expect 200 "\"token\":\"$token\"" curl -d "{\"name\": \"invoices\", \"attempt\": \"$key\"}" $n2/v1/acquire
+expect 409 '"holderToken"' curl -d "{\"name\": \"invoices\", \"attempt\": \"$(new_key)\"}" $n3/v1/acquire
 expect 200 '' curl -d "{\"name\": \"invoices\", \"token\": \"$token\"}" $n3/v1/release
-expect 410 '"code":"ATTEMPT_FINISHED"' curl -d '{"name": "invoices", "attempt": "host-a 4711"}' $n3/v1/acquire
+expect 410 '"code":"ATTEMPT_FINISHED"' curl -d "{\"name\": \"invoices\", \"attempt\": \"$key\"}" $n3/v1/acquire
 
 say "The leader is killed while a client waits at each node. Every client retries and gets its lock."
 for n in 1 2 3; do
@@ -122,7 +126,7 @@ for n in 1 2 3; do
 	expect 200 ACQUIRED curl -d "{\"name\": \"report/$n\", \"owner\": \"host-a\"}" $at/v1/acquire
 	tokens[n]=$(field token)
 	curl -sS --retry 20 --retry-delay 1 --retry-all-errors -o "$dir/report$n" \
-		-d "{\"name\": \"report/$n\", \"owner\": \"host-b\", \"wait\": \"10m\", \"attempt\": \"host-b $n\"}" $at/v1/acquire &
+		-d "{\"name\": \"report/$n\", \"owner\": \"host-b\", \"wait\": \"10m\", \"attempt\": \"$(new_key)\"}" $at/v1/acquire &
 	retrying[n]=$!
 	wait_for '"waiting":1' curl "$at/v1/get?name=report/$n"
 done
