@@ -23,7 +23,7 @@
 // therefore keeps the connection for 10 s more (a follower for 4 s), and probes later
 // and with a longer timeout after any sign of load:
 //
-//   - The last probe was slow: the node lacks CPU time.
+//   - A probe or handshake is slow: the node lacks CPU time.
 //   - Two calls in a row are slow: the leader's queue is long.
 //   - Ready goroutines wait for 25 ms: the client's own process lacks CPU time.
 //

@@ -1,6 +1,7 @@
 package nodeconn
 
 import (
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,8 +10,13 @@ import (
 	"github.com/semanode/sema/internal/retry"
 )
 
-// loadValidFor is how long a slow probe counts as a sign of load.
-const loadValidFor = 15 * time.Second
+const (
+	// loadValidFor is how long a slow response counts as a sign of load. While calls are pending, it is measured
+	// again after a third to two thirds of this time.
+	loadValidFor = 15 * time.Second
+	// idleLatency is the longest response time that shows at once that a node is no longer busy.
+	idleLatency = 20 * time.Millisecond
+)
 
 // latency estimates how long a live node takes to respond. A probe involves neither Raft nor the disk, so its time is
 // the distance plus the wait for a CPU at both ends. It is safe for concurrent use.
@@ -18,19 +24,27 @@ type latency struct {
 	base    atomic.Int64 // the probe timeout without load, a time.Duration; it only decreases during a connection
 	waiters atomic.Int64 // see AddWaiters
 
-	mu          sync.Mutex
-	last        time.Duration // the response time of the last probe
-	measuredAt  time.Time
-	unconfirmed bool             // a slow probe or handshake may be due to a pause, which must not delay the next failover
-	calls       *retry.SlowCalls // may be nil
+	mu         sync.Mutex
+	recent     time.Duration // the response time under the current load
+	last       time.Duration // the response time of the last probe, which is all that waiters allow for
+	measuredAt time.Time
+	dueAt      time.Time        // when to measure again if recent is slow
+	calls      *retry.SlowCalls // may be nil
 }
 
 // connected starts the estimate for a new connection from the time until the node's first bytes.
 func (l *latency) connected(handshake time.Duration) {
+	l.base.Store(int64(min(max(retry.MinProbeTimeout, 4*handshake), retry.MaxDistanceTimeout)))
+	l.atLeast(handshake)
+}
+
+// atLeast records how long a handshake or an incomplete probe has taken. That counts as the response time until the next
+// measurement. Without it, clients that connect to a busy node would leave it again before any probe could complete.
+func (l *latency) atLeast(waited time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.base.Store(int64(min(max(retry.MinProbeTimeout, 4*handshake), retry.MaxDistanceTimeout)))
-	l.unconfirmed = isSlow(handshake)
+	l.recent, l.last = max(waited, l.current()), l.lastProbe()
+	l.measuredAt, l.dueAt = time.Now(), time.Time{}
 }
 
 // limitBase lowers the base timeout after a fast response. That takes one round trip, and a handshake at least two.
@@ -45,30 +59,39 @@ func (l *latency) observe(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limitBase(took)
-	l.unconfirmed = isSlow(took) && !isSlow(l.current())
-	l.last, l.measuredAt = took, time.Now()
+	before, now := l.current(), time.Now()
+	l.recent, l.last, l.measuredAt, l.dueAt = took, took, now, now.Add(loadValidFor/3+rand.N(loadValidFor/3))
+	if took > idleLatency && took < before/2 { // response times vary widely under load
+		l.recent = before / 2
+	}
+	if !isSlow(before) {
+		l.dueAt = now // one slow response may be due to a pause, which must not delay the next failover
+	}
 }
 
 // isSlow reports whether a response time calls for more than the minimum timeout.
 func isSlow(took time.Duration) bool { return 4*took > retry.MinProbeTimeout }
 
-// current returns last, or 0 if it is outdated. l.mu must be held.
+// current returns recent, or 0 if it is outdated. l.mu must be held.
 func (l *latency) current() time.Duration {
-	if l.last == 0 || time.Since(l.measuredAt) > loadValidFor {
+	if l.recent == 0 || time.Since(l.measuredAt) > loadValidFor {
 		return 0
 	}
-	return l.last
+	return l.recent
 }
+
+// lastProbe is like current for last.
+func (l *latency) lastProbe() time.Duration { return min(l.last, l.current()) }
 
 // isDue reports whether the node should be probed only to update the estimate.
 func (l *latency) isDue() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.unconfirmed && processDelay() == 0 && l.calls.Backlog() == 0 {
-		l.unconfirmed = false
+	if isSlow(l.current()) && !time.Now().Before(l.dueAt) && processDelay() == 0 && l.calls.Backlog() == 0 {
+		l.dueAt = time.Now().Add(loadValidFor)
 		return true
 	}
-	return l.waiters.Load() > 0 && l.current() >= retry.WaiterProbeTimeout // their long timeout must end with its cause
+	return l.waiters.Load() > 0 && l.lastProbe() >= retry.WaiterProbeTimeout // their long timeout must end with its cause
 }
 
 // probeTimeout returns how long a probed node has to send any byte.
@@ -79,7 +102,7 @@ func (l *latency) probeTimeout() time.Duration {
 	switch {
 	case l.waiters.Load() == 0:
 		return timeout
-	case l.current() < retry.WaiterProbeTimeout:
+	case l.lastProbe() < retry.WaiterProbeTimeout:
 		return min(timeout, retry.WaiterProbeTimeout)
 	}
 	// The waiters have found no faster node. If they kept leaving, they would never receive a grant.

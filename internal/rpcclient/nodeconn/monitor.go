@@ -166,6 +166,7 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 			if time.Since(began) > retry.MaxResponseTime {
 				cancel()
 			}
+			c.latency.atLeast(time.Since(began))
 			received, silentSince, gaveUp = now, time.Now(), false
 		case time.Now().Before(deadline):
 		case time.Since(deadline) > timeout()/4: // this process was paused, and a response may be waiting to be read
@@ -175,6 +176,7 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 				c.closeSilent(conn)
 			}
 		case time.Since(silentSince) >= timeout():
+			c.latency.atLeast(time.Since(began))
 			c.giveUpCalls(conn)
 			silentSince, gaveUp = time.Now(), true
 		}
