@@ -36,8 +36,9 @@ func (r route) endpoints() (addrs []string) {
 	return addrs
 }
 
-// open starts the cluster and the routes. The caller must call close, even after an error.
-func (b *testbed) open(ctx context.Context, identities []string) (err error) {
+// open starts the cluster and the routes, whose connections pass through wrap. The caller must call close, even after
+// an error.
+func (b *testbed) open(ctx context.Context, identities []string, wrap func(identity string, conn net.Conn) net.Conn) (err error) {
 	if b.dir, err = os.MkdirTemp("", "semanode-chaos-"); err != nil {
 		return err
 	}
@@ -67,7 +68,10 @@ func (b *testbed) open(ctx context.Context, identities []string) (err error) {
 	for _, id := range identities {
 		dialer := &tls.Dialer{Config: configs[id]}
 		for _, addr := range b.local.Addrs {
-			p, err := proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) })
+			p, err := proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) {
+				conn, err := dialer.DialContext(ctx, "tcp", addr)
+				return wrap(id, conn), err
+			})
 			if err != nil {
 				return err
 			}

@@ -35,6 +35,7 @@ type options struct {
 	atLeast  time.Duration // after this time, the run ends as soon as it is conclusive
 	check    string
 	faults   []string
+	ignore   []string
 	seed     uint64
 }
 
@@ -61,10 +62,14 @@ Faults:
   leader     kill the cluster's leader
   responses  drop responses to the holder
 
-The first three last about one TTL, so a TTL of 2s finds bugs sooner.
+The first three last about one TTL, so a TTL of 2s finds bugs sooner. Each
+contended lock needs 3 pauses that end inside the next holder's section, and 3
+that end after it. Without --duration, the run continues until then, for up to
+5m or 30 TTLs, whichever is longer.
 
 Exit codes: 0 passed, 1 the check failed, 2 usage error, 5 inconclusive (no
---check, no lock, or a kind of fault had no effect), 6 could not run.` + output.DocsLink + "docs/testing.md",
+--check, no lock, too few pauses, or a kind of fault had no effect), 6 could
+not run.` + output.DocsLink + "docs/testing.md",
 		Example: `  semanode chaos --duration 60s --check ./verify.sh -- python3 worker.py
   semanode chaos --faults pause --check ./verify.sh -- semanode lock job --ttl 2s -- ./job.sh`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -78,8 +83,9 @@ Exit codes: 0 passed, 1 the check failed, 2 usage error, 5 inconclusive (no
 	f.SetInterspersed(false)
 	f.StringVar(&o.check, "check", "", "shell `COMMAND` that exits with 0 if the data is correct")
 	f.IntVar(&o.workers, "workers", 3, "number of workers, 2 to 32")
-	f.DurationVar(&o.duration, "duration", 0, "how long to inject faults; by default 1m, or longer if the TTL requires it")
+	f.DurationVar(&o.duration, "duration", 0, "how long to inject faults; by default 1m, and then until the run is conclusive")
 	faults := f.String("faults", "all", "faults to inject, `NAME,...`")
+	f.StringArrayVar(&o.ignore, "ignore", nil, "do not test this lock `NAME`, as the report shows it; repeatable")
 	f.Uint64Var(&o.seed, "seed", 0, "repeat the fault schedule of an earlier run")
 	printer := settings.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

@@ -3,8 +3,6 @@ package chaoscmd
 import (
 	"context"
 	"fmt"
-	"iter"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -30,68 +28,19 @@ func effectiveIf(observed bool) outcome {
 
 // A fault is a kind of failure. inject returns when the failure has been undone.
 type fault struct {
-	inject      func(*run, context.Context, target) outcome
-	lastsOneTTL bool
-	advice      string // what to change if it never has an effect
+	inject func(*run, context.Context, target) outcome
+	advice string // what to change if it never has an effect
 }
 
 const compete = "make the workers compete for the same locks"
 
 var faults = map[string]fault{
-	"pause":     {(*run).pause, true, compete},
-	"partition": {(*run).partition, true, compete},
-	"kill":      {(*run).kill, true, compete},
-	"revoke":    {(*run).revoke, false, compete},
-	"leader":    {(*run).killLeader, false, "reduce the load on this machine"},
-	"responses": {(*run).dropResponses, false, "use a client that renews or releases its locks"},
-}
-
-// schedule yields faults without end, each with the delay that precedes it. A round has each fault once, and then
-// two more pauses, because they find the most bugs.
-func schedule(seed uint64, names []string) iter.Seq2[string, time.Duration] {
-	return func(yield func(string, time.Duration) bool) {
-		chance := rand.New(rand.NewPCG(seed, 0))
-		for {
-			round := slices.Clone(names)
-			chance.Shuffle(len(round), func(i, j int) { round[i], round[j] = round[j], round[i] })
-			if slices.Contains(names, "pause") {
-				round = append(round, "pause", "pause")
-			}
-			for _, name := range round {
-				if !yield(name, time.Duration(300+chance.IntN(500))*time.Millisecond) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// timeNeeded estimates how long it takes to inject each fault once.
-func timeNeeded(names []string, ttl time.Duration) (total time.Duration) {
-	for _, name := range names {
-		if total += 2 * time.Second; faults[name].lastsOneTTL {
-			total += ttl
-		}
-	}
-	return total.Round(time.Second)
-}
-
-func (r *run) pause(ctx context.Context, t target) outcome {
-	t.tree.Pause()
-	at := time.Now()
-	lease, held := r.lease(ctx, t)
-	if !held {
-		t.tree.Resume(0)
-		return missed
-	}
-	// Every third pause ends inside the next holder's section, which exposes a program that fences only its writes.
-	t.overlap = r.report.Faults[slices.Index(r.faults, "pause")].Effective%3 == 2
-	result := r.awaitTakeover(ctx, t, lease, at, "is paused")
-	if result != missed {
-		r.note(time.Now(), "fault", "%v is resumed", t)
-	}
-	t.tree.Resume(300 * time.Millisecond)
-	return result
+	"pause":     {(*run).pause, compete},
+	"partition": {(*run).partition, compete},
+	"kill":      {(*run).kill, compete},
+	"revoke":    {(*run).revoke, compete},
+	"leader":    {(*run).killLeader, "reduce the load on this machine"},
+	"responses": {(*run).dropResponses, "use a client that renews or releases its locks"},
 }
 
 func (r *run) partition(ctx context.Context, t target) outcome {
@@ -104,7 +53,11 @@ func (r *run) partition(ctx context.Context, t target) outcome {
 	if !held {
 		return missed
 	}
-	result := r.awaitTakeover(ctx, t, lease, at, "is cut off from the cluster")
+	next, found := r.catchSuccessor(ctx, t, lease)
+	result := r.noteTakeover(ctx, t, found, at, "is cut off from the cluster")
+	if result == effective {
+		r.awaitSection(ctx, next)
+	}
 	if result != missed {
 		r.note(time.Now(), "fault", "%v is reconnected", t)
 	}
@@ -121,30 +74,19 @@ func (r *run) kill(ctx context.Context, t target) outcome {
 	at := time.Now()
 	t.tree.Kill()
 	r.note(at, "fault", "%v is killed", t)
-	lock := r.awaitEnd(ctx, t, lease)
+	lock := r.awaitEnd(ctx, t, untilExpired(lease))
 	r.noteLock(lock)
 	return effectiveIf(lock.End != sema.StillHeld && lock.End != sema.EndReleased)
 }
 
-// awaitTakeover waits until a target that cannot renew its lock has lost it, and another worker has used it.
-func (r *run) awaitTakeover(ctx context.Context, t target, lease sema.Info, at time.Time, fault string) outcome {
-	lock := r.awaitEnd(ctx, t, lease)
-	if lock.End == sema.EndReleased { // the release was already on its way
-		return missed
-	}
-	r.note(at, "fault", "%v %s", t, fault)
-	r.noteLock(lock)
-	return effectiveIf(lock.End != sema.StillHeld && r.awaitSuccessor(ctx, t, lock, lease.Timeout))
-}
-
 func (r *run) revoke(ctx context.Context, t target) outcome {
 	at := time.Now()
-	lease, err := r.client.Revoke(ctx, t.name(), t.lock.Token, 0)
+	lease, err := r.client.Revoke(ctx, t.name, t.lock.Token, 0)
 	if err != nil {
 		return missed
 	}
 	r.note(at, "fault", "token %d of %v is revoked", t.lock.Token, t)
-	lock := r.awaitEnd(ctx, t, lease)
+	lock := r.awaitEnd(ctx, t, untilExpired(lease))
 	r.noteLock(lock)
 	return effectiveIf(lock.End == sema.EndRevoked)
 }

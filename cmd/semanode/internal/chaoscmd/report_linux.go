@@ -24,6 +24,8 @@ type report struct {
 	Seed     uint64         `json:"seed"`
 	Grants   uint64         `json:"grants"`
 	Faults   []tally        `json:"faults,omitempty"`
+	Names    []coverage     `json:"names,omitempty"`
+	Caveats  []string       `json:"caveats,omitempty"` // what a pass does not show
 	Check    *checkResult   `json:"check,omitempty"`
 	Timeline []event        `json:"timeline,omitempty"`
 	Workers  []workerOutput `json:"workers,omitempty"`
@@ -96,7 +98,8 @@ func (r *run) advice() (all []string) {
 	}
 	if r.grants == 0 {
 		return append(all, "no worker took a lock: make the program take its endpoints from $SEMANODE_ENDPOINTS "+
-			"(in Go, client.EndpointsFromEnv), or increase --duration")
+			"(in Go, client.EndpointsFromEnv), or increase --duration",
+			`with a Redis library, each worker must start its own "semanode redis-gateway"; test an embedded node with package testcluster`)
 	}
 	for _, t := range r.report.Faults {
 		var fix string
@@ -105,15 +108,43 @@ func (r *run) advice() (all []string) {
 			continue
 		case t.Injected > 0 && t.Effective == 0:
 			fix = faults[t.Name].advice
-		case t.misses >= maxMisses || r.needed == 0:
+		case t.misses >= maxMisses:
 			fix = "the locks were released too soon; hold them longer, for example with a sleep of 50ms"
 		default:
 			fix = fmt.Sprintf("the run ended first; use a shorter TTL, take locks more often, reduce this machine's load, or use --duration %v",
-				2*max(r.needed, cmp.Or(r.duration, defaultDuration)))
+				2*max(timeNeeded(r.faults, r.ttl), r.limit()))
 		}
 		all = append(all, fmt.Sprintf("the fault %q had too little effect: %s", t.Name, fix))
 	}
+	for _, c := range r.report.Names {
+		if c.needsPauses() && slices.Contains(r.faults, "pause") {
+			all = append(all, fmt.Sprintf("%q needs %d pauses of each kind: omit or increase --duration, make the workers compete for it "+
+				"more often, hold it for at least 50ms, or exclude it with --ignore", c.Name, minPauses))
+		}
+	}
 	return all
+}
+
+// caveats returns what a pass does not show.
+func (rep report) caveats() []string {
+	all := []string{"a pause rarely hits a short gap, such as between a check of the lock and a write: sleep there",
+		"the check ran only once, so it missed any stale write that was overwritten: check an append-only log"}
+	for _, c := range rep.Names {
+		if !c.Released && c.Overlapping+c.Sequential > 0 {
+			all = append(all, fmt.Sprintf("%q was never released, so the pauses may have missed the work: keep its holder busy", c.Name))
+		}
+	}
+	return all
+}
+
+func (c coverage) String() string {
+	switch {
+	case c.Ignored:
+		return fmt.Sprintf("%q: not tested, because of --ignore", c.Name)
+	case !c.Contended:
+		return fmt.Sprintf("%q: not tested, because it was never contended", c.Name)
+	}
+	return fmt.Sprintf("%q: %d overlapping and %d sequential pauses, %s", c.Name, c.Overlapping, c.Sequential, output.Count(c.OtherFaults, "other fault"))
 }
 
 // conclude completes the report, and returns the command's error. failure is the reason why the run was not carried out.
@@ -135,7 +166,7 @@ func (r *run) conclude(failure error) error {
 		rep.Result = "inconclusive"
 		return &exit.Error{Code: exit.Inconclusive, Err: errors.New("the run is inconclusive")}
 	}
-	rep.Result = "passed"
+	rep.Result, rep.Caveats = "passed", rep.caveats()
 	return nil
 }
 
@@ -146,7 +177,10 @@ func (rep report) print(p output.Printer) error {
 			fmt.Fprintf(&b, "\n%s:\n  %s\n", title, strings.Join(lines, "\n  "))
 		}
 	}
-	var timeline, tallies []string
+	var timeline, tallies, names []string
+	for _, c := range rep.Names {
+		names = append(names, c.String())
+	}
 	for _, e := range rep.Timeline {
 		timeline = append(timeline, fmt.Sprintf("%8.3fs  %-7s  %s", e.Seconds, e.Kind, e.Text))
 	}
@@ -163,10 +197,12 @@ func (rep report) print(p output.Printer) error {
 	}
 	if rep.Grants > 0 {
 		section("Faults", tallies)
+		section("Locks", names)
 	}
 	if rep.Check != nil {
 		section("Output of the check", rep.Check.Output)
 	}
+	section("What a pass cannot show", rep.Caveats)
 	section("Why the run is not conclusive", rep.Advice)
 	if rep.Result != "error" {
 		fmt.Fprintf(&b, "\n%s: %s, seed %d\n", strings.ToUpper(rep.Result), output.Count(int(rep.Grants), "grant"), rep.Seed)

@@ -1,14 +1,15 @@
 package chaoscmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,7 +24,6 @@ import (
 const (
 	ownIdentity = "chaos" // of this process and the check
 	checkLimit  = 10 * time.Minute
-	maxMisses   = 20 // how often a fault is aimed again if its target has released the lock
 )
 
 // run is one execution of the command.
@@ -36,8 +36,13 @@ type run struct {
 	bed      testbed
 	client   *client.Client
 	workers  []*worker
-	needed   time.Duration // to inject each fault once; 0 until a holder was seen
-	section  time.Duration // the longest time for which findTarget saw a released lock held
+	gate     atomic.Pointer[gate] // of the latest call of intercept
+
+	// Only the goroutine that injects faults uses these.
+	groups   groups
+	surveyed time.Time     // the start of the last complete survey
+	ttl      time.Duration // the longest TTL of a target; 0 before the first
+	timeUp   *time.Timer   // ends the faults
 	report   report
 
 	mu     sync.Mutex
@@ -47,7 +52,7 @@ type run struct {
 // execute carries out a run and prints its report. The error has the exit code.
 func execute(ctx context.Context, o options, p output.Printer, stderr io.Writer) error {
 	defer exit.IgnoreBrokenPipe()() // the cleanup must run
-	r := &run{options: o, progress: output.NewNotifier(stderr), began: time.Now()}
+	r := &run{options: o, progress: output.NewNotifier(stderr), began: time.Now(), surveyed: time.Now(), groups: newGroups(o.ignore)}
 	r.life, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
 	err := errors.Join(r.run(), r.bed.close())
@@ -84,7 +89,13 @@ func (r *run) run() (err error) {
 	for _, name := range r.faults {
 		r.report.Faults = append(r.report.Faults, tally{Name: name})
 	}
-	if err := r.bed.open(r.life, identities); err != nil {
+	tapWorkers := func(identity string, conn net.Conn) net.Conn {
+		if i := slices.Index(identities[1:], identity); i >= 0 {
+			return tap{conn, r, r.workers[i]}
+		}
+		return conn
+	}
+	if err := r.bed.open(r.life, identities, tapWorkers); err != nil {
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
 	if r.client, err = client.New(client.Config{Endpoints: r.bed.routes[ownIdentity].endpoints()}); err != nil {
@@ -100,6 +111,7 @@ func (r *run) run() (err error) {
 
 	r.began = time.Now()
 	r.printf("starting %d workers on a temporary cluster, seed %d", len(r.workers), r.seed)
+	r.printf("tokens start at 1: reset the data of earlier runs, or a fenced store rejects every write")
 	working, finish := context.WithCancelCause(r.life)
 	var running sync.WaitGroup
 	for _, w := range r.workers {
@@ -113,7 +125,11 @@ func (r *run) run() (err error) {
 	}
 	running.Go(func() { r.monitor(working) })
 	r.injectFaults()
-	sleep(r.life, min(r.section, patience)) // so that the target of the last fault can make its stale write
+	var section time.Duration
+	for _, g := range r.groups.sorted() {
+		r.report.Names, section = append(r.report.Names, g.coverage), max(section, g.section())
+	}
+	sleep(r.life, min(section, patience)) // so that the target of the last fault can make its stale write
 	r.printf("stopping the workers")
 	finish(errFinished)
 	running.Wait()
@@ -142,55 +158,6 @@ func (r *run) countGrants(ctx context.Context) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.grants
-}
-
-// injectFaults waits for the first lock, and then follows the schedule until the run's duration has passed.
-func (r *run) injectFaults() {
-	ctx, cancel := context.WithTimeout(r.life, cmp.Or(r.duration, defaultDuration))
-	defer cancel()
-	var lease sema.Info
-	for held := false; !held; {
-		t, found := r.findTarget(ctx)
-		if !found {
-			return
-		}
-		lease, held = r.lease(ctx, t)
-	}
-	r.needed = timeNeeded(r.faults, lease.Timeout)
-	duration := cmp.Or(r.duration, max(defaultDuration, 2*r.needed))
-	r.printf("%q has a TTL of %v; injecting faults for up to %v", lease.Name, lease.Timeout, duration)
-	if duration < r.needed {
-		r.printf("this run will probably be inconclusive: use --duration %v or a shorter TTL", 2*r.needed)
-	}
-	ctx, cancel = context.WithTimeout(r.life, duration)
-	defer cancel()
-	earliestEnd := time.Now().Add(r.atLeast)
-	for name, delay := range schedule(r.seed, r.faults) {
-		conclusive := !slices.ContainsFunc(r.report.Faults, func(t tally) bool { return !t.proven() })
-		if !sleep(ctx, delay) || conclusive && time.Now().After(earliestEnd) {
-			return
-		}
-		result, tally := missed, &r.report.Faults[slices.Index(r.faults, name)]
-		for try := 0; result == missed && try < maxMisses; try++ {
-			t, found := r.findTarget(ctx)
-			if !found {
-				return
-			}
-			if result = faults[name].inject(r, ctx, t); result == missed {
-				tally.misses++
-			}
-		}
-		switch {
-		case ctx.Err() != nil: // the end of the run cut the fault short, so it proves nothing
-		case result == effective:
-			tally.Injected++
-			tally.Effective++
-			r.printf("%s: took effect", name)
-		case result == noEffect:
-			tally.Injected++
-			r.printf("%s: no effect", name)
-		}
-	}
 }
 
 func (r *run) runCheck() error {

@@ -22,6 +22,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "work" {
 		work(os.Args[2])
 	}
+	if len(os.Args) == 3 && os.Args[1] == "work-until-resumed" {
+		workUntilResumed(os.Args[2])
+	}
 	os.Exit(m.Run())
 }
 
@@ -139,10 +142,10 @@ func TestFaultWithoutEffectMakesRunInconclusive(t *testing.T) {
 		"compete for the same locks": {Name: "pause", Injected: 3},
 		"hold them longer":           {Name: "pause", misses: maxMisses},
 		"released too soon":          {Name: "pause", Injected: 1, Effective: 1, misses: 10 * maxMisses},
-		"--duration 2m0s":            {Name: "pause"},
+		"--duration 10m0s":           {Name: "pause"},
 	} {
 		for checkCode, code := range map[int]int{0: exit.Inconclusive, 3: exit.Failure} {
-			r := &run{options: options{check: "check"}, grants: 9, needed: time.Second}
+			r := &run{options: options{check: "check"}, grants: 9, ttl: time.Second}
 			r.report = report{Faults: []tally{{Name: "kill", Injected: 1, Effective: 1}, faulty}, Check: &checkResult{ExitCode: checkCode}}
 			if err := r.conclude(nil); exit.Code(err) != code || len(r.report.Advice) != 1 || !strings.Contains(r.report.Advice[0], want) {
 				t.Errorf("%+v, check exits with %d: got %v and %q, want code %d and %q", faulty, checkCode, err, r.report.Advice, code, want)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,9 +27,10 @@ const stopGrace = 5 * time.Second
 
 // A worker is one copy of the program under test.
 type worker struct {
-	number int
-	route  route
-	output tail
+	number  int
+	route   route
+	output  tail
+	calling atomic.Bool // a request was sent since the last response
 
 	mu       sync.Mutex
 	tree     *child.Tree // nil before the first start

@@ -1,6 +1,7 @@
 package child
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"io"
@@ -77,6 +78,11 @@ func (t *Tree) members() []process {
 
 // Pause stops all processes. It stops parents first, so that none can react to a stopped child.
 func (t *Tree) Pause() {
+	t.mu.Lock()
+	if !t.closed { // a scan can take longer than the work that the caller wants to interrupt
+		_ = syscall.Kill(t.cmd.Process.Pid, syscall.SIGSTOP)
+	}
+	t.mu.Unlock()
 	var stopped []process
 	for range 100 { // a process may fork between the scan and the signal
 		more := slices.DeleteFunc(t.members(), func(p process) bool { return slices.ContainsFunc(stopped, p.same) })
@@ -85,6 +91,21 @@ func (t *Tree) Pause() {
 		}
 		sendAll(more, syscall.SIGSTOP)
 		stopped = append(stopped, more...)
+	}
+}
+
+// Activity returns a function that quickly reports whether a thread of the current processes is using or waiting for a CPU.
+func (t *Tree) Activity() (busy func() bool) {
+	all := t.members()
+	return func() bool {
+		return slices.ContainsFunc(all, func(p process) bool {
+			tasks := "/proc/" + strconv.Itoa(p.pid) + "/task/"
+			threads, _ := os.ReadDir(tasks) // fails if the process has exited
+			return slices.ContainsFunc(threads, func(thread os.DirEntry) bool {
+				stat, _ := os.ReadFile(tasks + thread.Name() + "/stat")
+				return bytes.Contains(stat, []byte(") R "))
+			})
+		})
 	}
 }
 
