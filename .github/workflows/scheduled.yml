@@ -40,7 +40,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [soak, soak-clients, suites, failpoint, mutations, bench, docker, kubernetes, release]
+        steps: [soak, soak-clients, suites, failpoint, mutations, detection, bench, docker, kubernetes, release]
     steps:
       - uses: actions/checkout@v4
         with:

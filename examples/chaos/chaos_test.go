@@ -53,7 +53,7 @@ func TestPauseLosesUpdateOnlyWithoutFencing(t *testing.T) {
 	for name, fenced := range variants {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e.test(t, semanode, fenced, "--faults", "pause", "--duration", "25s")
+			e.test(t, semanode, fenced, "--faults", "pause")
 		})
 	}
 }

@@ -1,3 +1,6 @@
+-- Each run needs new data, because the tokens of a new cluster start at 1.
+DROP TABLE IF EXISTS account, ledger, sema_fence;
+
 -- Each deposit adds 1 to the balance and a row to the ledger, in one transaction.
 CREATE TABLE account (balance bigint NOT NULL);
 CREATE TABLE ledger (amount bigint NOT NULL);
