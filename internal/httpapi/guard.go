@@ -48,16 +48,20 @@ var (
 // bodyHandler serves a request whose body has already been read.
 type bodyHandler func(w http.ResponseWriter, r *http.Request, body []byte)
 
+// admitFunc runs before a request's body is read. It returns the body's size limit, or an error to reject the request.
+type admitFunc func(http.ResponseWriter, *http.Request) (maxBytes int64, err error)
+
 // guard prevents web sites from reaching a node through a visitor's browser, by cross-origin requests or by DNS
 // rebinding. It also reads the request body, within limits on its size and duration.
 type guard struct {
+	admit admitFunc
 	next  bodyHandler
 	hosts allowedHosts
 	log   *ratelimit.Logger
 }
 
-func newGuard(hosts []string, logger hclog.Logger, next bodyHandler) *guard {
-	return &guard{next: next, hosts: newAllowedHosts(hosts), log: ratelimit.NewLogger(logger)}
+func newGuard(hosts []string, logger hclog.Logger, admit admitFunc, next bodyHandler) *guard {
+	return &guard{admit: admit, next: next, hosts: newAllowedHosts(hosts), log: ratelimit.NewLogger(logger)}
 }
 
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -81,7 +85,12 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		errorResponse(err).write(w, r)
 		return
 	}
-	body, err := readBody(w, r)
+	maxBytes, err := g.admit(w, r)
+	if err != nil {
+		errorResponse(err).write(w, r) // the server discards the body
+		return
+	}
+	body, err := readBody(w, r, maxBytes)
 	if err != nil {
 		h.Set("Connection", "close") // the rest of the body would be parsed as the next request
 		errorResponse(bodyError(err)).write(w, r)
@@ -149,14 +158,14 @@ func header(r *http.Request, name string) string {
 }
 
 // readBody reads the whole request body. The server detects a disconnect only after the body has been read.
-func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
 	switch {
 	case r.ContentLength == 0:
 		return nil, nil
 	case r.ContentLength < 0:
-		return io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
-	case r.ContentLength > maxRequestBytes: // a client that waits for "100 Continue" never has to send it
-		return nil, &http.MaxBytesError{Limit: maxRequestBytes}
+		return io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
+	case r.ContentLength > maxBytes: // a client that waits for "100 Continue" never has to send it
+		return nil, &http.MaxBytesError{Limit: maxBytes}
 	}
 	// The spare byte makes the read continue until the body reports io.EOF.
 	body := make([]byte, r.ContentLength+1)
@@ -174,7 +183,7 @@ func bodyError(err error) *requestError {
 	switch {
 	case errors.As(err, &large):
 		return &requestError{http.StatusRequestEntityTooLarge, "INVALID",
-			fmt.Sprintf("the request body is larger than %d bytes", maxRequestBytes)}
+			fmt.Sprintf("the request body is larger than %d bytes", large.Limit)}
 	case errors.As(err, &network) && network.Timeout():
 		return &requestError{http.StatusRequestTimeout, "INVALID", "the request body was not received within " + bodyTime.String()}
 	}

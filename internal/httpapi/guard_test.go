@@ -39,7 +39,7 @@ func parseError(t *testing.T, resp *http.Response) (status int, code, message st
 
 func TestGuardRejectsForeignSites(t *testing.T) {
 	t.Parallel()
-	g := newGuard([]string{"N1.example.com:7362", ":7362", "", "*.Corp.example:80"}, nil, echo)
+	g := newGuard([]string{"N1.example.com:7362", ":7362", "", "*.Corp.example:80"}, nil, new(api).admit, echo)
 	for _, tc := range []struct {
 		request string // method, URL
 		headers string // NAME: VALUE, ...
@@ -130,7 +130,7 @@ func TestGuardRejectsForeignSites(t *testing.T) {
 func TestGuardLimitsBodySize(t *testing.T) {
 	testutil.Slow(t) // net/http lingers for 500 ms after an oversized body
 	t.Parallel()
-	server := httptest.NewServer(newGuard(nil, nil, echo))
+	server := httptest.NewServer(newGuard(nil, nil, new(api).admit, echo))
 	defer server.Close()
 	for size, want := range map[int]int{0: 200, 1: 200, maxRequestBytes: 200, maxRequestBytes + 1: 413, 2 * maxRequestBytes: 413} {
 		for _, known := range []bool{true, false} {
@@ -182,7 +182,7 @@ func TestGuardLimitsBodyTime(t *testing.T) {
 				}
 				echo(w, r, body)
 			})
-			server := &http.Server{Handler: newGuard(nil, nil, long)}
+			server := &http.Server{Handler: newGuard(nil, nil, new(api).admit, long)}
 			done := make(chan struct{})
 			go func() {
 				defer close(done)

@@ -31,7 +31,23 @@ func members(object []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// cutValue splits the remainder of a valid object after its first name or value, and drops the space that follows.
+// elements iterates over the raw values of a valid array. It yields nothing for any other value, or for nil.
+func elements(array []byte) iter.Seq[[]byte] {
+	return func(yield func(value []byte) bool) {
+		for rest := array; hasPrefix(rest, "[", ","); {
+			if rest = skipSpace(rest[1:]); rest[0] == ']' {
+				return // the array is empty
+			}
+			var value []byte
+			if value, rest = cutValue(rest); !yield(value) {
+				return
+			}
+		}
+	}
+}
+
+// cutValue splits the remainder of a valid object or array after its first name or value, and drops the space that
+// follows.
 func cutValue(data []byte) (value, rest []byte) {
 	depth := 0
 	for i := 0; ; i++ {
@@ -42,7 +58,7 @@ func cutValue(data []byte) (value, rest []byte) {
 					i++
 				}
 			}
-		case depth == 0 && (c == ',' || c == ':' || c == '}' || isSpace(c)):
+		case depth == 0 && (c == ',' || c == ':' || c == '}' || c == ']' || isSpace(c)):
 			return data[:i], skipSpace(data[i:])
 		case c == '{' || c == '[':
 			depth++

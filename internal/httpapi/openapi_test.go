@@ -198,6 +198,7 @@ func TestDocumentHasTheResponseFields(t *testing.T) {
 		"Revoked": revokedJSON{}, "Cutoff": cutoffJSON{}, "Part": partJSON{}, "Reservation": reservationJSON{},
 		"History": HistoryJSON{}, "HistoryRecord": recordJSON{}, "HistorySummary": summaryJSON{}, "HistoryCoverage": coverageJSON{},
 		"HistoryGap": gapJSON{}, "Ranking": RankingJSON{}, "Usage": rankedJSON{},
+		"BatchCall": batchCall{}, "BatchResults": batchJSON{}, "BatchResult": resultJSON{},
 		"Deadlocks": deadlocksJSON{}, "Deadlock": DeadlockJSON{}, "DeadlockWaiter": deadlockWaiterJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))

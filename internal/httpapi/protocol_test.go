@@ -58,7 +58,7 @@ func TestTruncatedBodyIsRejected(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "http://localhost/", io.MultiReader(strings.NewReader("{}")))
 	r.ContentLength = 3
 	w := httptest.NewRecorder()
-	newGuard(nil, nil, echo).ServeHTTP(w, r)
+	newGuard(nil, nil, new(api).admit, echo).ServeHTTP(w, r)
 	if w.Code != http.StatusBadRequest {
 		t.Errorf("got %d %s, want 400", w.Code, w.Body)
 	}

@@ -122,6 +122,9 @@ func (f fields) readJSON(body []byte, request any) error {
 	return nil
 }
 
+// rawJSON is a field that is decoded later. Unlike a [json.RawMessage], it shares the memory of the body.
+type rawJSON []byte
+
 // unmarshal is [json.Unmarshal] for a valid JSON value, with shortcuts for the types of common fields.
 func unmarshal(value []byte, target any) (err error) {
 	if text, ok := plainString(value); ok {
@@ -141,6 +144,9 @@ func unmarshal(value []byte, target any) (err error) {
 		}
 	}
 	switch target := target.(type) {
+	case *rawJSON:
+		*target = value
+		return nil
 	case *token:
 		return target.UnmarshalJSON(value)
 	case *uint64:

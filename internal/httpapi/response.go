@@ -24,6 +24,9 @@ type response struct {
 	undelivered func() error
 }
 
+// retrySeconds returns retryAfter, rounded up.
+func (a response) retrySeconds() int { return int((a.retryAfter + time.Second - 1) / time.Second) }
+
 // errDisconnected replaces the response to a client that has disconnected. The status must not be 200, in case the client
 // has closed only its sending side and still reads it.
 var errDisconnected = &requestError{http.StatusServiceUnavailable, "CLOSED", "the client disconnected, so the lock was not acquired"}
@@ -92,7 +95,7 @@ func (a response) write(w http.ResponseWriter, r *http.Request) {
 		h["Www-Authenticate"] = bearerChallenge
 	}
 	if a.retryAfter > 0 {
-		h.Set("Retry-After", strconv.Itoa(int((a.retryAfter+time.Second-1)/time.Second)))
+		h.Set("Retry-After", strconv.Itoa(a.retrySeconds()))
 	}
 	if a.client != (sema.ClientID{}) {
 		h["Sema-Client-Id"] = []string{hex.EncodeToString(a.client[:])}
