@@ -21,14 +21,12 @@
 //
 // # Other measurements
 //
-// The document omits these cases. Run them with -cases, or as in "make bench BENCH='-cases idle'":
+// The document omits these cases. Run them with -cases, or as in "make bench BENCH='-cases rolling'":
 //
 //	cycle/each/64        a client per worker in one process
 //	cycle/tls/64         mutual TLS
-//	readers/each/64      read-write locks
 //	transfers/shared/64  multi-locks
 //	poll/each/64         polling a busy lock
-//	idle                 10,000 idle clients that renew their locks
 //	rolling              200 leader kills in a row
 //
 // Run these commands in the root of the repository:

@@ -167,7 +167,7 @@ func TestParseOptions(t *testing.T) {
 	if err != nil || !o.wants("etcd") || o.wants("redis") || len(o.cases) != 1 || o.idle == 0 || o.failover != 0 || !slices.Equal(o.semaFlags, []string{"--log-store", "wal"}) {
 		t.Errorf("%+v, %v", o, err)
 	}
-	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || !slices.Equal(o.cases, report.Cases()) || o.failover == 0 || o.idle+o.rolling != 0 {
+	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || !slices.Equal(o.cases, report.Cases()) || o.failover == 0 || o.idle == 0 || o.rolling != 0 {
 		t.Errorf("%+v, %v", o, err)
 	}
 	_, err = parse([]string{"-only", "zookeeper", "-cases", "sleep,cycle/processes/2000", "-rounds", "0", "-duration", "-1s"}, io.Discard)

@@ -53,7 +53,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.DurationVar(&o.duration, "duration", 2*time.Second, "duration of each measurement")
 	flags.DurationVar(&o.warmup, "warmup", 500*time.Millisecond, "warm-up time before each measurement")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds")
-	flags.IntVar(&o.idle, "idle", 10_000, "number of idle clients")
+	flags.IntVar(&o.idle, "idle", 1000, "number of idle clients")
 	flags.DurationVar(&o.idleFor, "idle-for", peer.HolderTTL, "how long to measure idle clients")
 	flags.IntVar(&o.failover, "failover", 5, "number of times to kill the leader, and to stop it")
 	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader")
@@ -78,7 +78,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	o.only, o.semaFlags, o.baselineFlags = splitList(*only), strings.Fields(*semaFlags), strings.Fields(*baselineFlags)
 	names := splitList(*cases)
 	if o.allColumns = len(names) > 0; !o.allColumns {
-		o.cases, names = report.Cases(), []string{"failover"}
+		o.cases, names = report.Cases(), []string{"idle", "failover"}
 	}
 	if o.allColumns || len(o.only) > 0 || o.baseline != "" || len(o.semaFlags) > 0 {
 		o.out = ""

@@ -85,6 +85,7 @@ func TestTables(t *testing.T) {
 		{d.Shared(), "|  | etcd | 4,000 | 2.75× (2.50 to 3.00) | 0.250 / 1.25 |"},           // the better setup
 		{d.Handoff(), "| Sema | 1,000 | – | 100 | 1.00 / 5.00 / 9.00 |"},
 		{d.Permits(), "| Redis | 2,000 | 4.00× | 0.500 / 2.50 |"},
+		{d.Readers(), "| Sema | 900 | – | 90.0 |"},
 		{d.Gateway(), "| Redis | 10,000 | 0.500× | 0.100 / 0.500 |"},
 		{d.OverHTTP(), "| follower | Sema | 4,500 | – | 0.222 / 1.11 |"},
 		{d.Python(), "| 1,000 tasks | 500 | 2,000 | 0.250× | 1,000 / – |"},

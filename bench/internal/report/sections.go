@@ -22,6 +22,7 @@ var (
 	gatewayCases = []workload.Case{cycles(workload.Redsync, workers)}
 	handoffCases = []workload.Case{{Mode: load.Handoff, Clients: workload.PerWorker, Workers: workers}}
 	permitCases  = []workload.Case{{Mode: workload.Permits, Clients: workload.PerWorker, Workers: workers}}
+	readerCases  = []workload.Case{{Mode: workload.Readers, Clients: workload.PerWorker, Workers: workers}}
 	pythonCases  = []workload.Case{cycles(workload.PythonThreads, 1), cycles(workload.PythonThreads, workers),
 		cycles(workload.PythonProcesses, 16), cycles(workload.PythonTasks, 1000)}
 	typeScriptCases = []workload.Case{cycles(workload.TypeScript, 1), cycles(workload.TypeScript, workers)}
@@ -29,7 +30,7 @@ var (
 
 // Cases returns the cases that the document shows.
 func Cases() []workload.Case {
-	return slices.Concat(processCases, sharedCases, httpCases, gatewayCases, handoffCases, permitCases, pythonCases, typeScriptCases)
+	return slices.Concat(processCases, sharedCases, httpCases, gatewayCases, handoffCases, permitCases, readerCases, pythonCases, typeScriptCases)
 }
 
 // Shows reports whether the document shows a column in case c. For cycles it omits etcd's full locks,

@@ -112,6 +112,13 @@ func (d Data) Gateway() string { return d.withLatency(gatewayCases, "", "cycles/
 // Permits returns the results for a counting semaphore.
 func (d Data) Permits() string { return d.withLatency(permitCases, "", "semaphore grants/s") }
 
+// Readers returns the results for a read-write lock.
+func (d Data) Readers() string {
+	return d.byCase(readerCases, "", "grants/s", []string{"writer's grants/s"}, func(c cell) []string {
+		return []string{stat.Figure(c.sum(written).Median)}
+	})
+}
+
 // Handoff returns the results for one lock that all workers wait for.
 func (d Data) Handoff() string {
 	return d.byCase(handoffCases, "", "grants/s", []string{"to another worker, %", "wait p50 / p99 / max, ms"}, func(c cell) []string {
