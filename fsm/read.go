@@ -400,6 +400,18 @@ func (m *Machine) DeadlineOf(name string, token uint64) (Deadline, bool) {
 	return s.deadline(h, s.member(token)), true
 }
 
+// LeaseOf returns the deadline and the TTL of a hold. The TTL is 0 if the hold does not exist.
+func (m *Machine) LeaseOf(name string, token uint64) (deadline Time, ttl time.Duration) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if s, ok := m.state.semaphores.get(name); ok {
+		if h := s.find(token); h != nil {
+			return h.deadline, h.timeout
+		}
+	}
+	return 0, 0
+}
+
 // InTheWay reports whether any waiter is queued behind reservations or holders that have lock options. If
 // reclaiming expired holds would admit the first waiter, first is the hold that expired earliest.
 // Otherwise first.Token is 0.
