@@ -32,7 +32,7 @@ type coverage struct {
 	Overlapping int    `json:"overlappingPauses"` // ended while the next holder was paused in its section
 	Sequential  int    `json:"sequentialPauses"`  // ended after the next holder had run
 	OtherFaults int    `json:"otherFaults"`
-	probed      bool   // a pause was aimed at it; until then, an election looks uncontended
+	probed      bool   // it was paused, or could not be; until then, an election looks uncontended
 }
 
 func (c coverage) tested() bool { return min(c.Overlapping, c.Sequential) >= minPauses }
@@ -45,6 +45,7 @@ type group struct {
 	holders  map[string]string        // the identity of the first holder of each name
 	sections map[uint64]time.Duration // of released locks, by token
 	turns    map[string]int           // how often each fault has selected the group
+	lastName string                   // of the last target
 	aim      aim
 }
 

@@ -17,7 +17,7 @@ func (r *run) pause(ctx context.Context, t target) outcome {
 	lease, held := r.lease(ctx, t)
 	// A release may already be on its way. This wait ends in time to intercept the next grant.
 	held = held && r.awaitEnd(ctx, t, time.Until(lease.ExpiresAt)-longSection).End != sema.EndReleased
-	if g.aim.correct(held); !held {
+	if !held {
 		return missed
 	}
 	overlap := g.Overlapping < max(minPauses, g.Sequential) // these come first, because one that fails is sequential
@@ -39,7 +39,7 @@ func (r *run) pause(ctx context.Context, t target) outcome {
 		// The limits keep the successor's lock alive, and the old holder may be waiting for its database transaction.
 		sleep(ctx, min(g.section(), lease.Timeout/4))
 		awaitIdle(ctx, lease.Timeout/4, t.tree.Activity())
-		overlap = r.awaitEnd(ctx, next, 0).End != sema.EndReleased
+		overlap = r.awaitEnd(ctx, next, 0).End == sema.StillHeld
 		g.aim.correct(overlap)
 		r.resume(next)
 		r.noteLock(r.awaitEnd(ctx, next, g.section()))

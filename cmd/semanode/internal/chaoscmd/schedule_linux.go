@@ -93,13 +93,18 @@ func (r *run) needsMore(t tally) bool {
 // inject injects one fault into the next group, and counts the result.
 func (r *run) inject(ctx context.Context, tally *tally) {
 	g, result, isPause := r.groups.next(tally.Name), missed, tally.Name == "pause"
-	for try := 0; g != nil && result == missed && try < maxMisses; try++ {
+	if g == nil {
+		return
+	}
+	for try, avoid := 0, g.lastName; result == missed && try < maxMisses; try++ {
 		point := rand.Float64() / float64(1+try)
 		if isPause {
 			point = advance(&g.aim.first, math.Phi)
 		}
-		t, found := r.catch(ctx, g, point, 2*patience+r.ttl, func(target) bool { return true })
-		if !found {
+		t, found := r.catch(ctx, g, point, 2*patience+r.ttl, func(t target) bool {
+			return t.name != avoid || len(g.holders) == 1 // one long-held name must not absorb its group's faults
+		})
+		if g.lastName = t.name; !found {
 			break
 		}
 		if r.ttl == 0 {
@@ -108,11 +113,15 @@ func (r *run) inject(ctx context.Context, tally *tally) {
 		if result = faults[tally.Name].inject(r, ctx, t); result == missed {
 			tally.misses++
 		}
+		if isPause {
+			g.aim.correct(result != missed)
+		}
 	}
-	if g == nil || ctx.Err() != nil { // a fault that the end of the run cut short proves nothing
+	if ctx.Err() != nil { // a fault that the end of the run cut short proves nothing
 		return
 	}
-	switch g.probed = g.probed || isPause; result {
+	g.probed = g.probed || isPause && (result != missed || g.turns["pause"] >= minPauses)
+	switch result {
 	case effective:
 		tally.Injected++
 		if tally.Effective++; !isPause {

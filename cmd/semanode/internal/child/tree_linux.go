@@ -94,7 +94,7 @@ func (t *Tree) Pause() {
 	}
 }
 
-// Activity returns a function that quickly reports whether a thread of the current processes is using or waiting for a CPU.
+// Activity returns a function that quickly reports whether a thread of the current processes needs a CPU or the disk.
 func (t *Tree) Activity() (busy func() bool) {
 	all := t.members()
 	return func() bool {
@@ -103,7 +103,7 @@ func (t *Tree) Activity() (busy func() bool) {
 			threads, _ := os.ReadDir(tasks) // fails if the process has exited
 			return slices.ContainsFunc(threads, func(thread os.DirEntry) bool {
 				stat, _ := os.ReadFile(tasks + thread.Name() + "/stat")
-				return bytes.Contains(stat, []byte(") R "))
+				return bytes.Contains(stat, []byte(") R ")) || bytes.Contains(stat, []byte(") D "))
 			})
 		})
 	}

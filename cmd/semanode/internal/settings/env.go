@@ -39,6 +39,7 @@ var flagsOnly = []struct{ command, flag, why string }{
 	{"", "conflict-exit-code", "a nested command would report success without having the lock"},
 	{"chaos", "check", "runs a command, so it must be explicit"},
 	{"chaos", "seed", "belongs to one run"},
+	{"chaos", "ignore", "a leftover value would weaken the test"},
 	{"get", "holders-after", "belongs to one page"},
 	{"history", "at", "belongs to one query"},
 	{"history", "since", "belongs to one query"},
