@@ -1,5 +1,5 @@
 -- Each run needs new data, because the tokens of a new cluster start at 1.
-DROP TABLE IF EXISTS account, ledger, sema_fence;
+DROP TABLE IF EXISTS account, ledger;
 
 -- Each deposit adds 1 to the balance and a row to the ledger, in one transaction.
 CREATE TABLE account (balance bigint NOT NULL);
@@ -7,7 +7,8 @@ CREATE TABLE ledger (amount bigint NOT NULL);
 INSERT INTO account VALUES (0);
 
 -- The highest fencing token seen for each resource.
-CREATE TABLE sema_fence (
+CREATE TABLE IF NOT EXISTS sema_fence (
 	resource text   PRIMARY KEY,
 	token    bigint NOT NULL CHECK (token > 0)
 );
+DELETE FROM sema_fence WHERE resource = 'account';

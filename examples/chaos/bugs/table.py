@@ -1,7 +1,6 @@
 """Runs the workers under "semanode chaos" with its default settings, and prints how often it finds each bug.
 
-It fails if a corrected worker fails, if a bug is missed in most of its runs, or if more than a tenth of the runs of
-either form have an unexpected result.
+It succeeds if each bug is found in nine of ten runs, no corrected worker fails, and nine in ten of their runs pass.
 """
 
 import argparse
@@ -76,15 +75,13 @@ def main() -> int:
             process.terminate()
 
     print("| Bug | Found | Corrected form passed |\n| --- | --- | --- |")
-    ok, all_buggy, all_fixed = True, [], []
+    ok, all_fixed = True, []
     for bug, (buggy, fixed) in results.items():
         found, passed = buggy.count("failed"), fixed.count("passed")
         print(f"| {workers.BUGS[bug]} | {found} of {len(buggy)} | {passed} of {len(fixed)} |")
-        ok = ok and 2 * found > len(buggy) and "failed" not in fixed
-        all_buggy += buggy
+        ok = ok and found >= 0.9 * len(buggy) and "failed" not in fixed
         all_fixed += fixed
-    share = min(all_buggy.count("failed") / len(all_buggy), all_fixed.count("passed") / len(all_fixed))
-    return 0 if ok and share >= 0.9 else 1
+    return 0 if ok and all_fixed.count("passed") >= 0.9 * len(all_fixed) else 1
 
 
 if __name__ == "__main__":
