@@ -127,7 +127,8 @@ for (const fastest of [1000, 3000]) {
         const connections = sum(nodes, (node) => node.connections);
         assertBetween(requests, workers * cycles * perCycle, workers * (cycles * perCycle + repeats));
         const probes = queues ? size * cycles : 0; // one that times out loses its connection
-        assertBetween(connections, workers, workers * (1 + repeats) + probes);
+        const pings = size > 1 ? size : 0; // once, because the first endpoint seems silent
+        assertBetween(connections, workers, workers * (1 + repeats) + probes + pings);
       });
     }
   }

@@ -97,6 +97,8 @@ export async function fakeNode(reply, { streams = false } = {}) {
     path: join(directory, "node"),
     /** The time that a new connection takes. */
     handshake: 0,
+    /** The Sema-Leader header, which older versions do not send. */
+    leader: undefined,
     endpoint: { host: "127.0.0.1", port: nodes.length + 1, tls: false, path: "" },
     connections: 0,
     open: 0,
@@ -110,8 +112,10 @@ export async function fakeNode(reply, { streams = false } = {}) {
   };
   const server = http.createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, async (request, response) => {
     const text = Buffer.concat(await request.toArray().catch(() => [])).toString();
-    const op = request.url.split("?")[0].slice("/v1/".length);
-    const [after, status, body] = receive(op, JSON.parse(text || "{}"), request.socket);
+    const [op, query] = request.url.slice("/v1/".length).split("?");
+    const fields = text ? JSON.parse(text) : Object.fromEntries(new URLSearchParams(query));
+    const [after, status, body] = receive(op, fields, request.socket);
+    if (node.leader) response.setHeader("sema-leader", node.leader);
     if (streams) response.setHeader("sema-client-id", "0".repeat(32));
     setTimeout(() => response.writeHead(status).end(typeof body === "string" ? body : JSON.stringify(body)), after);
   });

@@ -21,6 +21,8 @@ export class Node {
   readonly waits = new Map<Try, string>();
   readonly latency = new Latency();
   probing = false;
+  /** The Sema-Leader header of the last response. Older nodes do not send it, and a proxy may remove it. */
+  leader: unknown;
 
   constructor(endpoint: Endpoint, address: string) {
     const { host, port } = endpoint;

@@ -66,6 +66,7 @@ export class Sender {
         scope.check();
         for (const open of this.#open.keys()) this.#noteEffect(open.sent());
         current = node && this.#track(cluster.tryOverHttp(node, call, tries.any));
+        if (current) cluster.scout.watch(current);
       }
       if (current) await this.#awaitSwitch(current);
     } finally {

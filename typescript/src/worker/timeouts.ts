@@ -5,6 +5,8 @@ export const CALL_TIME = 10_000;
 /** Another try follows one that has no response after this time. */
 export const SWITCH_TIME = 2000;
 export const MIN_SWITCH_TIME = 100;
+/** A first endpoint without a response is pinged after this time, and the other endpoints after twice this time. */
+export const SCOUT_DELAY = 250;
 /** The longest switch time at a busy node, for calls that keep neither a lock nor a queue position. */
 export const MAX_SWITCH_TIME = 8000;
 /** How long a try stays open for a late response, apart from its wait. */
