@@ -10,6 +10,10 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
+// untilHeader, with the value "queued", ends a numbered wait once it has a queue position. It is a header because older
+// nodes reject unknown fields.
+const untilHeader = "Sema-Wait-Until"
+
 // acquireRequest is the body of an acquire. Only the name is required.
 type acquireRequest struct {
 	Name    string    `json:"name"`
@@ -89,7 +93,7 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 	}
 	var info sema.Info
 	if req.Client != "" {
-		info, err = op.acquireNumbered(ctx, in, wait)
+		info, err = op.acquireNumbered(ctx, in, wait, r.Header.Get(untilHeader) == "queued")
 	} else {
 		in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
 		if info, err = op.acquireText(ctx, in, wait); err == nil && info.Status == sema.Acquired && !grantedAs(in, info) {
