@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema"
@@ -14,7 +14,6 @@ import (
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/retry"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -35,6 +34,9 @@ var errQueueLost = errors.New("queue lock lost")
 // The lock named queue serves callers in FIFO order. Its holder tries the members, starting at a random one, every
 // 250 ms, and releases queue once it has a member. Callers of one queue should list the same names, because the first
 // blocks the rest. A client that waits for a member by name goes before all of them.
+//
+// If the names have a common prefix and the caller may read them, the first caller also watches that prefix, and tries
+// a member as soon as it is released.
 //
 // opts.Wait limits the whole call. opts.Notify reports position 1, with a member's holder, once this caller is
 // first and all members are busy. opts.Also must be empty, and the other options apply only to the member.
@@ -178,10 +180,23 @@ func (p *poolRequest) pollUntil(ctx, waiting context.Context, token uint64) (*Lo
 
 // poll tries the members until it has one, and renews the queue lock meanwhile.
 func (p *poolRequest) poll(ctx context.Context, token uint64) (*Lock, error) {
-	for round, renewed := 0, time.Now(); ; round++ {
+	watchCtx, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer stop()
+	hints := poolHints{changed: make(chan struct{}, 1)}
+	startWatch := sync.OnceFunc(func() {
+		watching.Go(func() { hints.watch(watchCtx, p.client.caller, p.names) })
+	})
+	if p.wait && p.busy != nil { // the caller has had to queue, so the first try will probably fail
+		startWatch()
+	}
+	// The watch's first response takes about as long as the first try. Another blind try would delay its use.
+	began := time.Now()
+	awaitWatch := sync.OnceFunc(func() { hints.await(ctx, min(time.Since(began), poolPoll)) })
+	for pause, renewed := time.Duration(0), began; ; pause = poolPoll {
 		var held *sema.HeldError
-		start := rand.N(len(p.names)) // otherwise a broken member whose jobs fail fast would get every job
-		for _, name := range slices.Concat(p.names[start:], p.names[:start]) {
+		for name := range hints.round(ctx, pause, p.names) {
 			if time.Since(renewed) >= queueRenewal {
 				renewed = time.Now()
 				if _, err := p.client.TouchToken(lease.WithTTL(ctx, queueTTL), p.queue, token); err != nil {
@@ -193,15 +208,18 @@ func (p *poolRequest) poll(ctx context.Context, token uint64) (*Lock, error) {
 			}
 			if p.wait { // the wait may end before the round does
 				p.busy = held
+				startWatch()
+				awaitWatch()
 			}
 		}
-		if p.busy = held; !p.wait {
+		if !p.wait {
+			p.busy = held
 			return nil, fmt.Errorf("all members are busy: %w", held)
 		}
-		if round == 0 && p.opts.Notify != nil {
+		if pause == 0 && p.opts.Notify != nil {
 			p.opts.Notify(sema.Place{Position: 1, Holder: held.Info})
 		}
-		if !wakeup.Sleep(ctx, poolPoll) {
+		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}

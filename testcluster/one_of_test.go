@@ -359,3 +359,24 @@ func TestPoolIsBusyForCallersWhoseWaitsEndTogether(t *testing.T) {
 		}
 	})
 }
+
+// The release falls at each point of the head's rounds and pauses.
+func TestPoolHeadTakesReleasedMemberBeforeNextPoll(t *testing.T) {
+	withPool(t, 0, func(t *testing.T, p *rigPool) {
+		p.names = []string{"rig/ä", "rig/ö", "rig/ü"} // the common bytes end inside a character
+		p.hold(p.names[0])
+		p.hold(p.names[1])
+		cl := p.c.Client()
+		for delay := time.Duration(0); delay < 300*time.Millisecond; delay += 23 * time.Millisecond {
+			release := p.hold(p.names[2])
+			head := p.enqueue(t.Context(), cl, client.LockOptions{}, 1)
+			<-time.After(delay)
+			release()
+			released := time.Now()
+			p.wantOrder(head)
+			if took := time.Since(released); took > 120*time.Millisecond {
+				t.Errorf("a member that was released after %v was idle for %v of virtual time", delay, took)
+			}
+		}
+	})
+}

@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import random
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -19,6 +18,7 @@ from semanode import _log, _runtime, _timeouts
 from semanode._backend import Backend, Renewal, Request
 from semanode._errors import InvalidRequest, LockHeld, NotHeld, OutcomeUnknown, SemaError, Unavailable
 from semanode._lease import Lease
+from semanode._pool_hints import Hints
 from semanode._renewer import Grant
 from semanode._semaphore import validate_text
 from semanode._session import Deadline, Session
@@ -54,11 +54,13 @@ async def acquire(lease: Lease, queue: Request, members: Sequence[str], deadline
             head.renewer.cancel()
         heads.add((backend, token := head.hold.token))
         renewals = asyncio.create_task(_renew(backend, queue.name, token))
+        hints = Hints(backend, members)
         try:
-            if grant := await _poll(lease, members, deadline, waits, renewals):
+            if grant := await _poll(lease, hints, deadline, waits, renewals):
                 return grant
         finally:  # this must not suspend, because nothing would renew or undo the grant meanwhile
             renewals.cancel()
+            hints.close()
             heads.discard((backend, token))
             patience = min(_timeouts.UNDO_PATIENCE, deadline.within())
             lease.cleanup = _runtime.clean_up(partial(_release, backend, queue.name, token), patience)
@@ -75,33 +77,35 @@ async def _try_queue(session: Session, queue: Request, deadline: Deadline) -> Gr
 
 
 async def _poll(
-    lease: Lease, members: Sequence[str], deadline: Deadline, waits: bool, renewals: asyncio.Task[None]
+    lease: Lease, hints: Hints, deadline: Deadline, waits: bool, renewals: asyncio.Task[None]
 ) -> Grant | None:
     """Try the members until one is granted. Return None if the queue lock is lost."""
-    queue = lease.request.name
+    queue, pause = lease.request.name, 0.0
     latest: SemaError = LockHeld("the wait ended in the queue of the pool", name=queue)
     while True:
-        # In a fixed order, a broken member whose jobs fail fast would get every job.
-        for name in random.SystemRandom().sample(members, len(members)):
-            if waits and deadline.within() <= _timeouts.RESPONSE_TIME:  # a try that is cut short looks like an outage
-                raise latest
-            if renewals.done():
-                return None
-            request = replace(lease.request, name=name)
-            try:
-                grant = await lease.session.acquire(request, replace(deadline, wait=0))
-            except LockHeld as held:
-                latest = LockHeld(f"found no free member: {held}", name=queue, holder=held.holder)
-            except (Unavailable, OutcomeUnknown) as error:
-                if deadline.passed():
-                    raise
-                _log.log(logging.WARNING, "still trying to acquire a member of %r: %s", queue, latest := error)
-            else:
-                lease.request = request
-                return grant
+        async with aclosing(hints.round(pause)) as names:
+            async for name in names:
+                if waits and deadline.within() <= _timeouts.RESPONSE_TIME:  # a cut-off try looks like an outage
+                    raise latest
+                if renewals.done():
+                    return None
+                request = replace(lease.request, name=name)
+                try:
+                    grant = await lease.session.acquire(request, replace(deadline, wait=0))
+                except LockHeld as held:
+                    latest = LockHeld(f"found no free member: {held}", name=queue, holder=held.holder)
+                    if waits:
+                        hints.start()
+                except (Unavailable, OutcomeUnknown) as error:
+                    if deadline.passed():
+                        raise
+                    _log.log(logging.WARNING, "still trying to acquire a member of %r: %s", queue, latest := error)
+                else:
+                    lease.request = request
+                    return grant
         if deadline.passed():
             raise latest
-        await asyncio.sleep(min(_timeouts.POOL_POLL_INTERVAL, deadline.left()))
+        pause = min(_timeouts.POOL_POLL_INTERVAL, deadline.left())
 
 
 async def _renew(backend: Backend, name: str, token: int) -> None:

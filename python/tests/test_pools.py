@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import random
-from collections.abc import Awaitable
+from collections.abc import AsyncGenerator, Awaitable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import timedelta
@@ -17,7 +17,7 @@ from support import Network, cut, held_elsewhere, no_fault, output_of, wait_unti
 from virtual import in_virtual_time, now
 
 import semanode
-from semanode import Client, _lease, _pool
+from semanode import Client, _lease, _pool, _pool_hints
 from semanode._backend import CALL_TIME, Attempt, Outcome, Request
 from semanode.testing import FakeCluster
 
@@ -123,6 +123,49 @@ async def test_shortest_waits_find_the_only_free_member(wait: float) -> None:
     rigs = Rigs(32)
     await rigs.occupy(rigs.names[1:])
     await rigs.use(wait=wait)
+
+
+@pytest.mark.parametrize("permits", [1, 2])
+@in_virtual_time
+async def test_head_takes_a_released_member_before_its_next_poll(permits: int) -> None:
+    rigs = Rigs(16, delay=0.005)
+    await rigs.occupy(rigs.names[1:])
+    holders = [rigs.client.lock("rig/0", permits=permits) for _ in range(permits)]
+    for lock in holders:
+        await lock.acquire_async()
+    for step in range(1, 20):  # the release falls at each point of the rounds and pauses
+        head = await start(rigs.use(permits=permits), step * 0.031)
+        await holders[0].release_async()
+        await asyncio.wait_for(head, 0.06)
+        await holders[0].acquire_async()
+    for lock in holders:
+        await lock.release_async()
+    assert rigs.limits.waits == 0
+
+
+@pytest.mark.parametrize("fault", ["denied", "silent", "wrong", "crowded"])
+@in_virtual_time
+async def test_head_polls_if_its_watch_is_useless(fault: str) -> None:
+    rigs, prefixes = Rigs(4), []
+
+    async def watch(prefix: str) -> AsyncGenerator[semanode.Change, None]:
+        prefixes.append(prefix)
+        if fault == "denied":
+            raise semanode.Denied("no read permission")
+        yield semanode.Change(synced=True)
+        names = ["rig/1"] if fault == "wrong" else ["rig/other"] * _pool_hints.MAX_UNRELATED
+        while True:
+            await asyncio.sleep(60 if fault == "silent" else 0.001)
+            yield semanode.Change(semaphores=tuple(map(semanode.Semaphore, names)))
+
+    rigs.watch = watch
+    await rigs.occupy(rigs.names)
+    head = await start(rigs.use(), 0.3)
+    assert rigs.limits.waits == (fault in ("silent", "wrong"))
+    assert fault == "wrong" or len(rigs.attempts) < 20
+    rigs.lose("rig/0")
+    await asyncio.wait_for(head, 0.3)
+    assert prefixes == ["rig/"] and rigs.limits.waits == 0
 
 
 @in_virtual_time
