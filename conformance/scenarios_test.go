@@ -28,6 +28,7 @@ type features = []protocol.Feature
 var scenarios = []scenario{
 	{name: "SlowRenewals", run: slowRenewals},
 	{name: "FullNode", run: fullNode},
+	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},
 	{name: "LeaderCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Leader},
 	{name: "FollowerCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Follower},
 	{name: "LeaderPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Leader},

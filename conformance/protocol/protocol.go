@@ -156,6 +156,7 @@ const (
 	FeaturePool       Feature = "pool"        // the client can acquire any one member of a pool
 	FeatureWatch      Feature = "watch"       // a watch can be closed while the program continues
 	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
+	FeatureBatch      Feature = "batch"       // concurrent calls share requests to /v1/batch
 	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
 	FeatureBlocks     Feature = "blocks"      // the block variants and the shutdown command
 	FeaturePing       Feature = "ping"        // the ping command

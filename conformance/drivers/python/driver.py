@@ -2,6 +2,7 @@
 
 import abc
 import copy
+import importlib.util
 import inspect
 import os
 import threading
@@ -18,6 +19,8 @@ class Driver(abc.ABC):
 
     features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
     features += ("ping",)
+    if importlib.util.find_spec("semanode._batch"):
+        features += ("batch",)
     if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
         features += ("wind-down",)
     if "one_of" in inspect.signature(semanode.Client.lock).parameters:
