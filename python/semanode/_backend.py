@@ -110,6 +110,8 @@ class Renewal:
     switch_time: float = SWITCH_TIME
     error: Exception | None = None
     """The latest failure, including that of a try. A lease can end while its renewal is still in progress."""
+    batched: bool = False
+    """The process has so many locks that their renewals should share requests."""
 
 
 class Backend(Protocol):

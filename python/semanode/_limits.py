@@ -13,16 +13,59 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Hashable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from typing import Any
+
+from semanode import _clock
+from semanode._timeouts import BURST_TIME
 
 if sys.platform != "win32":
     import resource
+
+MIN_BURST = 8
+"""A batch with this many calls indicates a burst."""
+
+
+class NewestFirst:
+    """A LIFO semaphore for renewals. In FIFO order, a backlog would make all of them late, and not only the excess."""
+
+    def __init__(self, count: int) -> None:
+        self._free = count
+        self._waiting: dict[asyncio.Future[None], None] = {}
+
+    async def acquire(self) -> None:
+        if self._free:
+            self._free -= 1
+            return
+        turn: asyncio.Future[None] = asyncio.Future()
+        self._waiting[turn] = None
+        try:
+            await turn
+        except asyncio.CancelledError:
+            self._waiting.pop(turn, None)
+            if not turn.cancelled():
+                self.release()
+            raise
+
+    def release(self) -> None:
+        while self._waiting:
+            if not (turn := self._waiting.popitem()[0]).done():
+                return turn.set_result(None)
+        self._free += 1
+
+    __aenter__ = acquire
+
+    async def __aexit__(self, *_: object) -> None:
+        self.release()
+
+
+Slots = asyncio.Semaphore | NewestFirst
 
 
 @dataclass
 class SharedNode:
     """What the clients of a process share about one node. Requests that hang there delay none to other nodes."""
 
-    renewals: asyncio.Semaphore
+    renewals: NewestFirst
     """For the tries of renewals that already have an open try."""
     probes: asyncio.Semaphore
     probe_sent: float = float("-inf")
@@ -40,7 +83,7 @@ class Limits:
         self.max_waits = share(192)
         self.waits = 0
         """The number of waiters that have a connection of their own."""
-        self.renewals = asyncio.Semaphore(share(32))
+        self.renewals = NewestFirst(share(32))
         self.releases = asyncio.Semaphore(share(64))
         self.undos = asyncio.Semaphore(share(16))
         self.calls = asyncio.Semaphore(share(64))
@@ -52,17 +95,26 @@ class Limits:
         """The connections that the program's own threads use. They count as idle."""
         self._max_idle = share(128)
         self._idle: OrderedDict[Callable[[], None], None] = OrderedDict()
-        self._overdue: dict[asyncio.Task[object], None] = {}
+        self._overdue: dict[asyncio.Future[Any], None] = {}
         self._borrowed, self._share = 0, share
         self._nodes: weakref.WeakValueDictionary[str, SharedNode] = weakref.WeakValueDictionary()
+        self._burst_ends = float("-inf")
+
+    def note_batch(self, calls: int) -> None:
+        if calls >= MIN_BURST:
+            self._burst_ends = _clock.monotonic() + BURST_TIME
+
+    def in_burst(self) -> bool:
+        """Report whether an acquire without a wait would probably share its request with others."""
+        return _clock.monotonic() < self._burst_ends
 
     def node(self, name: str, count: int) -> SharedNode:
         """Return the state of one of `count` nodes."""
-        new = SharedNode(asyncio.Semaphore(self._share(60 // count)), asyncio.Semaphore(self._share(10)))
+        new = SharedNode(NewestFirst(self._share(60 // count)), asyncio.Semaphore(self._share(10)))
         return self._nodes.setdefault(name, new)
 
     @asynccontextmanager
-    async def borrow(self, slots: asyncio.Semaphore) -> AsyncIterator[None]:
+    async def borrow(self, slots: Slots) -> AsyncIterator[None]:
         """Take a slot of a `SharedNode`, at the expense of an idle connection."""
         async with slots:
             self._borrowed += 1
@@ -77,7 +129,7 @@ class Limits:
         self._idle[close] = None
         self._evict()
 
-    def add_overdue(self, task: asyncio.Task[object]) -> None:
+    def add_overdue(self, task: asyncio.Future[Any]) -> None:
         """Count the connection of a try that has given up its share, and cancel the try if there are too many."""
         self._overdue[task] = None
         task.add_done_callback(lambda _: self._overdue.pop(task, None))

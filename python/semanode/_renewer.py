@@ -7,12 +7,14 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from semanode import _clock, _retry, _timeouts
+from semanode import _clock, _retry, _runtime, _timeouts
 from semanode._backend import Attempt, Backend, Renewal, Request
 from semanode._model import Hold
 
 MAX_OPEN = 3
 """The renewals that start within one TTL."""
+MAX_UNBATCHED = 16
+"""With this many locks in a process, every try of a renewal can still have a connection of its own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,14 +38,20 @@ class Renewer:
     def __init__(self, backend: Backend, request: Request, grant: Grant) -> None:
         self._backend, self._request, self.grant = backend, request, grant
         self._ttl = request.ttl.total_seconds()
-        self._due = grant.since + self._ttl / 3
         self._open: dict[float, asyncio.Task[None]] = {}
         self.state = Renewal(_timeouts.renewal_switch_time(self._ttl))
+        self._schedule(grant.since)
+
+    def _schedule(self, since: float) -> None:
+        self._due = since + self._ttl / 3
+        self.state.batched = len(_runtime.loop().alarms) > MAX_UNBATCHED
+        if self.state.batched and self._ttl > 0:  # renew up to 1% of the TTL early, together with other locks
+            self._due -= self._due % 2.0 ** math.floor(math.log2(self._ttl / 100))
 
     def renew_if_due(self) -> float:
         """Return the time of `_clock.now` at which to call this again. The owner also calls it after each result."""
         if (now := _clock.now()) >= self._due and len(self._open) < MAX_OPEN:
-            self._due = now + self._ttl / 3
+            self._schedule(now)
             self._open[now] = asyncio.create_task(self._renew(now))
         return self._due if len(self._open) < MAX_OPEN else math.inf
 

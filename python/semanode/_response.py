@@ -69,6 +69,8 @@ class Response(Head):
         """The whole body has been read."""
         self.body = b""
         """The result of `read`."""
+        self.unique = self.status == 200
+        """No different write can have the same response."""
         self._reader = reader
         self._chunked = self.headers.get("transfer-encoding", "").lower() == "chunked"
         self._left: int | None = 0

@@ -8,6 +8,12 @@ PEAK_TIME, LATENCY_LIFETIME = 5.0, 30.0  # a slow response outweighs faster ones
 MAX_TRY_TIME = 15.0  # how long a try stays open after its response is due
 FIRST_PAUSE, MAX_PAUSE, MAX_RETRY_AFTER = 0.025, 1.0, 5.0  # after a failed try
 
+# The choice of a node, and batches.
+FIRST_PING_AFTER, PING_HEAD_START = 0.1, 0.15  # a new client without a response pings its node, and then the others
+HINT_PAUSE = 10.0  # how long leader hints to a node are ignored after one was checked, or the node has failed
+MIN_BATCH_PAUSE, MAX_BATCH_PAUSE = 10.0, 600.0  # how long a node gets no batches after it has rejected one
+BURST_TIME = 1.0  # how long after a large batch further concurrent calls are expected
+
 # Waiters. The cluster keeps the position of a disconnected waiter for 5 s, so it leaves a silent node within 3 s.
 FIRST_PROBE_AFTER, PROBE_INTERVAL = 0.5, 1.0
 WAITER_SWITCH_TIME = 1.9  # how long a response or a sign of life may be overdue

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import math
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from semanode import _clock
-from semanode._call import Call, Failed
-from semanode._errors import NotHeld, SemaError
+from semanode._call import Call, Failed, decode, read_result
+from semanode._errors import LimitReached, NotHeld, SemaError
 from semanode._nodes import Node
-from semanode._timeouts import MAX_SILENCE, MAX_TRY_TIME, SWITCH_TIME, WAITER_SWITCH_TIME
+from semanode._response import HTTPError
+from semanode._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_SILENCE, MAX_TRY_TIME, SWITCH_TIME, WAITER_SWITCH_TIME
 
 T = TypeVar("T")
+Slot = AbstractAsyncContextManager[None] | None
 
 
 @dataclass(eq=False, slots=True)
@@ -29,6 +32,61 @@ class Try:
     began: float = field(default_factory=lambda: _clock.monotonic())
     admitted: float = math.inf
     """When it got its share of the connections."""
+    is_retry: bool = False
+    leader: str = ""
+    """The Sema-Leader header of its response."""
+    changed: asyncio.Future[None] | None = None
+
+    def wake(self) -> None:
+        """Make its call check whether the try has ended or is overdue."""
+        if self.changed and not self.changed.done():
+            self.changed.set_result(None)
+
+    async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot = None) -> T:
+        """Send the try as a request of its own."""
+        if (node := self.node) is None:
+            raise Failed("no address", maybe_applied=False)
+        wait = max(0.0, self.wait_until - self.began)
+
+        def body() -> bytes:
+            content = call.body(self.wait_until - _clock.monotonic())
+            self.mark_sent(call)
+            return content
+
+        request = node.origin.request(call.method, call.target(), headers, body, connect=within, respond=wait + within)
+        try:
+            async with slot or nullcontext():
+                self.admitted = _clock.monotonic()
+                async with request as reply:
+                    self.leader = node.note(reply)
+                    # A node without a leader is slow too, but waiting for it does not help.
+                    if wait <= FIRST_PROBE_AFTER and reply.status < 500 and "stale" not in call.fields:
+                        node.latency.record(_clock.monotonic() - self.admitted - wait)
+                    if not call.writes:  # a list may be long
+                        self.due = math.inf
+                    text = await reply.read(CALL_TIME)
+        except HTTPError as err:
+            raise Failed.of(err) from err
+        return self.settle(call, *decode(reply, text, call))
+
+    def mark_sent(self, call: Call[Any]) -> None:
+        self.is_retry = call.maybe_applied
+        call.unsettled += 1
+
+    def settle(self, call: Call[T], status: int, body: object, retry_after: str) -> T:
+        """Interpret the response to the try."""
+        try:
+            result = read_result(call, status, body, retry_after)
+        except (Failed, SemaError) as err:
+            if isinstance(err, LimitReached) and self.optional:
+                raise Failed(f"LIMIT: {err.args[0]}", maybe_applied=True) from err
+            if isinstance(err, SemaError) or not err.maybe_applied:
+                call.unsettled -= 1
+            raise
+        if status == 409 and not call.wait and not self.is_retry and call.unsettled > 1:
+            # An older node records only the refusal of a retry, so the other try could still acquire the lock.
+            raise Failed("refused while another try was open", maybe_applied=True, avoid=False)
+        return result
 
     def switch_at(self) -> float:
         """Return when the next try must start. During a wait, each successful probe postpones that."""
@@ -41,13 +99,13 @@ class Try:
 class OpenTries(Generic[T]):
     def __init__(self, call: Call[T], wait_until: float) -> None:
         self.call, self.wait_until = call, wait_until
-        self.open: dict[asyncio.Task[T], Try] = {}
+        self.open: dict[asyncio.Future[T], Try] = {}
         """The caller empties this when it leaves `limit`."""
-        self.final: asyncio.Task[T] | None = None
+        self.final: asyncio.Future[T] | None = None
         self.limit = asyncio.timeout_at(wait_until + call.within)
         """A final response expires it early, which interrupts whatever the call is waiting for."""
 
-    async def follow(self, task: asyncio.Task[T], latest: Try) -> Failed:
+    async def follow(self, task: asyncio.Future[T], latest: Try) -> Failed | None:
         """Add a try, and wait until it has ended or is overdue. Unless `final` is then set, return the reason."""
         self.open[task] = latest
         task.add_done_callback(self._finish)
@@ -58,7 +116,14 @@ class OpenTries(Generic[T]):
                 age = _clock.monotonic() - max(earlier.began, self.wait_until)
                 if other is not task and (works or age > MAX_TRY_TIME - SWITCH_TIME):
                     other.cancel()
-            await asyncio.wait([task], timeout=min(left, SWITCH_TIME))
+            latest.changed = task.get_loop().create_future()
+            timer = task.get_loop().call_later(min(left, SWITCH_TIME), latest.wake)
+            try:
+                await latest.changed
+            finally:
+                timer.cancel()
+        if self.final:
+            return None
         error = self._finish(task) if task.done() else None
         # A try that spent most of its time waiting for a connection is no evidence against its node.
         queued = latest.admitted > (latest.began + latest.due) / 2
@@ -68,7 +133,9 @@ class OpenTries(Generic[T]):
         """Report whether another node may accept a rejected renewal, as during the rollout of an access token."""
         return self.call.keeps_lease and isinstance(error, SemaError) and not isinstance(error, NotHeld)
 
-    def _finish(self, task: asyncio.Task[T]) -> Failed | None:
+    def _finish(self, task: asyncio.Future[T]) -> Failed | None:
+        if this := self.open.get(task):
+            this.wake()
         error = Failed("no response in time", maybe_applied=True) if task.cancelled() else task.exception()
         if self.is_inconclusive(error) and self.open.keys() - {task} and not self.final:
             error = Failed(str(error), maybe_applied=False)

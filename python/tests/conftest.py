@@ -60,6 +60,13 @@ def name(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
+def fixed_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Clients change nodes only after a failure, and send no pings that would consume scripted responses."""
+    monkeypatch.setattr("semanode._nodes.Nodes.hinted_by", lambda *_: None)
+    monkeypatch.setattr("semanode._timeouts.FIRST_PING_AFTER", 3600)
+
+
+@pytest.fixture
 def network() -> Network:
     return Network()
 

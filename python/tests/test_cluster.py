@@ -34,6 +34,8 @@ from semanode._errors import (
 )
 from semanode._model import Hold, Status, Terms
 
+pytestmark = pytest.mark.usefixtures("fixed_order")
+
 LONG = timedelta(minutes=10)
 NO_WAIT = timedelta()
 LOCK = Terms()

@@ -84,7 +84,7 @@ def cycle(client: semanode.Client, name: str = "a", **options: Any) -> int:
 
 
 @pytest.fixture(autouse=True)
-def general(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+def general(monkeypatch: pytest.MonkeyPatch, fixed_order: None) -> list[str]:
     """The operations that the I/O thread has sent. No time limit sends one there on a busy machine."""
     operations: list[str] = []
     send = Failover.send

@@ -65,6 +65,26 @@ class FakeNode:
     requests: list[tuple[float, str]] = field(default_factory=list)
     """The time and operation of each request."""
     connections: list[asyncio.Task[None]] = field(default_factory=list)
+    leader: str = ""
+    """The Sema-Leader header. Without it, this is an older node, which has neither batches nor stale reads."""
+    ping: float = 0
+    """The time that an older node takes to reject them."""
+    proxy: Callable[[list[Any]], Reply | None] = lambda _: None
+    """Gets the calls of each batch, and may respond instead of the node. Status 0 closes the connection."""
+
+    def _respond(self, operation: str, fields: dict[str, Any]) -> Reply:
+        if operation == "stale" and not self.leader:
+            return self.ping, 400, {"error": {"code": "INVALID", "message": 'unknown field "stale"'}}
+        if operation != "batch":
+            return self.reply(operation, fields)
+        if not self.leader:
+            return self.ping, 404, {"error": {"code": "NO_SUCH_PATH", "message": "no such path"}}
+        calls = fields["calls"]
+        assert len(calls) <= 256 and len({call["method"] for call in calls}) == 1
+        if reply := self.proxy(calls):
+            return reply
+        replies = [self.reply(call["method"], call["request"]) for call in calls]
+        return max(r[0] for r in replies), 200, {"results": [{"status": r[1], "body": r[2]} for r in replies]}
 
     def times(self, operation: str) -> list[float]:
         return [at for at, requested in self.requests if requested == operation]
@@ -82,10 +102,14 @@ class FakeNode:
                 head = await reader.readuntil(b"\r\n\r\n")
                 fields = json.loads(await reader.readexactly(int(head.partition(b"Content-Length: ")[2] or 0)) or b"{}")
                 operation = head.split()[1].partition(b"?")[0].decode().removeprefix("/v1/")
+                operation = "stale" if b"&stale=true " in head else operation
                 self.requests.append((now(), operation))
-                delay, status, body = self.reply(operation, fields)
+                delay, status, body = self._respond(operation, fields)
+                if not status:
+                    break
+                leader = f"Sema-Leader: {self.leader}\r\n".encode() if self.leader else b""
                 text = body if isinstance(body, bytes) else json.dumps(body).encode()
-                response = b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(text), text)
+                response = b"HTTP/1.1 %d X\r\n%sContent-Length: %d\r\n\r\n%s" % (status, leader, len(text), text)
                 timer = asyncio.get_running_loop().call_later(delay, writer.write, response)
         if timer:
             timer.cancel()
