@@ -63,6 +63,8 @@ class Attempt:
     """An earlier call with this key may have taken effect."""
     queued: bool = False
     """The attempt may have a queue position."""
+    until_queued: bool = False
+    """The wait may end as soon as the attempt has a queue position."""
 
 
 @dataclass(frozen=True, slots=True)

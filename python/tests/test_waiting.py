@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import random
 import socket
 import sys
 from collections.abc import Callable
@@ -13,10 +14,11 @@ import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, Server, error
 from support import PATIENCE, Network, eventually, held_elsewhere, no_fault, on_io_thread, output_of
+from virtual import in_virtual_time
 
 import semanode
 from semanode import _queue, _settings
-from semanode._backend import Attempt, Request
+from semanode._backend import Attempt, Outcome, Request
 from semanode._cluster import Cluster
 from semanode.testing import FakeCluster
 
@@ -105,6 +107,42 @@ async def test_waiters_join_the_queue_in_order(network: Network, client: semanod
         await eventually(lambda: network.state("a").waiting == 5, "all have joined")
         assert "".join(waiter.owner for waiter in network.state("a").line) == "abcde"
     await asyncio.gather(*waiters)
+
+
+@pytest.mark.parametrize("older_node", [False, True])
+@pytest.mark.parametrize("seed", range(3))
+@in_virtual_time
+async def test_waiters_join_in_order_at_one_per_round_trip(seed: int, older_node: bool) -> None:
+    draw, owners = random.Random(seed), list(map(str, range(30)))
+
+    class Node(Network):
+        short_wait = Cluster.short_wait
+
+        async def acquire(self, request: Request, attempt: Attempt, wait: float = 0, within: float = 0) -> Outcome:
+            return await super().acquire(request, attempt, 1e-6 if attempt.until_queued and not older_node else wait)
+
+    async def enter(owner: str) -> None:
+        async with client.lock("a", owner=owner):
+            pass
+
+    client = semanode.Client(backend=(node := Node()))
+    node.before = node.after = lambda _: asyncio.sleep(draw.uniform(0, 0.005))
+    async with client.lock("a"):
+        waiters = [asyncio.create_task(enter(owner)) for owner in owners]
+        await asyncio.sleep(0.06 + len(owners) * (0.06 if older_node else 0.01))
+        assert [waiter.owner for waiter in (await node.get("a", 100)).line] == owners
+    await asyncio.gather(*waiters)
+
+
+@pytest.mark.parametrize("until_queued", [False, True])
+async def test_wait_until_queued_is_sent_as_a_header(until_queued: bool) -> None:
+    async with ScriptedNode(REFUSED) as node:
+        backend = Cluster(_settings.read(node.address))
+        request = Request("a", "me", timedelta(seconds=30), under=(("outer", 1),))
+        await backend.acquire(request, Attempt("c", 1, 1, until_queued=until_queued), backend.short_wait)
+        head = node.requests[0]["head"]
+        assert ("Sema-Wait-Until: queued" in head) == until_queued and "Sema-Under" in head
+        await backend.close()
 
 
 class Batches:

@@ -16,6 +16,14 @@ const aborted = ({ signal }) => signal.aborted || once(signal, "abort");
 const queued = (body) => (Number.parseInt(body.wait ?? "0", 10) > 100 ? hang() : busy(body));
 
 describe("acquire", options, () => {
+  test("ends a wait at its queue position only until that is confirmed", async (t) => {
+    const node = await mockNode(t, {
+      acquire: (body, { request }) => (request.headers["sema-wait-until"] === "queued" ? busy(body) : grant(body)),
+    });
+    await node.client().lock("a", { ttl: HOUR });
+    assert.ok(node.log.some(({ headers }) => headers["sema-wait-until"]));
+  });
+
   test("sends its options and keeps the precision of the token", async (t) => {
     const node = await mockNode(t, { acquire: (body) => grant(body, { also: [{ name: "b" }] }) });
     const request = { ttl: HOUR, permits: 3, weight: 2, atLeast: 5, atMost: HOUR, also: [{ name: "b", shared: true }] };

@@ -42,6 +42,7 @@ export interface HttpRequest {
   target: string;
   body?: string | undefined;
   under?: string | undefined;
+  untilQueued?: boolean | undefined;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -61,6 +62,7 @@ export class Transport {
     const { port, path } = node.endpoint;
     const headers: http.OutgoingHttpHeaders = { host: node.authority, ...this.headers() };
     if (request.under) headers["sema-under"] = request.under;
+    if (request.untilQueued) headers["sema-wait-until"] = "queued";
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
     const started = node.endpoint.tls
