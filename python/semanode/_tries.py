@@ -42,6 +42,11 @@ class Try:
         if self.changed and not self.changed.done():
             self.changed.set_result(None)
 
+    def leave(self) -> None:
+        """Make a wait overdue. It keeps its minimum time, because all nodes may be without a leader."""
+        self.due = min(self.due, self.began + WAITER_SWITCH_TIME)
+        self.wake()
+
     async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot = None) -> T:
         """Send the try as a request of its own."""
         if (node := self.node) is None:

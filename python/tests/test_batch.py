@@ -239,3 +239,14 @@ async def test_batches_resume_after_pauses_that_double() -> None:
             await burst(backend, 3)
             await asyncio.sleep(5)
     assert only.times("batch") == [0, 10, 30, 35, 40]
+
+
+@pytest.mark.parametrize("reply", [(0, 0, b"closed"), (0, 429, b""), rejection(0, 401, "UNAUTHENTICATED")], ids=str)
+@in_virtual_time
+async def test_one_failed_batch_does_not_disable_batches(reply: Reply) -> None:
+    only, replies = current(), [reply]
+    only.proxy = lambda _: replies.pop() if replies else None
+    async with connected(only) as backend:
+        for count in (3, 3, 20):
+            await burst(backend, count)
+        assert len(only.times("batch")) > 1 and now() < 10

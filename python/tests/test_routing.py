@@ -85,5 +85,5 @@ async def test_waiter_probes_without_writes_and_leaves_only_a_failed_node(probe:
         assert {operation for _, operation in first.requests} == {"acquire", "stale"} and not waiter.done()
         first.leader = {"none": "none", "downgraded": ""}.get(change, "other")
         await waiter
-        assert now() == pytest.approx(19) if change == "downgraded" else now() <= 9.5 + 3
+        assert now() == pytest.approx(19) if change == "downgraded" else now() <= 9.5 + (1.1 if change == "none" else 3)
         await lock.release_async()
