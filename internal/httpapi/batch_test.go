@@ -180,3 +180,18 @@ func FuzzBatch(tf *testing.F) {
 		}
 	})
 }
+
+func TestBatchesInProgressAreLimited(t *testing.T) {
+	var a api // it has no backend, which invalid calls do not need
+	send := func(method string, calls int) error {
+		list := strings.Join(slices.Repeat([]string{callOf(method, `{"name": 1}`)}, calls), ",")
+		_, err := a.batch(&http.Request{}, &batchRequest{Calls: rawJSON("[" + list + "]")})
+		return err
+	}
+	a.batched.withAcquires.Store(maxBatchedCalls - 2)
+	for range 2 {
+		if over, within, renewals := send("acquire", 3), send("acquire", 2), send("touch", 3); over != sema.ErrOverloaded || within != nil || renewals != nil {
+			t.Errorf("got %v over the limit, %v within it, and %v for renewals", over, within, renewals)
+		}
+	}
+}

@@ -162,10 +162,10 @@ func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, e
 	switch {
 	case r.ContentLength == 0:
 		return nil, nil
-	case r.ContentLength < 0:
-		return io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
 	case r.ContentLength > maxBytes: // a client that waits for "100 Continue" never has to send it
 		return nil, &http.MaxBytesError{Limit: maxBytes}
+	case r.ContentLength < 0, r.ContentLength > maxRequestBytes: // a header alone must not allocate much
+		return io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
 	}
 	// The spare byte makes the read continue until the body reports io.EOF.
 	body := make([]byte, r.ContentLength+1)
