@@ -48,7 +48,7 @@ def run(semanode: str, *args: str) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("semanode", type=os.path.abspath, help="the path of the program")
+    parser.add_argument("semanode", type=lambda path: str(Path(path).resolve()), help="the path of the program")
     parser.add_argument("bugs", nargs="*", default=list(workers.BUGS), help="default: %(default)s")
     parser.add_argument("--runs", type=int, help="of each worker (default: 10 of the two hardest, and 3 of the others)")
     parser.add_argument("--parallel", type=int, default=6, help="concurrent runs (default: %(default)s)")
