@@ -72,10 +72,13 @@ func (p *proxy) nextReplacement() error {
 }
 
 func (p *proxy) forward(_ any, from grpc.ServerStream) error {
+	method, _ := grpc.MethodFromServerStream(from)
 	if err := p.reject.Load(); err != nil {
+		if !strings.HasSuffix(method, "/Exchange") { // otherwise the rejection could arrive before the request is sent
+			_ = from.RecvMsg(new([]byte))
+		}
 		return *err
 	}
-	method, _ := grpc.MethodFromServerStream(from)
 	ctx, cancel := context.WithCancel(from.Context())
 	defer cancel()
 	to, err := p.node.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)

@@ -47,7 +47,7 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 		case errors.Is(err, sema.ErrRevoked): // the resumed attempt holds a lock that cannot be renewed
 			if undo := s.UndoAttempt(ctx, name, a.Attempt); undo != nil {
 				s.keepUnknown(name, a)
-				return sema.Info{}, unknown(fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo))
+				return sema.Info{}, unknown(undoFailed(err, undo))
 			}
 			return sema.Info{}, err
 		case resumed || errors.Is(err, sema.ErrOutcomeUnknown):

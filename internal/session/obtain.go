@@ -187,9 +187,17 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, A
 	undoCtx, cancel := undoContext(ctx)
 	defer cancel()
 	if undo := s.UndoAttempt(undoCtx, want.Name, a); undo != nil {
-		return sema.Info{}, Attempt{}, fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo)
+		return sema.Info{}, Attempt{}, undoFailed(err, undo)
 	}
 	return sema.Info{}, Attempt{}, s.giveUpError(ctx, undoCtx, req, last, definiteFailure(ctx, err))
+}
+
+// undoFailed returns the error for an acquire that could not be undone.
+func undoFailed(err, undo error) error {
+	if errors.Is(undo, sema.ErrNoLeader) { // the caller would conclude that the acquire had no effect
+		undo = errors.New(undo.Error())
+	}
+	return fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo)
 }
 
 // giveUpError returns the error for a caller that did not get the lock. If ctx is done, the error names
