@@ -69,6 +69,7 @@ func (t tap) Read(p []byte) (int, error) {
 		case g.arrived <- t.worker:
 			<-g.pass
 		case <-g.opened:
+		case <-time.After(longSection / 2): // a backlog here would cause retries, which would add to it
 		}
 	}
 	t.worker.calling.Store(false)

@@ -67,8 +67,19 @@ func (b *testbed) open(ctx context.Context, identities []string, wrap func(ident
 	b.routes = map[string]route{}
 	for _, id := range identities {
 		dialer := &tls.Dialer{Config: configs[id]}
+		// Clients open more connections when responses are slow. The cluster shares this process, so unlimited handshakes
+		// would keep it slow.
 		for _, addr := range b.local.Addrs {
+			handshake := make(chan struct{}, 1)
 			p, err := proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) {
+				select {
+				case handshake <- struct{}{}:
+					defer func() { <-handshake }()
+				case <-time.After(2 * time.Second):
+					return nil, errors.New("too many new connections")
+				}
+				ctx, cancel := context.WithTimeout(ctx, patience)
+				defer cancel()
 				conn, err := dialer.DialContext(ctx, "tcp", addr)
 				return wrap(id, conn), err
 			})
@@ -96,7 +107,8 @@ func newTLSConfigs(names []string) (map[string]*tls.Config, error) {
 		if err := errors.Join(errIssue, errLoad); err != nil {
 			return nil, err
 		}
-		configs[name] = &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert}
+		configs[name] = &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
+			CurvePreferences: []tls.CurveID{tls.CurveP256}} // the cheapest handshake
 	}
 	return configs, nil
 }

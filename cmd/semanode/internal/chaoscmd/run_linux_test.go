@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 func work(names string) {
 	name, second, multi := strings.Cut(os.ExpandEnv(names), ",")
 	opts := client.LockOptions{Owner: "same", Timeout: time.Second}
+	if testutil.RaceEnabled { // the cluster is several times slower
+		opts.Timeout = 5 * time.Second
+	}
 	if multi {
 		opts.Also = []sema.Part{{Name: second}}
 	}
