@@ -195,6 +195,7 @@ func TestLockGivesUpAfterWait(t *testing.T) {
 	l := startLocks(t)
 	l.acquire("taken")
 	patient := l.lock("taken", []string{"--wait", responseTime.String()}, "echo no")
+	patient.waitForStderr("waiting in the queue") // behind the other waiter, it could report a second position
 	quiet := l.lock("taken", []string{"-q", "--wait", responseTime.String()}, "echo no")
 	l.lock("taken", []string{"--wait", "0"}, "echo no").want(exitNotAcquired, "", `not acquired: `)
 	for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet"} { // -q prints nothing, so cron sends no mail
