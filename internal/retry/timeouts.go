@@ -34,8 +34,9 @@ const (
 	// DialTimeout is long enough for a node that all clients dial at once. A longer one would delay recovery from a
 	// partition, because TCP retransmits less and less often.
 	DialTimeout = 7 * time.Second
-	// PingInterval and PingTimeout detect a vanished host even if no call is pending.
-	PingInterval, PingTimeout = 10 * time.Second, MaxResponseTime + time.Second
+	// PingInterval and PingTimeout detect a vanished host even if no call is pending. The interval is longer than that of
+	// renewals with the default TTL, so that a holder does not send a ping with each of them.
+	PingInterval, PingTimeout = 12 * time.Second, MaxResponseTime + time.Second
 )
 
 // Probes of a node that has pending calls and sends nothing.
