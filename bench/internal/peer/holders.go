@@ -82,7 +82,10 @@ func serveHolders(ctx context.Context, args []string, out io.Writer) error {
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	// Independent clients do not renew in bursts, so these start over one renewal interval. A few clients start sooner.
+	began, gap := time.Now(), HolderTTL/3/time.Duration(max(*count, 1000))
 	err := concurrently(ctx, *count, func(ctx context.Context, i int) error {
+		time.Sleep(time.Until(began.Add(time.Duration(i) * gap)))
 		name := fmt.Sprint("idle/", *first+i)
 		held, err := hold(ctx, strings.Split(*endpoints, ","), name)
 		if err != nil {
