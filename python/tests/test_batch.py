@@ -15,7 +15,7 @@ from test_lease_contract import EPSILON, Case, delays, node, refusal, rejection,
 from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time, no_leader, now, serial, success
 
 import semanode
-from semanode import _limits, _renewer, _settings
+from semanode import _limits, _renewer, _session, _settings
 from semanode._backend import Attempt, Outcome, Renewal, Request
 from semanode._cluster import Cluster
 
@@ -139,6 +139,31 @@ async def test_overdue_batch_of_acquires_stays_open() -> None:
         assert all(outcome.hold for outcome in await burst(backend, 10)) and now() == pytest.approx(3)
 
 
+@pytest.mark.usefixtures("few_files")
+@patch.object(_session, "MAX_FIRST_TRIES", 10)
+@in_virtual_time
+async def test_burst_of_a_new_client_is_admitted_in_batches() -> None:
+    only, sizes = current(acquire=delays(then=1)), []
+    only.proxy = lambda calls: sizes.append(len(calls))
+    async with connected(only) as backend:
+        client = semanode.Client(backend=backend)
+        locks = [client.lock(str(i), ttl=300) for i in range(100)]
+        assert all(await asyncio.gather(*(lock.acquire_async() for lock in locks)))
+        assert max(sizes) <= 10 and sum(sizes) > 50
+        for lock in locks:
+            await release(lock)
+
+
+@pytest.mark.usefixtures("few_files")
+@patch.object(_session, "MAX_FIRST_TRIES", 0)
+@in_virtual_time
+async def test_acquire_that_is_not_admitted_tries_at_its_deadline() -> None:
+    async with connected(current()) as backend:
+        lock = semanode.Client(backend=backend).lock("a")
+        assert await lock.acquire_async(timeout=2) and now() == pytest.approx(2)
+        await release(lock)
+
+
 # The lease contract.
 
 
@@ -228,6 +253,24 @@ async def test_client_works_behind_a_proxy_that_rejects_batches(reply: Reply, si
     async with connected(*nodes) as backend:
         assert all(outcome.hold for outcome in await burst(backend, 8))
     assert 0 < len(nodes[0].times("batch")) < 25
+
+
+@pytest.mark.parametrize("page", [True, False], ids=["page of a proxy", "error of a node"])
+@pytest.mark.parametrize("operation", ["acquire", "release"])
+@in_virtual_time
+async def test_only_a_node_can_confirm_that_a_batch_had_no_effect(page: bool, operation: str) -> None:
+    """nginx returns 404 in place of 502 if its error page is missing, although the node may have applied the batch."""
+    only = current()
+    only.proxy = lambda _: (0, 404, b"<html>") if page else rejection(0, 404, "NO_SUCH_PATH")
+    async with connected(only) as backend:
+        await backend.release("a", 1)
+        only.reply = lambda *_: rejection(0, 403, "DENIED") if operation == "acquire" else rejection(0, 409, "NOT_HELD")
+        calls = (acquire(backend) if operation == "acquire" else backend.release("a", 1) for _ in range(3))
+        *_, last = await asyncio.gather(*calls, return_exceptions=True)
+    if operation == "acquire":
+        assert type(last) is (semanode.OutcomeUnknown if page else semanode.Denied)
+    else:
+        assert last is False if page else type(last) is semanode.NotHeld
 
 
 @in_virtual_time
