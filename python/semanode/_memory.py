@@ -245,7 +245,7 @@ class Memory:
         page = names[:PAGE]
         return [self._describe(n, line) for n in page], page[-1] if len(names) > PAGE else ""
 
-    async def watch(self, prefix: str) -> AsyncGenerator[Change, None]:
+    async def watch(self, prefix: str, hint: bool = False) -> AsyncGenerator[Change, None]:
         with self._listen(prefix) as listener:
             while True:
                 listener.names.clear()

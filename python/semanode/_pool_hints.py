@@ -64,7 +64,7 @@ class Hints:
         limits.waits += 1
         available, unrelated = set(self._members), 0  # the initial state omits free names
         try:
-            async with aclosing(self._backend.watch(prefix)) as changes:
+            async with aclosing(self._backend.watch(prefix, hint=True)) as changes:
                 async for change in changes:
                     for each in change.semaphores:
                         available.discard(each.name)

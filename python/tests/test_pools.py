@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from nodes import Nodes
 from support import Network, cut, held_elsewhere, no_fault, output_of, wait_until
-from virtual import in_virtual_time, now
+from virtual import FakeNode, connected, in_virtual_time, now, success
 
 import semanode
 from semanode import Client, _lease, _pool, _pool_hints
@@ -148,7 +148,7 @@ async def test_head_takes_a_released_member_before_its_next_poll(permits: int) -
 async def test_head_polls_if_its_watch_is_useless(fault: str) -> None:
     rigs, prefixes = Rigs(4), []
 
-    async def watch(prefix: str) -> AsyncGenerator[semanode.Change, None]:
+    async def watch(prefix: str, hint: bool) -> AsyncGenerator[semanode.Change, None]:
         prefixes.append(prefix)
         if fault == "denied":
             raise semanode.Denied("no read permission")
@@ -166,6 +166,19 @@ async def test_head_polls_if_its_watch_is_useless(fault: str) -> None:
     rigs.lose("rig/0")
     await asyncio.wait_for(head, 0.3)
     assert prefixes == ["rig/"] and rigs.limits.waits == 0
+
+
+@in_virtual_time
+async def test_failed_watch_does_not_change_the_preferred_node() -> None:
+    first = FakeNode(lambda operation, _: (0, 403, b"<html>") if operation == "watch" else success(0))
+    second = FakeNode(lambda *_: success(1.5))
+    async with connected(first, second) as backend:
+        hints = _pool_hints.Hints(backend, ["rig/0", "rig/1"])
+        hints.start()
+        await asyncio.sleep(1)
+        hints.close()
+        await backend.release("a", 1)
+    assert second.times("watch") and first.times("release") == [1]
 
 
 @in_virtual_time
