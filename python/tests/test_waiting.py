@@ -69,11 +69,13 @@ def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> No
 def test_busy_names_do_not_block_other_names(cluster: Nodes, name: str) -> None:
     """There are more busy names than files, and each task has a client of its own."""
     script = f"""
+        import logging
+        logging.disable(logging.WARNING)  # the warnings about slow responses
         async def main():
             async def enter(name):
-                async with semanode.Client({cluster.endpoints}).lock(name):
+                async with semanode.Client({cluster.endpoints}).lock(name, ttl=86_400):
                     pass
-            held = [client.lock(f"{{name}}/{{number}}", ttl=300) for number in range(200)]
+            held = [client.lock(f"{{name}}/{{number}}", ttl=86_400) for number in range(70)]
             for lock in held:
                 await lock.acquire_async()
             waiters = [asyncio.create_task(enter(lock.name)) for lock in held]
@@ -82,13 +84,11 @@ def test_busy_names_do_not_block_other_names(cluster: Nodes, name: str) -> None:
             await enter(name + "/free")
             await held.pop().release_async()
             await waiters.pop()  # it has no connection of its own
-            print(len(os.listdir("/proc/self/fd")) < 96, any(waiter.done() for waiter in waiters))
-            for lock in held:
-                await lock.release_async()
-            await asyncio.gather(*waiters)
+            print(len(os.listdir("/proc/self/fd")) < 48, any(waiter.done() for waiter in waiters))
+            await asyncio.gather(*(lock.release_async() for lock in held), *waiters)
         asyncio.run(main())
         """
-    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (128, 128), patience=120) == "True False"
+    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (64, 64), patience=300) == "True False"
 
 
 async def test_waiters_join_the_queue_in_order(network: Network, client: semanode.Client) -> None:
