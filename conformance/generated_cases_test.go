@@ -37,6 +37,9 @@ func (s *subject) runAcquisitions() {
 	var cases sync.WaitGroup
 	s.startCases(&cases)
 	cases.Wait()
+	for _, a := range s.idle {
+		a.leave()
+	}
 	for _, a := range s.allAcquisitions() {
 		a.awaitEnded() // the history checks need the last check of every block
 	}
@@ -53,8 +56,19 @@ func (s *subject) startCases(cases *sync.WaitGroup) {
 		}
 	}
 	for i, plan := range s.run.schedule.Acquisitions {
-		s.run.starting.Add(1)
-		cases.Go(func() { s.runCase(clients[i], s.lockName(string(plan.Role), i), plan) })
+		if !s.batching || plan.Role != schedule.Holder {
+			s.run.starting.Add(1)
+			cases.Go(func() { s.runCase(clients[i], s.lockName(string(plan.Role), i), plan) })
+			continue
+		}
+		s.run.starting.Add(holderCopies)
+		for n := range holderCopies {
+			cases.Go(func() {
+				name := s.lockName(fmt.Sprintf("%s-%d-copy", plan.Role, i), n)
+				defer s.observeBatches(name)()
+				s.runCase(clients[i], name, plan)
+			})
+		}
 	}
 }
 

@@ -60,6 +60,8 @@ func (r *seedRun) run(t *testing.T, semanode string, drivers []driver.Config, al
 	}
 
 	r.forEachSubject((*subject).runStrandings)
+	r.selectBatching()
+	r.forEachSubject((*subject).holdIdleLocks)
 	if err := r.runFaults(ctx); err != nil {
 		return fmt.Errorf("%w\n%s", err, logTails(dir))
 	}
@@ -165,6 +167,8 @@ type subject struct {
 	endpoints []string
 	http1     []*proxy.Proxy // in front of the shared proxies, for driver.Config.RejectHTTP2
 	findings  []finding      // guarded by mu
+	batching  bool           // the holders renew in batches
+	idle      []*acquisition // see holdIdleLocks
 }
 
 // finding is the behavior of a client in one case.

@@ -34,9 +34,10 @@ const (
 	noNeedlessLoss property = "no needless loss"
 	fairness       property = "fairness"
 	nothingLeft    property = "nothing left behind"
+	batched        property = "batched" // the holders that are meant to renew in batches, and count as judged if they did
 )
 
-var properties = []property{safety, leaseStart, noNeedlessLoss, fairness, nothingLeft}
+var properties = []property{safety, leaseStart, noNeedlessLoss, fairness, nothingLeft, batched}
 
 // results are those of one driver for all seeds.
 type results struct {
@@ -97,6 +98,9 @@ func (r *results) report(t *testing.T) {
 		if r.judged[p]*100 < r.cases[p]**minJudged {
 			t.Errorf("%s: judged only %d of %d cases: lower -parallel-seeds, or use an idle machine", p, r.judged[p], r.cases[p])
 		}
+	}
+	if r.cases[batched] > 0 && r.judged[batched] == 0 {
+		t.Errorf(`none of %d holders renewed in a batch, although the driver has the feature "batch"`, r.cases[batched])
 	}
 	if len(r.cases) == 0 {
 		t.Skip(`no case ran: the driver needs the feature "ping" (see README.md)`)
