@@ -73,8 +73,8 @@ func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req wir
 		attempt.End()
 
 		switch {
-		case undoErr != nil:
-			return info, req.Attempt, op.result(fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undoErr))
+		case undoErr != nil: // not wrapped, because its kind must not decide the outcome of the acquire
+			return info, req.Attempt, op.result(fmt.Errorf("%w (undoing the acquire also failed: %v)", err, undoErr))
 		case cutOff: // another round would defeat a revocation, or reach the maximum again
 			return info, req.Attempt, err
 		case over && op.submitted: // an acquire that does not wait reports the current holder

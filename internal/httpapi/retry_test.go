@@ -210,6 +210,23 @@ func TestAcquireWithoutAttemptIsUndoneIfItsOutcomeStaysUnknown(t *testing.T) {
 	})
 }
 
+func TestFailedUndoLeavesTheOutcomeUnknown(t *testing.T) {
+	for _, undoErr := range []error{fakenode.ErrLost, sema.ErrNoLeader, sema.ErrOverloaded, sema.ErrClosed,
+		sema.ErrDenied, sema.ErrLimit, sema.ErrFull, sema.ErrNotFound} {
+		t.Run(undoErr.Error(), func(t *testing.T) {
+			inBubble(t, Config{}, func(h *harness) {
+				h.node.Intercept(func(_ context.Context, req any, apply func() error) error {
+					if _, ok := req.(transport.AcquireRequest); ok {
+						return errors.Join(apply(), fakenode.ErrLost)
+					}
+					return undoErr
+				})
+				h.contains(h.want(504, "POST", "/v1/acquire", `{"name": "a"}`), "undoing the acquire also failed")
+			})
+		})
+	}
+}
+
 func TestLongWaitIsRenewed(t *testing.T) {
 	inBubbles(t, []string{"", textAttempt}, func(h *harness, attempt string) {
 		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
