@@ -131,7 +131,7 @@ func (op *operation) acquired(info sema.Info, undo func() error) response {
 	if info.Status != sema.Acquired {
 		return refused(info, op.deadlock)
 	}
-	return response{status: http.StatusOK, body: heldToJSON(info), undelivered: undo}
+	return response{status: http.StatusOK, body: heldLock(info), undelivered: undo}
 }
 
 // toTransport converts the request, except for a text attempt. It returns all validation errors, joined.

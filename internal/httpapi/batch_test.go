@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"reflect"
 	"slices"
 	"strings"
@@ -147,6 +148,35 @@ func TestUndeliveredBatchUndoesOnlyAcquiresWithoutAttempt(t *testing.T) {
 			h.t.Errorf("got %d %s with the holders %+v and %+v", r.status, r.text, unkeyed, keyed)
 		}
 	})
+}
+
+// writeMeter records the size of the largest write.
+type writeMeter struct {
+	*httptest.ResponseRecorder
+	largest int
+}
+
+func (m *writeMeter) Write(data []byte) (int, error) {
+	m.largest = max(m.largest, len(data))
+	return m.ResponseRecorder.Write(data)
+}
+
+func TestLargeBatchResponseIsWrittenInPieces(t *testing.T) {
+	t.Parallel()
+	info := sema.Info{Name: "a", Token: 1}
+	info.SetSharing(sema.Sharing{Slots: strings.Repeat("9999,", sema.MaxPermits-1) + "9999"})
+	for calls, wantLength := range map[int]bool{2: true, 16: false} {
+		w := &writeMeter{ResponseRecorder: httptest.NewRecorder()}
+		results := slices.Repeat([]resultJSON{{Status: 200, Body: heldLock(info)}}, calls)
+		response{status: 200, body: batchJSON{results}}.write(w, httptest.NewRequest("POST", batchPath, nil))
+		want, _ := json.Marshal(batchJSON{slices.Repeat([]resultJSON{{Status: 200, Body: heldToJSON(info)}}, calls)})
+		if w.Body.String() != string(want)+"\n" {
+			t.Errorf("%d calls: the body differs from that of package json", calls)
+		}
+		if length := w.Result().ContentLength; w.largest > 2*maxBatchBytes || (length >= 0) != wantLength {
+			t.Errorf("%d calls: got a write of %d bytes and the Content-Length %d", calls, w.largest, length)
+		}
+	}
 }
 
 // FuzzBatch checks that a batch is either rejected without effect, or has the calls that package json finds in it.

@@ -33,6 +33,17 @@ type heldJSON struct {
 	Cutoff    *cutoffJSON `json:"cutoff,omitempty"`
 }
 
+// heldLock is a response body that becomes a heldJSON only when it is encoded, because that may list 10,000 slots.
+type heldLock sema.Info
+
+// expand returns the value to encode for a response body.
+func expand(body any) any {
+	if held, ok := body.(heldLock); ok {
+		return heldToJSON(sema.Info(held))
+	}
+	return body
+}
+
 func heldToJSON(info sema.Info) heldJSON {
 	return heldJSON{Status: sema.Acquired, Name: info.Name, Owner: info.Owner, Token: token(info.Token), Timeout: duration(info.Timeout),
 		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), Slots: info.Slots(), Fence: info.Fence(),
@@ -44,7 +55,7 @@ func (a *api) touch(r *http.Request, req *holdRequest) (response, error) {
 		return response{}, err
 	}
 	info, err := a.renew(r.Context(), a.Backend(r), wire.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
-	return response{status: http.StatusOK, body: heldToJSON(info)}, err
+	return response{status: http.StatusOK, body: heldLock(info)}, err
 }
 
 func validateHold(name string, t token) error {

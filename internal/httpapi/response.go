@@ -62,6 +62,13 @@ var encoders = sync.Pool{New: func() any {
 	return e
 }}
 
+// encode appends a value and a newline to the buffer.
+func (e *encoder) encode(v any) {
+	if err := e.json.Encode(v); err != nil {
+		panic(err) // the type cannot be encoded
+	}
+}
+
 func (e *encoder) release() {
 	if e.out.Cap() <= maxPooledBytes {
 		e.out.Reset()
@@ -79,18 +86,8 @@ func (a response) write(w http.ResponseWriter, r *http.Request) {
 			a = errorResponse(errDisconnected)
 		}
 	}
-	e := encoders.Get().(*encoder)
-	defer e.release()
-	if err := e.json.Encode(a.body); err != nil {
-		panic(err) // the type of the body cannot be encoded
-	}
-	body := e.out.Bytes()
-	if a.status != http.StatusOK {
-		body = hideToken(body)
-	}
 	h := w.Header()
 	h["Content-Type"] = jsonType
-	h["Content-Length"] = []string{strconv.Itoa(len(body))}
 	if a.status == http.StatusUnauthorized {
 		h["Www-Authenticate"] = bearerChallenge
 	}
@@ -103,9 +100,25 @@ func (a response) write(w http.ResponseWriter, r *http.Request) {
 	// The deadline must outlast the handler, because the server flushes afterwards. The server then clears it.
 	conn := http.NewResponseController(w)
 	_ = conn.SetWriteDeadline(time.Now().Add(responseTime)) // fails only in tests without a connection
-	w.WriteHeader(a.status)
-	_, err := w.Write(body)
+	err := a.writeBody(w)
 	if a.undelivered != nil && (err != nil || conn.Flush() != nil) {
 		_ = a.undelivered() // the client cannot be notified; the lock expires
 	}
+}
+
+func (a response) writeBody(w http.ResponseWriter) error {
+	e := encoders.Get().(*encoder)
+	defer e.release()
+	if batch, ok := a.body.(batchJSON); ok {
+		return batch.write(w, e)
+	}
+	e.encode(expand(a.body))
+	body := e.out.Bytes()
+	if a.status != http.StatusOK {
+		body = hideToken(body)
+	}
+	w.Header()["Content-Length"] = []string{strconv.Itoa(len(body))}
+	w.WriteHeader(a.status)
+	_, err := w.Write(body)
+	return err
 }
