@@ -77,3 +77,16 @@ func TestForwardingPython(t *testing.T) {
 		command(t, python, pythonArgs("program.py", from.pythonPath(t), "https://"+via.start(t, true), recordedCA, "testdata")...)
 	})
 }
+
+// TestPythonManyLocks checks that a client with enough locks for batches works in a mixed cluster.
+func TestPythonManyLocks(t *testing.T) {
+	t.Parallel()
+	forHTTPReleases(t, func(t *testing.T, r release) {
+		for _, via := range []route{{current, r}, {r, current}} {
+			t.Run(via.String(), func(t *testing.T) {
+				t.Parallel()
+				command(t, python, pythonArgs("many_locks.py", currentPythonPath, via.start(t, false))...)
+			})
+		}
+	})
+}
