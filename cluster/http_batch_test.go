@@ -60,3 +60,41 @@ rules:
 		}
 	})
 }
+
+func TestHTTPBatchHasAnIdempotencyKeyAndAResultForEachCall(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, func(*cluster.Config) {})
+		type result struct {
+			Status int
+			Body   struct{ Name, Token string }
+		}
+		// acquire acquires lock i with the i-th letter as its key. The weight makes the node stream eight grants.
+		acquire := func(n *cluster.Node, keys string) []result {
+			var calls []string
+			for i, key := range keys {
+				calls = append(calls, fmt.Sprintf(`{"method": "acquire", "request":
+					{"name": "%d", "owner": "me", "attempt": "%c", "permits": 10000, "weight": 10000}}`, i, key))
+			}
+			resp, err := h.httpRequest(t.Context(), "", n, "POST", "/v1/batch", `{"calls": [`+strings.Join(calls, ",")+`]}`)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			var got struct{ Results []result }
+			if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || len(got.Results) != len(keys) {
+				t.Fatalf("got %+v and error %v, want %d results", got, err, len(keys))
+			}
+			return got.Results
+		}
+		want := acquire(h.leader(), "abcdefgh")
+		for i, r := range want {
+			if r.Status != 200 || r.Body.Name != fmt.Sprint(i) || r.Body.Token == "" {
+				t.Fatalf("result %d is %+v", i, r)
+			}
+		}
+		want[2].Status, want[2].Body.Token = 409, ""
+		if got := acquire(h.follower(), "abXdefgh"); !slices.Equal(got, want) {
+			t.Errorf("a retry with one new key got %+v, want %+v", got, want)
+		}
+	})
+}
