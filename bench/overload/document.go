@@ -84,7 +84,8 @@ func (r results) markdown(base string) ([]byte, error) {
 	var b bytes.Buffer
 	err = t.Execute(&b, map[string]any{
 		"Base": base, "Settings": r.Settings, "Results": r,
-		"Goals": r.goalTable().markdown(), "Machine": r.machineTable().markdown(),
+		"Sweeps": r.sweepTable().markdown(), "Holders": r.holderTable().markdown(),
+		"Recoveries": r.recoveryTable().markdown(), "Machine": r.machineTable().markdown(),
 		"Window": recoveryWindow, "Hold": recoveryHold,
 	})
 	return b.Bytes(), err

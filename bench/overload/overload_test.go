@@ -149,7 +149,7 @@ func testCommand(t *testing.T, semanode string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"the best rate with 3 clients", "| met | Sema, gRPC: 2 holders lose no lock |", "| SIGKILL of the leader: 80%",
+	for _, text := range []string{"| Sema, gRPC | 3 |", "| Sema, gRPC | 0 reported, 0 gone |", "| SIGKILL of the leader |",
 		"(page-p99.svg)", "--max-memory 2GiB"} {
 		if !bytes.Contains(page, []byte(text)) {
 			t.Errorf("the page does not contain %q:\n%s", text, page)
