@@ -94,8 +94,8 @@ func newFakeLease(before, left time.Duration) *fakeLease {
 	go func() {
 		_, _ = io.Copy(io.Discard, os.NewFile(3, "tenure"))
 		f.mu.Lock()
+		defer f.mu.Unlock() // the new deadline is never visible without the loss
 		f.deadline = time.Now().Add(left)
-		f.mu.Unlock()
 		lose(sema.ErrLost)
 	}()
 	return f

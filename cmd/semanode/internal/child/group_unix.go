@@ -367,6 +367,9 @@ func (g *group) enforceStop() {
 		g.firstKill = cmp.Or(g.firstKill, now)
 		g.signal(syscall.SIGKILL) // repeated, because a process may have forked since the last signal
 		g.send(g.outsiders(), syscall.SIGKILL)
+		if g.lease.Context().Err() != nil { // the group may be gone before supervise sees the loss
+			g.stopLost()
+		}
 	case g.gone && !g.outsidersStopped:
 		// Until now, a nested lock in the group could forward SIGTERM. Many programs skip their cleanup at a second one.
 		g.outsidersStopped = true
