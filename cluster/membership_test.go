@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -295,6 +296,9 @@ func TestUnadvertisedAddressIsLogged(t *testing.T) {
 	cfg := h.cfgs["n1"]
 	_, port, _ := net.SplitHostPort(cfg.RaftAddr)
 	for host, want := range map[string]int{"127.0.0.1": 0, "0.0.0.0": 0, "127.0.0.2": 1} {
+		if host == "127.0.0.2" && runtime.GOOS != "linux" { // other systems may have only one loopback address
+			continue
+		}
 		cfg.RaftAddr, cfg.Insecure = net.JoinHostPort(host, port), true
 		h.cfgs["n1"] = cfg
 		before := h.logs.String()

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -198,8 +199,12 @@ func TestGuardLimitsBodyTime(t *testing.T) {
 			if _, err := fmt.Fprintf(near, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Length: 10\r\n\r\n12345", host); err != nil {
 				t.Fatal(err)
 			}
-			body, err := io.ReadAll(near)
-			if took := time.Since(start); took != bodyTime || err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			response := bufio.NewReader(near)
+			if _, err := response.Peek(1); err != nil || time.Since(start) != bodyTime {
+				t.Errorf("the response began after %v, want %v: %v", time.Since(start), bodyTime, err)
+			}
+			body, err := io.ReadAll(response) // package http may linger before it closes the connection
+			if took := time.Since(start); took > bodyTime+time.Second || err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("%q after %v, %v", body, took, err)
 			}
 			want := "408"

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,7 +18,15 @@ import (
 
 func TestOneProcessHasTheSocket(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 30))
+	short, err := os.MkdirTemp("/tmp", "sema") // on macOS, t.TempDir is too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(short)
+	dir := filepath.Join(short, "data")
+	if runtime.GOOS == "linux" { // only Linux supports paths of any length
+		dir = filepath.Join(short, strings.Repeat("long/", 30))
+	}
 	if err := errors.Join(os.MkdirAll(dir, 0o750), os.Chmod(dir, 0o750)); err != nil { // whatever the umask
 		t.Fatal(err)
 	}
@@ -31,7 +40,7 @@ func TestOneProcessHasTheSocket(t *testing.T) {
 	if err := dial(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a node: %v", err)
 	}
-	stale, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: filepath.Join(t.TempDir(), nodesocket.Name)})
+	stale, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: filepath.Join(short, nodesocket.Name)})
 	if err != nil {
 		t.Fatal(err)
 	}
