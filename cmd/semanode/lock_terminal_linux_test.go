@@ -85,10 +85,16 @@ func (s *session) types(keys string) {
 	}
 }
 
+// screen returns the terminal's output without the echoes of Ctrl-C and Ctrl-Z. The kernel writes those after it has
+// sent the signal, and without a newline, so they can land in any later line.
+func (s *session) screen() string {
+	return strings.NewReplacer("^C", "", "^Z", "").Replace(s.stdout.String())
+}
+
 // waitForLine waits until the terminal shows a line.
 func (s *session) waitForLine(line string) {
 	s.t.Helper()
-	testutil.Until(s.t, "the screen shows "+line, func() bool { return strings.Contains("\n"+s.stdout.String(), "\n"+line+"\r\n") })
+	testutil.Until(s.t, "the screen shows "+line, func() bool { return strings.Contains("\n"+s.screen(), "\n"+line+"\r\n") })
 }
 
 // The command is in the foreground: it reads input and receives Ctrl-C. Afterwards, the caller gets the
@@ -170,7 +176,7 @@ func TestTerminalDoesNotResumeCommandAfterExpiry(t *testing.T) {
 	s.types("go on\n")
 	s.waitForLine("code 137")
 	s.waitForLine("report: " + lostLine)
-	if screen := s.stdout.String(); strings.Contains(screen, "\nterminated\r") || strings.Contains(screen, "\nwent on\r") {
+	if screen := s.screen(); strings.Contains(screen, "\nterminated\r") || strings.Contains(screen, "\nwent on\r") {
 		t.Error("the command ran after its lock had expired")
 	}
 }
@@ -198,7 +204,7 @@ func TestTerminalKillsSuspendedPipelineBeforeExpiry(t *testing.T) {
 	s.types(ctrlZ)
 	s.waitForLine("report: " + lostLine)
 	s.types("go on\n")
-	if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
+	if s.result(); strings.Contains(s.screen(), "\nwent on\r") {
 		t.Error("the command ran after its lock had expired")
 	}
 }
@@ -237,7 +243,7 @@ func TestTerminalCtrlCInQueueEndsShellLoop(t *testing.T) {
 	s.types(ctrlC)
 	s.result()
 	s.read.Wait()
-	if screen := s.stdout.String(); strings.Count(screen, "interrupted while waiting") != 1 || strings.Contains(screen, "\nnext\r") {
+	if screen := s.screen(); strings.Count(screen, "interrupted while waiting") != 1 || strings.Contains(screen, "\nnext\r") {
 		t.Errorf("the loop continued after Ctrl-C: %s", screen)
 	}
 }

@@ -56,7 +56,7 @@ func TestTerminalBehavesAsWithoutLock(t *testing.T) {
 					}
 					s.result()
 					s.read.Wait()
-					return runnerMessage.ReplaceAllString(s.stdout.String(), "") + s.cmd.ProcessState.String()
+					return runnerMessage.ReplaceAllString(s.screen(), "") + s.cmd.ProcessState.String()
 				}
 				if without, with := play(""), play(`"$RUN" `); with != without {
 					t.Errorf("with a runner, the terminal shows\n%s\nwant, as without one,\n%s", with, without)
