@@ -15,7 +15,8 @@ import (
 // a pager, or a terminal after Ctrl-S.
 func fullPipeWriter(t testing.TB) (theirs *os.File) {
 	t.Helper()
-	_, theirs = pipe(t) // the reading end stays open until the test ends
+	reader, theirs := pipe(t)
+	t.Cleanup(func() { reader.Close() }) // also keeps the garbage collector from closing it earlier
 	fd := int(theirs.Fd())
 	if err := syscall.SetNonblock(fd, true); err != nil {
 		t.Fatal(err)

@@ -131,22 +131,22 @@ func parentOf(t testing.TB, pid int) int {
 // innermost returns the pid of the lock command that runs the job.
 func (n *nest) innermost() int { return parentOf(n.t, pids(n.stdout.String())[0]) }
 
-// watchdogOf returns the pid of a lock command's watchdog.
-func watchdogOf(t testing.TB, lock int) int {
+// watchdogOf returns the pid of a lock command's watchdog. Its command line is empty until its exec has completed, which
+// can be after the job has started.
+func watchdogOf(t testing.TB, lock int) (pid int) {
 	t.Helper()
-	all, err := filepath.Glob("/proc/[0-9]*")
-	must(t, err)
-	for _, dir := range all {
-		pid, _ := strconv.Atoi(filepath.Base(dir))
-		if procStat(pid)[1] != strconv.Itoa(lock) {
-			continue
-		}
-		if line, _ := os.ReadFile(dir + "/cmdline"); strings.HasPrefix(string(line), "sema-watchdog\x00") {
-			return pid
-		}
-	}
-	t.Fatalf("process %d has no watchdog", lock)
-	return 0
+	testutil.Until(t, fmt.Sprintf("process %d has a watchdog", lock), func() bool {
+		all, err := filepath.Glob("/proc/[0-9]*")
+		must(t, err)
+		return slices.ContainsFunc(all, func(dir string) bool {
+			if pid, _ = strconv.Atoi(filepath.Base(dir)); procStat(pid)[1] != strconv.Itoa(lock) {
+				return false
+			}
+			line, _ := os.ReadFile(dir + "/cmdline")
+			return strings.HasPrefix(string(line), "sema-watchdog\x00")
+		})
+	})
+	return pid
 }
 
 // Whichever lock ends, and however it does, the job is gone before the next grant of any of the locks.

@@ -28,7 +28,7 @@ func TestLockExitCodesAfterClusterFailure(t *testing.T) {
 	stopped := l.lock("stopped", shortLease, "echo pid $$; "+waitForFile+"exit 4")
 	unreleased.waitForStdout("ready\n")
 	stopped.waitForStdout("ready\n")
-	stopped.signal(syscall.SIGSTOP)
+	stopped.suspend()
 	l.node.Kill()
 	unreleased.createFile()
 	stopped.createFile()

@@ -65,6 +65,18 @@ func (p *lockProcess) createFile() {
 	}
 }
 
+// suspend sends SIGSTOP and waits until all threads have stopped. They keep running until one has received the signal.
+func (p *lockProcess) suspend() {
+	p.t.Helper()
+	p.signal(syscall.SIGSTOP)
+	testutil.Until(p.t, "semanode is suspended", func() bool {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED|syscall.WNOHANG, nil)
+		must(p.t, err)
+		return pid != 0 && !status.Exited() && !status.Signaled() // on the BSDs, Stopped is false for SIGSTOP
+	})
+}
+
 // waitForFile is a script that prints "ready" and waits for the file.
 const waitForFile = `echo ready; while [ ! -e "$1" ]; do sleep 0.03; done; `
 
@@ -219,7 +231,7 @@ func TestLockServesWaitersInOrder(t *testing.T) {
 	first := l.lock("line", []string{"--owner", "the first"}, "echo $SEMA_TOKEN; "+waitForFile+"exit 3")
 	first.waitForStdout("ready\n")
 	second := l.lock("line", nil, `echo $SEMA_TOKEN`)
-	l.waiting("line", 1)
+	second.waitForStderr("waiting in the queue") // an early grant would replace this message
 	third := l.lock("line", []string{"--wait", "1h", "--quiet"}, `echo $SEMA_TOKEN`)
 	l.waiting("line", 2)
 	first.createFile()

@@ -49,9 +49,16 @@ func workUntilResumed(dir string) {
 		_, _ = c.Lock(context.Background(), "job", client.LockOptions{Timeout: 12 * time.Second}) // a pause may make it fail
 	}()
 	<-resumed
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", peer))
-	check(err)
-	fmt.Fprintf(events, "%s, peer stopped: %t\n", role, strings.Contains(string(stat), ") T "))
+	// A peer with a pending SIGSTOP is runnable until it gets a CPU. This loop must not sleep, because the successor is
+	// resumed once the old holder is idle.
+	state := "R"
+	for state == "R" || state == "D" {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", peer))
+		check(err)
+		_, rest, _ := strings.Cut(string(stat), ") ")
+		state = rest[:1]
+	}
+	fmt.Fprintf(events, "%s, peer stopped: %t\n", role, state == "T")
 	time.Sleep(time.Hour)
 }
 

@@ -65,6 +65,7 @@ func TestTreeSignalsAllDescendantsAndNoOtherProcess(t *testing.T) {
 	}
 	defer func() { _, _ = bystander.Process.Kill(), bystander.Wait() }()
 
+	waitForStates(t, pids, "S") // during an exec, /proc does not show the variable
 	tree.Pause()
 	waitForStates(t, pids, "T")
 	waitForStates(t, []int{bystander.Process.Pid}, "S")
