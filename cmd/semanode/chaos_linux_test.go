@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -59,7 +60,7 @@ func TestChaosExitCodes(t *testing.T) {
 
 func TestChaosIgnoresAndClearsConnectionSettings(t *testing.T) {
 	t.Parallel()
-	existing, err := net.Listen("tcp", "127.0.0.1:0")
+	existing, err := net.Listen("tcp", loopback.FreeAddr()) // a client of another test may still dial an ephemeral port
 	must(t, err)
 	defer existing.Close()
 	var contacted atomic.Bool

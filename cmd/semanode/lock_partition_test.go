@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // If the cluster fails, each command keeps running until its lock expires.
@@ -95,7 +96,7 @@ type cuttableListener struct {
 
 func startCuttableListener(t testing.TB, to string) *cuttableListener {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", loopback.FreeAddr()) // no other listener may get the port after the cut
 	if err != nil {
 		t.Fatal(err)
 	}

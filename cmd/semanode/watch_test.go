@@ -8,12 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestWatchPrintsEventsAcrossReconnect(t *testing.T) {
 	t.Parallel()
-	_, c, endpoint, stop := serveFake(t, "127.0.0.1:0")
+	_, c, endpoint, stop := serveFake(t, loopback.FreeAddr()) // the port must stay free for the restart
 	hold, err := c.Acquire(t.Context(), "job/a", "alice", time.Minute)
 	must(t, err)
 	_, err = c.Acquire(t.Context(), "else", "alice", time.Minute)
