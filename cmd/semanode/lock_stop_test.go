@@ -133,13 +133,6 @@ func TestLeftoverProcessesAreStoppedBeforeRelease(t *testing.T) {
 	})
 }
 
-// Leftover processes that exit within the grace period receive no signal.
-func TestLeftoverProcessesGetGracePeriod(t *testing.T) {
-	t.Parallel()
-	r := startRunner(t, long, "(trap 'echo terminated' TERM; sleep 0.1; echo flushed) & exit 0")
-	r.want(0, "flushed\n", outcome{})
-}
-
 // If the lock expires while leftover processes are being stopped, it counts as lost, because they were
 // still working.
 func TestLockLossWhileStoppingLeftoversIsReported(t *testing.T) {

@@ -43,27 +43,9 @@ func TestSIGKILLIsSentOnTime(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				in, out := testPipe(t), testPipe(t)
-				c := &Command{
-					Path: "/bin/sh", Args: []string{"sh", "-c", "trap '' TERM; cat | cat"}, Env: os.Environ(),
-					Files: []uintptr{uintptr(in[0]), uintptr(out[1]), 2}, WindDown: tc.windDown, Report: func(string) {},
-				}
 				ctx, lose := context.WithCancelCause(t.Context())
-				g, err := c.start(endingLease{ctx, time.Now().Add(tc.left)})
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer g.close()
-				defer closeAll([]int{in[0], in[1], out[0]})
-				closeAll(out[1:])
-				// The watchdog runs in real time, and must not hide a late signal.
-				_ = unix.Kill(g.watchdog.pid, unix.SIGKILL)
-				reapOne(g.watchdog.pid)
-				g.watchdog.pid = 0
-
-				if _, err := unix.Write(in[1], []byte{1}); err != nil || readByte(t, out[0]) != 1 {
-					t.Fatalf("the command did not start: %v", err)
-				}
+				c := &Command{WindDown: tc.windDown, Report: func(string) {}}
+				g, responds := startEcho(t, c, "trap '' TERM; cat | cat", endingLease{ctx, time.Now().Add(tc.left)})
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
@@ -73,20 +55,93 @@ func TestSIGKILLIsSentOnTime(t *testing.T) {
 				if tc.want > 0 {
 					time.Sleep(tc.want - 1)
 					synctest.Wait()
-					if _, err := unix.Write(in[1], []byte{1}); err != nil || readByte(t, out[0]) != 1 {
+					if !responds() {
 						t.Errorf("the command was killed less than %v after the loss", tc.want)
 					}
 					time.Sleep(c.pollInterval())
 				}
 				synctest.Wait()
-				// A process with a pending SIGKILL cannot copy this byte.
-				if _, err := unix.Write(in[1], []byte{1}); err != nil || readByte(t, out[0]) != 0 {
+				if responds() {
 					t.Errorf("the command still runs when SIGKILL is due, %v after the loss", tc.want)
 				}
 				<-done
 			})
 		})
 	}
+}
+
+// Leftover processes that exit within the grace period receive no signal and cause no message.
+func TestLeftoverProcessesGetGracePeriod(t *testing.T) {
+	testutil.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := &Command{WindDown: time.Minute, Report: func(line string) { t.Errorf("unexpected message: %s", line) }}
+		g, responds := startEcho(t, c, "exec 3<&0; cat <&3 & exit 3", endingLease{t.Context(), time.Now().Add(time.Hour)})
+		waitInRealTime(t, "the command has exited", func() bool { g.reap(); return g.reaped })
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			g.supervise(nil, nil, nil)
+		}()
+		time.Sleep(time.Second - c.pollInterval() - 1) // leaves one poll within the grace period
+		synctest.Wait()
+		select {
+		case <-done:
+			t.Error("supervise returned while a process was left")
+		default:
+		}
+		if !responds() {
+			t.Error("the process was stopped within the grace period")
+		}
+		_ = unix.Kill(-g.pid, unix.SIGKILL)
+		waitInRealTime(t, "the group is empty", func() bool {
+			_, _ = unix.Wait4(-g.pid, nil, unix.WNOHANG, nil) // fails where init adopts orphans
+			return g.empty()
+		})
+		if <-done; g.outcome != (Outcome{Code: 3}) {
+			t.Errorf("got %+v, want only exit code 3", g.outcome)
+		}
+	})
+}
+
+// waitInRealTime waits for a condition while virtual time stands still.
+func waitInRealTime(t *testing.T, condition string, holds func() bool) {
+	t.Helper()
+	for began := monotonic(); !holds(); _, _ = unix.Poll(nil, 1) {
+		if monotonic()-began > testutil.Timeout {
+			t.Errorf("timed out waiting until %s", condition)
+			return
+		}
+	}
+}
+
+// startEcho starts a script that copies its input to its output. responds reports whether it still copies a byte, which
+// a process with a pending fatal signal cannot do.
+func startEcho(t *testing.T, c *Command, script string, lease Lease) (g *group, responds func() bool) {
+	t.Helper()
+	in, out := testPipe(t), testPipe(t)
+	c.Path, c.Args, c.Env = "/bin/sh", []string{"sh", "-c", script}, os.Environ()
+	c.Files = []uintptr{uintptr(in[0]), uintptr(out[1]), 2}
+	g, err := c.start(lease)
+	testutil.Must(t, err)
+	t.Cleanup(func() {
+		closeAll([]int{in[0], in[1], out[0]})
+		g.close()
+	})
+	closeAll(out[1:])
+	// The watchdog runs in real time, and must not hide a late signal.
+	_ = unix.Kill(g.watchdog.pid, unix.SIGKILL)
+	reapOne(g.watchdog.pid)
+	g.watchdog.pid = 0
+
+	responds = func() bool {
+		_, err := unix.Write(in[1], []byte{1})
+		testutil.Must(t, err)
+		return readByte(t, out[0]) == 1
+	}
+	if !responds() {
+		t.Fatal("the command did not start")
+	}
+	return g, responds
 }
 
 func testPipe(t *testing.T) []int {
