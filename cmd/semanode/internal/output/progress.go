@@ -18,7 +18,11 @@ func NewNotifier(w io.Writer) Notifier { return Notifier{asynclog.NewWriter(w)} 
 func (n Notifier) Println(line string) { fmt.Fprintln(n.w, line) }
 
 // Flush waits briefly for the queued lines to be written.
-func (n Notifier) Flush() { n.w.Flush(300 * time.Millisecond) }
+func (n Notifier) Flush() {
+	for range 10 { // in steps, so that a stall of this process does not use up the writer's time
+		n.w.Flush(30 * time.Millisecond)
+	}
+}
 
 // NewProgress returns a function that prints a percentage to w, at most once per second.
 func NewProgress(w io.Writer) func(done, all uint64) {
