@@ -199,13 +199,15 @@ func TestTerminalIgnoresCtrlZWithoutJobControl(t *testing.T) {
 func TestTerminalKillsSuspendedPipelineBeforeExpiry(t *testing.T) {
 	needTerminal(t, "bash")
 	t.Parallel()
-	s := startSession(t, "1h,1h,1h1s", "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
-	s.waitForLine("ready")
-	s.types(ctrlZ)
-	s.waitForLine("report: " + lostLine)
-	s.types("go on\n")
-	if s.result(); strings.Contains(s.screen(), "\nwent on\r") {
-		t.Error("the command ran after its lock had expired")
+	for _, left := range []string{"1h1s", "1h"} { // the wind-down begins during the suspension, or has already begun
+		s := startSession(t, "1h,1h,"+left, "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
+		s.waitForLine("ready")
+		s.types(ctrlZ)
+		s.waitForLine("report: " + lostLine)
+		s.types("go on\n")
+		if s.result(); strings.Contains(s.screen(), "\nwent on\r") {
+			t.Error("the command ran after its lock had expired")
+		}
 	}
 }
 

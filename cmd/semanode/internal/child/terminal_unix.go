@@ -116,9 +116,16 @@ func (g *group) mustStop() bool {
 // resumes it in time to stop the command.
 func (g *group) suspendShared(by syscall.Signal) {
 	g.signal(syscall.SIGSTOP)
-	undo, err := wakeAfter(time.Until(g.lease.Deadline()) - g.WindDown)
-	if err == nil {
-		defer undo()
+	if g.mustStop() {
+		g.stopLost()
+		return
+	}
+	// If a timer fires before the suspension, the kernel may discard its signal and not repeat it, so there are two.
+	wait := max(0, time.Until(g.lease.Deadline())-g.WindDown)
+	for _, d := range []time.Duration{wait, wait + g.grace()} {
+		if undo, err := wakeAfter(d); err == nil {
+			defer undo()
+		}
 	}
 	if err := unix.Setpgid(0, g.shared); err != nil { // the group is empty, so a shell has nothing to resume
 		g.signal(syscall.SIGCONT)
