@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"sync"
 
@@ -41,11 +42,13 @@ type Gate struct {
 	// resource named "all".
 	Resource func(*http.Request) string
 	// Store holds the highest token of each resource. If nil, the gate uses its own [Memory], and
-	// after a restart accepts the first token for each resource, however old. To support concurrent
-	// holders, the store must be a [FenceStore], as [Memory] and [Postgres] are.
+	// after a restart accepts the first token for each resource, however old. It then logs one
+	// warning to the default [slog.Logger]. To support concurrent holders, the store must be a
+	// [FenceStore], as [Memory] and [Postgres] are.
 	Store Store
 
-	own Memory
+	own      Memory
+	warnOnce sync.Once
 
 	mu        sync.Mutex
 	resources map[string]*resourceState // only resources with running or waiting requests
@@ -108,6 +111,10 @@ func (g *Gate) advance(ctx context.Context, resource string, fence list) error {
 	store := g.Store
 	if store == nil {
 		store = &g.own
+		g.warnOnce.Do(func() {
+			slog.Warn("fence.Gate has no Store and accepts stale tokens after a restart: " +
+				"set a durable Store, or new(fence.Memory) if the data is also in memory")
+		})
 	}
 	var err error
 	if fences, ok := store.(FenceStore); len(fence) == 1 {

@@ -3,6 +3,7 @@ package fence_test
 import (
 	"context"
 	"errors"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -335,4 +336,22 @@ func TestRequestSupersededDuringStoreCall(t *testing.T) {
 		}
 		req.finish("newer")
 	})
+}
+
+// Not parallel, as it redirects the default logger.
+func TestGateWarnsOnceWithoutStore(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	for store, want := range map[fence.Store]int{nil: 1, new(fence.Memory): 0} {
+		var logged strings.Builder
+		log.SetOutput(&logged)
+		gate := fence.Gate{Store: store}
+		for range 2 {
+			r := httptest.NewRequest(http.MethodPut, "/", nil)
+			r.Header.Set(fence.Header, "1")
+			gate.Wrap(echoToken).ServeHTTP(httptest.NewRecorder(), r)
+		}
+		if got := strings.Count(logged.String(), "has no Store"); got != want {
+			t.Errorf("store %T: got %d warnings, want %d", store, got, want)
+		}
+	}
 }
