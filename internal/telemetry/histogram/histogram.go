@@ -1,10 +1,9 @@
-// Package histogram implements histograms for hot paths, where an observation costs two atomic
+// Package histogram implements histograms for hot paths, where an observation costs two or three atomic
 // additions. Names and labels are attached only when the counts are read. It avoids a metrics library,
 // because clients import this package and should not depend on one.
 package histogram
 
 import (
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -17,8 +16,12 @@ type Histogram struct {
 	bounds   []int64         // inclusive upper bounds, ascending
 	counts   []atomic.Uint64 // one per bound, plus one for larger values
 	duration bool            // sum is in microseconds: see Snapshot
-	sum      atomic.Int64
+
+	// The sum is high*highUnit + low. A million held locks would overflow a single integer in 106 days.
+	high, low atomic.Int64
 }
+
+const highUnit = 1 << 16
 
 // New returns a histogram with these bounds, which must ascend.
 func New(bounds ...int64) *Histogram {
@@ -46,10 +49,12 @@ func (h *Histogram) Observe(v int64) {
 		i++
 	}
 	if h.duration {
-		h.sum.Add((v + int64(time.Microsecond/2)) / int64(time.Microsecond))
-	} else {
-		h.sum.Add(v)
+		v = (v + int64(time.Microsecond/2)) / int64(time.Microsecond)
 	}
+	if high := v / highUnit; high != 0 {
+		h.high.Add(high)
+	}
+	h.low.Add(v % highUnit)
 	h.counts[i].Add(1)
 }
 
@@ -68,7 +73,7 @@ func (h *Histogram) Read() Snapshot {
 		s.Upto[bound] = s.Count
 	}
 	s.Count += h.counts[len(h.bounds)].Load()
-	s.Sum = float64(h.sum.Load() & math.MaxInt64)
+	s.Sum = float64(h.high.Load())*highUnit + float64(h.low.Load())
 	if h.duration {
 		s.Sum *= float64(time.Microsecond)
 	}

@@ -29,8 +29,7 @@ func TestHistogram(t *testing.T) {
 	}
 }
 
-// The sum may exceed 64 bits of nanoseconds, as with 10,000 locks held for 11 days. On overflow it
-// wraps to zero like a counter, and is never negative.
+// The sum may exceed 64 bits of nanoseconds, as with 10,000 locks held for 11 days.
 func TestSumOfLongDurations(t *testing.T) {
 	t.Parallel()
 	h := histogram.Durations(time.Second)
@@ -46,8 +45,8 @@ func TestSumOfLongDurations(t *testing.T) {
 		full.Observe(math.MaxInt64)
 		full.Observe(2)
 	}
-	if got := full.Read().Sum; got != 2 {
-		t.Errorf("got sum %v after overflow, want 2", got)
+	if got := full.Read().Sum; got != 1<<64 {
+		t.Errorf("got sum %v beyond 64 bits, want 2^64", got)
 	}
 }
 
