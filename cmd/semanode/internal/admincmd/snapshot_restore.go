@@ -110,7 +110,7 @@ func printRestored(p output.Printer, cfg cluster.RestoreConfig, r cluster.Restor
 	}
 	t := p.Table()
 	t.Row("node:", r.Founding.NodeID+" in "+cfg.DataDir)
-	t.Row("cluster:", r.Founding.ClusterID+", the same on every node until the nodes first connect")
+	t.Row("cluster:", r.Founding.ClusterID+", must match on every node; replaced at the first start")
 	if r.Founding.ClusterName != "" {
 		t.Row("name:", output.Quote(r.Founding.ClusterName)+"; pass it to serve as --cluster-name")
 	}

@@ -82,6 +82,7 @@ func (s *saveCmd) save(cmd *cobra.Command, path string) error {
 		printer.W = cmd.ErrOrStderr() // the backup goes to stdout
 		summary, err = take(cmd.OutOrStdout())
 	} else {
+		warnOfPartialBackups(cmd.ErrOrStderr(), path)
 		summary, err = writeBackupFile(path, s.force, take)
 	}
 	if err != nil {
@@ -162,6 +163,28 @@ func writeBackupFile(path string, force bool, write func(io.Writer) (backup.Summ
 		return summary, err
 	}
 	return summary, publish(f.Name(), path, force)
+}
+
+// warnOfPartialBackups reports the temporary files that crashed runs left for path. It skips recent
+// files, which another run may still be writing.
+func warnOfPartialBackups(w io.Writer, path string) {
+	for _, file := range pathsWithPrefix(path + ".tmp-") {
+		if info, err := os.Stat(file); err == nil && time.Since(info.ModTime()) > time.Hour {
+			fmt.Fprintf(w, "semanode: warning: an interrupted backup left %s: delete it\n", file)
+		}
+	}
+}
+
+// pathsWithPrefix returns the entries of prefix's directory whose names extend its last element.
+func pathsWithPrefix(prefix string) (paths []string) {
+	dir, base := filepath.Dir(prefix), filepath.Base(prefix)
+	entries, _ := os.ReadDir(dir) // only warnings depend on this, and the directory need not be readable
+	for _, e := range entries {
+		if e.Name() != base && strings.HasPrefix(e.Name(), base) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
 }
 
 // publish gives the temporary file its final name. It replaces an existing file only if force is set.
