@@ -6,9 +6,7 @@ package tally
 // Snapshot holds the counts of a histogram at one point in time.
 type Snapshot struct {
 	Count uint64
-	// Sum is the sum of the values. Durations are accumulated in microseconds, because in nanoseconds
-	// 10,000 held locks would overflow 64 bits within 11 days. The sum wraps to zero after 292,000
-	// years, which looks like a restart. With a million locks held continuously, that takes 106 days.
+	// Sum is the sum of the values. Durations are accumulated in microseconds, and reported in nanoseconds.
 	Sum float64
 	// Upto maps each bucket's upper bound to the number of values that are less than or equal to it.
 	Upto map[int64]uint64
