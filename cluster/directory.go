@@ -20,6 +20,7 @@ type Founding struct {
 	ClusterName string
 	ClusterID   string // hexadecimal; the same on every node of the cluster
 	Peers       []Peer // the initial members
+	Generation  uint64 // of the restore that created the cluster, or 0
 }
 
 // ReadFounding returns the bootstrap record of a data directory. If the directory has not been used
@@ -30,7 +31,7 @@ func ReadFounding(dir string) (Founding, error) {
 		return Founding{}, err
 	}
 	peers, err := ParsePeers(f.Peers)
-	return Founding{NodeID: f.NodeID, ClusterName: f.ClusterName, ClusterID: f.ClusterID, Peers: peers}, err
+	return Founding{NodeID: f.NodeID, ClusterName: f.ClusterName, ClusterID: f.ClusterID, Peers: peers, Generation: f.Generation()}, err
 }
 
 // LogStore selects how the Raft log is stored on disk. The term and vote are always stored in

@@ -99,7 +99,7 @@ func Restore(ctx context.Context, cfg RestoreConfig, from io.Reader) (Restored, 
 	if err != nil {
 		return Restored{}, err
 	}
-	made := Founding{NodeID: cfg.ID, ClusterName: r.Record.ClusterName, ClusterID: r.Record.ClusterID, Peers: cfg.Peers}
+	made := Founding{NodeID: cfg.ID, ClusterName: r.Record.ClusterName, ClusterID: r.Record.ClusterID, Peers: cfg.Peers, Generation: r.Generation}
 	return Restored{Backup: r.Backup, Founding: made, Generation: r.Generation, LastToken: r.LastToken, Holds: r.Holds,
 		Dropped: r.Dropped}, nil
 }

@@ -113,6 +113,14 @@ type restoration struct {
 	record  BootstrapRecord
 }
 
+// Generation returns the generation of the restore that created the cluster, or 0 if there was none.
+func (f BootstrapRecord) Generation() (generation uint64) {
+	if _, err := fmt.Sscanf(f.Restored, "%x/%d", new([]byte), &generation); err != nil {
+		return 0
+	}
+	return generation
+}
+
 // newRecord returns the record of the new cluster. Everything that affects the cluster's initial
 // state becomes part of its identity.
 func (r *restoration) newRecord() (BootstrapRecord, error) {

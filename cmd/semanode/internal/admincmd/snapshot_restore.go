@@ -2,6 +2,7 @@ package admincmd
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -82,9 +83,21 @@ func newSnapshotRestoreCmd() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("cannot restore %s: %w", args[0], err)
 		}
+		warnOfUsedGeneration(cmd.ErrOrStderr(), cfg, restored.Generation)
 		return printRestored(printer(), cfg, restored)
 	}
 	return cmd
+}
+
+// warnOfUsedGeneration checks the node's former data directories, such as DIR.old. It only warns, because
+// they may be from a rehearsal or from another cluster.
+func warnOfUsedGeneration(w io.Writer, cfg cluster.RestoreConfig, generation uint64) {
+	for _, dir := range pathsWithPrefix(filepath.Clean(cfg.DataDir)) {
+		if old, err := cluster.ReadFounding(dir); err == nil && old.NodeID == cfg.ID && old.Generation >= generation {
+			fmt.Fprintf(w, "semanode: warning: fencing tokens can repeat, because %s already has generation %d: "+
+				"do not start this node, and restore every node again with a --generation above that\n", dir, old.Generation)
+		}
+	}
 }
 
 // generationWarning describes a risk that only the operator can rule out.
