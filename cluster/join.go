@@ -195,8 +195,12 @@ func (n *Node) bootstrap(ctx context.Context) error {
 			continue
 		case err != nil:
 			return fmt.Errorf("%w; bootstrapping requires all initial members: start %s", err, r.Peers)
-		case i.Founders != r.Peers || i.ClusterName != r.ClusterName || i.Restored != r.Restored:
-			return fmt.Errorf("the node at %s belongs to another cluster: check --peers and --cluster-name on both", p.Addr)
+		case i.Founders != r.Peers:
+			return fmt.Errorf("the node at %s belongs to another cluster: check --peers on both, "+
+				"which must be identical, including case: it has %q, not %q", p.Addr, i.Founders, r.Peers)
+		case i.ClusterName != r.ClusterName || i.Restored != r.Restored:
+			return fmt.Errorf("the node at %s belongs to another cluster: check --cluster-name on both, "+
+				"and after a restore, that both used the same backup and flags", p.Addr)
 		case i.ID != p.ID:
 			return fmt.Errorf("the node at %s is %q, not %q: check --peers and --id on both", p.Addr, i.ID, p.ID)
 		case i.Founded && i.Known != r.Incarnation && !failpoint.On(failpoint.LostVotes):

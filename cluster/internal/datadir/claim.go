@@ -57,8 +57,8 @@ func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 			dir, f.NodeID, owner.NodeID, f.NodeID)
 	}
 	if owner.ClusterName != f.ClusterName && (!f.Joined || owner.ClusterName != "") { // the name is optional for a node that joined
-		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: use another directory",
-			dir, f.ClusterName, owner.ClusterName)
+		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: start with --cluster-name %q, or use another directory",
+			dir, f.ClusterName, owner.ClusterName, f.ClusterName)
 	}
 	if list := member.FormatPeers(owner.Peers); len(owner.Peers) > 0 && list != f.Peers {
 		return fmt.Errorf("data directory %s belongs to a cluster with the initial members %s, not %s: "+
