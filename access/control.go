@@ -178,9 +178,13 @@ func (c *Control) reload() (changed bool, err error) {
 		return false, err
 	}
 	c.lastError = ""
-	c.buckets.retain(func(name string) bool { return policy.identities[name] != nil })
-	c.policy.Store(policy)
-	c.clients.retain(policy.countsClients) // after Store, as calls that use the previous policy could add them again
+	kept := func(name string) bool { return policy.identities[name] != nil }
+	c.buckets.retain(kept)
+	previous := c.policy.Swap(policy)
+	c.clients.retain(policy.countsClients) // after Swap, as calls that use the previous policy could add them again
+	if removed := slices.DeleteFunc(slices.Sorted(maps.Keys(previous.identities)), kept); len(removed) > 0 {
+		c.cfg.Logger.Warn("identities removed or renamed: their locks cannot be renewed and will expire", "identities", removed)
+	}
 	c.cfg.Logger.Info("access file loaded", "file", c.cfg.File, "identities", len(policy.identities),
 		"sha256", fmt.Sprintf("%x", sum[:8]))
 	return true, nil

@@ -430,3 +430,19 @@ func TestAuditLogger(t *testing.T) {
 		t.Errorf("logged %q", got)
 	}
 }
+
+func TestReloadWarnsOfRenamedIdentity(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "access.yaml")
+	rules := func(name string) string {
+		return "identities: [{name: " + name + ", certificate: {cn: [a]}}]\nrules: [{who: ['*'], names: [x], rights: [read]}]\n"
+	}
+	write(t, file, rules("billing"))
+	c, log := open(t, file, time.Hour)
+	write(t, file, rules("payments"))
+	if err := c.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(log.take(), "\n"); !strings.Contains(got, "renamed") || !strings.Contains(got, "billing") {
+		t.Errorf("logged %q, want a warning about billing", got)
+	}
+}
