@@ -78,7 +78,7 @@ func (c *Client) await(ctx context.Context, name string, check func() (done bool
 // the next check. It returns [sema.ErrNotFound] if the semaphore has no holder.
 func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTracker) (free bool, wait time.Duration, err error) {
 	began := time.Now()
-	got, err := c.caller.Get(ctx, wire.GetRequest{Name: name, Holders: 1})
+	got, err := c.caller.Get(ctx, sema.GetRequest{Name: name, Holders: 1})
 	if err != nil {
 		return false, 0, err
 	}
@@ -103,7 +103,7 @@ func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTrac
 
 // allHolders returns all holders of a semaphore, which it reads one page at a time.
 func (c *Client) allHolders(ctx context.Context, name string) (holders []sema.Info, err error) {
-	req := wire.GetRequest{Name: name, Holders: legacyPageSize}
+	req := sema.GetRequest{Name: name, Holders: legacyPageSize}
 	for {
 		got, err := c.caller.Get(ctx, req)
 		if err != nil || len(got.Holders) == 0 {

@@ -32,7 +32,7 @@ var errSaveStalled = status.Errorf(codes.Unavailable, "no backup data received f
 // complete. If the node is already sending another backup, Save returns [sema.ErrOverloaded].
 //
 // [backup.Read]: https://pkg.go.dev/github.com/semanode/sema/backup#Read
-func (c *Client) Save(ctx context.Context, req wire.SaveRequest, to io.Writer) error {
+func (c *Client) Save(ctx context.Context, req sema.SaveRequest, to io.Writer) error {
 	w := &countingWriter{to: to}
 	_, err := c.caller.invoke(ctx, readCall, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		err = saveFrom(ctx, n, req, w, c.caller.life)
@@ -60,7 +60,7 @@ func (c *Client) Save(ctx context.Context, req wire.SaveRequest, to io.Writer) e
 	return fmt.Errorf("backup incomplete after %d bytes: discard it and try again: %w", permanent.wrote, cause)
 }
 
-func saveFrom(ctx context.Context, n *node, req wire.SaveRequest, w *countingWriter, life context.Context) error {
+func saveFrom(ctx context.Context, n *node, req sema.SaveRequest, w *countingWriter, life context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(life, func() { cancel(sema.ErrClosed) })()
@@ -69,7 +69,7 @@ func saveFrom(ctx context.Context, n *node, req wire.SaveRequest, w *countingWri
 	w.beforeWrite, w.afterWrite = func() { silence.Stop() }, func() { silence.Reset(saveIdleTimeout) }
 	var err error
 	if local, ok := n.client.(interface {
-		Save(context.Context, wire.SaveRequest, io.Writer) error
+		Save(context.Context, sema.SaveRequest, io.Writer) error
 	}); ok {
 		err = local.Save(ctx, req, w)
 	} else {

@@ -157,18 +157,18 @@ func (c *caller) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest)
 	return wire.InfoFromWire(resp.GetInfo()), err
 }
 
-func (c *caller) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
+func (c *caller) Get(ctx context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	if req.Holders > 0 {
 		resp, _, err := unary(ctx, c, readCall, wire.GetRequestToWire(req), semav1.SemaClient.Get)
 		return wire.GetResultFromWire(resp), err
 	}
 	call := &wire.Call{Method: wire.MethodGet, Name: req.Name, Stale: req.Stale, Line: req.Line, Token: req.Token}
 	_, err := c.do(ctx, readCall, call, nil)
-	return wire.GetResult{Info: call.Info, Line: call.Tickets}, err
+	return sema.GetResult{Info: call.Info, Line: call.Tickets}, err
 }
 
 // List retries with smaller pages if a response is too large, which only older nodes send.
-func (c *caller) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
+func (c *caller) List(ctx context.Context, req sema.ListRequest) (sema.ListResult, error) {
 	m := wire.ListRequestToWire(req)
 	resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {

@@ -82,7 +82,8 @@ func newClient(cfg Config, nodes *nodes) *Client {
 }
 
 // Backend returns a low-level interface to the cluster, with which the caller manages tokens and
-// attempts itself. Its calls are retried like those of the Client.
+// attempts itself. Its calls are retried like those of the Client. Applications do not need it. Its type is
+// [github.com/semanode/sema/transport.Backend].
 func (c *Client) Backend() wire.Backend { return c.caller }
 
 // Close closes all connections. Pending calls fail with [sema.ErrClosed], or with
@@ -115,7 +116,7 @@ func (c *Client) Release(ctx context.Context, name string) error {
 
 // Get implements [sema.Service]. The Client's own locks include those from [Client.Lock].
 func (c *Client) Get(ctx context.Context, name string) (sema.Info, error) {
-	got, err := c.Line(ctx, wire.GetRequest{Name: name})
+	got, err := c.Line(ctx, sema.GetRequest{Name: name})
 	return got.Info, err
 }
 
@@ -129,21 +130,21 @@ func (c *Client) WithTerms(terms sema.Terms) sema.Service { return c.session.Wit
 // GetStale is like Get, but reads the local state of any node. It works without a leader, and the
 // result may be out of date.
 func (c *Client) GetStale(ctx context.Context, name string) (sema.Info, error) {
-	got, err := c.Line(ctx, wire.GetRequest{Name: name, Stale: true})
+	got, err := c.Line(ctx, sema.GetRequest{Name: name, Stale: true})
 	return got.Info, err
 }
 
 // Line is like Get or GetStale, but also returns the first waiters in the queue and a page of
 // holders. If req.Token is zero and this Client holds the semaphore, the result's Info describes
 // the Client's own lock.
-func (c *Client) Line(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
+func (c *Client) Line(ctx context.Context, req sema.GetRequest) (sema.GetResult, error) {
 	if err := req.Validate(); err != nil {
-		return wire.GetResult{}, err
+		return sema.GetResult{}, err
 	}
 	req.Token = cmp.Or(req.Token, c.session.Token(req.Name), c.keepAlive.ownToken(req.Name, 0))
 	got, err := c.caller.Get(ctx, req)
 	if err != nil {
-		return wire.GetResult{}, err
+		return sema.GetResult{}, err
 	}
 	c.label(&got.Info)
 	for i := range got.Holders {
@@ -198,9 +199,9 @@ func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) (s
 // List returns one page of the held semaphores whose names start with a prefix. For a semaphore
 // with several holders, it reports this Client's own lock if that is among the requested Holders,
 // and the oldest lock otherwise.
-func (c *Client) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
+func (c *Client) List(ctx context.Context, req sema.ListRequest) (sema.ListResult, error) {
 	if err := req.Validate(); err != nil {
-		return wire.ListResult{}, err
+		return sema.ListResult{}, err
 	}
 	page, err := c.caller.List(ctx, req)
 	for i := range page.Infos {
@@ -219,7 +220,7 @@ func (c *Client) List(ctx context.Context, req wire.ListRequest) (wire.ListResul
 // Status queries all endpoints concurrently and combines their views of the cluster. The result's Warnings name each
 // endpoint that disagrees or did not respond within [Config.TryTimeout]. Status works without a leader, and returns an
 // error only if no node reports a status.
-func (c *Client) Status(ctx context.Context) (wire.ClusterStatus, error) {
+func (c *Client) Status(ctx context.Context) (sema.ClusterStatus, error) {
 	return c.caller.Status(ctx, wire.StatusRequest{})
 }
 

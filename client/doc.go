@@ -7,9 +7,6 @@
 // For nodes that use TLS or access control, set Credentials and TokenSource in [Config]. See
 // examples/tls and examples/token for complete programs. For unit tests, use package sematest.
 //
-// Package transport exports the types that appear here with the prefix "wire", such as
-// [github.com/semanode/sema/transport.ListRequest]. A program that does not import it compiles no server code.
-//
 // # Locks
 //
 // [Client.Lock] waits in the queue and returns a [Lock], which the Client renews until it is

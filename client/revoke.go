@@ -52,7 +52,7 @@ func (c *caller) Revoke(ctx context.Context, req wire.RevokeRequest) (sema.Info,
 // If notify is not nil, AwaitEnd calls it with the state of the lock at the start and then about once per
 // second, on the calling goroutine. It returns the same errors as [Client.Get], except [sema.ErrNotFound].
 func (c *Client) AwaitEnd(ctx context.Context, name string, token uint64, notify func(sema.Info)) error {
-	req := wire.GetRequest{Name: name, Token: token}
+	req := sema.GetRequest{Name: name, Token: token}
 	if err := validateToken(req, token); err != nil {
 		return err
 	}

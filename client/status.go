@@ -24,7 +24,7 @@ var (
 )
 
 // Status combines the views of all endpoints, unless req is for one node or the node is in this process.
-func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (wire.ClusterStatus, error) {
+func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (sema.ClusterStatus, error) {
 	if req.NodeOnly || c.nodes.local {
 		resp, _, err := unary(ctx, c, readCall, &semav1.StatusRequest{NodeOnly: req.NodeOnly}, semav1.SemaClient.Status)
 		return wire.StatusFromWire(resp), err
@@ -38,7 +38,7 @@ func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (wire.Clust
 		failed.Cause = apierror.WithKind(errNoStatus, failed.Cause)
 	}
 	if err != nil {
-		return wire.ClusterStatus{}, err
+		return sema.ClusterStatus{}, err
 	}
 	st, best := combine(views)
 	if st.HasLeader() {
@@ -50,7 +50,7 @@ func (c *caller) Status(ctx context.Context, req wire.StatusRequest) (wire.Clust
 
 // A view is the result of a status request to one endpoint.
 type view struct {
-	wire.ClusterStatus
+	sema.ClusterStatus
 	node *node
 	err  error
 }
@@ -118,7 +118,7 @@ func (c *caller) survey(ctx context.Context, views []view) []view {
 
 // combine returns the best view, completed from other views of the same cluster. At least one view must be valid.
 // The Python and TypeScript clients follow the same rules, and all three are tested with conformance/status.json.
-func combine(views []view) (_ wire.ClusterStatus, source *node) {
+func combine(views []view) (_ sema.ClusterStatus, source *node) {
 	valid := slices.DeleteFunc(slices.Clone(views), view.failed)
 	rank := func(v view) []uint64 {
 		var endpoints, leaderTerm, reachable, versions uint64
@@ -138,7 +138,7 @@ func combine(views []view) (_ wire.ClusterStatus, source *node) {
 	for _, v := range valid {
 		st.Queried = append(st.Queried, v.node.addr)
 		for _, n := range v.Nodes {
-			i := slices.IndexFunc(st.Nodes, func(own wire.NodeStatus) bool { return own.ID == n.ID })
+			i := slices.IndexFunc(st.Nodes, func(own sema.NodeStatus) bool { return own.ID == n.ID })
 			if v.ClusterID == st.ClusterID && i >= 0 && st.Nodes[i].Err != "" && n.Err == "" {
 				n.Voter = st.Nodes[i].Voter
 				st.Nodes[i] = n
@@ -161,12 +161,12 @@ func count(b bool) uint64 {
 
 // disagreements describes how v differs from the combined status. That includes v's errors for the nodes that another
 // endpoint reached, because the combined status has no other place for them.
-func (v view) disagreements(st wire.ClusterStatus) (texts []string) {
+func (v view) disagreements(st sema.ClusterStatus) (texts []string) {
 	var reached, missed []string
 	for _, n := range v.Nodes {
 		if n.Err == "" {
 			reached = append(reached, n.ID)
-		} else if slices.ContainsFunc(st.Nodes, func(own wire.NodeStatus) bool { return own.ID == n.ID && own.Err == "" }) {
+		} else if slices.ContainsFunc(st.Nodes, func(own sema.NodeStatus) bool { return own.ID == n.ID && own.Err == "" }) {
 			missed = append(missed, n.ID+" ("+n.Err+")")
 		}
 	}
@@ -183,7 +183,7 @@ func (v view) disagreements(st wire.ClusterStatus) (texts []string) {
 		texts = []string{who + " belongs to no cluster: it has lost its disk, or waits for a new cluster to form"}
 	case v.ClusterID != st.ClusterID:
 		texts = []string{who + " belongs to another cluster, " + v.ClusterID + ": two clients could hold the same lock, so correct the endpoints"}
-	case !slices.EqualFunc(v.Nodes, st.Nodes, func(a, b wire.NodeStatus) bool { return a.ID == b.ID }):
+	case !slices.EqualFunc(v.Nodes, st.Nodes, func(a, b sema.NodeStatus) bool { return a.ID == b.ID }):
 		texts = []string{who + " has a different list of members: it is behind, or was removed"}
 	}
 	if len(missed) > 0 && v.ClusterID == st.ClusterID {

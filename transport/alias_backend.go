@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -99,61 +100,20 @@ type ReleaseRequest = wire.ReleaseRequest
 // includes the token, a repeated request cannot end a later lock. Validate checks the request.
 type ForceReleaseRequest = wire.ForceReleaseRequest
 
-// GetRequest requests the holders of a semaphore:
-//
-//   - Name string: the semaphore
-//   - Stale bool: read the node's local state, which may be out of date
-//   - Token uint64: the lock to describe, if it is still held; otherwise the result describes the oldest
-//   - Line, Holders int: the numbers of waiters and holders to return, each at most [MaxPageSize]
-//   - HoldersAfter uint64: the token of the last holder on the previous page
-//
-// Validate checks the request.
-type GetRequest = wire.GetRequest
+// GetRequest is an alias for [sema.GetRequest].
+type GetRequest = sema.GetRequest
 
-// GetResult describes the holders and waiters of a semaphore:
-//
-//   - Info [sema.Info]: the lock that the request selected
-//   - Line []sema.Ticket: the first waiters in the queue
-//   - Holders []sema.Info: the requested page of holders, oldest first; [sema.Sharing] has the total number
-//   - Truncated bool: Holders was cut short to fit in a message; continue with HoldersAfter
-//   - ExpiresIn *time.Duration: the time until all holders, on every page, have expired unless one renews; nil if
-//     no holders were requested or the node's version does not report it
-//   - Reservations []sema.Reservation, Reserved int: the oldest 100 reservations and their total number; set only
-//     if holders were requested
-//   - Deadlocks []sema.Deadlock: the suspected deadlocks that involve the name; set only by the leader, if holders
-//     were requested
-//
-// Reclaimable reports whether every holder has expired and there is no waiter or reservation, so that an exclusive
-// acquire would succeed. It returns false if ExpiresIn is nil.
-type GetResult = wire.GetResult
+// GetResult is an alias for [sema.GetResult].
+type GetResult = sema.GetResult
 
-// ListRequest requests one page of the held semaphores, sorted by name:
-//
-//   - Prefix string: only names that start with it
-//   - Within []string: if not empty, only names that start with one of these prefixes. They must be in ascending
-//     order, and none may start with another.
-//   - After string: only names that sort after it; use Next of the previous page
-//   - Limit int: the page size; [DefaultPageSize] if zero
-//   - Stale bool: read the node's local state, which may be out of date
-//   - Line, Holders int: the numbers of waiters and holders to return for each semaphore, each at most
-//     [MaxPageSize]
-//
-// Validate checks the request.
-type ListRequest = wire.ListRequest
+// ListRequest is an alias for [sema.ListRequest].
+type ListRequest = sema.ListRequest
 
 // MaxWithin is the maximum length of ListRequest.Within.
 const MaxWithin = wire.MaxWithin
 
-// ListResult is one page of held semaphores:
-//
-//   - Infos []sema.Info: one entry for each semaphore
-//   - Lines map[string][]sema.Ticket: the first waiters of each semaphore that has a queue
-//   - Holders map[string][]sema.Info: the oldest holders of each semaphore that has more than one
-//   - Reservations map[string][]sema.Reservation: the oldest reservations of each semaphore that has any; set only
-//     if holders were requested
-//   - Next string: After for the next page; empty on the last page. Pages are also limited in bytes, so a short
-//     page need not be the last.
-type ListResult = wire.ListResult
+// ListResult is an alias for [sema.ListResult].
+type ListResult = sema.ListResult
 
 // Forcer is a [Backend] that can count and release locks in bulk:
 //
@@ -261,9 +221,8 @@ type RemoveRequest = wire.RemoveRequest
 // [sema.NotLeaderError], unless req.Stale is set.
 type Saver = wire.Saver
 
-// SaveRequest requests a backup. If Stale is true, the node saves its local state, which needs no leader but may be
-// out of date.
-type SaveRequest = wire.SaveRequest
+// SaveRequest is an alias for [sema.SaveRequest].
+type SaveRequest = sema.SaveRequest
 
 // ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
 // call or of a failed write.
@@ -274,38 +233,11 @@ func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveReque
 // StatusRequest requests the status of the cluster. If NodeOnly is true, the node reports only itself.
 type StatusRequest = wire.StatusRequest
 
-// ClusterStatus is the status of the cluster as seen by one node, or combined by a client from several:
-//
-//   - ClusterID string
-//   - Nodes []NodeStatus: sorted by ID
-//   - Access map[string]string: the last known Access of each member, by ID; set only with NodeOnly
-//   - Queried []string: the endpoints that reported a status
-//   - Disagreements []string: describes each endpoint that failed, or whose view differs from this one
-//   - OtherCluster bool: an endpoint belongs to a different cluster
-//
-// Only a client sets the last three. HasLeader reports whether a node is serving as leader, and FeatureLevel returns
-// the cluster's feature level, or 0 if it is unknown. AccessWarnings returns human-readable warnings if the nodes'
-// access control settings differ. Warnings adds the disagreements, and the nodes that hold up an upgrade.
-type ClusterStatus = wire.ClusterStatus
+// ClusterStatus is an alias for [sema.ClusterStatus].
+type ClusterStatus = sema.ClusterStatus
 
-// NodeStatus is the status of one node:
-//
-//   - ID string
-//   - RaftAddr, GRPCAddr string: the addresses for other nodes and for clients; GRPCAddr is empty if unknown
-//   - Leader bool
-//   - State string: leader, follower, candidate, shutdown or unreachable
-//   - Err string: why the node is unreachable
-//   - Term, CommitIndex, AppliedIndex uint64: the node's Raft state
-//   - Voter bool: false until the node has caught up; not set with NodeOnly
-//   - Room [Room]: the node's capacity
-//   - Access string: [AccessOpen], [AccessCertificate], [AccessNone] or the first 16 hex digits of the SHA-256 of
-//     the active access file
-//   - Version string: the version of the node's program
-//   - Level, MaxLevel int: the feature level of the log that the node has applied, and the highest that it supports
-//   - Warnings string: one line for each problem that the node has detected
-//
-// Room, Access, Version and the levels are zero if the node does not report them.
-type NodeStatus = wire.NodeStatus
+// NodeStatus is an alias for [sema.NodeStatus].
+type NodeStatus = sema.NodeStatus
 
 // AccessControl describes how access control differs between the nodes of a cluster. Each node checks only the
 // calls on its own port, so a cluster is only as secure as its least strict node.
@@ -314,19 +246,14 @@ type NodeStatus = wire.NodeStatus
 //   - More []string: the stricter nodes, or all nodes if there is no difference
 //   - Lacks string: the semanode flag that is set on More but not on Less
 //   - Files int: the number of different access files
-type AccessControl = wire.AccessControl
+type AccessControl = accessmode.Difference
 
 // AccessControlOf compares the [NodeStatus].Access values of nodes, keyed by ID. It ignores nodes
 // that have no client port or whose value is unknown.
-func AccessControlOf(nodes map[string]string) (a AccessControl) { return wire.AccessControlOf(nodes) }
+func AccessControlOf(nodes map[string]string) (a AccessControl) { return accessmode.Compare(nodes) }
 
-// Room describes a node's memory and disk capacity for locks and waiting calls:
-//
-//   - State, StateMost uint64: the bytes used by locks, queues and remembered clients, and the limit
-//   - Waits, WaitsMost uint64: the number of waiting calls on this node, and the limit
-//   - DiskFree, DiskNeeded uint64: the free disk bytes, and the minimum below which the disk counts as full
-//   - Least uint64, LeastOf string: the smallest known StateMost, which limits the cluster, and its member
-type Room = wire.Room
+// Room is an alias for [sema.Room].
+type Room = sema.Room
 
 // Watcher embeds [Backend] and adds a method that streams changes:
 //
@@ -363,7 +290,7 @@ const (
 
 // The values of [NodeStatus].Access for a node without an access file.
 const (
-	AccessOpen        = wire.AccessOpen        // "open": any client that reaches the client port has full access
-	AccessCertificate = wire.AccessCertificate // "certificate": any client with a valid certificate has full access
-	AccessNone        = wire.AccessNone        // "none": the node has no client port
+	AccessOpen        = accessmode.Open        // "open": any client that reaches the client port has full access
+	AccessCertificate = accessmode.Certificate // "certificate": any client with a valid certificate has full access
+	AccessNone        = accessmode.None        // "none": the node has no client port
 )

@@ -26,6 +26,9 @@ func TestAliasDocsNameAllMembers(t *testing.T) {
 			continue
 		}
 		pkg := target.X.(*ast.Ident).Name
+		if pkg == "sema" {
+			continue // public, so it has its own documentation
+		}
 		if internal[pkg] == nil {
 			internal[pkg] = documentedTypes(t, filepath.Join("..", "internal", pkg))
 		}

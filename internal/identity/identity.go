@@ -15,7 +15,7 @@ import (
 // Package access exports and documents these limits.
 const (
 	MaxNameBytes = 64
-	MaxPrefixes  = 1024
+	MaxPrefixes  = sema.MaxWithin
 )
 
 // ValidName reports whether name is a valid identity or group name.

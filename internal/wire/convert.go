@@ -302,7 +302,7 @@ func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
 			Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access,
-			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: n.warningList()})
+			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })})
 	}
 	return m
 }

@@ -18,11 +18,6 @@ type Saver interface {
 	Save(ctx context.Context, req SaveRequest, to io.Writer) error
 }
 
-// SaveRequest requests a backup.
-type SaveRequest struct {
-	Stale bool // back up the node's local state, which needs no leader but may be out of date
-}
-
 // ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
 // call or of a failed write.
 func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveRequest, to io.Writer, opts ...grpc.CallOption) error {

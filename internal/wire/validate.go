@@ -16,13 +16,8 @@ func invalidInt(field string, value int, limit string) error {
 	return &sema.InvalidError{Field: field, Value: strconv.Itoa(value), Limit: limit}
 }
 
-// validateCount checks the number of waiters or holders that a read requests.
-func validateCount(field string, n int) error {
-	if n < 0 || n > MaxPageSize {
-		return invalidInt(field, n, "0 to 1000")
-	}
-	return nil
-}
+// ValidateWithin checks a list of prefixes by the rules of [ListRequest].Within.
+func ValidateWithin(within []string) error { return ListRequest{Within: within}.Validate() }
 
 // validatePrefix checks a field that is either empty or a valid name, such as a prefix or page token.
 func validatePrefix(field, value string) error {

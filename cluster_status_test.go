@@ -1,4 +1,4 @@
-package wire
+package sema
 
 import (
 	"strings"

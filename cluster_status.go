@@ -1,4 +1,4 @@
-package wire
+package sema
 
 import (
 	"cmp"
@@ -6,19 +6,16 @@ import (
 	"maps"
 	"slices"
 	"strings"
-)
 
-// StatusRequest requests the status of the cluster.
-type StatusRequest struct {
-	NodeOnly bool // report only the node that receives the request
-}
+	"github.com/semanode/sema/internal/accessmode"
+)
 
 // ClusterStatus is the status of the cluster as seen by one node, or combined by a client from several.
 type ClusterStatus struct {
 	ClusterID string
 	Nodes     []NodeStatus // sorted by ID
-	// Access holds the last known [NodeStatus.Access] of each member, by ID. It is set only with
-	// NodeOnly.
+	// Access holds the last known [NodeStatus.Access] of each member, by ID. It is set only when a node
+	// reports just itself.
 	Access map[string]string
 
 	// Only a client sets these fields.
@@ -38,11 +35,11 @@ type NodeStatus struct {
 	CommitIndex  uint64
 	AppliedIndex uint64
 	Err          string // why the node is unreachable
-	Voter        bool   // false until the node has caught up; not set with NodeOnly
+	Voter        bool   // false until the node has caught up; not set when a node reports just itself
 	Room         Room   // zero if the node's version does not report it
-	// Access describes the node's access control: [AccessOpen], [AccessCertificate], [AccessNone] or
-	// the first 16 hex digits of the SHA-256 of its active access file. It is empty if the node's
-	// version does not report it.
+	// Access describes the node's access control: "open" (every client has full access), "certificate" (every client
+	// with a valid certificate has), "none" (the node has no client port), or the first 16 hex digits of the SHA-256
+	// of its active access file. It is empty if the node's version does not report it.
 	Access string
 
 	Version  string // empty if the node does not report it
@@ -50,10 +47,6 @@ type NodeStatus struct {
 	MaxLevel int    // highest feature level that the node supports; 0 if unknown
 	// Warnings has one line for each problem that the node has detected. A slice would make the type incomparable.
 	Warnings string
-}
-
-func (n NodeStatus) warningList() []string {
-	return strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })
 }
 
 // HasLeader reports whether one of the nodes is serving as leader.
@@ -74,7 +67,7 @@ func (st ClusterStatus) FeatureLevel() (level int) {
 func (st ClusterStatus) Warnings() []string {
 	warnings := slices.Concat(st.Disagreements, st.upgradeWarnings(), st.AccessWarnings())
 	for _, n := range st.Nodes {
-		for _, warning := range n.warningList() {
+		for _, warning := range strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' }) {
 			warnings = append(warnings, n.ID+": "+warning)
 		}
 	}
@@ -120,7 +113,7 @@ func (st ClusterStatus) AccessWarnings() (warnings []string) {
 	for _, n := range st.Nodes {
 		nodes[n.ID] = n.Access
 	}
-	all := AccessControlOf(nodes)
+	all := accessmode.Compare(nodes)
 	if len(all.Less) > 0 {
 		warnings = append(warnings,
 			fmt.Sprintf("access control can be bypassed: clients of %s have full access to the cluster, because %s is set only on %s",
@@ -131,50 +124,6 @@ func (st ClusterStatus) AccessWarnings() (warnings []string) {
 			fmt.Sprintf("%s have different access files: use the same file on every node", strings.Join(all.More, ", ")))
 	}
 	return warnings
-}
-
-// Values of [NodeStatus.Access] for a node without an access file.
-const (
-	AccessOpen        = "open"        // any client that reaches the client port has full access
-	AccessCertificate = "certificate" // any client with a valid certificate has full access
-	AccessNone        = "none"        // the node has no client port
-)
-
-// AccessControl describes how access control differs between the nodes of a cluster. Each node
-// checks only the calls on its own port, so a cluster is only as secure as its least strict node.
-type AccessControl struct {
-	Less  []string // nodes that are less strict than others, sorted by ID
-	More  []string // the stricter nodes, or all nodes if there is no difference
-	Lacks string   // the semanode flag that is set on More but not on Less
-	Files int      // number of different access files
-}
-
-// AccessControlOf compares the [NodeStatus.Access] values of nodes, keyed by ID. It ignores nodes
-// that have no client port or whose value is unknown.
-func AccessControlOf(nodes map[string]string) (a AccessControl) {
-	var open, certificate, file []string
-	files := map[string]bool{}
-	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		switch known := nodes[id]; known {
-		case "", AccessNone:
-		case AccessOpen:
-			open = append(open, id)
-		case AccessCertificate:
-			certificate = append(certificate, id)
-		default:
-			file, files[known] = append(file, id), true
-		}
-	}
-	a.Files = len(files)
-	switch {
-	case len(file) > 0:
-		a.More, a.Less, a.Lacks = file, slices.Sorted(slices.Values(append(open, certificate...))), "--access-file"
-	case len(certificate) > 0:
-		a.More, a.Less, a.Lacks = certificate, open, "--tls-client-ca"
-	default:
-		a.More = open
-	}
-	return a
 }
 
 // Room describes a node's memory and disk capacity for locks and waiting calls.
