@@ -1,5 +1,8 @@
 // Package client implements [sema.Service] over the network.
 //
+// Most programs need only [New], [Client.Lock] or [Client.TryLock], and [Lock.Unlock]. [Client.Acquire] and
+// [Client.AcquireWait] are low-level calls, which leave renewal to the caller.
+//
 // A [Client] needs the address of only one working node. From that node it discovers the leader,
 // and it follows leader changes. It retries each call until it gets a response or the context is
 // done, so a call without a deadline may retry forever.

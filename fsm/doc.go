@@ -1,5 +1,5 @@
-// Package fsm implements Sema's replicated state machine. Every node applies the same log entries
-// to it and reaches the same state.
+// Package fsm implements Sema's replicated state machine. Applications do not need it: they use package client or
+// cluster. Every node applies the same log entries to the machine and reaches the same state.
 //
 // In this package, a hold is one grant of a semaphore to one holder, a line is a semaphore's FIFO
 // queue, and a ticket is a waiter in that queue. An attempt is an idempotency key. A hold is
