@@ -34,9 +34,9 @@ type caller struct {
 	backoffMax  time.Duration
 	budget      *retry.Budget
 	log         hclog.Logger
-	tracer      trace.Tracer     // nil without tracing
-	swaps       session.Numberer // allocates the attempts of Swap
-	life        context.Context  // canceled by Client.Close
+	tracer      trace.Tracer      // nil without tracing
+	swaps       session.Allocator // allocates the attempts of Swap
+	life        context.Context   // canceled by Client.Close
 }
 
 // kind describes whether a call changes state, and whether it may block.

@@ -58,7 +58,7 @@ func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 func newClient(cfg Config, nodes *nodes) *Client {
 	life, end := context.WithCancel(context.Background())
 	c := &caller{
-		nodes: nodes, log: cfg.Logger, life: life, swaps: session.NewNumberer(),
+		nodes: nodes, log: cfg.Logger, life: life, swaps: session.NewAllocator(),
 		tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax, budget: retry.NewBudget(),
 	}
 	if cfg.TracerProvider != nil {
@@ -146,16 +146,16 @@ func (c *Client) Line(ctx context.Context, req sema.GetRequest) (sema.GetResult,
 	if err != nil {
 		return sema.GetResult{}, err
 	}
-	c.label(&got.Info)
+	c.setStatus(&got.Info)
 	for i := range got.Holders {
-		c.label(&got.Holders[i])
+		c.setStatus(&got.Holders[i])
 	}
 	return got, nil
 }
 
-// label sets info.Status for the result of a read: Acquired for the Client's own locks, and OwnedBySomeoneElse otherwise.
-func (c *Client) label(info *sema.Info) {
-	if c.session.Label(info); info.Token != 0 && info.Token == c.keepAlive.ownToken(info.Name, info.Token) && !info.Sharing().Finished {
+// setStatus sets info.Status for the result of a read: Acquired for the Client's own locks, and OwnedBySomeoneElse otherwise.
+func (c *Client) setStatus(info *sema.Info) {
+	if c.session.SetStatus(info); info.Token != 0 && info.Token == c.keepAlive.ownToken(info.Name, info.Token) && !info.Sharing().Finished {
 		info.Status = sema.Acquired
 	}
 }
@@ -206,10 +206,10 @@ func (c *Client) List(ctx context.Context, req sema.ListRequest) (sema.ListResul
 	page, err := c.caller.List(ctx, req)
 	for i := range page.Infos {
 		info := &page.Infos[i]
-		c.label(info)
+		c.setStatus(info)
 		holders := page.Holders[info.Name]
 		for j := range holders {
-			if c.label(&holders[j]); holders[j].Status == sema.Acquired {
+			if c.setStatus(&holders[j]); holders[j].Status == sema.Acquired {
 				*info = holders[j]
 			}
 		}

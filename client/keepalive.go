@@ -57,7 +57,7 @@ type keepAlive struct {
 	shortest      time.Duration      // a third of the shortest TTL, as of the last heartbeat
 	slack         time.Duration      // the least time that a lease has left when it becomes due, likewise
 	batch         int                // limit on the locks in one request, see resize
-	tooLate       time.Duration      // a lease with less time left cannot be saved; 0 unless responses arrive too late
+	minTimeLeft   time.Duration      // a lease with less time left cannot be saved; 0 unless responses arrive too late
 	stop          context.CancelFunc // nil unless run is active
 	closed        bool
 }

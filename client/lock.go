@@ -162,7 +162,7 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		l.stopRenewing()
 		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, err))
 	}
-	l.info, l.attempt = granted.Info, granted.By
+	l.info, l.attempt = granted.Info, granted.Attempt
 	mark.Bind(l.lease)
 	return l, nil
 }

@@ -50,7 +50,7 @@ func (k *keepAlive) heartbeat(ctx context.Context, due []*renewal, number int) (
 		copy(due, again)
 	}
 	if k.heartbeats == number {
-		k.tooLate = 0
+		k.minTimeLeft = 0
 	}
 	return true
 }
@@ -86,7 +86,7 @@ func (r *renewal) timeLeft(now boottime.Time) time.Duration {
 // renew every lock just too late, and lose all of them instead of the excess.
 func (k *keepAlive) skipDoomed(due []*renewal) []*renewal {
 	now := boottime.Now()
-	for len(due) > k.batch && due[0].timeLeft(now) <= k.tooLate {
+	for len(due) > k.batch && due[0].timeLeft(now) <= k.minTimeLeft {
 		due = due[1:]
 	}
 	return due
@@ -153,11 +153,11 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 	}
 	again = append(again, resp.omitted...)
 	k.retrySoon(again...) // in case this heartbeat ends first
-	took, before, behind := now.Sub(began), k.batch, late || k.tooLate > 0
+	took, before, behind := now.Sub(began), k.batch, late || k.minTimeLeft > 0
 	k.resize(len(locks)-len(again), took, target, behind)
 	if behind {
 		// Expect the latency to scale with the batch. More than twice the target means retries.
-		k.tooLate = min(took, 2*target) * time.Duration(k.batch) / time.Duration(before) * 5 / 4
+		k.minTimeLeft = min(took, 2*target) * time.Duration(k.batch) / time.Duration(before) * 5 / 4
 	}
 	return again
 }

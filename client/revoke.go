@@ -65,7 +65,7 @@ func (c *Client) AwaitEnd(ctx context.Context, name string, token uint64, notify
 			return true, 0, nil
 		}
 		if notify != nil {
-			c.label(&got.Info)
+			c.setStatus(&got.Info)
 			notify(got.Info)
 		}
 		return false, minPoll, nil

@@ -78,7 +78,7 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 	}
 	ctx, op, wait := r.Context(), a.newOperation(backend), time.Duration(req.Wait)
 	if req.Attempt == nil {
-		info, attempt, err := op.acquireUnkeyed(ctx, a.numberers.get(caller), in, wait)
+		info, attempt, err := op.acquireUnkeyed(ctx, a.allocators.get(caller), in, wait)
 		if err != nil {
 			return response{}, err
 		}

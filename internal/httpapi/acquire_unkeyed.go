@@ -24,41 +24,41 @@ const (
 	undoTime = 5 * time.Second
 )
 
-// numberers allocates the attempts of one identity. The cluster may limit the client IDs that an identity uses, so all
+// allocators provides the attempts of one identity. The cluster may limit the client IDs that an identity uses, so all
 // of its requests share them. Waits have their own, because they stay open for long.
-type numberers struct{ tries, waits session.Numberer }
+type allocators struct{ tries, waits session.Allocator }
 
-// numberersByIdentity has one entry for each identity in the access file that has used this node.
-type numberersByIdentity struct {
+// allocatorsByIdentity has one entry for each identity in the access file that has used this node.
+type allocatorsByIdentity struct {
 	mu  sync.Mutex
-	all map[string]numberers
+	all map[string]allocators
 }
 
-func (n *numberersByIdentity) get(identity string) numberers {
+func (n *allocatorsByIdentity) get(identity string) allocators {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	of, ok := n.all[identity]
 	if !ok {
 		if n.all == nil {
-			n.all = map[string]numberers{}
+			n.all = map[string]allocators{}
 		}
-		of = numberers{session.NewNumberer(), session.NewNumberer()}
+		of = allocators{session.NewAllocator(), session.NewAllocator()}
 		n.all[identity] = of
 	}
 	return of
 }
 
 // acquireUnkeyed serves an acquire without an attempt. It returns the attempt that it used last.
-func (op *operation) acquireUnkeyed(ctx context.Context, from numberers, req wire.AcquireRequest,
+func (op *operation) acquireUnkeyed(ctx context.Context, from allocators, req wire.AcquireRequest,
 	wait time.Duration) (info sema.Info, used sema.Attempt, err error) {
 
 	until, waiting := time.Now().Add(wait), wait > 0
 	for range maxRounds {
-		numberer := from.tries
+		allocator := from.tries
 		if waiting {
-			numberer = from.waits
+			allocator = from.waits
 		}
-		attempt, over := numberer.Begin(), false
+		attempt, over := allocator.Begin(), false
 		req.Attempt, op.submitted = attempt.Attempt, false
 		if waiting {
 			info, over, err = op.waitAndRenew(ctx, req, until)

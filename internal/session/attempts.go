@@ -16,17 +16,17 @@ func NewClientID() (id sema.ClientID) {
 // attempts assigns sequence numbers to the acquires of a client, and tracks which are open. It is safe
 // for concurrent use.
 type attempts struct {
-	mu      sync.Mutex  // also guards each identity
-	current *identity   // used for new attempts
-	idle    []*identity // earlier identities whose attempts are all closed
+	mu      sync.Mutex  // also guards each sequence
+	current *sequence   // used for new attempts
+	idle    []*sequence // earlier sequences whose attempts are all closed
 }
 
-// identity is a client ID together with its attempts. The cluster stores the outcome of every attempt
+// sequence is a client ID together with its attempts. The cluster stores the outcome of every attempt
 // from the lowest open one onward, and limits their number. If one attempt stays open for long, later
-// attempts therefore switch to another identity. Only requests that refer to the old identity's
+// attempts therefore switch to another sequence. Only requests that refer to the old sequence's
 // attempts and locks keep using it.
-type identity struct {
-	owner      *attempts // its mu guards this identity
+type sequence struct {
+	owner      *attempts // its mu guards this sequence
 	client     sema.ClientID
 	lowestOpen uint64 // the lowest open Seq, or next if none is open
 	next       uint64 // the next unused Seq
@@ -36,18 +36,18 @@ type identity struct {
 
 // Attempt identifies one acquire. It is the idempotency key of all its retries.
 type Attempt struct {
-	from *identity
+	from *sequence
 	seq  uint64
 }
 
 func newAttempts(id sema.ClientID) *attempts {
 	as := new(attempts)
-	as.current = as.newIdentity(id)
+	as.current = as.newSequence(id)
 	return as
 }
 
-func (as *attempts) newIdentity(id sema.ClientID) *identity {
-	return &identity{owner: as, client: id, lowestOpen: 1, next: 1}
+func (as *attempts) newSequence(id sema.ClientID) *sequence {
+	return &sequence{owner: as, client: id, lowestOpen: 1, next: 1}
 }
 
 func bit(seq uint64) (word int, mask uint64) {
@@ -63,7 +63,7 @@ func (as *attempts) begin() Attempt {
 		if last := len(as.idle) - 1; last >= 0 {
 			id, as.idle = as.idle[last], as.idle[:last]
 		} else {
-			id = as.newIdentity(NewClientID())
+			id = as.newSequence(NewClientID())
 		}
 		as.current = id
 	}
@@ -105,8 +105,8 @@ func (a Attempt) toRequest() sema.Attempt {
 
 // ack returns the acknowledgment that requests other than acquires carry, which lets the cluster
 // discard the outcomes that the client has received. id may belong to another attempts value, such as
-// the one for waits. A nil id means the current identity.
-func (as *attempts) ack(id *identity) sema.Attempt {
+// the one for waits. A nil id means the current sequence.
+func (as *attempts) ack(id *sequence) sema.Attempt {
 	if id != nil && id.owner != as {
 		return id.owner.ack(id)
 	}

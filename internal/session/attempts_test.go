@@ -25,7 +25,7 @@ func TestClientIDsDiffer(t *testing.T) {
 }
 
 // An attempt that stays open must not block later ones. The cluster limits how far a client may run
-// ahead of its lowest open attempt, so the session switches to a new identity.
+// ahead of its lowest open attempt, so the session switches to a new client ID.
 func TestFullWindowStartsANewIdentity(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -51,7 +51,7 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 		t.Errorf("identities with their highest seq: %v; want two, and the first one full", identities)
 	}
 
-	// The old identity is still used for its open attempt, and for the resulting lock.
+	// The old client ID is still used for its open attempt, and for the resulting lock.
 	before := len(node.Requests())
 	if info := mustAcquire(t, s, "stuck"); info.Token == 0 {
 		t.Error("no token")
@@ -73,12 +73,12 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 			}
 		}
 		if attempt.Client != id {
-			t.Errorf("%+v is not in the old identity", req)
+			t.Errorf("%+v is not in the old client ID", req)
 		}
 	}
 }
 
-// The cluster remembers every client ID for hours, so the session reuses an idle identity instead of
+// The cluster remembers every client ID for hours, so the session reuses an idle client ID instead of
 // creating another.
 func TestIdleIdentitiesAreReused(t *testing.T) {
 	backend := &blockingBackend{long: make(chan string), clients: map[sema.ClientID]bool{}}

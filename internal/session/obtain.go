@@ -40,8 +40,8 @@ type Granted struct {
 	Info sema.Info // its Status is Acquired
 	// Sent is the time just before the last request that confirmed the lock was sent. The cluster
 	// cannot have started the TTL any earlier.
-	Sent boottime.Time
-	By   Attempt // the acquire that was granted the lock
+	Sent    boottime.Time
+	Attempt Attempt // the acquire that was granted the lock
 }
 
 // AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of name with an unknown
@@ -59,7 +59,7 @@ func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout t
 	if err != nil {
 		return sema.Info{}, err
 	}
-	s.recordResult(name, granted.Info, granted.By)
+	s.recordResult(name, granted.Info, granted.Attempt)
 	return granted.Info, nil
 }
 
@@ -103,7 +103,7 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 func (s *Session) refresh(ctx context.Context, hold *Granted) error {
 	ctx, cancel := context.WithTimeout(lease.WithTTL(ctx, hold.Info.Timeout), hold.Info.Timeout)
 	defer cancel()
-	req := wire.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.By.from)}
+	req := wire.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.Attempt.from)}
 	info, err := s.backend.Touch(ctx, req)
 	if err == nil {
 		hold.Info = info
@@ -116,7 +116,7 @@ func (s *Session) refresh(ctx context.Context, hold *Granted) error {
 func (s *Session) Abandon(ctx context.Context, hold Granted, cause error) error {
 	undoCtx, cancel := undoContext(ctx)
 	defer cancel()
-	if err := s.UndoAttempt(undoCtx, hold.Info.Name, hold.By); err != nil {
+	if err := s.UndoAttempt(undoCtx, hold.Info.Name, hold.Attempt); err != nil {
 		return unknown(fmt.Errorf("%q was acquired but cannot be used (%w), and releasing it failed: %w", hold.Info.Name, cause, err))
 	}
 	if errors.Is(cause, sema.ErrOutcomeUnknown) {
@@ -233,7 +233,7 @@ func (s *Session) findHolder(ctx context.Context, req wire.AcquireRequest) (hold
 	}
 	for _, name := range names {
 		if got, err := s.backend.Get(ctx, wire.GetRequest{Name: name}); !errors.Is(err, sema.ErrNotFound) {
-			s.Label(&got.Info)
+			s.SetStatus(&got.Info)
 			return got.Info, err == nil
 		}
 	}

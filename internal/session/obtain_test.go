@@ -67,7 +67,7 @@ func expectHolder(t *testing.T, node *fakenode.Node, owner string) {
 	}
 }
 
-// expectNoOpenAttempts checks that LowestOpen equals the next sequence number, both for the identity
+// expectNoOpenAttempts checks that LowestOpen equals the next sequence number, both for the client ID
 // that waits use and for the one that other acquires use.
 func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session) {
 	t.Helper()
@@ -87,7 +87,7 @@ func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session)
 	plain := requests[len(requests)-1].(transport.ReleaseRequest).Attempt
 	for what, a := range map[string]sema.Attempt{"waits": s.Ack(), "does not wait": plain} {
 		if want := max(1, next[a.Client]); a.LowestOpen != want {
-			t.Errorf("identity that %s: LowestOpen = %d, want %d", what, a.LowestOpen, want)
+			t.Errorf("client ID that %s: LowestOpen = %d, want %d", what, a.LowestOpen, want)
 		}
 	}
 }
@@ -366,7 +366,7 @@ func TestAcquireWaitTracksItsLock(t *testing.T) {
 	})
 }
 
-// A fork waits under the same identity as its parent.
+// A fork waits under the same client ID as its parent.
 func TestForksWaitUnderOneIdentity(t *testing.T) {
 	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		for i, svc := range []sema.Service{s, s.Fork(), s.Fork()} {

@@ -364,7 +364,7 @@ func TestWaitsUseSeparateIdentities(t *testing.T) {
 				}
 			case transport.AcquireRequest:
 				if req.Attempt != (sema.Attempt{Client: id, Seq: 1, LowestOpen: 1}) {
-					t.Errorf("non-waiting acquire has attempt %+v, want the first of the main identity", req.Attempt)
+					t.Errorf("non-waiting acquire has attempt %+v, want the first of the main client ID", req.Attempt)
 				}
 			}
 		}

@@ -167,16 +167,16 @@ func (s *Session) get(ctx context.Context, req wire.GetRequest) (sema.Info, erro
 	if err != nil {
 		return sema.Info{}, err
 	}
-	s.Label(&got.Info)
+	s.SetStatus(&got.Info)
 	return got.Info, nil
 }
 
 // Token returns the token of this session's lock on name, or 0.
 func (s *Session) Token(name string) uint64 { return s.held(s.firstName(name)).token }
 
-// Label sets info.Status for the result of a read: Acquired if the lock belongs to this session, and
+// SetStatus sets info.Status for the result of a read: Acquired if the lock belongs to this session, and
 // OwnedBySomeoneElse otherwise.
-func (s *Session) Label(info *sema.Info) {
+func (s *Session) SetStatus(info *sema.Info) {
 	info.Status = sema.OwnedBySomeoneElse
 	if info.Token != 0 && info.Token == s.Token(info.Name) && !info.Sharing().Finished {
 		info.Status = sema.Acquired

@@ -26,7 +26,7 @@ const warningInterval = time.Minute
 // Keyspace holds what the sessions of a gateway share. It is safe for concurrent use.
 type Keyspace struct {
 	swapper       wire.Swapper
-	attempts      session.Numberer
+	attempts      session.Allocator
 	allowPlainSet bool
 	guesses       guesses
 
@@ -37,7 +37,7 @@ type Keyspace struct {
 // New returns a Keyspace. Unless allowPlainSet is true, it rejects a SET or MSET that creates a key without a
 // condition or an earlier read, which is how a cache would be used.
 func New(swapper wire.Swapper, allowPlainSet bool, log *slog.Logger) *Keyspace {
-	return &Keyspace{swapper: swapper, attempts: session.NewNumberer(), allowPlainSet: allowPlainSet, log: log,
+	return &Keyspace{swapper: swapper, attempts: session.NewAllocator(), allowPlainSet: allowPlainSet, log: log,
 		keyWarnings: ratelimit.New(warningInterval, 1), identityWarnings: ratelimit.New(warningInterval, 1)}
 }
 

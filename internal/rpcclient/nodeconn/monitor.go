@@ -119,7 +119,7 @@ func (c *Conn) isOverdue(silence int, received uint64) bool {
 	if silence <= c.latency.toleratedSilence() {
 		return false
 	}
-	catchUp()
+	measureLag()
 	return silence > c.latency.toleratedSilence() && c.received.Load() == received
 }
 
@@ -160,7 +160,7 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 			return
 		case <-time.After(min(time.Until(deadline), retry.ProbeInterval)):
 		}
-		catchUp()
+		measureLag()
 		switch now := c.received.Load(); {
 		case now != received || c.current.Load() != conn: // the node is alive, or the connection is gone
 			if time.Since(began) > retry.MaxResponseTime {

@@ -25,9 +25,9 @@ type lag struct {
 
 var recentLag atomic.Pointer[lag]
 
-// catchUp lets the process run the goroutines that are ready, which may have a response to deliver, and records how
+// measureLag lets the process run the goroutines that are ready, which may have a response to deliver, and records how
 // long that took. A timer alone does not reveal lag, because its goroutine runs ahead of the others.
-func catchUp() {
+func measureLag() {
 	began := time.Now()
 	runtime.Gosched()
 	if wait := time.Since(began); wait >= minLag && lagsPerResponse*wait > processDelay()/2 {

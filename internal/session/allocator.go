@@ -2,15 +2,15 @@ package session
 
 import "github.com/semanode/sema"
 
-// Numberer allocates attempts for code that sends acquires without a [Session]. It uses as few client IDs as possible,
+// Allocator allocates attempts for code that sends acquires without a [Session]. It uses as few client IDs as possible,
 // because the cluster remembers each one for hours. It is safe for concurrent use.
-type Numberer struct{ attempts *attempts }
+type Allocator struct{ attempts *attempts }
 
-// NewNumberer returns a Numberer with a random client ID.
-func NewNumberer() Numberer { return Numberer{newAttempts(NewClientID())} }
+// NewAllocator returns an Allocator with a random client ID.
+func NewAllocator() Allocator { return Allocator{newAttempts(NewClientID())} }
 
 // Begin opens an attempt. The caller must call [OpenAttempt.End].
-func (n Numberer) Begin() OpenAttempt {
+func (n Allocator) Begin() OpenAttempt {
 	a := n.attempts.begin()
 	return OpenAttempt{a.toRequest(), a}
 }
