@@ -7,6 +7,7 @@ require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0 // semanode bench and bench/: latencies in bounded memory
 	github.com/KimMachineGun/automemlimit v1.0.2 // reads the cgroup memory limit (v1, v2 and nested); depends only on pbnjay/memory
 	github.com/anishathalye/porcupine v1.3.1 // testcluster/history, which users' tests import: visualizes non-linearizable histories; our tests cross-check against its checker
+	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // raft-wal depends on its capnslog, which takes over the standard logger; imported only to undo that
 	github.com/go-logr/logr v1.4.4 // OpenTelemetry's logger interface; its default logger would write the values of environment variables to stderr
 	github.com/hashicorp/go-hclog v1.6.3 // raft's logger interface
 	github.com/hashicorp/raft v1.8.0 // consensus
@@ -44,7 +45,6 @@ require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/coreos/etcd v3.3.27+incompatible // indirect
 	github.com/coreos/go-systemd v0.0.0-20191104093116-d3cd4ed1dbcf // indirect
-	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect; man pages, only with -tags manual
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -12,6 +12,8 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	_ "github.com/semanode/sema/cluster/internal/disklog/stdlog" // restores the standard logger
 )
 
 // DefaultSegmentSize is the default size limit of a segment, in bytes. A new node uses one segment of
