@@ -69,6 +69,7 @@ type Config struct {
 	// of another has succeeded.
 	BackoffBase, BackoffMax time.Duration
 	// Logger, if set, logs failed tries at debug level, and the failures of an [Election] at higher levels.
+	// [github.com/semanode/sema/semaslog.New] adapts a *slog.Logger.
 	Logger hclog.Logger
 	// TracerProvider, if set, enables tracing. One span covers all tries of a call. If the nodes also
 	// have tracing enabled, the trace follows the call through the cluster. Tracing has no overhead

@@ -126,6 +126,7 @@ type Config struct {
 	// Logger receives the node's log and, under the name "raft", the Raft library's log. If nil,
 	// nothing is logged. The node never blocks on the logger: a single goroutine calls it, and
 	// lines are dropped and counted if it is too slow.
+	// [github.com/semanode/sema/semaslog.New] adapts a *slog.Logger.
 	Logger hclog.Logger
 	// AuditLogger receives the audit log: membership changes and, with an AccessFile, forced
 	// releases and denials. If nil, the audit log goes to Logger under the name "audit", and is

@@ -20,6 +20,7 @@ import (
 	_ "github.com/semanode/sema/fence"
 	_ "github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/repotest/importtest/testdata/logsetup"
+	_ "github.com/semanode/sema/semaslog"
 	_ "github.com/semanode/sema/sematest"
 	_ "github.com/semanode/sema/testcluster"
 	_ "github.com/semanode/sema/testcluster/history"
