@@ -15,7 +15,7 @@ var endpoints = []string{"10.0.0.1:7362", "10.0.0.2:7362", "10.0.0.3:7362"}
 
 func main() {
 	files, err := tlsfiles.Open(tlsfiles.Config{
-		Use:  tlsfiles.Client, // the default validates the files as a server's
+		Use:  tlsfiles.Client,
 		CA:   "ca.pem",
 		Cert: "nightly-jobs.pem", // omit Cert and Key if the nodes require no client certificate
 		Key:  "nightly-jobs-key.pem",

@@ -248,7 +248,7 @@ func TestOpenReportsAllErrors(t *testing.T) {
 		{"not yet valid", early.Cert, early.Key, ca.PEM, tlsfiles.Node, []string{"is not valid before", "check the system clock"}},
 		{"another key", good.Cert, late.Key, ca.PEM, tlsfiles.Node, []string{"key.pem", "does not match"}},
 		{"client certificate for a node", client.Cert, client.Key, ca.PEM, tlsfiles.Node, []string{"do not include node.sema", "not valid for server authentication"}},
-		{"client certificate for a server", client.Cert, client.Key, ca.PEM, tlsfiles.Server, []string{"not valid for server authentication"}},
+		{"client certificate for a server", client.Cert, client.Key, ca.PEM, tlsfiles.Server, []string{"not valid for server authentication", "set Use to tlsfiles.Client"}},
 		{"client certificate for a client", client.Cert, client.Key, ca.PEM, tlsfiles.Client, nil},
 		{"a key among the authorities", good.Cert, good.Key, append(bytes.Clone(ca.PEM), good.Key...), tlsfiles.Node, []string{"private key"}},
 		{"truncated CA file", good.Cert, good.Key, append(bytes.Clone(ca.PEM), ca.PEM[:50]...), tlsfiles.Node, []string{"ends in the middle"}},

@@ -94,13 +94,16 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	return m, nil
 }
 
+// clientHint ends the errors that a client gets if it leaves Config.Use at its default.
+const clientHint = " (in a Go client, set Use to tlsfiles.Client)"
+
 // validate returns the errors in the configuration itself.
 func (cfg Config) validate() (errs []error) {
 	switch {
 	case (cfg.Cert == "") != (cfg.Key == ""):
 		errs = append(errs, errors.New("a certificate and its key must be set together: set both files or neither"))
 	case cfg.Cert == "" && cfg.Use != Client:
-		errs = append(errs, errors.New("a server needs a certificate: set the certificate and key files"))
+		errs = append(errs, errors.New("a server needs a certificate: set the certificate and key files"+clientHint))
 	}
 	if cfg.CA == "" && cfg.Use != Server {
 		errs = append(errs, errors.New("a CA is needed to verify the peer's certificate: set the CA file"))
@@ -180,7 +183,9 @@ func parseKeyPair(cfg Config, cert, key []byte, now time.Time) (tls.Certificate,
 	case Node:
 		errs = append(errs, identity.CheckNode(leaf))
 	case Server:
-		errs = append(errs, checkUsage(leaf, x509.ExtKeyUsageServerAuth, "server"))
+		if err := checkUsage(leaf, x509.ExtKeyUsageServerAuth, "server"); err != nil {
+			errs = append(errs, fmt.Errorf("%w%s", err, clientHint))
+		}
 	case Client:
 		errs = append(errs, checkUsage(leaf, x509.ExtKeyUsageClientAuth, "client"))
 	}
