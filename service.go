@@ -31,7 +31,7 @@ type Service interface {
 	Touch(ctx context.Context, name string) (Info, error)
 
 	// Release releases the semaphore. It returns nil if the semaphore is already free, and [ErrNotHeld]
-	// if another client holds it.
+	// if another client holds it. It fails if ctx is done, so use [context.WithoutCancel] in a deferred call.
 	Release(ctx context.Context, name string) error
 
 	// Get returns the holder of the semaphore, or [ErrNotFound] if there is none. Info.Status is

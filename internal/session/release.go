@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/semanode/sema"
@@ -19,7 +20,11 @@ import (
 // between. There is nothing to release then, and the result only indicates whether another client holds
 // the semaphore.
 func (s *Session) Release(ctx context.Context, name string) error {
+	done := ctx.Err()
 	_, err := s.End(ctx, name)
+	if done != nil && errors.Is(err, done) {
+		return fmt.Errorf("%w (the context was done before Release was called: use context.WithoutCancel)", err)
+	}
 	return err
 }
 

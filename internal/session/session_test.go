@@ -462,3 +462,15 @@ func (f expiringNode) Acquire(ctx context.Context, req transport.AcquireRequest)
 	}
 	return info, err
 }
+
+func TestReleaseWithDoneContextNamesTheFix(t *testing.T) {
+	node := new(fakenode.Node)
+	s := session.New(node, id)
+	mustAcquire(t, s, "a")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	failNext(node, ctx.Err())
+	if err := s.Release(ctx, "a"); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "WithoutCancel") {
+		t.Errorf("got %v, want context.Canceled with the fix", err)
+	}
+}
