@@ -5,12 +5,11 @@ import tls from "node:tls";
 import { messageOf } from "../errors.js";
 import type { Settings } from "../settings.js";
 import { Credentials } from "./credentials.js";
+import { Failure, REFUSED, TIMED_OUT } from "./failure.js";
 import type { Node } from "./nodes.js";
 import { IDLE_TIME } from "./timeouts.js";
 
 export const MAX_BODY = 64 << 20;
-export const REFUSED = "connection refused";
-export const TIMED_OUT = "no response in time";
 
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: IDLE_TIME };
 
@@ -21,21 +20,6 @@ const HINTS: [RegExp, string][] = [
   [/alert certificate required/, "the node requires a client certificate: pass cert and key"],
   [/unable to verify|issuer certificate|self.signed/, UNKNOWN_CA],
 ];
-
-/** One try has failed, and another one may succeed. */
-export class Failure extends Error {
-  /** The request may have taken effect. */
-  maybeApplied = true;
-  /** What is at fault: only this connection, the node, the node for now, or every node. */
-  fault: "connection" | "node" | "request" | "cluster" = "node";
-  /** The pause before the next round of tries. */
-  retryAfter = 0;
-
-  constructor(message: string, details?: Partial<Pick<Failure, "maybeApplied" | "fault" | "retryAfter">>) {
-    super(message);
-    Object.assign(this, details);
-  }
-}
 
 export interface HttpRequest {
   method: "GET" | "POST";

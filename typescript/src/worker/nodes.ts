@@ -1,14 +1,53 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { monotonic } from "../clock.js";
+import type { Fields } from "../protocol.js";
 import type { Endpoint } from "../settings.js";
-import type { Try } from "./cluster.js";
-import { Latency } from "./retry.js";
+import type { Failure } from "./failure.js";
 import { awaitAtMost } from "./sync.js";
-import { LOOKUP_PATIENCE } from "./timeouts.js";
+import { LATENCY_LIFETIME, LOOKUP_PATIENCE, MAX_SWITCH_TIME, PEAK_TIME } from "./timeouts.js";
 
 const MAX_ADDRESS_AGE = 60_000;
 const MAX_ADDRESS_AGE_AFTER_FAILURE = 1000;
+
+/** One request of a call. It has no time limit of its own. */
+export interface Try {
+  readonly node: Node;
+  readonly began: number;
+  /** How long the node may hold the request back. */
+  readonly wait: number;
+  readonly response: Promise<Fields>;
+  sent(): boolean;
+  abort(): void;
+  /** Keeps later calls away from the connection, if they would share it. */
+  suspect?(): void;
+  /** The body of a read is arriving, and may be large. */
+  downloading?: boolean;
+  leader?: Node | undefined;
+  /** Why the next try is due. Call `wake` after setting it. */
+  failure?: Failure;
+  wake?: () => void;
+}
+
+/** The slowest recent response of one node. A frozen node sends none, so its time limits stay short. */
+export class Latency {
+  lastResponse = Number.NEGATIVE_INFINITY;
+  #peak = 0;
+  #at = Number.NEGATIVE_INFINITY;
+
+  record(elapsed: number): void {
+    this.lastResponse = monotonic();
+    if (elapsed < this.#peak && monotonic() - this.#at <= PEAK_TIME) return;
+    this.#peak = elapsed;
+    this.#at = monotonic();
+  }
+
+  /** Returns a time limit, raised if the node has been too slow for it. */
+  extend(limit: number): number {
+    if (monotonic() - this.#at > LATENCY_LIFETIME) return limit;
+    return Math.max(limit, Math.min(2 * this.#peak, MAX_SWITCH_TIME));
+  }
+}
 
 /** One address of an endpoint. */
 export class Node {

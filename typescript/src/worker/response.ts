@@ -11,7 +11,7 @@ import {
 } from "../errors.js";
 import { lossError } from "../lease.js";
 import type { Fields } from "../protocol.js";
-import { Failure } from "./http.js";
+import { Failure } from "./failure.js";
 
 /** The error codes that are final. A request that gets one has had no effect. */
 const ERRORS = new Map<unknown, typeof SemaError>([

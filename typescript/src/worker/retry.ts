@@ -2,11 +2,10 @@
 
 import { monotonic } from "../clock.js";
 import { OutcomeUnknownError, type SemaError, UnavailableError } from "../errors.js";
-import type { Call } from "./cluster.js";
-import { type Failure, REFUSED, TIMED_OUT } from "./http.js";
+import { type Failure, REFUSED, TIMED_OUT } from "./failure.js";
 import type { Node, Nodes } from "./nodes.js";
 import { pause, type Scope, sleep } from "./sync.js";
-import { FIRST_PAUSE, LATENCY_LIFETIME, MAX_PAUSE, MAX_SWITCH_TIME, PEAK_TIME, SWITCH_TIME } from "./timeouts.js";
+import { FIRST_PAUSE, MAX_PAUSE, MAX_SWITCH_TIME, SWITCH_TIME } from "./timeouts.js";
 
 /** The budget gains one retry in this time. */
 const REFILL_TIME = 50;
@@ -73,7 +72,7 @@ export class Tries {
   }
 
   /** Returns the error for a call whose time is up. */
-  error({ maybeApplied, lockName }: Pick<Call, "maybeApplied" | "lockName">): SemaError {
+  error({ maybeApplied, lockName }: { maybeApplied?: boolean; lockName?: string | undefined }): SemaError {
     const details = lockName ? { lockName } : {};
     const list = [...this.#reasons].map(([node, why]) => `${node}: ${why}`).join("; ");
     const tried = list && ` (tried ${list})`;
@@ -133,25 +132,5 @@ export class Budget {
         wake();
       }
     }
-  }
-}
-
-/** The slowest recent response of one node. A frozen node sends none, so its time limits stay short. */
-export class Latency {
-  lastResponse = Number.NEGATIVE_INFINITY;
-  #peak = 0;
-  #at = Number.NEGATIVE_INFINITY;
-
-  record(elapsed: number): void {
-    this.lastResponse = monotonic();
-    if (elapsed < this.#peak && monotonic() - this.#at <= PEAK_TIME) return;
-    this.#peak = elapsed;
-    this.#at = monotonic();
-  }
-
-  /** Returns a time limit, raised if the node has been too slow for it. */
-  extend(limit: number): number {
-    if (monotonic() - this.#at > LATENCY_LIFETIME) return limit;
-    return Math.max(limit, Math.min(2 * this.#peak, MAX_SWITCH_TIME));
   }
 }

@@ -1,6 +1,5 @@
-import type { Try } from "./cluster.js";
-import { Failure, TIMED_OUT } from "./http.js";
-import type { Node, Nodes } from "./nodes.js";
+import { Failure, TIMED_OUT } from "./failure.js";
+import type { Node, Nodes, Try } from "./nodes.js";
 import { sleep } from "./sync.js";
 import { SCOUT_DELAY } from "./timeouts.js";
 

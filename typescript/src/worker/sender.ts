@@ -3,8 +3,10 @@
 import { monotonic } from "../clock.js";
 import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError } from "../errors.js";
 import type { Fields } from "../protocol.js";
-import type { Call, Cluster, Try } from "./cluster.js";
-import { Failure, TIMED_OUT } from "./http.js";
+import type { Call } from "./call.js";
+import type { Cluster } from "./cluster.js";
+import { Failure, TIMED_OUT } from "./failure.js";
+import type { Try } from "./nodes.js";
 import { Backoff, Tries } from "./retry.js";
 import { pause, Scope, sleep } from "./sync.js";
 import * as timeouts from "./timeouts.js";

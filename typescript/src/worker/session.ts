@@ -3,9 +3,11 @@ import { messageOf, NotHeldError } from "../errors.js";
 import type { AttemptKey, Fields } from "../protocol.js";
 import type { Cutoff, HeldPart } from "../types.js";
 import { Attempts } from "./attempts.js";
-import { type Call, Cluster } from "./cluster.js";
+import type { Call } from "./call.js";
+import { Cluster } from "./cluster.js";
 import { Queues } from "./queue.js";
 import { linger, warn } from "./report.js";
+import { Sender } from "./sender.js";
 import { awaitAtMost, type Lane, Scope } from "./sync.js";
 import { CALL_TIME, MAX_RELEASE_TIME, MAX_UNDO_TIME, RELEASE_PATIENCE, UNDO_PATIENCE } from "./timeouts.js";
 
@@ -25,6 +27,11 @@ export function isHold(body: Fields, status: number, name: string): boolean {
 export class Session extends Cluster {
   readonly attempts = new Attempts();
   readonly queues = new Queues();
+
+  /** Sends a call until it has a response, its time is up or it is canceled. */
+  send(call: Call): Promise<Fields> {
+    return new Sender(this, call).run();
+  }
 
   async renew(name: string, token: bigint, options: Partial<Call> & Pick<Call, "deadline" | "scope">): Promise<Hold> {
     const body = await this.send({

@@ -6,7 +6,7 @@ import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import { CANCEL, MAX_CALL_SIZE, type Request, translate, WAIT, writeRequest } from "./calls.js";
-import { Failure } from "./http.js";
+import { Failure } from "./failure.js";
 import type { Node } from "./nodes.js";
 import { Message, Writer } from "./protobuf.js";
 import { IDLE_TIME, TRY_TIME } from "./timeouts.js";

@@ -2,8 +2,8 @@
 // open in the background, so no call waits for one. Every retry uses the HTTP API, with the same idempotency key.
 
 import { monotonic } from "../clock.js";
+import type { Call } from "./call.js";
 import { ACQUIRE, kindOf, type Request, WAIT } from "./calls.js";
-import type { Call } from "./cluster.js";
 import type { Transport } from "./http.js";
 import type { Node, Nodes } from "./nodes.js";
 import { jitter } from "./retry.js";

@@ -1,0 +1,17 @@
+export const REFUSED = "connection refused";
+export const TIMED_OUT = "no response in time";
+
+/** One try has failed, and another one may succeed. */
+export class Failure extends Error {
+  /** The request may have taken effect. */
+  maybeApplied = true;
+  /** What is at fault: only this connection, the node, the node for now, or every node. */
+  fault: "connection" | "node" | "request" | "cluster" = "node";
+  /** The pause before the next round of tries. */
+  retryAfter = 0;
+
+  constructor(message: string, details?: Partial<Pick<Failure, "maybeApplied" | "fault" | "retryAfter">>) {
+    super(message);
+    Object.assign(this, details);
+  }
+}
