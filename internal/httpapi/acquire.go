@@ -112,6 +112,9 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 	reply := op.acquired(info, nil)
 	if req.Client != "" {
 		reply.client = in.Attempt.Client
+	} else if err == nil && info.Status == sema.Acquired && info.Owner != in.Owner { // the default owners differ
+		a.log.Warn(sharedAttemptWarning, "name", info.Name, "holder", info.Owner, "from", r.RemoteAddr)
+		reply.body = sharedGrant(info)
 	}
 	return reply, op.result(err)
 }

@@ -31,15 +31,26 @@ type heldJSON struct {
 	AtMost    duration    `json:"atMost,omitempty"`
 	Also      []partJSON  `json:"also,omitempty"`
 	Cutoff    *cutoffJSON `json:"cutoff,omitempty"`
+	Warning   string      `json:"warning,omitempty"`
 }
 
 // heldLock is a response body that becomes a heldJSON only when it is encoded, because that may list 10,000 slots.
 type heldLock sema.Info
 
+// sharedGrant is a heldLock that another address acquired. That is not an error, because a retry may take another route.
+type sharedGrant sema.Info
+
+const sharedAttemptWarning = "attempt was already granted to another address, so two clients may hold the lock: use a random attempt and an owner"
+
 // expand returns the value to encode for a response body.
 func expand(body any) any {
-	if held, ok := body.(heldLock); ok {
-		return heldToJSON(sema.Info(held))
+	switch body := body.(type) {
+	case heldLock:
+		return heldToJSON(sema.Info(body))
+	case sharedGrant:
+		held := heldToJSON(sema.Info(body))
+		held.Warning = sharedAttemptWarning
+		return held
 	}
 	return body
 }
