@@ -69,6 +69,7 @@ type Conn struct {
 
 	// Only the reading goroutine uses these fields.
 	peeked   []byte // see speaksHTTP
+	first    firstRequest
 	frames   frameScanner
 	credit   float64
 	paidAt   time.Time // when credit was last granted for elapsed time
@@ -93,6 +94,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	n, err := c.readPeeked(b)
+	if stream := c.first.scan(b[:n]); stream != 0 {
+		return 0, c.requireHTTP1(stream)
+	}
 	opened, useless := c.frames.scan(b[:n])
 	c.credit += float64(opened)/2 - float64(useless)
 	limit := maxUnfinished
@@ -282,6 +286,7 @@ func (c connCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 			conn.raw.toHTTP = &HTTPConn{conn, info}
 			return nil, nil, credentials.ErrConnDispatched
 		}
+		conn.first.readsLeft = maxFirstReads
 	}
 	if !c.port.identities {
 		conn.Identify()

@@ -83,6 +83,11 @@ export function interpret(
   text: string,
   expected: Expectation,
 ): Fields {
+  if (status === 415 && text === "") {
+    // This is the response of a node's gRPC server.
+    const message = "the HTTP API requires HTTP/1.1 (status 415): configure the proxy to use HTTP/2 only for gRPC";
+    throw new InvalidRequestError(message, { lockName: expected.lockName });
+  }
   return interpretBody(status, retryHeader, parse(text), expected, text);
 }
 
