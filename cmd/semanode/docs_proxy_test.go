@@ -30,9 +30,9 @@ access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_pat
 %s}
 `
 
-// startProxy runs nginx or haproxy with the configuration from docs/http.md, less the lines that contain one of omit.
+// startProxy runs nginx or haproxy with the configuration from docs/http.md. Edits are pairs of old and new text.
 // The first of the three nodes in the configuration is down, and the other two are node.
-func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint {
+func startProxy(t *testing.T, program, node string, edits ...string) (api httpEndpoint, grpcAddr string) {
 	t.Helper()
 	binary, err := exec.LookPath(program)
 	if err != nil {
@@ -47,16 +47,19 @@ func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint
 		t.Fatalf("docs/http.md has no configuration for %s", program)
 	}
 	addr, dir := loopback.FreeAddr(), t.TempDir()
-	config := strings.NewReplacer("10.0.0.1:7362", loopback.FreeAddr(), "10.0.0.2:7362", node, "10.0.0.3:7362", node, "10.0.0.9:8080", addr).Replace(block[1])
+	grpcAddr = addr
+	if program == "nginx" {
+		grpcAddr = loopback.FreeAddr()
+	}
+	config := strings.NewReplacer("10.0.0.1:7362", loopback.FreeAddr(), "10.0.0.2:7362", node, "10.0.0.3:7362", node,
+		"10.0.0.9:8080", addr, "10.0.0.9:8081", grpcAddr).Replace(block[1])
 	for _, match := range regexp.MustCompile(`\S*:\d+`).FindAllString(config, -1) {
 		if !strings.HasPrefix(match, "127.") {
 			t.Fatalf("the configuration has the address %s, which this test does not replace", match)
 		}
 	}
 	config = strings.ReplaceAll(config, "90s", "1h") // a timeout must not pass for a forwarded disconnect
-	for _, text := range omit {
-		config = regexp.MustCompile(".*"+text+".*").ReplaceAllString(config, "")
-	}
+	config = strings.NewReplacer(edits...).Replace(config)
 	file := filepath.Join(dir, "proxy.conf")
 	args := []string{"-db", "-n", "100", "-f", file}
 	if program == "nginx" {
@@ -82,7 +85,7 @@ func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
 	})
-	return httpEndpoint{t, addr}
+	return httpEndpoint{t, addr}, grpcAddr
 }
 
 // httpEndpoint sends requests to a node or a proxy.
@@ -168,7 +171,7 @@ func TestDocumentedProxies(t *testing.T) {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
 			node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
-			proxy := startProxy(t, program, node.grpc[0])
+			proxy, _ := startProxy(t, program, node.grpc[0])
 
 			release := proxy.acquire("job")
 			disconnect := proxy.wait(`"name":"job","owner":"gone"`)
@@ -198,7 +201,7 @@ func TestWebUIBehindPlainNginx(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
-	proxy := startProxy(t, "nginx", node.grpc[0], "proxy_set_header")
+	proxy, _ := startProxy(t, "nginx", node.grpc[0], "proxy_set_header", "#")
 
 	proxy.expect(200, "/page/api.js", "", "Origin: http://"+proxy.addr)
 	release := proxy.acquire("job")

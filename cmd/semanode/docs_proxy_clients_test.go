@@ -1,0 +1,113 @@
+//go:build unix
+
+package main
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
+)
+
+// Each program waits for the lock "job" without a time limit, and then acquires it again and again, which gives the
+// TypeScript client time to open its stream.
+const (
+	pythonWaiter = `import semanode
+client = semanode.Client()
+for _ in range(20):
+    with client.lock("job", owner="python"):
+        print("held")`
+	typeScriptWaiter = `import { Client } from "semanode";
+const client = new Client({ owner: "typescript" });
+for (let i = 0; i < 20; i++) await client.withLock("job", () => console.log("held"));`
+)
+
+// buildTypeScript builds a copy of the package, because other CI steps rebuild the original concurrently.
+func buildTypeScript(t *testing.T) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `cp -R src build.js *.json "$0"; cd "$0"
+		npm ci --include=dev --prefer-offline --no-audit --no-fund --ignore-scripts; node build.js`, dir)
+	cmd.Dir = filepath.Join("..", "..", "typescript")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("building the TypeScript client: %v\n%s", err, out)
+	}
+	return dir
+}
+
+// startWaiter starts a client program in dir, and returns a function that waits for its output.
+func startWaiter(t *testing.T, endpoint, dir, program string, args ...string) func() (string, error) {
+	t.Helper()
+	var out testutil.Buffer
+	cmd := exec.CommandContext(testContext(t), program, args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), "SEMANODE_ENDPOINTS="+endpoint), &out, &out
+	must(t, cmd.Start())
+	wait := sync.OnceValues(func() (string, error) {
+		err := cmd.Wait()
+		return out.String(), err
+	})
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill() // it has usually exited
+		if text, err := wait(); t.Failed() {
+			t.Logf("%s: %v\n%s", program, err, text)
+		}
+	})
+	return wait
+}
+
+func TestClientsBehindDocumentedProxies(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	python := cmp.Or(os.Getenv("SEMA_PYTHON"), "python3")
+	needPrograms(t, python, "node", "npm")
+	built := buildTypeScript(t)
+	startPython := func(t *testing.T, proxy httpEndpoint) func() (string, error) {
+		return startWaiter(t, proxy.addr, filepath.Join("..", "..", "python"), python, "-Bc", pythonWaiter)
+	}
+	startTypeScript := func(t *testing.T, proxy httpEndpoint) func() (string, error) {
+		return startWaiter(t, proxy.addr, built, "node", "--input-type=module", "-e", typeScriptWaiter)
+	}
+
+	for _, program := range []string{"nginx", "haproxy"} {
+		t.Run(program, func(t *testing.T) {
+			// A single node never forwards a call, so the Go client has no reason to bypass the proxy.
+			proxy, grpcAddr := startProxy(t, program, startNodes(t, 1).grpc[0])
+			startGo := func(owner string) *process {
+				return start(t, "lock", "--endpoints", grpcAddr, "--owner", owner, "job", "--", "echo", "held")
+			}
+			release := proxy.acquire("job")
+			gone := startGo("gone")
+			proxy.awaitQueue("job", "gone")
+			gone.kill()
+			goWaiter := startGo("go")
+			proxy.awaitQueue("job", "go")
+			waiters := []func() (string, error){startPython(t, proxy)}
+			proxy.awaitQueue("job", "go", "python")
+			waiters = append(waiters, startTypeScript(t, proxy))
+			proxy.awaitQueue("job", "go", "python", "typescript")
+
+			proxy.expect(200, "/v1/release", release)
+			if r := goWaiter.result(); r.code != 0 || r.stdout != "held\n" {
+				t.Errorf("the Go waiter exited with code %d and the output %q", r.code, r.stdout)
+			}
+			for _, wait := range waiters {
+				out, err := wait()
+				must(t, err)
+				expectContains(t, out, "held")
+			}
+			proxy.acquire("job")
+		})
+	}
+
+	t.Run("only HTTP2", func(t *testing.T) {
+		proxy, _ := startProxy(t, "haproxy", startNodes(t, 1).grpc[0], "default_backend sema_http", "default_backend sema_grpc")
+		for _, wait := range []func() (string, error){startPython(t, proxy), startTypeScript(t, proxy)} {
+			out, _ := wait() // the program fails
+			expectContains(t, out, "InvalidRequest", "HTTP/1.1")
+		}
+	})
+}
