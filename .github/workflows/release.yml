@@ -95,16 +95,17 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: release
+    permissions:
+      id-token: write # trusted publishing
     steps:
       - uses: actions/download-artifact@v4
         with:
           name: release
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: ^24.5.0 # trusted publishing needs npm 11.5.1 or later
           registry-url: https://registry.npmjs.org
       - env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
           CHANNEL: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
         run: npm publish "./semanode-${GITHUB_REF_NAME#v}.tgz" --tag "$CHANNEL"
 
