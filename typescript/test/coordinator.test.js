@@ -4,26 +4,15 @@ import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import cron from "node-cron";
-import { Client, ClientClosedError, InvalidRequestError, OutcomeUnknownError, UnavailableError } from "semanode";
+import { Client, ClientClosedError, InvalidRequestError } from "semanode";
 import { startNode } from "semanode/testing";
 import { startCluster } from "./cluster.js";
-import { collect, eventually, longTTL, startProgram, timeout } from "./fixtures.js";
+import { collect, eventually, longTTL, startProgram, timeout, whenAvailable } from "./fixtures.js";
 import { busy, failure, hang, mockNode } from "./mock.js";
 
 const periods = process.env.SEMA_LONG ? 10 : 3;
 /** How far the clock of each replica is behind. */
 const skews = [0, 300, 600];
-
-/** Returns the result of `call`, which it repeats while the cluster has no leader or responds too late. */
-async function whenAvailable(t, call) {
-  for (;;) {
-    try {
-      return await call();
-    } catch (error) {
-      if (t.signal.aborted || !(error instanceof UnavailableError || error instanceof OutcomeUnknownError)) throw error;
-    }
-  }
-}
 
 /** Schedules a task in this process for every second, and returns it with the errors that node-cron logs. */
 function schedule(t, job, runCoordinator) {
@@ -119,6 +108,7 @@ describe("the run coordinator", { concurrency: true, timeout: 2 * timeout }, () 
     const failed = new Promise((resolve) => task.once("task:failed", resolve));
     await task.start();
     await failed;
+    t.diagnostic("the task has crashed");
     await eventually(t, async () => {
       const locks = await whenAvailable(t, () => collect(client.list("app/job:")));
       return locks.length > 0 && locks.every(({ holders }) => holders[0].finished);

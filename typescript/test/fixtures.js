@@ -27,10 +27,21 @@ export async function eventually(t, condition) {
   while (!(await condition())) await sleep(20, undefined, { signal: t.signal });
 }
 
+/** Returns the result of `call`, which it repeats while the cluster has no leader or responds too late. */
+export async function whenAvailable(t, call) {
+  for (;;) {
+    try {
+      return await call();
+    } catch (error) {
+      if (t.signal.aborted || !["UnavailableError", "OutcomeUnknownError"].includes(error.name)) throw error;
+    }
+  }
+}
+
 /** Waits until a lock has these numbers of holders and waiters. */
 export function awaitState(t, client, name, holding, waiting) {
   return eventually(t, async () => {
-    const state = await client.get(name);
+    const state = await whenAvailable(t, () => client.get(name));
     return state.holding === holding && state.waiting === waiting;
   });
 }

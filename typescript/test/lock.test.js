@@ -66,7 +66,7 @@ describe("a lock", { concurrency: true, timeout }, () => {
       assert.rejects(fetch(`http://${silent.endpoint}/get`, { signal }), NotHeldError),
       assert.rejects(sleep(longTTL, 0, { signal }), { name: "AbortError" }),
     ];
-    const derived = AbortSignal.any([signal]);
+    const derived = AbortSignal.any?.([signal]) ?? signal;
     await silent.received("get");
     await Promise.all([release(), ...calls]);
     assert.equal(derived.reason, signal.reason);

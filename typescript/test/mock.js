@@ -56,7 +56,10 @@ export async function mockNode(t, handlers = {}) {
     response.writeHead(status, headers).end(typeof result === "string" ? result : JSON.stringify(result));
   });
   await once(server.listen(0, "127.0.0.1", 2048), "listening");
-  t.after(() => server.close().closeAllConnections());
+  t.after(() => {
+    server.close();
+    server.closeAllConnections();
+  });
   const node = {
     server,
     log,

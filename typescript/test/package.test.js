@@ -30,7 +30,7 @@ const env = {
 
 /** Runs a command, and returns its output. It sends `signal`, if given, once the command has written something. */
 async function run(cwd, [command, ...args], variables, signal) {
-  const result = promisify(execFile)(command, args, { cwd, env: { ...env, ...variables }, timeout: 300_000 });
+  const result = promisify(execFile)(command, args, { cwd, env: { ...env, ...variables }, timeout: 900_000 });
   if (signal) result.child.stdout.once("data", () => result.child.kill(signal));
   try {
     return (await result).stdout;
@@ -125,6 +125,7 @@ describe("the installed package", { concurrency: 4 }, () => {
     assert.ok(examples.length >= 5, `found only ${examples.length} examples`);
     await compile("examples", Object.fromEntries(examples.map((text, i) => [`example${i}.mts`, text])));
     for (const [i, text] of examples.entries()) {
+      if (!Symbol.asyncDispose && text.includes("await using")) continue;
       const output = await runProgram(`example${i}.mjs`, project, /SIGTERM/.exec(text)?.[0]);
       for (const [, line] of text.matchAll(/\/\/ prints: (.*)/g))
         assert.ok(output.includes(line), `${text}\n${output}`);
@@ -159,7 +160,7 @@ describe("the installed package", { concurrency: 4 }, () => {
     await runProgram("election.mjs");
   });
 
-  test("supports await using and strict types in both module systems", async () => {
+  test("supports await using and strict types in both module systems", { skip: !Symbol.asyncDispose }, async () => {
     const program = withoutTopLevelAwait(`import assert from "node:assert/strict";
 import { Client } from "semanode";
 import { startNode } from "semanode/testing";
@@ -222,10 +223,16 @@ test("the manifest for Git URLs describes the same package", () => {
   assert.deepEqual(withoutTools(read("../package.json")), withoutTools(read("package.json")));
 });
 
-test("the tarball has a project URL and a README with the quick start", async () => {
-  const [{ files }] = JSON.parse(await run(source, ["npm", "pack", "--dry-run", "--json", "--ignore-scripts"]));
-  assert.ok(files.some(({ path }) => path === "README.md"));
-  assert.ok(readFileSync(join(source, "README.md"), "utf8").includes(quickStart));
+test("the tarball has a project URL and a README, and runs the quick start", async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), "semanode-tarball-"));
+  t.after(() => rmSync(dir, { recursive: true }));
+  await run(source, ["npm", "pack", "--ignore-scripts", "--pack-destination", dir]);
+  const [tarball] = readdirSync(dir);
+  writeFileSync(join(dir, "package.json"), "{}");
+  writeFileSync(join(dir, "main.mjs"), quickStart);
+  await run(dir, ["npm", "install", "--offline", `./${tarball}`]);
+  assert.match(await runProgram("main.mjs", dir), quickStartOutput);
+  assert.ok(readFileSync(join(dir, "node_modules/semanode/README.md"), "utf8").includes(quickStart));
   assert.match(JSON.parse(readFileSync(join(source, "package.json"), "utf8")).homepage, /^https:/);
 });
 

@@ -43,7 +43,8 @@ it("a token above 2^53 keeps its precision in every request and response", { tim
   const client = new Client({ endpoints: `http://127.0.0.1:${server.address().port}` });
   t.after(async () => {
     await client.close();
-    server.close().closeAllConnections();
+    server.close();
+    server.closeAllConnections();
   });
 
   await client.withLock(name, { ttl: shortTTL }, async (lock) => {

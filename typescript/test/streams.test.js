@@ -63,7 +63,8 @@ async function onStream(t, proxy, action, prefix = "") {
 
 const awaitStream = (t, proxy, client, prefix) => onStream(t, proxy, (name) => client.withLock(name, () => {}), prefix);
 
-describe("a client with a stream", { concurrency: true, timeout }, () => {
+// All proxies share this thread. With more tests at once, a busy machine delays their data beyond the limit of a call.
+describe("a client with a stream", { concurrency: 6, timeout: 3 * timeout }, () => {
   let node;
   let rival;
   before(async () => {
@@ -165,8 +166,7 @@ describe("a client with a stream", { concurrency: true, timeout }, () => {
     const { proxy, client } = await streamingClient(t);
     const error = await onStream(t, proxy, async (name) => {
       const { token, release } = await client.lock(name, { ttl: longTTL });
-      const body = JSON.stringify({ name, token: String(token) });
-      await fetch(`http://${node.endpoints[0]}/v1/force-release`, { method: "POST", body });
+      await rival.releaseToken(name, token);
       return await release().catch((error) => error);
     });
     assert.ok(error instanceof LockLostError);

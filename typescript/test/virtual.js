@@ -127,7 +127,8 @@ export async function fakeNode(reply, { streams = false } = {}) {
     socket.on("close", () => node.open--);
   });
   closers.push(() => {
-    server.close().closeAllConnections();
+    server.close();
+    server.closeAllConnections();
     rmSync(directory, { recursive: true, force: true });
   });
   await once(server.listen({ path: node.path, backlog: 2048 }), "listening");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { LockLostError } from "semanode";
 import { startNode } from "semanode/testing";
-import { awaitState, collect, eventually, longTTL, shortTTL, startProxy, timeout } from "./fixtures.js";
+import { awaitState, collect, eventually, longTTL, shortTTL, startProxy, timeout, whenAvailable } from "./fixtures.js";
 
 // The tests run in sequence, because a crowd of waiters delays everything else in the process.
 describe("with a real node", { timeout: 5 * timeout }, () => {
@@ -15,7 +15,7 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
   });
   after(() => node?.stop());
 
-  const list = (prefix) => collect(rival.list(prefix));
+  const list = (t, prefix) => whenAvailable(t, () => collect(rival.list(prefix)));
 
   /** Returns a client with its own connections, and the proxy that they pass through. */
   async function proxiedClient(t) {
@@ -32,6 +32,7 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
       blockers.push(await rival.lock(names[i], { ttl: longTTL, also: names.slice(i + 1, i + 32) }));
     }
     const controller = new AbortController();
+    t.after(() => controller.abort()); // after a failure, the waiters would slow down the later tests
     const options = { ttl: longTTL, signal: controller.signal };
     const order = [];
     const waiters = Promise.allSettled(
@@ -41,14 +42,14 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
         }),
       ),
     );
-    await eventually(t, async () => (await list(`${prefix}/`)).every(({ waiting }) => waiting > 0));
+    await eventually(t, async () => (await list(t, `${prefix}/`)).every(({ waiting }) => waiting > 0));
 
     // Another name can be acquired, and is renewed.
     await client.withLock(`${prefix}/other`, { ttl: 2 * shortTTL }, async ({ name, check }) => {
       const expiries = new Set();
       await eventually(t, async () => {
         check();
-        return expiries.add(Number((await client.get(name)).holders[0].expiresAt)).size > 1;
+        return expiries.add(Number((await whenAvailable(t, () => client.get(name))).holders[0].expiresAt)).size > 1;
       });
     });
 
@@ -61,7 +62,7 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
     );
     assert.ok(proxy.peak > 0 && proxy.peak <= maxConnections, `${proxy.peak} connections`);
     await Promise.all(blockers.map((blocker) => blocker.release()));
-    await eventually(t, async () => (await list(`${prefix}/`)).length === 0);
+    await eventually(t, async () => (await list(t, `${prefix}/`)).length === 0);
   }
 
   /** The tries that may stay open if the machine stalls. overload.test.js checks the limit without them. */
