@@ -12,7 +12,7 @@ import { buildSync } from "esbuild";
 
 process.chdir(dirname(fileURLToPath(import.meta.url)));
 const manifest = createRequire(import.meta.url).resolve("typescript/package.json");
-const tsc = join(dirname(manifest), JSON.parse(readFileSync(manifest, "utf8")).bin.tsc);
+const tsc = join(dirname(manifest), "lib/tsc.js"); // early versions of Node.js 20 cannot load bin/tsc
 
 function compile(...flags) {
   const { status } = spawnSync(process.execPath, [tsc, ...flags], { stdio: "inherit" });

@@ -63,7 +63,7 @@ async function compile(name, files, options) {
     ...options,
   };
   writeFileSync(join(project, `${name}.json`), JSON.stringify({ compilerOptions, files: Object.keys(files) }));
-  await run(project, [join(source, "node_modules/.bin/tsc"), "-p", `${name}.json`]);
+  await run(project, [process.execPath, join(source, "node_modules/typescript/lib/tsc.js"), "-p", `${name}.json`]);
 }
 
 /** Moves the statements after the imports into a function, because CommonJS has no top-level await. */
