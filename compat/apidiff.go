@@ -112,11 +112,28 @@ func importable(dir string) (map[string]*types.Package, error) {
 		public = append(public, p.Types)
 		found[p.PkgPath] = p.Types
 	}
+	adoptMovedTypes(public)
 	adoptInternalTypes(public)
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s has no packages", dir)
 	}
 	return found, err
+}
+
+// adoptMovedTypes handles a type that has moved between public packages and left an alias of the same name. The type
+// appears to be declared at the alias, so that its fields and methods are compared with those of the old version.
+func adoptMovedTypes(public []*types.Package) {
+	for _, pkg := range public {
+		for _, name := range pkg.Scope().Names() {
+			alias, ok := pkg.Scope().Lookup(name).Type().(*types.Alias)
+			if !ok {
+				continue
+			}
+			if named, ok := alias.Rhs().(*types.Named); ok && named.Obj().Name() == name && slices.Contains(public, named.Obj().Pkg()) {
+				*named.Obj() = *types.NewTypeName(named.Obj().Pos(), pkg, name, named.Origin())
+			}
+		}
+	}
 }
 
 // adoptInternalTypes makes the internal types that importing programs can use appear to be declared in the public

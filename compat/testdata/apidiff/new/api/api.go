@@ -12,3 +12,5 @@ type (
 type Wrapper struct{ *moved.Embedded }
 
 const One = moved.One
+
+type Public struct{ Kept int }

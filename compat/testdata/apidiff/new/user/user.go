@@ -7,3 +7,5 @@ import (
 
 func Same(moved.Kept, api.Renamed) {}
 func Changed(api.Struct)           {}
+
+type Public = api.Public

@@ -5,3 +5,5 @@ import "sample/api"
 
 func Same(api.Kept, api.Renamed) {}
 func Changed(api.Kept)           {}
+
+type Public struct{ Kept, Removed int }
