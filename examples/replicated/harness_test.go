@@ -25,6 +25,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jonboulle/clockwork"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
@@ -132,24 +133,28 @@ func startReplicas(t *testing.T, ttl time.Duration, clocks ...string) replicas {
 	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr())
 	var all replicas
 	for i, clock := range clocks {
-		r := &replica{
-			t: t, id: fmt.Sprint("n", i+1), dir: t.TempDir(), http: loopback.FreeAddr(), grpc: loopback.FreeAddr(),
-			program: os.Args[0], clock: clock,
-		}
-		r.args = []string{"-id", r.id, "-data", r.dir, "-http", r.http, "-grpc", r.grpc, "-peers", peers, "-ttl", ttl.String()}
-		r.start()
-		t.Cleanup(func() {
-			r.kill()
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", r.id, r.log.String())
-			}
-		})
-		all = append(all, r)
+		all = append(all, startReplica(t, fmt.Sprint("n", i+1), clock, "-peers", peers, "-ttl", ttl.String()))
 	}
 	for _, r := range all {
 		r.awaitProbe("/readyz", http.StatusOK, "ok")
 	}
 	return all
+}
+
+// startReplica starts a replica with an empty disk. args holds the flags that all replicas share.
+func startReplica(t *testing.T, id, clock string, args ...string) *replica {
+	r := &replica{
+		t: t, id: id, dir: t.TempDir(), http: loopback.FreeAddr(), grpc: loopback.FreeAddr(),
+		program: os.Args[0], clock: clock, args: args,
+	}
+	r.start()
+	t.Cleanup(func() {
+		r.kill()
+		if t.Failed() {
+			t.Logf("log of %s:\n%s", r.id, r.log.String())
+		}
+	})
+	return r
 }
 
 func (r *replica) must(err error) {
@@ -160,7 +165,8 @@ func (r *replica) must(err error) {
 }
 
 func (r *replica) start() {
-	process, exited := exec.Command(r.program, r.args...), make(chan struct{})
+	args := append([]string{"-id", r.id, "-data", r.dir, "-http", r.http, "-grpc", r.grpc}, r.args...)
+	process, exited := exec.Command(r.program, args...), make(chan struct{})
 	process.Env = append(os.Environ(), clockVariable+"="+r.clock)
 	process.Stderr = &r.log
 	commands, err := process.StdinPipe()
@@ -328,6 +334,18 @@ func (all replicas) admin(f func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithTimeout(all[0].t.Context(), testutil.Timeout)
 	defer cancel()
 	return f(ctx, c)
+}
+
+// remove removes r from the cluster of these replicas.
+func (all replicas) remove(r *replica) {
+	r.t.Helper()
+	testutil.Eventually(r.t, r.id+" is removed", func() error {
+		err := all.admin(func(ctx context.Context, c *client.Client) error { return c.RemoveNode(ctx, r.id, false) })
+		if !errors.Is(err, sema.ErrMembership) { // that error means that a slow node appeared unreachable
+			r.must(err)
+		}
+		return err
+	})
 }
 
 // status returns the replica's own view of its node.

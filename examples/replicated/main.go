@@ -1,10 +1,5 @@
-// Replicated is an application with three replicas. Each embeds a Sema node, and the elected replica runs
-// the scheduled jobs. To try it, run this in three terminals, with N set to 1, 2 and 3:
-//
-//	go run . -id n$N -data data/n$N -http 127.0.0.1:808$N -grpc 127.0.0.1:736$N
-//
-// Every replica needs a persistent data directory. Deploy one replica at a time, and wait for its /readyz
-// before the next. For how to replace a replica that lost its disk, see docs/go.md#embedding-a-node.
+// Replicated is an application with three or more replicas. Each embeds a Sema node, and the elected replica runs
+// the scheduled jobs. README.md shows how to start, add and remove replicas.
 package main
 
 import (
@@ -18,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -31,11 +27,12 @@ import (
 )
 
 var (
-	id       = flag.String("id", "", "this replica's ID in -peers")
+	id       = flag.String("id", "", "this replica's ID in -peers or -added")
 	dataDir  = flag.String("data", "", "persistent data directory")
 	httpAddr = flag.String("http", "127.0.0.1:8080", "address for /livez, /readyz, /metrics and /leader")
 	grpcAddr = flag.String("grpc", "127.0.0.1:7362", "address for semanode commands, such as status and remove")
-	peerList = flag.String("peers", "n1=127.0.0.1:7371,n2=127.0.0.1:7372,n3=127.0.0.1:7373", "Raft addresses of all replicas")
+	peerList = flag.String("peers", "n1=127.0.0.1:7371,n2=127.0.0.1:7372,n3=127.0.0.1:7373", "Raft addresses of the initial replicas; never change this list")
+	added    = flag.String("added", "", "Raft addresses of the replicas that were added later, in the format of -peers")
 	ttl      = flag.Duration("ttl", 15*time.Second, "how long no job runs after the elected replica crashes")
 )
 
@@ -133,19 +130,23 @@ func nodeConfig(metrics prometheus.Registerer) (cluster.Config, error) {
 	if err != nil {
 		return cluster.Config{}, err
 	}
+	all, err := cluster.ParsePeers(strings.TrimSuffix(*peerList+","+*added, ","))
+	if err != nil {
+		return cluster.Config{}, fmt.Errorf("-added: %w", err)
+	}
 	config := cluster.Config{
 		ID: *id, DataDir: *dataDir, GRPCAddr: *grpcAddr, Peers: peers, Metrics: metrics, Version: version,
 		Logger: hclog.New(&hclog.LoggerOptions{Name: "sema", Level: hclog.Warn}),
 	}
-	for _, peer := range peers {
+	for _, peer := range all {
 		if peer.ID == *id {
 			config.RaftAddr = peer.Addr
 		} else {
-			config.Join = append(config.Join, peer.Addr) // lets a replica that lost its disk join again
+			config.Join = append(config.Join, peer.Addr) // used by a replica that is new or has lost its disk
 		}
 	}
 	if config.RaftAddr == "" {
-		return config, fmt.Errorf("-id %q is not in -peers %s", *id, *peerList)
+		return config, fmt.Errorf("-id %q is not in -peers %s: list a new replica in -added", *id, *peerList)
 	}
 	return config, nil
 }

@@ -4,16 +4,18 @@ package main
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"net/http"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -148,19 +150,68 @@ func TestEmptyReplicaIsNotReadyUntilReplaced(t *testing.T) {
 			t.Fatalf("%s is ready with an empty disk", r.id)
 		}
 
-		testutil.Eventually(t, r.id+" is removed", func() error {
-			err := others.admin(func(ctx context.Context, c *client.Client) error { return c.RemoveNode(ctx, r.id, false) })
-			if !errors.Is(err, sema.ErrMembership) { // that error means that a slow node appeared unreachable
-				r.must(err)
-			}
-			return err
-		})
+		others.remove(r)
 		r.awaitProbe("/readyz", http.StatusOK, "ok")
 		if !r.status().Voter {
 			t.Fatalf("%s is ready but not a voter, so stopping the next replica would stop the cluster", r.id)
 		}
 	}
 	all.awaitRuns(1)
+}
+
+// The cluster grows to five replicas and shrinks to three. In the end, only the added replicas are running.
+func TestLocksSurviveGrowingAndShrinking(t *testing.T) {
+	initial := startReplicas(t, longTTL, realClock, realClock, realClock)
+	all, running := slices.Clone(initial), slices.Clone(initial)
+	var held sema.Info
+	testutil.Must(t, all.admin(func(ctx context.Context, c *client.Client) (err error) {
+		held, err = c.Acquire(ctx, "held", "holder", time.Hour)
+		return err
+	}))
+	check := func() {
+		t.Helper()
+		for _, r := range running {
+			r.must(replicas{r}.admin(func(ctx context.Context, c *client.Client) error {
+				if got, err := c.Acquire(ctx, "held", "competitor", time.Hour); err != nil || got.Status != sema.OwnedBySomeoneElse {
+					return fmt.Errorf("acquire of a held lock returned %+v, %v", got, err)
+				}
+				_, err := c.TouchToken(ctx, "held", held.Token)
+				return err
+			}))
+		}
+		elected := running.elected()
+		for _, r := range running.without(elected) {
+			r.awaitProbe("/leader", http.StatusServiceUnavailable, elected.http)
+		}
+		all.awaitRuns(1) // also fails if a period ran twice
+	}
+
+	args := append(slices.Clone(initial[0].args), "-added", "n4="+loopback.FreeAddr()+",n5="+loopback.FreeAddr())
+	for _, id := range []string{"n4", "n5"} {
+		r := startReplica(t, id, realClock, args...)
+		r.awaitProbe("/readyz", http.StatusOK, "ok")
+		if !r.status().Voter {
+			t.Fatalf("%s is ready but not a voter", r.id)
+		}
+		all, running = append(all, r), append(running, r)
+	}
+	check()
+
+	for _, r := range initial[1:] {
+		r.stop()
+		running = running.without(r)
+		running.remove(r)
+	}
+	last := initial[0]
+	last.stop()
+	last.args = args // an initial replica accepts -added with its existing data
+	last.start()
+	last.awaitProbe("/readyz", http.StatusOK, "ok")
+	check()
+
+	last.stop() // two replicas are a majority only if both removals took effect
+	running = running.without(last)
+	check()
 }
 
 // This is the outage that the readiness check prevents.
