@@ -2,12 +2,14 @@ package redis
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -54,6 +56,29 @@ func TestOnlyOwnerReleasesRunAfterClose(t *testing.T) {
 					g.expectWrites(strings.TrimSpace("k j " + writes))
 				})
 			})
+		}
+	}
+}
+
+func TestDroppedReleaseIsLogged(t *testing.T) {
+	for sameGateway, want := range map[bool]int{true: 0, false: 1} {
+		var log testutil.Buffer
+		run(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, g *gateway) {
+			holder := g
+			if !sameGateway {
+				holder = start(t, Config{}, g.cluster)
+			}
+			holder.dial().play("MSETNX k a j a => :1")
+			release, c := g.cluster.block(), g.dial()
+			c.write(encode("DELIFEQ", "k", "a") + encode("DELIFEQ", "j", "a"))
+			synctest.Wait()
+			c.Close()
+			synctest.Wait()
+			release()
+			synctest.Wait()
+		})
+		if got := strings.Count(log.String(), "wait for the reply"); got != want {
+			t.Errorf("same gateway=%v: got %d warnings, want %d:\n%s", sameGateway, got, want, log.String())
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (c *conn) auth(args [][]byte) resp.Value {
 // logIn authenticates the connection. It compares hashes, so that its timing does not reveal the password's length.
 func (c *conn) logIn(user, password []byte) resp.Value {
 	hash := sha256.Sum256(password)
-	correct := subtle.ConstantTimeCompare(hash[:], c.server.passwordHash[:]) == 1 || c.server.config.Password == ""
+	correct := subtle.ConstantTimeCompare(hash[:], c.server.passwordHash.Load()[:]) == 1 || c.server.config.Password == ""
 	if !correct || string(user) != "default" {
 		c.server.metrics.authFailures.Inc()
 		return resp.Error("WRONGPASS invalid username-password pair or user is disabled.")

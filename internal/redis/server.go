@@ -28,7 +28,7 @@ const (
 // Server is a gateway. It keeps no state that outlives a connection, except for caches.
 type Server struct {
 	config       Config
-	passwordHash [sha256.Size]byte
+	passwordHash atomic.Pointer[[sha256.Size]byte]
 	keyspace     *keyspace.Keyspace
 	scripts      *script.Cache
 	scriptSlots  scriptSlots
@@ -56,7 +56,6 @@ func Open(config Config) (*Server, error) {
 	}
 	s := &Server{
 		config:          config.withDefaults(),
-		passwordHash:    sha256.Sum256([]byte(config.Password)),
 		scripts:         script.NewCache(),
 		scriptSlots:     newScriptSlots(),
 		readiness:       readiness{turn: make(chan struct{}, 1)},
@@ -64,6 +63,7 @@ func Open(config Config) (*Server, error) {
 		conns:           make(map[*conn]struct{}),
 		unauthenticated: connlimit.NewFIFO(connlimit.MaxPending),
 	}
+	s.SetPassword(config.Password)
 	s.metrics = newMetrics(s)
 	s.keyspace = keyspace.New(measuredSwapper{config.Swapper, s.metrics}, config.AllowPlainSet, s.config.Logger)
 	if config.Metrics != nil {
@@ -73,6 +73,12 @@ func Open(config Config) (*Server, error) {
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
+}
+
+// SetPassword replaces the password of a Server that was opened with one. Authenticated connections stay open.
+func (s *Server) SetPassword(password string) {
+	hash := sha256.Sum256([]byte(password))
+	s.passwordHash.Store(&hash)
 }
 
 // Serve accepts connections until the Server shuts down, and then returns nil. It closes the listener.

@@ -11,6 +11,7 @@
 package keyspace
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -30,15 +31,16 @@ type Keyspace struct {
 	allowPlainSet bool
 	guesses       guesses
 
-	log                           *slog.Logger
-	keyWarnings, identityWarnings *ratelimit.Limiter
+	log                                         *slog.Logger
+	keyWarnings, identityWarnings, dropWarnings *ratelimit.Limiter
 }
 
 // New returns a Keyspace. Unless allowPlainSet is true, it rejects a SET or MSET that creates a key without a
 // condition or an earlier read, which is how a cache would be used.
 func New(swapper wire.Swapper, allowPlainSet bool, log *slog.Logger) *Keyspace {
 	return &Keyspace{swapper: swapper, attempts: session.NewAllocator(), allowPlainSet: allowPlainSet, log: log,
-		keyWarnings: ratelimit.New(warningInterval, 1), identityWarnings: ratelimit.New(warningInterval, 1)}
+		keyWarnings: ratelimit.New(warningInterval, 1), identityWarnings: ratelimit.New(warningInterval, 1),
+		dropWarnings: ratelimit.New(warningInterval, 1)}
 }
 
 // BeginAttempt opens an attempt for a swap outside a session. A gateway uses one client ID for all of its swaps, because
@@ -47,6 +49,15 @@ func (k *Keyspace) BeginAttempt() session.OpenAttempt { return k.attempts.Begin(
 
 // warn logs the mistakes of a finished job that its library is likely to hide.
 func (k *Keyspace) warn(job *Job) {
+	if errors.Is(job.Err, ErrDropped) {
+		if suppressed, ok := k.dropWarnings.Allow(); ok {
+			k.log.Warn("dropped a Redis command of a closed connection; if it was a release, the lock may still be held: "+
+				"wait for the reply before closing", "suppressed", suppressed)
+		}
+	}
+	if job.Err != nil {
+		return
+	}
 	if job.tx.tooManyKeys {
 		if suppressed, ok := k.keyWarnings.Allow(); ok {
 			k.log.Warn("rejected a Redis command with too many keys: lock fewer names at once",

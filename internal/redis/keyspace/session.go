@@ -59,9 +59,7 @@ func (s *Session) MarkClosed() { s.closedAt.CompareAndSwap(0, s.space.guesses.up
 func (s *Session) Do(ctx context.Context, jobs []*Job) (n int) {
 	n = s.finishSome(ctx, jobs)
 	for _, job := range jobs[:n] {
-		if job.Err == nil {
-			s.space.warn(job)
-		}
+		s.space.warn(job)
 	}
 	if s.alone = max(0, s.alone-n); n == len(jobs) {
 		s.latest = view{}

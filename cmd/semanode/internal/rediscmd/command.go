@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"os/signal"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
@@ -36,7 +39,7 @@ go to stderr. With --metrics-addr, /readyz reports whether the cluster responds.
 Every client of the gateway has the permissions of the gateway's certificate or
 access token. An address that other machines can reach requires TLS and a
 password, or --insecure. The gateway reloads certificates when they change and
-on SIGHUP.
+on SIGHUP, which also reloads the password.
 
 On SIGTERM or SIGINT, the gateway finishes the commands in progress and exits.
 Locks stay held.` + output.DocsLink + "docs/redis.md"
@@ -171,6 +174,9 @@ func (f *flags) prepareProcess(cmd *cobra.Command, log hclog.Logger) {
 // serve runs the gateway until the command's context is done or a listener fails.
 func (f *flags) serve(cmd *cobra.Command, cfg Config) (err error) {
 	ctx, log := cmd.Context(), cfg.Logger
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	var opened atomic.Pointer[Gateway]
 	servers, err := f.debug.Open(ctx, log, func(metrics prometheus.Gatherer) http.Handler { return healthHandler(opened.Load, metrics) })
 	if err != nil {
@@ -189,12 +195,17 @@ func (f *flags) serve(cmd *cobra.Command, cfg Config) (err error) {
 	if err := gateway.ready(ctx); err != nil && ctx.Err() == nil {
 		log.Warn("cluster is not available; commands fail until it is", "endpoints", f.cluster.Endpoints, "error", err)
 	}
-	select {
-	case <-ctx.Done():
-		log.Info("stopping", "cause", context.Cause(ctx))
-		daemon.NotifyStopping(log)
-	case err = <-servers.Failed:
-	case err = <-gateway.Failed():
+	for {
+		select {
+		case <-hangups:
+			gateway.reloadPassword(f.passwordFile)
+			continue
+		case <-ctx.Done():
+			log.Info("stopping", "cause", context.Cause(ctx))
+			daemon.NotifyStopping(log)
+		case err = <-servers.Failed:
+		case err = <-gateway.Failed():
+		}
+		return errors.Join(err, gateway.Close())
 	}
-	return errors.Join(err, gateway.Close())
 }

@@ -35,3 +35,18 @@ func readPassword(path string) (string, error) {
 	}
 	return password, nil
 }
+
+// reloadPassword reads the password file again, if there is one. After an error, the previous password stays valid.
+func (g *Gateway) reloadPassword(path string) {
+	if path == "" {
+		return
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // reading a pipe could block forever
+		g.log.Warn("keeping the previous password: only a regular file can be reloaded", "file", path)
+	} else if password, err := readPassword(path); err != nil {
+		g.log.Error("keeping the previous password", "error", err)
+	} else {
+		g.server.SetPassword(password)
+		g.log.Info("reloaded the password", "file", path)
+	}
+}
