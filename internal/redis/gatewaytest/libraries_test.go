@@ -136,7 +136,7 @@ const refreshScript = `if redis.call("get", KEYS[1]) ~= ARGV[1] then return 0 en
 if ARGV[2] == "0" then return redis.call("persist", KEYS[1]) end
 return redis.call("expire", KEYS[1], ARGV[2])`
 
-// sequences imitates libraries whose languages these tests do not install.
+// sequences imitates libraries whose languages the default CI run does not install.
 var sequences = map[string][]exchange{
 	"like Laravel": {
 		{[]string{"SELECT", "1"}, "+OK"},
