@@ -37,7 +37,7 @@ func TestServeStartupErrorsChangeNoFiles(t *testing.T) {
 		{"grpc address in use", nil, []string{"--grpc-addr", taken.Addr().String()}, []string{"grpc address", taken.Addr().String(), "address already in use"}},
 		{"another node's directory", nil, []string{"--id", "n2", "--peers", "n2=127.0.0.1:7001"}, []string{`belongs to node "n1"`, `"n2"`}},
 		{"another cluster's name", nil, []string{"--cluster-name", "other"}, []string{"belongs to the cluster", `"other"`, `start with --cluster-name ""`}},
-		{"another cluster's peers", nil, []string{"--peers", peers + ",n2=127.0.0.1:7002"}, []string{"with the initial members " + peers, "use another directory"}},
+		{"another cluster's peers", nil, []string{"--peers", peers + ",n2=127.0.0.1:7002"}, []string{"with the initial members " + peers, "add nodes with --join", "use another directory only if"}},
 		{"directory without node.json", func(t *testing.T, dir string) {
 			must(t, os.Remove(filepath.Join(dir, "node.json")))
 		}, nil, []string{"does not belong to a node"}},

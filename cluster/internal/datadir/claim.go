@@ -50,6 +50,9 @@ func Claim(dir string, owner Owner) (f BootstrapRecord, err error) {
 	return f, f.BelongsTo(owner, dir)
 }
 
+const keepDirectory = "use another directory only if this data is from the wrong cluster, " +
+	"because a new cluster would grant locks that are still held"
+
 // BelongsTo returns an error if the record does not match owner.
 func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 	if f.NodeID != owner.NodeID {
@@ -57,12 +60,13 @@ func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 			dir, f.NodeID, owner.NodeID, f.NodeID)
 	}
 	if owner.ClusterName != f.ClusterName && (!f.Joined || owner.ClusterName != "") { // the name is optional for a node that joined
-		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: start with --cluster-name %q, or use another directory",
-			dir, f.ClusterName, owner.ClusterName, f.ClusterName)
+		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: start with --cluster-name %q; %s",
+			dir, f.ClusterName, owner.ClusterName, f.ClusterName, keepDirectory)
 	}
 	if list := member.FormatPeers(owner.Peers); len(owner.Peers) > 0 && list != f.Peers {
 		return fmt.Errorf("data directory %s belongs to a cluster with the initial members %s, not %s: "+
-			"use another directory, or omit --peers", dir, f.Peers, list)
+			"set --peers (Config.Peers) to the initial members or omit it, and add nodes with --join (Config.Join); %s",
+			dir, f.Peers, list, keepDirectory)
 	}
 	if owner.LogStore != "" && owner.LogStore != f.Store() {
 		return fmt.Errorf("data directory %s stores its log in %s, not %s: omit --log-store, "+
