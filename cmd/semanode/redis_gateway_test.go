@@ -212,6 +212,32 @@ func TestRedisGatewayWithTLSAndPassword(t *testing.T) {
 	}
 }
 
+func TestRedisGatewayReloadsPassword(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "password")
+	must(t, os.WriteFile(file, []byte("first"), 0o600))
+	p, addr := startGateway(t, nil, loopback.FreeAddr(), "--password-file", file, "--rpc-timeout", "50ms")
+	open := dialGateway(t, addr)
+	open.want("+OK", "AUTH first")
+	reload := func(logged string) {
+		p.signal(syscall.SIGHUP)
+		p.waitForStderr(logged)
+		redis := dialGateway(t, addr)
+		redis.want("-WRONGPASS", "AUTH first")
+		redis.want("-NOAUTH", "PING")
+		redis.want("+OK", "AUTH second")
+		open.want("+PONG", "PING")
+	}
+	must(t, os.WriteFile(file, []byte("second"), 0o600))
+	reload("reloaded the password")
+	must(t, os.Truncate(file, 0))
+	reload("invalid password file")
+	must(t, os.Remove(file))
+	reload("cannot read the password file")
+	must(t, syscall.Mkfifo(file, 0o600))
+	reload("only a regular file")
+}
+
 func TestRedisGatewayAppliesLimits(t *testing.T) {
 	t.Parallel()
 	_, addr := startGateway(t, nil, loopback.FreeAddr(), "--max-connections", "1", "--rpc-timeout", "50ms")
