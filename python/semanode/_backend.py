@@ -86,15 +86,15 @@ class FastPath(Protocol):
     def ready(self) -> bool:
         """Report whether the calling thread should make a try."""
 
-    def try_acquire(self, request: Request, attempt: Attempt, tried: Tried) -> Outcome | None:
+    def try_acquire(self, request: Request, attempt: Attempt, tried: DirectTry) -> Outcome | None:
         """Return the response to an acquire that does not wait, or None if `Backend.acquire` must send it."""
 
-    def try_release(self, name: str, token: int, tried: Tried) -> bool:
+    def try_release(self, name: str, token: int, tried: DirectTry) -> bool:
         """Report whether the lock was released. Otherwise `Backend.release` must send the request."""
 
 
 @dataclass(slots=True)
-class Tried:
+class DirectTry:
     """What a try on the caller's thread hands to the I/O thread."""
 
     maybe_applied: bool = False

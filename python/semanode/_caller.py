@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import sys
+import threading
 from contextvars import ContextVar
 from dataclasses import dataclass
+from functools import cache
 from types import FrameType
 from typing import Any, NamedTuple
 
-from semanode import _native
+from semanode import _log, _native
 from semanode._lease import Lease
 from semanode._statement import Statement
+
+THREADS_INHERIT_CONTEXT = bool(getattr(sys.flags, "thread_inherit_context", False))
+"""A new thread starts with a copy of its creator's context, which is the default on free-threaded builds."""
 
 
 class _Thread:
@@ -119,7 +125,28 @@ def in_context() -> list[Entry]:
     A task inherits the entries of the task that created it. A pooled thread that a framework runs in a new context for
     each request does not see the entries of other requests.
     """
-    return [entry for entry in _entered.get() if entry.active]
+    entries = [entry for entry in _entered.get() if entry.active]
+    if entries and in_inherited_context():  # a pool thread also works for other callers than the one that started it
+        return [entry for entry in entries if entry.caller.thread is Caller.current().thread]
+    return entries
+
+
+def in_inherited_context() -> bool:
+    """Report whether the caller runs in the context that its thread copied from its creator."""
+    initial = getattr(threading.current_thread(), "_context", None) if THREADS_INHERIT_CONTEXT else None
+    return initial is not None and Scope.current() is initial.get(_scope)
+
+
+def warn_if_inherited(entry: Entry) -> None:
+    """Warn once of another thread's entry. A copy of an inherited context looks like one that the holder has passed."""
+    if THREADS_INHERIT_CONTEXT and entry.caller.thread is not Caller.current().thread:
+        _warn_of_inheritance()
+
+
+@cache
+def _warn_of_inheritance() -> None:
+    text = "a thread may see another holder's lock and token, because new threads inherit their creator's context"
+    _log.log(logging.WARNING, "%s: use Lock.to_thread, pass the token, or set PYTHON_THREAD_INHERIT_CONTEXT=0", text)
 
 
 def runs_under(caller: Caller, *, blocking: bool) -> list[tuple[str, Lease]]:

@@ -165,5 +165,5 @@ def tls(ca: Path | None, cert: Path | None, key: Path | None) -> Callable[[], ss
         return _Watched([path for path in (ca, cert, key) if path is not None], read, grace=float("inf"))
     except (OSError, ValueError) as err:
         files = ", ".join(f"{name} {path}" for name, path in (("ca", ca), ("cert", cert), ("key", key)) if path)
-        why = os.strerror(err.errno).lower() if isinstance(err, FileNotFoundError | PermissionError) else err
+        why = os.strerror(err.errno or 0).lower() if isinstance(err, FileNotFoundError | PermissionError) else err
         raise InvalidRequest(f"cannot load the TLS files ({files}): {why}") from err

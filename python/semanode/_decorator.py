@@ -1,5 +1,7 @@
 """Runs functions under a lock, including functions whose work begins only after they have returned."""
 
+# Only older versions of mypy report that the overloads of Once overlap.
+# mypy: no-warn-unused-ignores
 from __future__ import annotations
 
 import asyncio

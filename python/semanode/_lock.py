@@ -17,7 +17,7 @@ from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
 from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _pool, _runtime, _statement
 from semanode._arguments import Seconds
-from semanode._backend import Request, Tried
+from semanode._backend import DirectTry, Request
 from semanode._caller import Caller, Entry, Scope
 from semanode._deadlock import Enclosing
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
@@ -312,7 +312,7 @@ class Lock:
         enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking) if nested else []
         members = self._options.one_of or ()
         pool_check = _deadlock.pool_check(session, caller, request, members, blocking) if members else None
-        tried = Tried() if blocking and session.fast_path and not (commands or enclosing or members) else None
+        tried = DirectTry() if blocking and session.fast_path and not (commands or enclosing or members) else None
 
         async def acquire() -> Grant:
             declared = request
@@ -439,6 +439,8 @@ class Lock:
     def _entry(self) -> Entry:
         """Return the innermost entry of the current context, or else the only grant of this object."""
         if entries := self._in_context():
+            if len(self._entries) > 1:
+                _caller.warn_if_inherited(entries[-1])
             return entries[-1]
         entries, name = list(self._entries), self._options.request.name
         if not entries:
@@ -480,5 +482,6 @@ class Lock:
 def current_lock() -> Lock:
     """Return the lock that the calling code entered last, for example through a decorator. Raises `NotHeld` if none."""
     if entries := _caller.in_context():
+        _caller.warn_if_inherited(entries[-1])
         return cast(Lock, entries[-1].lock)
     raise NotHeld("the calling code holds no lock")

@@ -7,11 +7,11 @@ import contextvars
 import logging
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from typing import Any, Generic, TypeVar
 
 from semanode import _log
-from semanode._caller import Caller, Entry
+from semanode._caller import Caller, Entry, in_inherited_context
 from semanode._errors import LockLost, NotHeld
 from semanode._lease import Lease
 from semanode._promise import Promise
@@ -24,7 +24,7 @@ _current: contextvars.ContextVar[Work[Any] | None] = contextvars.ContextVar("sem
 def work_under(lease: Lease) -> Work[Any] | None:
     """Return the work that the calling thread does, if it keeps this lease."""
     work = _current.get()
-    return work if work and lease in work.leases else None
+    return work if work and lease in work.leases and not in_inherited_context() else None
 
 
 class Work(Generic[T]):
@@ -62,8 +62,11 @@ class Work(Generic[T]):
         job.add_done_callback(self._reject_if_dropped)
         cancellation: asyncio.CancelledError | None = None
         while not self._result.done:
+            # anyio would repeat its cancellation in every iteration of the event loop.
+            scope = getattr(sys.modules.get("anyio"), "CancelScope", None) if cancellation else None
             try:
-                await self._result
+                with scope(shield=True) if scope else nullcontext():
+                    await self._result
             except asyncio.CancelledError as error:
                 cancellation, self._cancelled = error, True
                 self._stop()

@@ -331,3 +331,19 @@ def test_threads_get_distinct_attempts() -> None:
             assert len({key for keys in pool.map(allocate, range(4)) for key in keys}) == 8000
     finally:
         sys.setswitchinterval(interval)
+
+
+@pytest.mark.parametrize("in_use", [False, True])
+async def test_close_does_not_depend_on_finalizers(in_use: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    connections, connect = [], _direct.Direct._connect
+    monkeypatch.setattr(_direct.Direct, "_connect", lambda *args: connections.append(connect(*args)) or connections[-1])
+
+    def released() -> bytes:
+        if in_use:
+            client.close(wait=0).result()
+        return RELEASED
+
+    async with scripted(granted(), released) as (_, client):
+        await asyncio.to_thread(cycle, client)
+        await client.close()
+        assert [connection._socket.fileno() for connection in connections] == [-1]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import functools
+import sys
 import uuid
 import weakref
 from collections import deque
@@ -131,3 +132,22 @@ def test_name_function_rejects_a_default_repr(client: semanode.Client) -> None:
 def test_unknown_field_in_a_specification_is_rejected_at_once(client: semanode.Client) -> None:
     with pytest.raises(semanode.InvalidRequest, match="typo"):
         client.synchronized("{value:{typo}}")(lambda value: None)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="older versions evaluate annotations at once")
+@pytest.mark.parametrize("annotation", ["Account", "list[Account] | None", "functools.Missing"])
+@pytest.mark.parametrize("wrapper", ["", "@functools.cache", "@client.lock('inner')"])
+@pytest.mark.parametrize(
+    "decorator", ["lock('a')", "synchronized('{to}', also=['b/{to}'])", "once('{to}', at_least=1)"]
+)
+def test_decorators_accept_forward_references(
+    client: semanode.Client, decorator: str, wrapper: str, annotation: str
+) -> None:
+    source = f"""class Account:
+        @client.{decorator}
+        {wrapper}
+        def transfer(self, to: {annotation}) -> {annotation}:
+            return to
+        """
+    exec(compile(source, "<test>", "exec", dont_inherit=True), names := {"client": client, "functools": functools})
+    assert names["Account"]().transfer(7) == 7

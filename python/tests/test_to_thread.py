@@ -242,3 +242,22 @@ async def test_worker_keeps_only_its_own_permit(fake: FakeCluster) -> None:
     await first.release_async()
     assert await worker == [2]
     assert not await second.locked_async()
+
+
+async def test_anyio_cancels_the_waiting_task_only_once(client: semanode.Client, step: Step) -> None:
+    anyio = pytest.importorskip("anyio")
+    scope = anyio.CancelScope()
+
+    async def work() -> None:
+        async with client.lock("a") as lock:
+            with scope:
+                await lock.to_thread(step)
+
+    task = asyncio.create_task(work())
+    await eventually(step.started.is_set, "the thread runs")
+    scope.cancel()
+    await eventually(step.notified.is_set, "the thread is notified")
+    assert await holders(client, "a") and task.cancelling() == 1
+    step.finish.set()
+    await task
+    assert scope.cancelled_caught and not await holders(client, "a")
