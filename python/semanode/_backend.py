@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Hashable
+from collections.abc import AsyncGenerator, Hashable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Protocol
@@ -191,3 +191,11 @@ class Backend(Protocol):
 
     async def close(self) -> None:
         """Close all connections. Later calls open new ones."""
+
+
+def common_prefix(names: Sequence[str]) -> str:
+    """Return the longest prefix with which a watch or query covers all names."""
+    prefix, last = min(names, default=""), max(names, default="")
+    while not last.startswith(prefix):
+        prefix = prefix[:-1]
+    return prefix

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from semanode import _log
-from semanode._backend import Backend, Request
+from semanode._backend import Backend, Request, common_prefix
 from semanode._errors import Denied, NotHeld, Upgrading
 from semanode._model import Deadlock
 from semanode._timeouts import CHECK_INTERVAL
@@ -107,7 +107,7 @@ class Nesting:
     async def _poll(self) -> None:
         while True:
             await asyncio.sleep(CHECK_INTERVAL)
-            prefix = os.path.commonprefix([name for wait in self._waits for name in wait.request.names])
+            prefix = common_prefix([name for wait in self._waits for name in wait.request.names])
             try:
                 deadlocks = await self._backend.deadlocks(prefix)
             except (Denied, Upgrading):  # only the responses to the acquires can report a deadlock

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import random
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from semanode import _clock, _log
-from semanode._backend import Backend
+from semanode._backend import Backend, common_prefix
 
 MAX_UNRELATED = 1000
 """The number of updates for other names after which a watch costs more than it saves."""
@@ -58,7 +57,7 @@ class Hints:
         return name
 
     async def _watch(self) -> None:
-        prefix, limits = os.path.commonprefix(self._members), self._backend.limits
+        prefix, limits = common_prefix(self._members), self._backend.limits
         if not prefix or limits.waits >= limits.max_waits * 3 // 4:  # leave connections for other names
             return
         limits.waits += 1
