@@ -15,6 +15,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 import semanode
 from semanode._backend import CALL_TIME, Attempt, Outcome, Renewal, Request
 from semanode._memory import Memory
@@ -23,6 +25,10 @@ from semanode._results import Answer
 
 PATIENCE = 30.0
 """How long a test waits for a condition on a busy machine."""
+
+LONG = bool(os.environ.get("SEMA_LONG"))
+long = pytest.mark.skipif(not LONG, reason="set SEMA_LONG=1")
+"""Marks an expensive variant of a test, which the nightly run covers."""
 
 Fault = Callable[[str], Awaitable[None]]
 

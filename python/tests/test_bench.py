@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from servers.harness import require
+from support import long
 
 CHECKOUT = Path(__file__).parents[2]
 
@@ -21,6 +22,7 @@ def baseline(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@long
 def test_benchmark_reports_every_client_and_workload(semanode: Path, baseline: Path) -> None:
     require(modules=["redis"], programs=["redis-server"])
     options = ["--semanode", semanode, "--baseline", baseline, "--rounds=1", "--seconds=0"]

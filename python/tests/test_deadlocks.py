@@ -216,7 +216,7 @@ def test_program_under_a_cli_command_deadlocks(cluster: Nodes, name: str) -> Non
 import sys
 sys.path.insert(0, {str(Path(__file__).parents[1])!r})
 import time, semanode
-semanode._session.RESPONSE_TIME = semanode._deadlock.CHECK_TIME = {PATIENCE}  # the machine may be busy
+semanode._timeouts.RESPONSE_TIME = semanode._deadlock.CHECK_TIME = {PATIENCE}  # the machine may be busy
 client = semanode.Client({cluster.endpoints})
 while not client.get({name + "a"!r}).result().waiting:
     time.sleep(0.01)
@@ -227,7 +227,7 @@ except semanode.LockHeld as held:
     print("the error has", len(held.deadlock.waiters), "waiters")
 """
     other = OPPOSITE_ORDERS.format("b", "a")
-    with started(other, cluster.endpoints, name), semanode.Client(cluster.endpoints) as client:
+    with started(other, cluster.endpoints, name, patience=300), semanode.Client(cluster.endpoints) as client:
         wait_until(client.lock(name + "b").locked, "the other process holds its lock")
         endpoints = ("--endpoints", ",".join(cluster.addresses.values()), "--quiet", "--")
         assert "the error has 2 waiters" in cluster.run("lock", name + "a", *endpoints, sys.executable, "-c", script)

@@ -2,29 +2,24 @@
 
 from __future__ import annotations
 
-import os
 import sys
 
 import pytest
 from nodes import Nodes
+from servers.harness import require
 from support import output_of
 
 PATCHES = {
     "gevent": "from gevent import monkey; monkey.patch_all()",
-    "eventlet": "import eventlet; eventlet.monkey_patch()",
+    "eventlet": "import warnings; warnings.filterwarnings('ignore', r'\\s*Eventlet is deprecated'); "
+    "import eventlet; eventlet.monkey_patch()",
 }
-
-
-def require(module: str) -> None:
-    """Skip without importing the module into the test process, unless CI has installed it."""
-    if not os.environ.get("SEMA_REQUIRE_SERVERS") and output_of(f"import {module}"):
-        pytest.skip(f"{module} is not installed")
 
 
 @pytest.mark.parametrize("library", PATCHES)
 @pytest.mark.parametrize("patch_late", [False, True])
 def test_locks_work_under_monkey_patching(tls_cluster: Nodes, name: str, library: str, patch_late: bool) -> None:
-    require(library)
+    require(modules=[library])
     endpoints = [endpoint.replace("127.0.0.1", "localhost") for endpoint in tls_cluster.endpoints]
     script = f"""
         os.environ["SEMANODE_TLS_SERVER_NAME"] = "node.sema"
@@ -58,7 +53,7 @@ def test_locks_work_under_monkey_patching(tls_cluster: Nodes, name: str, library
 
 @pytest.mark.parametrize("library", PATCHES)
 def test_waiting_greenlet_survives_a_signal_handler_that_raises_in_the_relay(library: str) -> None:
-    require(library)
+    require(modules=[library])
     script = """
         import threading
         from semanode import _green
@@ -83,7 +78,7 @@ def test_waiting_greenlet_survives_a_signal_handler_that_raises_in_the_relay(lib
 
 @pytest.mark.parametrize("import_while_frozen", [False, True])
 def test_fake_cluster_under_frozen_time(import_while_frozen: bool) -> None:
-    require("freezegun")
+    require(modules=["freezegun"])
     freeze = "import asyncio, freezegun; frozen = freezegun.freeze_time('2020-01-01').start()"
     script = f"""
         from semanode.testing import FakeCluster
@@ -104,7 +99,7 @@ def test_fake_cluster_under_frozen_time(import_while_frozen: bool) -> None:
 
 
 def test_lock_works_under_uvloop(cluster: Nodes, name: str) -> None:
-    require("uvloop")
+    require(modules=["uvloop"])
     script = """
         import uvloop
         uvloop.install()

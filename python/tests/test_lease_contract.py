@@ -11,6 +11,7 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
+from support import LONG
 from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time, no_leader, now, success
 
 import semanode
@@ -75,7 +76,7 @@ def delays(*first: float, then: float = NEVER) -> Callable[[], Reply]:
 # No needless loss.
 
 
-@seeds
+@pytest.mark.parametrize("seed", range(12 if LONG else 3))
 @pytest.mark.parametrize(("size", "count"), [(1, 1), (3, 1), (3, 16)])
 @in_virtual_time
 async def test_slow_responses_within_the_budget_keep_the_lock(seed: int, size: int, count: int) -> None:

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from nodes import Nodes
 from servers.harness import PATIENCE, require
+from support import long
 
 from semanode.testing import FakeCluster, redirect
 
@@ -74,7 +75,10 @@ async def test_election_campaigns_again_after_a_loss(end: Any) -> None:
 
 @pytest.mark.parametrize(
     "setup",
-    ["add_jobstore('sqlalchemy', url='sqlite:///' + sys.argv[1])", "add_executor('processpool', max_workers=1)"],
+    [
+        "add_jobstore('sqlalchemy', url='sqlite:///' + sys.argv[1])",
+        pytest.param("add_executor('processpool', max_workers=1)", marks=long),
+    ],
     ids=["store", "pool"],
 )
 def test_apscheduler_locks_only_the_right_form(cluster: Nodes, name: str, tmp_path: Path, setup: str) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
-import os
 import subprocess
 import sys
 import time
@@ -15,10 +14,10 @@ from typing import Any
 import pytest
 from nodes import Nodes
 from servers.harness import HERE, Sandbox, require, wait_until
+from support import LONG, long
 
 from semanode import Client, NotHeld, OutcomeUnknown, Unavailable
 
-LONG = bool(os.environ.get("SEMA_LONG"))
 PERIODS = 10 if LONG else 4
 HOUR, STEP = 3600, 1200
 
@@ -62,8 +61,15 @@ def expire(client: Client, prefix: str, granted: dict[int, int], now: int) -> bo
     return True
 
 
-@pytest.mark.parametrize("trigger", ["cron", "interval"])
-@pytest.mark.parametrize("scheduler", ["apscheduler", "celery"])
+@pytest.mark.parametrize(
+    ("scheduler", "trigger"),
+    [
+        ("apscheduler", "interval"),
+        ("celery", "cron"),
+        pytest.param("apscheduler", "cron", marks=long),
+        pytest.param("celery", "interval", marks=long),
+    ],
+)
 def test_job_runs_once_per_period(cluster: Nodes, replicas: Replicas, name: str, scheduler: str, trigger: str) -> None:
     """The test moves the schedulers' clock and expires the locks by it, so a stalled process changes nothing."""
     # The replicas start 20 minutes apart. With cron, two are due together, and the clock of the third is behind.
@@ -106,7 +112,7 @@ def test_job_runs_once_per_period(cluster: Nodes, replicas: Replicas, name: str,
     assert len(replicas.processes) == 2
 
 
-@pytest.mark.skipif(not LONG, reason="set SEMA_LONG=1")
+@long
 @pytest.mark.parametrize(
     ("scheduler", "trigger"), [("apscheduler", "cron"), ("apscheduler", "interval"), ("celery", "interval")]
 )

@@ -13,6 +13,7 @@ from urllib.parse import urlencode
 import pytest
 from nodes import Nodes
 from servers.harness import HERE, UWSGI, Celery, Config, Gunicorn, Sandbox, Server, require, wait_until
+from support import long
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the harness reads /proc")
 
@@ -25,8 +26,6 @@ CONFIGS = {
     "gunicorn-gthread-preload": Config(Gunicorn, "-k gthread --threads 3 --preload", 3, preloads=True),
     "gunicorn-gevent": Config(Gunicorn, "-k gevent", 3, green="gevent"),
     "gunicorn-gevent-preload": Config(Gunicorn, "-k gevent --preload", 3, preloads=True, green="gevent"),
-    "gunicorn-eventlet": Config(Gunicorn, "-k eventlet", 3, green="eventlet"),
-    "gunicorn-eventlet-preload": Config(Gunicorn, "-k eventlet --preload", 3, preloads=True, green="eventlet"),
     "uwsgi-default": Config(UWSGI, "", preloads=True),
     "uwsgi-enable-threads": Config(UWSGI, "--enable-threads", preloads=True),
     "uwsgi-threads": Config(UWSGI, "--threads 3", 3, preloads=True),
@@ -35,11 +34,16 @@ CONFIGS = {
     "celery-prefork": Config(Celery, "--pool prefork", preloads=True),
     "celery-threads": Config(Celery, "--pool threads", 3),
     "celery-gevent": Config(Celery, "--pool gevent", 3, green="gevent"),
-    "celery-solo": Config(Celery, "--pool solo", drains=False),  # SIGTERM raises SystemExit in the running task.
+    "celery-eventlet": Config(Celery, "--pool eventlet", 3, green="eventlet"),
+    "celery-solo": Config(Celery, "--pool solo"),
 }
 
-every_server = pytest.mark.parametrize("config", CONFIGS.values(), ids=CONFIGS)
-green_servers = pytest.mark.parametrize("config", [pytest.param(c, id=id) for id, c in CONFIGS.items() if c.green])
+# Without SEMA_LONG, each server runs only in its most demanding modes, which fork after the client has been used.
+DEFAULT = "gunicorn-gthread-preload", "gunicorn-gevent-preload", "uwsgi-default", "celery-prefork"
+CASES = [pytest.param(config, id=id, marks=() if id in DEFAULT else long) for id, config in CONFIGS.items()]
+
+every_server = pytest.mark.parametrize("config", CASES)
+green_servers = pytest.mark.parametrize("config", [case for case in CASES if CONFIGS[case.id].green])
 
 
 @pytest.fixture
@@ -126,14 +130,13 @@ def test_worker_waits_for_busy_lock(cluster: Nodes, sandbox: Sandbox, config: Co
     cluster.request("n1", "/v1/release", {"name": name, "token": token})
     assert waiter.result() > int(token)
 
-    # A graceful shutdown releases the lock, whether the block finishes or is interrupted.
-    holder = server.call("hold", name=name, interrupt=not config.drains)
+    # A graceful shutdown lets the block finish and release the lock.
+    holder = server.call("hold", name=name)
     wait_until("the worker holds the lock", lambda: sandbox.read("holding"))
     assert get(cluster, name)["holders"]
     server.begin_shutdown()
-    if config.drains:
-        sandbox.create("finish")
-        assert holder.result()
+    sandbox.create("finish")
+    assert holder.result()
     server.expect_clean_exit()
     assert get(cluster, name)["holders"] == []
 

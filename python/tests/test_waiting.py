@@ -13,8 +13,8 @@ from datetime import timedelta
 import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, Server, error
-from support import PATIENCE, Network, eventually, held_elsewhere, no_fault, on_io_thread, output_of
-from virtual import in_virtual_time
+from support import PATIENCE, Network, eventually, held_elsewhere, long, no_fault, on_io_thread, output_of, wait_until
+from virtual import NEVER, FakeNode, connected, in_virtual_time, success
 
 import semanode
 from semanode import _queue, _settings
@@ -30,9 +30,10 @@ linux = pytest.mark.skipif(sys.platform != "linux", reason="counts the files in 
 
 
 @linux
-def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> None:
+@pytest.mark.parametrize(("tasks", "files"), [(500, 256), pytest.param(10_000, 1024, marks=long)])
+def test_more_tasks_than_files_are_served_in_order(cluster: Nodes, name: str, tasks: int, files: int) -> None:
     """No lock can expire, and the only time limit is on the progress of a hundred tasks."""
-    script = """
+    script = f"""
         import faulthandler, logging
         from semanode import _clock
         logging.disable(logging.WARNING)  # the warnings about slow responses
@@ -50,7 +51,7 @@ def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> No
                         progress()
                         files = max(files, len(os.listdir("/proc/self/fd")))
             async with client.lock(name, ttl=ttl) as first:
-                tasks = [asyncio.create_task(work(number)) for number in range(10_000)]
+                tasks = [asyncio.create_task(work(number)) for number in range({tasks})]
                 while (await client.get(name)).waiting < 2:
                     await asyncio.sleep(0.1)
                 before, _clock.now = first.hold, lambda: real_now() + ttl / 2
@@ -59,10 +60,10 @@ def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> No
                 async with client.lock(name + "/other", ttl=ttl):
                     pass
             await asyncio.gather(*tasks)
-            print([number for _, number in sorted(served)] == list(range(10_000)), files < 512)
+            print([number for _, number in sorted(served)] == list(range({tasks})), files < {files // 2})
         asyncio.run(main())
         """
-    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (1024, 1024), patience=3600) == "True True"
+    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (files, files), patience=3600) == "True True"
 
 
 @linux
@@ -243,6 +244,7 @@ async def test_wait_that_ends_in_the_local_queue_names_the_holder(client: semano
 
 
 @pytest.mark.parametrize("listens", [False, True])
+@in_virtual_time
 async def test_unreachable_cluster_is_never_reported_as_held(listens: bool) -> None:
     """The waits end before an ordinary call, which started earlier and has a longer time limit."""
 
@@ -250,18 +252,23 @@ async def test_unreachable_cluster_is_never_reported_as_held(listens: bool) -> N
         with pytest.raises((semanode.Unavailable, semanode.OutcomeUnknown)):
             await client.lock("a", ttl=0.1).acquire_async(timeout=0.3)
 
-    with socket.socket() as server:
-        server.bind(("127.0.0.1", 0))
-        if listens:
-            server.listen()
-        async with semanode.Client(f"127.0.0.1:{server.getsockname()[1]}") as client:
-            ordinary = asyncio.ensure_future(client.lock("b", ttl=0.1).acquire_async(blocking=False))
-            await asyncio.gather(*(give_up() for _ in range(20)))
-            assert not ordinary.done()
-            with pytest.raises((semanode.Unavailable, semanode.OutcomeUnknown)):
-                await ordinary
-            # The port stays ours until the undos have given up.
-            await eventually(lambda: not semanode._runtime.loop().cleanups, "the background work ends")
+    async with connected(FakeNode(lambda *_: success(NEVER), handshake=0 if listens else NEVER, ping=NEVER)) as backend:
+        client = semanode.Client(backend=backend)
+        ordinary = asyncio.ensure_future(client.lock("b", ttl=0.1).acquire_async(blocking=False))
+        await asyncio.gather(*(give_up() for _ in range(20)))
+        assert not ordinary.done()
+        with pytest.raises((semanode.Unavailable, semanode.OutcomeUnknown)):
+            await ordinary
+
+
+@in_virtual_time
+async def test_empty_415_names_http2_in_errors_and_warnings(caplog: pytest.LogCaptureFixture) -> None:
+    """Older nodes respond in this way to every request over HTTP/2."""
+    async with connected(FakeNode(lambda *_: (0, 415, b""), leader="self")) as backend:
+        for wait in 0, 60:
+            with pytest.raises(semanode.OutcomeUnknown, match="HTTP/2"):
+                await semanode.Client(backend=backend).lock("a", wait=wait).acquire_async()
+    wait_until(lambda: any("still trying" in m and "HTTP/2" in m for m in caplog.messages), "the waiter has warned")
 
 
 async def test_waiter_keeps_its_position_at_a_full_node() -> None:

@@ -16,13 +16,7 @@ if __name__ == "__main__":
         request = json.loads(line)
         app.send_task("run", [request], queue=request["queue"])
 else:
-    import celery.apps.worker
     import operations
-
-    # With a single thread, Celery's handler for SIGTERM raises SystemExit wherever the worker happens to be, which can
-    # corrupt the state of Celery or gevent. With more, it sets a flag for the main loop. Only an operation that is
-    # prepared for the exception gets it.
-    celery.apps.worker.active_thread_count = lambda: 1 if operations.interruptible else 2
 
     @app.task(name="run")
     def run(request):

@@ -13,6 +13,7 @@ import signal
 import socket
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -35,6 +36,8 @@ def require(*, modules: Sequence[str] = (), programs: Sequence[str] = ()) -> Non
     """Skip the test if something is not installed, or fail it if SEMA_REQUIRE_SERVERS is 1."""
     missing = [module for module in modules if module not in sys.modules and not importlib.util.find_spec(module)]
     missing += [program for program in programs if not shutil.which(program)]
+    if "gevent" in missing and sysconfig.get_config_var("Py_GIL_DISABLED"):
+        pytest.skip("gevent has no free-threaded wheels")
     if missing:
         report = pytest.fail if os.environ.get("SEMA_REQUIRE_SERVERS") == "1" else pytest.skip
         report(f"not installed: {', '.join(missing)}")
@@ -124,8 +127,6 @@ class Config:
     """The server imports the application before it forks the workers."""
     green: str = ""
     """The library that monkey-patches the workers, if any."""
-    drains: bool = True
-    """A graceful shutdown lets running operations finish."""
 
 
 @dataclass(frozen=True)

@@ -14,14 +14,11 @@ from typing import Any
 
 import semanode
 import semanode._clock
-import semanode._session
+import semanode._timeouts
 
-semanode._session.RESPONSE_TIME = 60  # so that a limited wait ends with the cluster's response on a busy machine too
+semanode._timeouts.RESPONSE_TIME = 60  # so that a limited wait ends with the cluster's response on a busy machine too
 
 client = semanode.Client()
-
-interruptible = False
-"""The server's signal handler may raise an exception in the running operation."""
 
 if os.environ.get("SLOW_IO_THREAD"):  # It lags behind its caller, and waits for the GIL without demanding it.
     io = semanode._runtime.loop()
@@ -72,11 +69,9 @@ def acquire(client: semanode.Client, name: str, wait: float | None = None) -> in
         return lock.token
 
 
-def hold(client: semanode.Client, name: str, interrupt: bool) -> int:
+def hold(client: semanode.Client, name: str) -> int:
     """Take a lock, create the file "holding", and hold the lock until the file "finish" exists."""
-    global interruptible
     with client.lock(name, timeout=600) as lock:
-        interruptible = interrupt
         publish("holding", name)
         sleep_until("finish")
         return lock.token

@@ -80,6 +80,10 @@ def celery() -> None:
     class Scheduler(BeatMixin, beat.PersistentScheduler):
         sema_prefix = NAME
 
+        def tick(self) -> float:
+            self._heap = None  # each due time in it comes from two readings of the clock, which may jump between them
+            return super().tick()
+
         def apply_entry(self, entry: Any, producer: Any = None) -> None:
             record("due")
             super().apply_entry(entry, producer)
