@@ -97,7 +97,8 @@ describe("the installed package", { concurrency: 4 }, () => {
     const modules = join(project, "node_modules");
     assert.deepEqual(readdirSync(modules).sort(), [".package-lock.json", "semanode"]);
     assert.deepEqual(readdirSync(join(modules, "semanode")).sort(), ["package.json", "typescript"]);
-    assert.deepEqual(readdirSync(join(modules, "semanode/typescript")), ["dist"]);
+    const packed = readdirSync(join(modules, "semanode/typescript")).filter((name) => name !== "README.md");
+    assert.deepEqual(packed, ["dist"]); // npm 9 also packs the README
     assert.equal(JSON.parse(readFileSync(join(modules, "semanode/package.json"), "utf8")).private, true);
   });
 
