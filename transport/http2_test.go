@@ -33,7 +33,7 @@ func TestHTTPRequestOverHTTP2NamesTheCause(t *testing.T) {
 				err = json.NewDecoder(resp.Body).Decode(&got)
 				resp.Body.Close()
 				if err != nil || resp.StatusCode != http.StatusUnsupportedMediaType || resp.Header.Get("Content-Type") != "application/json" ||
-					got.Error.Code != "INVALID" || !strings.Contains(got.Error.Message, "HTTP/1.1") {
+					got.Error.Code != "HTTP1_REQUIRED" || !strings.Contains(got.Error.Message, "HTTP/1.1") {
 					t.Errorf("TLS %t, %d bytes: got %s %v %+v, %v", withTLS, len(body), resp.Status, resp.Header, got, err)
 				}
 			}

@@ -13,7 +13,7 @@ from datetime import timedelta
 import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, Server, error
-from support import PATIENCE, Network, eventually, held_elsewhere, long, no_fault, on_io_thread, output_of, wait_until
+from support import PATIENCE, Network, eventually, held_elsewhere, long, no_fault, on_io_thread, output_of
 from virtual import NEVER, FakeNode, connected, in_virtual_time, success
 
 import semanode
@@ -261,14 +261,15 @@ async def test_unreachable_cluster_is_never_reported_as_held(listens: bool) -> N
             await ordinary
 
 
+@pytest.mark.parametrize("body", [b"", b'{"error": {"code": "HTTP1_REQUIRED", "message": ""}}'])
+@pytest.mark.parametrize("wait", [0, None])
 @in_virtual_time
-async def test_empty_415_names_http2_in_errors_and_warnings(caplog: pytest.LogCaptureFixture) -> None:
-    """Older nodes respond in this way to every request over HTTP/2."""
-    async with connected(FakeNode(lambda *_: (0, 415, b""), leader="self")) as backend:
-        for wait in 0, 60:
-            with pytest.raises(semanode.OutcomeUnknown, match="HTTP/2"):
-                await semanode.Client(backend=backend).lock("a", wait=wait).acquire_async()
-    wait_until(lambda: any("still trying" in m and "HTTP/2" in m for m in caplog.messages), "the waiter has warned")
+async def test_415_is_final_only_if_every_endpoint_returns_it(body: bytes, wait: float | None) -> None:
+    first, second = (FakeNode(lambda *_: (0, 415, body)) for _ in range(2))
+    async with connected(first, second) as backend:
+        with pytest.raises(semanode.InvalidRequest, match="HTTP/2"):
+            await semanode.Client(backend=backend).lock("a", wait=wait).acquire_async()
+    assert first.times("acquire") and second.times("acquire")
 
 
 async def test_waiter_keeps_its_position_at_a_full_node() -> None:

@@ -4,14 +4,25 @@ import { test } from "node:test";
 import { timeout } from "./fixtures.js";
 import { mockNode } from "./mock.js";
 
-test("an empty 415 ends every kind of call, and names the cause", { timeout }, async (t) => {
-  const reject = () => [415, ""];
-  const node = await mockNode(t, { acquire: reject, release: reject, get: reject, status: reject, watch: reject });
-  const client = node.client();
-  const cause = /requires HTTP\/1\.1/;
-  await assert.rejects(client.get("job"), { name: "InvalidRequestError", message: cause });
-  await assert.rejects(client.lock("job"), cause);
-  await assert.rejects(client.waitUntilFree("job"), cause);
-  await assert.rejects(client.status(), cause);
-  await assert.rejects(client.watch().next(), cause);
-});
+for (const [kind, body] of Object.entries({ empty: "", JSON: { error: { code: "HTTP1_REQUIRED", message: "" } } })) {
+  const reject = () => [415, body];
+  const handlers = { acquire: reject, release: reject, get: reject, status: reject, watch: reject };
+
+  test(`415 from every endpoint ends each kind of call, and names the cause (${kind})`, { timeout }, async (t) => {
+    const [first, second] = [await mockNode(t, handlers), await mockNode(t, handlers)];
+    const client = first.client({ endpoints: [first.endpoint, second.endpoint] });
+    const cause = /requires HTTP\/1\.1/;
+    await assert.rejects(client.get("job"), { name: "InvalidRequestError", message: cause });
+    await assert.rejects(client.lock("job"), cause);
+    await assert.rejects(client.waitUntilFree("job"), cause);
+    await assert.rejects(client.status(), cause);
+    await assert.rejects(client.watch().next(), cause);
+  });
+
+  test(`415 from one endpoint causes a failover (${kind})`, { timeout }, async (t) => {
+    const [first, second] = [await mockNode(t, handlers), await mockNode(t)];
+    const client = first.client({ endpoints: [first.endpoint, second.endpoint] });
+    assert.equal(await client.withLock("job", () => "done"), "done");
+    await first.received("acquire");
+  });
+}

@@ -15,7 +15,8 @@ import (
 // A first request that takes more bytes or reads to arrive is left to gRPC.
 const maxFirstBytes, maxFirstReads = 8 << 10, 16
 
-const http1Required = `{"error":{"code":"INVALID","message":"the HTTP API requires HTTP/1.1, but this request arrived over HTTP/2: ` +
+// The code is not INVALID, because clients would then not try their other endpoints.
+const http1Required = `{"error":{"code":"HTTP1_REQUIRED","message":"the HTTP API requires HTTP/1.1, but this request arrived over HTTP/2: ` +
 	`configure the client or proxy to use HTTP/2 only for gRPC"}}` + "\n"
 
 // firstRequest detects an HTTP/2 connection that starts with a request other than gRPC, to which grpc-go would respond

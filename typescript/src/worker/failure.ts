@@ -1,5 +1,6 @@
 export const REFUSED = "connection refused";
 export const TIMED_OUT = "no response in time";
+export const HTTP1_REQUIRED = "the HTTP API requires HTTP/1.1: configure the proxy to use HTTP/2 only for gRPC";
 
 /** One try has failed, and another one may succeed. */
 export class Failure extends Error {

@@ -11,7 +11,7 @@ import {
 } from "../errors.js";
 import { lossError } from "../lease.js";
 import type { Fields } from "../protocol.js";
-import { Failure } from "./failure.js";
+import { Failure, HTTP1_REQUIRED } from "./failure.js";
 
 /** The error codes that are final. A request that gets one has had no effect. */
 const ERRORS = new Map<unknown, typeof SemaError>([
@@ -83,11 +83,6 @@ export function interpret(
   text: string,
   expected: Expectation,
 ): Fields {
-  if (status === 415 && text === "") {
-    // This is the response of a node's gRPC server.
-    const message = "the HTTP API requires HTTP/1.1 (status 415): configure the proxy to use HTTP/2 only for gRPC";
-    throw new InvalidRequestError(message, { lockName: expected.lockName });
-  }
   return interpretBody(status, retryHeader, parse(text), expected, text);
 }
 
@@ -100,6 +95,9 @@ export function interpretBody(
   text = "",
 ): Fields {
   const { code, message, reason } = Object(body?.error);
+  // An empty 415 comes from a node's gRPC server.
+  if (code === "HTTP1_REQUIRED" || (status === 415 && !text))
+    throw new Failure(HTTP1_REQUIRED, { maybeApplied: false });
   if (typeof code !== "string" || typeof message !== "string") {
     if (body && expected.accept(body, status)) return body;
     throw new Failure(`invalid response with HTTP status ${status}: ${JSON.stringify(text.slice(0, 80))}`);

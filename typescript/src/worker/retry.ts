@@ -1,8 +1,8 @@
 // The retry policy: backoff, the retry budget, and time limits for busy nodes. See Overload in docs/guarantees.md.
 
 import { monotonic } from "../clock.js";
-import { OutcomeUnknownError, type SemaError, UnavailableError } from "../errors.js";
-import { type Failure, REFUSED, TIMED_OUT } from "./failure.js";
+import { InvalidRequestError, OutcomeUnknownError, type SemaError, UnavailableError } from "../errors.js";
+import { type Failure, HTTP1_REQUIRED, REFUSED, TIMED_OUT } from "./failure.js";
 import type { Node, Nodes } from "./nodes.js";
 import { pause, type Scope, sleep } from "./sync.js";
 import { FIRST_PAUSE, MAX_PAUSE, MAX_SWITCH_TIME, SWITCH_TIME } from "./timeouts.js";
@@ -56,12 +56,15 @@ export class Tries {
     return this.#reasons.get(node.name) === TIMED_OUT ? MAX_SWITCH_TIME : node.latency.extend(SWITCH_TIME);
   }
 
-  /** Records a failure, and returns the pause before the next try. */
+  /** Records a failure, and returns the pause before the next try. Throws if no try can succeed. */
   note(node: Node | undefined, failure: Failure, maxRetryAfter: number, began = monotonic()): number {
     for (const host of this.#nodes.unresolved()) this.#reasons.set(host, "cannot resolve the host name");
     if (node) {
       // The last try has little time, so its timeout must not hide an earlier reason, such as a rejected certificate.
       if (failure.message !== TIMED_OUT || !this.#reasons.has(node.name)) this.#reasons.set(node.name, failure.message);
+      const misconfigured = ({ name }: Node) => this.#reasons.get(name) === HTTP1_REQUIRED;
+      if (failure.message === HTTP1_REQUIRED && this.#nodes.all().every(misconfigured))
+        throw new InvalidRequestError(HTTP1_REQUIRED);
       if (failure.fault === "connection") return 0;
       if (failure.fault === "node") this.#nodes.avoid(node);
       this.failed.delete(node);
