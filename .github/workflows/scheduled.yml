@@ -40,7 +40,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [soak, soak-clients, suites, failpoint, mutations, detection, bench, docker, kubernetes, release]
+        steps: [go-versions, python-versions, node-versions, shedlock, race-full, soak, soak-clients, suites, failpoint,
+          mutations, detection, bench, docker, kubernetes, release]
     steps:
       - uses: actions/checkout@v4
         with:
