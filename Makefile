@@ -79,7 +79,7 @@ conformance:
 # ".ci/setup redis postgres python". BENCH passes flags, such as BENCH='-cases cycle/processes/64'; -help lists them.
 bench:
 	cd typescript && { test -d node_modules || npm ci --ignore-scripts; } && npm run build
-	. .ci/env && cd bench && PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
+	. .ci/env && cd bench && SEMA_PYTHON="$$SEMA_TOOLS/python/bin/python" PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
 
 # Measures the cost of a million locks and prints a report. SIZE passes flags, such as
 # SIZE='-only latency,touch'; -help lists them.
