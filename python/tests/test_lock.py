@@ -338,7 +338,8 @@ async def test_cancellation_racing_with_the_grant_undoes_it(
     await eventually(lambda: network.free("a"), "the acquire is undone")
 
 
-def test_keyboard_interrupt_removes_the_waiter(network: Network, client: semanode.Client) -> None:
+@pytest.mark.parametrize("wakes", [True, False])
+def test_keyboard_interrupt_removes_the_waiter(network: Network, client: semanode.Client, wakes: bool) -> None:
     before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background jobs ignore SIGINT
     main = threading.main_thread().ident
     assert main
@@ -346,7 +347,10 @@ def test_keyboard_interrupt_removes_the_waiter(network: Network, client: semanod
     def interrupt() -> None:
         while client.get("a").result().waiting == 0:
             time.sleep(0.005)
-        signal.pthread_kill(main, signal.SIGINT)
+        if wakes:
+            signal.pthread_kill(main, signal.SIGINT)
+        else:  # the handler becomes pending, as if the signal had arrived just before the wait
+            signal.raise_signal(signal.SIGINT)
 
     holder = held_elsewhere(client, "a")
     thread = threading.Thread(target=interrupt)
