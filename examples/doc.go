@@ -6,5 +6,5 @@
 //
 // The directory replicated holds a three-replica application with gocron, and chaos holds workers for
 // "semanode chaos" in four languages. They are separate modules with their own tests, which
-// ".ci/run examples" runs.
+// ".ci/run examples detection" runs.
 package examples
