@@ -222,7 +222,7 @@ func (m *Machine) Waits(ctx context.Context, visit func(*Lock)) error {
 		m.mu.RLock()
 		defer m.mu.RUnlock()
 		left := locksPerPage
-		m.state.tickets.byNumber.Ascend(entry[uint64, *ticket]{key: next}, func(e entry[uint64, *ticket]) bool {
+		bTree(m.state.tickets.byNumber).Ascend(entry[uint64, *ticket]{key: next}, func(e entry[uint64, *ticket]) bool {
 			l, next, left = m.state.describeWait(e.value, sema.StillHeld), e.key+1, left-1
 			visit(&l)
 			return left > 0

@@ -176,7 +176,7 @@ func (l *queue) successor(number uint64) (next *ticket) {
 			l.multi.index.Load(entry[uint64, *ticket]{t.number, t})
 		}
 	}
-	l.multi.index.Ascend(entry[uint64, *ticket]{key: number}, func(e entry[uint64, *ticket]) bool {
+	bTree(l.multi.index).Ascend(entry[uint64, *ticket]{key: number}, func(e entry[uint64, *ticket]) bool {
 		next = e.value
 		return false
 	})

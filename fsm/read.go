@@ -121,7 +121,7 @@ func (s *semaphore) lastDeadline() (last Time) {
 	}
 	for _, finished := range []bool{false, true} { // byDeadline sorts the two kinds separately
 		end := &member{hold: hold{deadline: math.MaxInt64, token: math.MaxUint64}, finished: finished}
-		s.group.byDeadline.Descend(end, func(m *member) bool {
+		bTree(s.group.byDeadline).Descend(end, func(m *member) bool {
 			last = max(last, m.deadline)
 			return false
 		})
@@ -458,7 +458,7 @@ func (m *Machine) Tickets(after uint64, limit int, visit func(Place)) (next uint
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n := 0
-	m.state.tickets.byNumber.Ascend(entry[uint64, *ticket]{key: after + 1}, func(r entry[uint64, *ticket]) bool {
+	bTree(m.state.tickets.byNumber).Ascend(entry[uint64, *ticket]{key: after + 1}, func(r entry[uint64, *ticket]) bool {
 		visit(r.value.place())
 		next = r.key
 		n++

@@ -241,7 +241,7 @@ func (st *state) showReservations(s *semaphore, limit int) (shown []sema.Reserva
 	if rs == nil || limit <= 0 {
 		return nil
 	}
-	rs.byNumber.Scan(func(e entry[uint64, demand]) bool {
+	bTree(rs.byNumber).Scan(func(e entry[uint64, demand]) bool {
 		t := st.tickets.get(e.key)
 		terms := termsOf(t.multi().termsAt(t.multi().index(s.name)))
 		shown = append(shown, sema.Reservation{Owner: t.owner, Since: timeOf(t.since), Terms: terms, WaitingFor: t.name})

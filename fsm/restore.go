@@ -102,7 +102,7 @@ func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint6
 	}
 	if d.lastRecord <= clientRecord && num > clientRecord {
 		d.indexYoung()
-		d.state.clients.old.buildIndex()
+		buildIndex(&d.state.clients.old)
 	}
 	d.lastRecord = num
 	switch num {
@@ -452,7 +452,7 @@ func (d *snapshotDecoder) client(body []byte) error {
 // indexYoung builds the index of the young generation, once. Call it after the last young client.
 func (d *snapshotDecoder) indexYoung() {
 	if !d.youngIndexed {
-		d.state.clients.young.buildIndex()
+		buildIndex(&d.state.clients.young)
 		d.youngIndexed = true
 	}
 }

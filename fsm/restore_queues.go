@@ -172,7 +172,7 @@ func (d *snapshotDecoder) linkHolds(token uint64, ml *multiLock) error {
 func (st *state) deferUnsettled() {
 	st.unserved = nil
 	st.movable.Clear()
-	st.tickets.byNumber.Scan(func(e entry[uint64, *ticket]) bool {
+	bTree(st.tickets.byNumber).Scan(func(e entry[uint64, *ticket]) bool {
 		if s, _ := st.semaphores.get(e.value.name); s.queue.first == e.value && !s.settled() {
 			st.unserved = append(st.unserved, s)
 		}

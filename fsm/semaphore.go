@@ -263,11 +263,11 @@ func (ss *semaphores) append(s *semaphore) {
 
 // buildIndex must be called once, after the last append.
 func (ss *semaphores) buildIndex() {
-	ss.all.buildIndex()
+	buildIndex(&ss.all)
 	ss.held, ss.used = ss.all.len(), ss.all.len()
 }
 
 // ascend visits the semaphores in use with names of at least from, in order, until visit returns false.
 func (ss *semaphores) ascend(from string, visit func(string, *semaphore) bool) {
-	ss.all.ascend(from, func(name string, s *semaphore) bool { return !s.used || visit(name, s) })
+	ascend(ss.all.tree, from, func(name string, s *semaphore) bool { return !s.used || visit(name, s) })
 }

@@ -76,7 +76,7 @@ func (m *Machine) countTickets(ctx context.Context, w *heavyHitters) error {
 		m.mu.RLock()
 		defer m.mu.RUnlock()
 		n := 0
-		m.state.tickets.byNumber.Ascend(entry[uint64, *ticket]{key: after + 1}, func(r entry[uint64, *ticket]) bool {
+		bTree(m.state.tickets.byNumber).Ascend(entry[uint64, *ticket]{key: after + 1}, func(r entry[uint64, *ticket]) bool {
 			t := r.value
 			w.add(userOf(t.account, t.attempt.client), t.size(), t.owner, t.name)
 			after = r.key
@@ -99,7 +99,7 @@ func (m *Machine) countClients(ctx context.Context, w *heavyHitters) error {
 			m.mu.RLock()
 			defer m.mu.RUnlock()
 			n := 0
-			generation().ascend(after, func(id sema.ClientID, c *client) bool {
+			ascend(generation().tree, after, func(id sema.ClientID, c *client) bool {
 				if id != after {
 					w.add(user{client: id}, c.size(), "", "")
 					after = id

@@ -206,7 +206,7 @@ func (b *viewBuilder) addBlockers(s *semaphore, newest uint64) {
 	}
 	b.visited[s.name] = true
 	if rs != nil {
-		rs.byNumber.Scan(func(e entry[uint64, demand]) bool { return b.add(b.st.tickets.get(e.key)) })
+		bTree(rs.byNumber).Scan(func(e entry[uint64, demand]) bool { return b.add(b.st.tickets.get(e.key)) })
 	}
 	seen := map[demand]int{}
 	var skipped demand // saves the lookup in a run of equal waiters
@@ -244,7 +244,7 @@ func (b *viewBuilder) addRivals(name string, number uint64) (complete bool) {
 func (b *viewBuilder) indexRivals() {
 	b.rivals = map[string][]*ticket{}
 	missing, space := b.st.tickets.multi, b.left.claims
-	b.st.tickets.byNumber.Scan(func(e entry[uint64, *ticket]) bool {
+	bTree(b.st.tickets.byNumber).Scan(func(e entry[uint64, *ticket]) bool {
 		if ml := e.value.multi(); ml != nil {
 			for _, p := range ml.parts {
 				b.rivals[p.Name] = append(b.rivals[p.Name], e.value)
