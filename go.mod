@@ -20,8 +20,10 @@ require (
 	github.com/tidwall/btree v1.8.2 // copy-on-write ordered map, for paginated lists and for snapshots that do not block writes
 	github.com/yuin/gopher-lua v1.1.2 // Lua 5.1 in pure Go, for the scripts that Redis lock libraries send to the gateway; check the limits in internal/redis/script when upgrading
 	go.etcd.io/bbolt v1.5.0 // used by raft-boltdb, which requires an older version; newest that works with Go 1.25
-	go.opentelemetry.io/contrib/exporters/autoexport v0.71.0 // semanode serve: configures the span exporter from environment variables; newest that works with Go 1.25
 	go.opentelemetry.io/otel v1.46.0 // tracing: attributes and context propagation; newest that works with Go 1.25
+	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc v1.46.0 // semanode serve: exports spans over gRPC; same version as otel
+	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp v1.46.0 // semanode serve: exports spans over HTTP; same version as otel
+	go.opentelemetry.io/otel/exporters/stdout/stdouttrace v1.46.0 // semanode serve: prints spans; same version as otel
 	go.opentelemetry.io/otel/sdk v1.46.0 // semanode serve: records spans; same version as otel
 	go.opentelemetry.io/otel/trace v1.46.0 // tracing: the span API; same version as otel
 	go.uber.org/goleak v1.3.0 // tests: detects goroutine leaks
@@ -31,7 +33,7 @@ require (
 	golang.org/x/term v0.45.0 // terminal width; newest that works with Go 1.25
 	golang.org/x/text v0.41.0 // character widths in tables, and UTF-16 files; newest that works with Go 1.25
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260825221802-da73d73af1c5 // gRPC status details; the newest needs Go 1.26
-	google.golang.org/grpc v1.84.0 // the wire protocol; newest that works with Go 1.25
+	google.golang.org/grpc v1.84.1 // the wire protocol; newest that works with Go 1.25
 	google.golang.org/protobuf v1.36.12 // encoding of the wire protocol and the log
 	pgregory.net/rapid v1.3.0 // tests: random command sequences
 )
@@ -60,26 +62,11 @@ require (
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
 	github.com/pbnjay/memory v0.0.0-20210728143218-7b4eea64cf58 // indirect
 	github.com/prometheus/common v0.71.0 // indirect
-	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.21.1 // indirect
 	github.com/russross/blackfriday/v2 v2.1.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.1 // indirect
-	go.opentelemetry.io/contrib/bridges/prometheus v0.71.0 // indirect
-	go.opentelemetry.io/otel/exporters/otlp/otlplog/otlploggrpc v0.22.0 // indirect
-	go.opentelemetry.io/otel/exporters/otlp/otlplog/otlploghttp v0.22.0 // indirect
-	go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc v1.46.0 // indirect
-	go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp v1.46.0 // indirect
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace v1.46.0 // indirect
-	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc v1.46.0 // indirect
-	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp v1.46.0 // indirect
-	go.opentelemetry.io/otel/exporters/prometheus v0.68.0 // indirect
-	go.opentelemetry.io/otel/exporters/stdout/stdoutlog v0.22.0 // indirect
-	go.opentelemetry.io/otel/exporters/stdout/stdoutmetric v1.46.0 // indirect
-	go.opentelemetry.io/otel/exporters/stdout/stdouttrace v1.46.0 // indirect
-	go.opentelemetry.io/otel/log v0.22.0 // indirect
 	go.opentelemetry.io/otel/metric v1.46.0 // indirect
-	go.opentelemetry.io/otel/sdk/log v0.22.0 // indirect
-	go.opentelemetry.io/otel/sdk/metric v1.46.0 // indirect
 	go.opentelemetry.io/proto/otlp v1.11.0 // indirect
 	golang.org/x/exp v0.0.0-20220827204233-334a2380cb91 // indirect
 	google.golang.org/genproto/googleapis/api v0.0.0-20260825221802-da73d73af1c5 // indirect
