@@ -62,7 +62,8 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 		c := acquire(name, 1, seq)
 		a := limits
 		a.Identity = identity
-		c.Wait, c.Account = wait, &a
+		c.Wait = wait
+		c.Account = &a
 		return c, do(c)
 	}
 	has := func(step, identity string, holds, tickets int) {
@@ -129,7 +130,9 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 func TestAccountUsageMatchesState(t *testing.T) {
 	testutil.SkipRace(t)
 	rapid.Check(t, func(t *rapid.T) {
-		m, maxHolds, maxTickets := fsm.New(), uint32(4), uint32(2)
+		m := fsm.New()
+		maxHolds := uint32(4)
+		maxTickets := uint32(2)
 		var tokens uint64
 		clock := time.Second
 		for step := range rapid.IntRange(1, 60).Draw(t, "steps") {
@@ -218,7 +221,9 @@ func checkCounts(t *rapid.T, m *fsm.Machine, maxHolds, maxTickets uint32) {
 func TestAccountFormat(t *testing.T) {
 	golden(t, "testdata/snapshot-v1-accounts.golden", snapshotOf(t, withAccounts(t)))
 	c := onAccount(waiting("a", 1, 1), "billing", 300)
-	c.Account.Tickets, c.Account.AllHolds, c.Account.AllNames = 2, 3, 4
+	c.Account.Tickets = 2
+	c.Account.AllHolds = 3
+	c.Account.AllNames = 4
 	golden(t, "testdata/entry-v1-account.golden", entryOf(t, at(time.Hour), c).Data)
 }
 
@@ -230,7 +235,8 @@ func TestEndedHoldHasNoAccount(t *testing.T) {
 	for _, c := range message.Clients {
 		for _, o := range c.Outcomes {
 			if o.Ended != nil {
-				o.Ended.Identity, changed = "a", true
+				o.Ended.Identity = "a"
+				changed = true
 			}
 		}
 	}
@@ -287,7 +293,10 @@ func TestOwned(t *testing.T) {
 		"an unknown attempt on a free name":    {cancel("z", 4, 1), true, true},
 	} {
 		var billing, shipping bool
-		allocated := testing.AllocsPerRun(10, func() { billing, shipping = m.Owned(&tc.c, "billing"), m.Owned(&tc.c, "shipping") })
+		allocated := testing.AllocsPerRun(10, func() {
+			billing = m.Owned(&tc.c, "billing")
+			shipping = m.Owned(&tc.c, "shipping")
+		})
 		if billing != tc.billing || shipping != tc.shipping || allocated != 0 {
 			t.Errorf("%s: billing %v, shipping %v, want %v, %v; %v allocations", what, billing, shipping, tc.billing, tc.shipping, allocated)
 		}

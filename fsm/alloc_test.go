@@ -41,7 +41,8 @@ func TestQueueAllocations(t *testing.T) {
 	} {
 		for _, waiting := range benchQueueLengths {
 			l := withQueue(t, waiting)
-			entries, i := pairs(t, runs+1, func() []fsm.Command { return pair(l) }), 0
+			entries := pairs(t, runs+1, func() []fsm.Command { return pair(l) })
+			i := 0
 			got := testing.AllocsPerRun(runs, func() {
 				apply(t, l.m, entries[i])
 				i++

@@ -46,7 +46,8 @@ func (st *state) apply(c *Command) (r Result) {
 		st.settle()
 	}
 	if st.extra != nil {
-		r.More, st.extra = NewEffects(st.extra...), nil
+		r.More = NewEffects(st.extra...)
+		st.extra = nil
 	}
 	return r
 }

@@ -70,7 +70,8 @@ func TestBackupIsPointInTime(t *testing.T) {
 func TestSucceedKeepsHoldsAndRaisesTokens(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
-	before, clock := m.Look("ä/1"), m.Clock()
+	before := m.Look("ä/1")
+	clock := m.Clock()
 	if err := m.Succeed(fsm.Succession{Generation: 0}); err == nil {
 		t.Fatal("Succeed accepted the old cluster's generation")
 	}
@@ -124,7 +125,8 @@ func TestSucceedDropsHoldsAndQueues(t *testing.T) {
 func TestDropRemovesPrefix(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
-	before, other := m.Facts(), m.Look("b")
+	before := m.Facts()
+	other := m.Look("b")
 	if err := m.Succeed(fsm.Succession{Generation: 1}); err != nil {
 		t.Fatal(err)
 	}

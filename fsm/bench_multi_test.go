@@ -14,7 +14,8 @@ func BenchmarkMultiLockCycle(b *testing.B) {
 	for _, names := range []int{1, 2, 4, sema.MaxParts} {
 		for _, waiters := range []int{0, 1000} {
 			b.Run(fmt.Sprintf("names=%d/waiters=%d", names, waiters), func(b *testing.B) {
-				m, next := fsm.New(), multiAcquire("owner", 0, parseParts(numberedNames(names))...)
+				m := fsm.New()
+				next := multiAcquire("owner", 0, parseParts(numberedNames(names))...)
 				fill(b, m, waiters, func(i int) fsm.Command {
 					c := next
 					c.Attempt.Client = benchClient(i)

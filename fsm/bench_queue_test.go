@@ -83,7 +83,8 @@ func BenchmarkQueueHandoff(b *testing.B) {
 func BenchmarkQueueCancel(b *testing.B) {
 	for _, waiting := range benchQueueLengths {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
-			l, random := withQueue(b, waiting), rand.New(rand.NewPCG(1, 2))
+			l := withQueue(b, waiting)
+			random := rand.New(rand.NewPCG(1, 2))
 			benchmarkQueue(b, l, func() []fsm.Command { return l.rejoin(1 + random.IntN(waiting)) }) // client 0 is the holder
 		})
 	}

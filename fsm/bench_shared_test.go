@@ -25,7 +25,8 @@ func BenchmarkReaders(b *testing.B) {
 			for b.Loop() {
 				seq++
 				acquire := withTerms(sema.Terms{Shared: true}, "a", existing, false)
-				acquire.Attempt.Seq, acquire.Attempt.LowestOpen = seq, seq
+				acquire.Attempt.Seq = seq
+				acquire.Attempt.LowestOpen = seq
 				results = applyOwn(b, m, results, acquire)
 				results = applyOwn(b, m, results, fsm.Command{Kind: fsm.Release, Name: "a", Token: results[0].Info.Token})
 			}
@@ -81,7 +82,8 @@ func BenchmarkApplyDuringReads(b *testing.B) {
 		},
 	} {
 		b.Run(name, func(b *testing.B) {
-			stop, stopped := make(chan struct{}), make(chan struct{})
+			stop := make(chan struct{})
+			stopped := make(chan struct{})
 			go func() {
 				defer close(stopped)
 				for {

@@ -39,7 +39,8 @@ func BenchmarkStall(b *testing.B) {
 					for b.Loop() {
 						s.quiet(&quiet, 5*time.Second)
 						took, bytes := s.duringSnapshot(&busy)
-						snapshot, size = snapshot+took, bytes
+						snapshot += took
+						size = bytes
 					}
 					quiet.report(b, "quiet")
 					busy.report(b, "snapshot")
@@ -141,7 +142,8 @@ type timings struct{ wall, thread []time.Duration }
 func (t *timings) time(do func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	thread, wall := threadTime(), time.Now()
+	thread := threadTime()
+	wall := time.Now()
 	do()
 	t.wall = append(t.wall, time.Since(wall))
 	t.thread = append(t.thread, threadTime()-thread)
@@ -177,13 +179,15 @@ func (s *stallBench) entry() []fsm.Command {
 	var commands []fsm.Command
 	for len(commands) < stallBatch {
 		s.next = (s.next + benchStep) % benchMillion
-		name, by := benchName(s.next), sema.Attempt{Client: benchClient(s.next % s.clients)}
+		name := benchName(s.next)
+		by := sema.Attempt{Client: benchClient(s.next % s.clients)}
 		if !s.cycles {
 			commands = append(commands, fsm.Command{Kind: fsm.Touch, Name: name, Token: s.m.Look(name).Token, Attempt: by})
 			continue
 		}
 		s.round++
-		by.Seq, by.LowestOpen = benchMillion+s.round, benchMillion+s.round
+		by.Seq = benchMillion + s.round
+		by.LowestOpen = benchMillion + s.round
 		commands = append(commands,
 			fsm.Command{Kind: fsm.Release, Name: name, Token: s.m.Look(name).Token},
 			fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "bench@host:1", Timeout: time.Hour, Attempt: by})

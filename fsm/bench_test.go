@@ -123,7 +123,10 @@ func BenchmarkSnapshot(b *testing.B) {
 		file = persist(b, snapshot)
 		written := time.Now()
 		restore(b, file)
-		stall, batch, write, read = stall+captured.Sub(start), batch+applied.Sub(captured), write+written.Sub(applied), read+time.Since(written)
+		stall += captured.Sub(start)
+		batch += applied.Sub(captured)
+		write += written.Sub(applied)
+		read += time.Since(written)
 	}
 	perRun := func(d time.Duration) float64 { return float64(d) / float64(b.N) }
 	b.ReportMetric(perRun(stall)/1e3, "stall-µs")
@@ -162,10 +165,12 @@ func cycles(b testing.TB, n, names int, round, token uint64) ([]*raft.Log, uint6
 			seq := round*benchRound + uint64(e)
 			attempt := sema.Attempt{Client: benchClient(i), Seq: seq, LowestOpen: seq}
 			acquires = append(acquires, fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "bench@host:1", Timeout: 30 * time.Second, Attempt: attempt})
-			attempt.Seq, attempt.LowestOpen = 0, seq+1
+			attempt.Seq = 0
+			attempt.LowestOpen = seq + 1
 			releases = append(releases, fsm.Command{Kind: fsm.Release, Name: name, Token: token, Attempt: attempt})
 		}
-		entries[e], entries[e+1] = entryOf(b, fsm.Stamp{Term: 1}, acquires...), entryOf(b, fsm.Stamp{Term: 1}, releases...)
+		entries[e] = entryOf(b, fsm.Stamp{Term: 1}, acquires...)
+		entries[e+1] = entryOf(b, fsm.Stamp{Term: 1}, releases...)
 	}
 	return entries, token
 }

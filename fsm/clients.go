@@ -113,9 +113,11 @@ func (cs *clients) rotate(now Time) {
 		return
 	}
 	cs.old, cs.young = cs.young, newGeneration()
-	cs.oldSize, cs.youngSize = cs.youngSize, 0
+	cs.oldSize = cs.youngSize
+	cs.youngSize = 0
 	if now >= cs.rotateAt.Add(ClientRetention) { // two or more rotations are due
-		cs.old, cs.oldSize = newGeneration(), 0
+		cs.old = newGeneration()
+		cs.oldSize = 0
 	}
 	cs.rotateAt = nextRotation(now)
 }

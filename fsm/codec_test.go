@@ -63,7 +63,12 @@ func sameBatch(a, b fsm.Batch) bool {
 	return a.Stamp == b.Stamp && slices.EqualFunc(a.Commands, b.Commands, func(a, b fsm.Command) bool {
 		same := (a.Account == nil) == (b.Account == nil) && (a.Account == nil || *a.Account == *b.Account)
 		same = same && termsOf(a.Terms) == termsOf(b.Terms) && reflect.DeepEqual(a.Swap, b.Swap)
-		a.Account, b.Account, a.Terms, b.Terms, a.Swap, b.Swap = nil, nil, nil, nil, nil, nil
+		a.Account = nil
+		b.Account = nil
+		a.Terms = nil
+		b.Terms = nil
+		a.Swap = nil
+		b.Swap = nil
 		return same && a == b
 	})
 }
@@ -127,12 +132,16 @@ func drawTerms(t *rapid.T) *sema.Terms {
 	if rapid.Bool().Draw(t, "exclusive") {
 		return nil
 	}
-	terms, parts := mode(), parseParts(numberedNames(rapid.IntRange(0, sema.MaxParts-1).Draw(t, "names")))
+	terms := mode()
+	parts := parseParts(numberedNames(rapid.IntRange(0, sema.MaxParts-1).Draw(t, "names")))
 	for i := range parts {
 		m := mode()
-		parts[i].Permits, parts[i].Weight, parts[i].Shared = m.Permits, m.Weight, m.Shared
+		parts[i].Permits = m.Permits
+		parts[i].Weight = m.Weight
+		parts[i].Shared = m.Shared
 	}
-	terms.AtMost, terms.Also = time.Duration(rapid.Int64Range(0, int64(sema.MaxTimeout)).Draw(t, "at most")), sema.NewParts(parts...)
+	terms.AtMost = time.Duration(rapid.Int64Range(0, int64(sema.MaxTimeout)).Draw(t, "at most"))
+	terms.Also = sema.NewParts(parts...)
 	return terms.Pointer()
 }
 

@@ -90,7 +90,8 @@ func (c *changes) apply() {
 	for i := range 50 {
 		i = (c.round*50 + i) * benchStep % manyHolds
 		as := sema.Attempt{Client: benchClient(i)}
-		name, owned := benchName(i), uint64(i+1)
+		name := benchName(i)
+		owned := uint64(i + 1)
 		switch i % 5 {
 		case 0: // renew
 			commands = append(commands, fsm.Command{Kind: fsm.Touch, Name: name, Token: owned, Attempt: as})
@@ -98,7 +99,8 @@ func (c *changes) apply() {
 			as.LowestOpen = 2
 			commands = append(commands, fsm.Command{Kind: fsm.Release, Name: name, Token: owned, Attempt: as})
 		case 2: // append an outcome to a shared slice
-			as.Seq, as.LowestOpen = uint64(c.round+2), 1
+			as.Seq = uint64(c.round + 2)
+			as.LowestOpen = 1
 			commands = append(commands, fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "again", Timeout: time.Hour, Attempt: as})
 		case 3: // insert an outcome into the shared slice of one of ten clients
 			as.Client = benchClient(i % 10)

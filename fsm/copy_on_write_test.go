@@ -99,7 +99,8 @@ func TestRenewDuringSnapshotDoesNotCopyTrees(t *testing.T) {
 	holds := testutil.Scale(20_000, 100_000)
 	m, _ := withHolds(t, holds)
 	var before, after runtime.MemStats
-	bytes, n := uint64(0), uint64(0)
+	bytes := uint64(0)
+	n := uint64(0)
 	for e := range testutil.Scale(4, 20) {
 		var commands []fsm.Command
 		for i := range fsm.MaxCommands {
@@ -112,7 +113,8 @@ func TestRenewDuringSnapshotDoesNotCopyTrees(t *testing.T) {
 		apply(t, m, entry)
 		runtime.ReadMemStats(&after)
 		captured.Release()
-		bytes, n = bytes+after.TotalAlloc-before.TotalAlloc, n+fsm.MaxCommands
+		bytes = bytes + after.TotalAlloc - before.TotalAlloc
+		n += fsm.MaxCommands
 	}
 	if bytes /= n; bytes > maxBytes {
 		t.Errorf("%d bytes per renewal, want at most %d", bytes, maxBytes)

@@ -119,7 +119,8 @@ func (f *fences) remove(m *member) {
 	id := &f.inUse[i]
 	id.sharers = f.countSharer(m, id.sharers, -1)
 	if id.holders--; id.holders == 0 {
-		f.inUse, f.full = slices.Delete(f.inUse, i, i+1), ""
+		f.inUse = slices.Delete(f.inUse, i, i+1)
+		f.full = ""
 	}
 }
 
@@ -160,7 +161,8 @@ func fenceNumbers(dst []uint64, fence string) []uint64 {
 	var n uint64
 	for _, c := range []byte(fence) {
 		if c == ',' {
-			dst, n = append(dst, n), 0
+			dst = append(dst, n)
+			n = 0
 		} else {
 			n = 10*n + uint64(c-'0')
 		}

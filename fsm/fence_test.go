@@ -125,7 +125,8 @@ func (p *pool) end(i int, kind fsm.Kind) {
 	p.t.Helper()
 	ended := p.current[i]
 	p.apply(fsm.Command{Kind: kind, Name: "pool", Token: ended.token})
-	p.current, p.past = slices.Delete(p.current, i, i+1), append(p.past, ended)
+	p.current = slices.Delete(p.current, i, i+1)
+	p.past = append(p.past, ended)
 	if i > 0 || p.machine.Level() < fsm.LevelFences {
 		return
 	}
@@ -134,7 +135,8 @@ func (p *pool) end(i int, kind fsm.Kind) {
 		case len(p.current) == 0:
 			h.turnovers = 2
 		case p.current[0].token > h.turnoverEnd:
-			h.turnovers, h.turnoverEnd = h.turnovers+1, p.current[len(p.current)-1].token
+			h.turnovers++
+			h.turnoverEnd = p.current[len(p.current)-1].token
 		}
 	}
 }
@@ -170,7 +172,8 @@ func TestFencesMatchModel(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			const steps = 2500
 			random := rand.New(rand.NewPCG(seed, 0))
-			p, upgradeAt := newPool(t, fsm.LevelTerms), int(seed%2)*random.IntN(steps/2)
+			p := newPool(t, fsm.LevelTerms)
+			upgradeAt := int(seed%2) * random.IntN(steps/2)
 			var size, longLived, order int
 			for step := range steps {
 				if step == upgradeAt {
@@ -178,7 +181,8 @@ func TestFencesMatchModel(t *testing.T) {
 				}
 				if step%500 == 0 {
 					size = []int{3, 100, 101, 102, 103, 110, 150, 300}[random.IntN(8)]
-					longLived, order = []int{0, 0, 0, 1, 99, 101}[random.IntN(6)], random.IntN(4)
+					longLived = []int{0, 0, 0, 1, 99, 101}[random.IntN(6)]
+					order = random.IntN(4)
 				}
 				if random.IntN(200) == 0 {
 					p.snapshot()
@@ -228,7 +232,9 @@ func TestLongLivedHoldersLimitFencing(t *testing.T) {
 func TestFencesAtLevel3MatchRelease(t *testing.T) {
 	expensive(t)
 	t.Parallel()
-	m, digest, random := fsm.New(), sha256.New(), rand.NewPCG(1, 2)
+	m := fsm.New()
+	digest := sha256.New()
+	random := rand.NewPCG(1, 2)
 	var tokens []uint64
 	for step := range 3000 {
 		if size := []int{150, 90, 103}[step/500%3]; len(tokens) < size {
@@ -258,15 +264,18 @@ func TestSharedFenceIsStoredOnce(t *testing.T) {
 		m := machineAt(t, level)
 		fill(t, m, readers, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) })
 		heap()
-		sizes[0], sizes[1] = float64(heap()-before), float64(m.Bytes())
+		sizes[0] = float64(heap() - before)
+		sizes[1] = float64(m.Bytes())
 		snapshot := snapshotOf(t, m)
 		before = heap()
 		restored := restore(t, snapshot)
-		sizes[2], sizes[3] = float64(heap()-before), float64(len(snapshot))
+		sizes[2] = float64(heap() - before)
+		sizes[3] = float64(len(snapshot))
 		runtime.KeepAlive([]any{m, restored, snapshot})
 		return sizes
 	}
-	short, long := measure(fsm.LevelTerms), measure(fsm.LevelFences)
+	short := measure(fsm.LevelTerms)
+	long := measure(fsm.LevelFences)
 	for i, what := range []string{"heap", "reported size", "heap after a restore", "snapshot"} {
 		t.Logf("%s: %.0f bytes per holder, and %.0f with one-number fences", what, long[i]/readers, short[i]/readers)
 		if long[i] > 1.25*short[i] {

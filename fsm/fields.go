@@ -48,8 +48,10 @@ func (f *fieldReader) next() bool {
 		return false
 	}
 	f.repeated = num == f.num
-	f.num, f.typ = num, protowire.Type(tag&7)
-	f.bits, f.data = f.varint(), nil
+	f.num = num
+	f.typ = protowire.Type(tag & 7)
+	f.bits = f.varint()
+	f.data = nil
 	switch f.typ {
 	case protowire.VarintType:
 	case protowire.BytesType:
@@ -57,7 +59,8 @@ func (f *fieldReader) next() bool {
 			f.fail("field %d has length %d, but only %d bytes remain", num, f.bits, len(f.rest))
 			return false
 		}
-		f.data, f.rest = f.rest[:f.bits], f.rest[f.bits:]
+		f.data = f.rest[:f.bits]
+		f.rest = f.rest[f.bits:]
 	default:
 		f.fail("field %d has unsupported wire type %d", num, f.typ)
 	}

@@ -129,9 +129,11 @@ func FuzzApplyEntry(tf *testing.F) {
 }
 
 func applies(t *testing.T, before, data []byte, term uint64) {
-	first, second := restore(t, before), restore(t, before)
+	first := restore(t, before)
+	second := restore(t, before)
 	entry := &raft.Log{Index: 5, Term: term, Data: data}
-	a, b := first.Apply(entry), second.Apply(entry)
+	a := first.Apply(entry)
+	b := second.Apply(entry)
 	results, applied := a.([]fsm.Result)
 	if !applied {
 		stopped, ok := a.(error)

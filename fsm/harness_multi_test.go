@@ -88,7 +88,8 @@ func try(c *fsm.Command) { c.Wait = false }
 func holdTimes(atLeast, atMost time.Duration) option {
 	return func(c *fsm.Command) {
 		terms := termsOf(c.Terms)
-		terms.AtLeast, terms.AtMost = atLeast, atMost
+		terms.AtLeast = atLeast
+		terms.AtMost = atMost
 		c.Terms = terms.Pointer()
 	}
 }
@@ -152,7 +153,9 @@ func (c *checker) follow(command fsm.Command, r fsm.Result) {
 		if _, known := c.leases[info.Token]; known || q.token != 0 || info.Token <= before || info.Name != q.Name {
 			c.t.Fatalf("unexpected grant %+v after token %d", info, before)
 		}
-		q.token, c.leases[info.Token], c.token = info.Token, deadline, max(c.token, info.Token)
+		q.token = info.Token
+		c.leases[info.Token] = deadline
+		c.token = max(c.token, info.Token)
 	}
 	if r.New {
 		granted(r.Info, r.Deadline)
@@ -228,7 +231,8 @@ func (r *request) mode(name string) sema.Part {
 
 // compatible reports whether the sum of the weights is within the smallest permit limit.
 func compatible(parts ...sema.Part) bool {
-	weight, limit := 0, math.MaxInt
+	weight := 0
+	limit := math.MaxInt
 	for _, p := range parts {
 		weight += max(1, p.Weight)
 		if !p.Shared {
@@ -245,7 +249,8 @@ func (c *checker) checkNames() {
 		var taken []sema.Part
 		var slots []int
 		for _, h := range d.Holders {
-			taken, slots = append(taken, c.requests[h.Owner].mode(name)), append(slots, h.Slots()...)
+			taken = append(taken, c.requests[h.Owner].mode(name))
+			slots = append(slots, h.Slots()...)
 		}
 		blocking := slices.Clone(taken) // what the first waiter may be waiting for
 		for _, r := range d.Reservations {
@@ -276,7 +281,9 @@ func (c *checker) checkNames() {
 // checkRequests checks that each request holds all of its names with one lease, or has reserved its first
 // names and waits for the next, or has nothing.
 func (c *checker) checkRequests() {
-	holds, reservations, queued := map[string][]sema.Info{}, map[string]map[string]string{}, map[string][]string{}
+	holds := map[string][]sema.Info{}
+	reservations := map[string]map[string]string{}
+	queued := map[string][]string{}
 	for name, d := range c.state {
 		for _, h := range d.Holders {
 			holds[h.Owner] = append(holds[h.Owner], h)
@@ -309,7 +316,8 @@ func (c *checker) checkRequests() {
 		}
 	}
 	for owner, names := range queued {
-		r, want := c.requests[owner], map[string]string{}
+		r := c.requests[owner]
+		want := map[string]string{}
 		for _, p := range r.parts[:slices.Index(r.parts, r.mode(names[0]))] {
 			want[p.Name] = names[0]
 		}
@@ -327,7 +335,9 @@ func (c *checker) checkRequests() {
 func (c *checker) checkCounts() {
 	want := fsm.Counts{Clock: fsm.Time(c.now)}
 	for name, d := range c.state {
-		want.Holds, want.Tickets, want.Reservations = want.Holds+len(d.Holders), want.Tickets+len(d.Line), want.Reservations+d.Reserved
+		want.Holds += len(d.Holders)
+		want.Tickets += len(d.Line)
+		want.Reservations += d.Reserved
 		want.Names += min(1, len(d.Holders))
 		for _, h := range d.Holders {
 			if r := c.requests[h.Owner]; len(r.parts) > 1 && r.Name == name {
@@ -372,7 +382,8 @@ func (c *checker) snapshot() {
 	if c.captured != nil && !bytes.Equal(persist(c.t, c.captured), c.want) {
 		c.t.Fatalf("a snapshot changed after it was captured: %s", c)
 	}
-	c.want, c.captured = snapshotOf(c.t, c.replica), capture(c.t, c.m)
+	c.want = snapshotOf(c.t, c.replica)
+	c.captured = capture(c.t, c.m)
 	if !bytes.Equal(snapshotOf(c.t, c.m), c.want) {
 		c.t.Fatalf("the snapshots of the replicas differ: %s", c)
 	}

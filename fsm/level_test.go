@@ -113,7 +113,8 @@ func TestEveryFieldHasAFeatureLevel(t *testing.T) {
 	for _, target := range []any{&c, &terms} {
 		fields := reflect.ValueOf(target).Elem()
 		for i := range fields.NumField() {
-			c, terms = fsm.Command{Kind: fsm.Acquire}, sema.Terms{}
+			c = fsm.Command{Kind: fsm.Acquire}
+			terms = sema.Terms{}
 			setNonZero(fields.Field(i))
 			if terms != (sema.Terms{}) {
 				c.Terms = &terms

@@ -103,8 +103,10 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 		message.Tickets = append(message.Tickets, &logv1.Ticket{Number: uint64(i + 1), Name: "0000", Timeout: 1,
 			Client: message.Clients[i].Id, Seq: 1})
 	}
-	message.State.LastTicket, message.State.TicketCount = n, n
-	message.State.SemaphoreCount, message.State.ClientCount = uint64(len(message.Semaphores)), uint64(len(message.Clients))
+	message.State.LastTicket = n
+	message.State.TicketCount = n
+	message.State.SemaphoreCount = uint64(len(message.Semaphores))
+	message.State.ClientCount = uint64(len(message.Clients))
 	file := snapshotFile(t, message)
 	var err error
 	got := allocatedBytes(func() { err = fsm.CheckSnapshot(bytes.NewReader(file)) })

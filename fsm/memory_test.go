@@ -97,7 +97,8 @@ func TestBytesMatchesHeapForGroups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m, before := warmMachine(t)
 			fill(t, m, many, command)
-			used, reported := float64(heap()-before), float64(m.Bytes())
+			used := float64(heap() - before)
+			reported := float64(m.Bytes())
 			t.Logf("%.0f bytes each on the heap, %.0f reported", used/many, reported/many)
 			// A waiter is charged for its future hold.
 			if d := 100 * (reported/used - 1); d < -limit || d > limit && !strings.HasSuffix(name, "behind a lock") {
@@ -123,7 +124,8 @@ func TestBytesOfEndedHolds(t *testing.T) {
 	known := step("a client", 0, renewal)
 	step("a hold", 0, acquire("a", 0, 0))
 	end := acquire("a", 2, 1)
-	end.Token, end.Deadline = 1, fsm.Time(10*time.Second)
+	end.Token = 1
+	end.Deadline = fsm.Time(10 * time.Second)
 	if got := step("reclaimed", 10*time.Second, end); got <= known+100 {
 		t.Errorf("%d bytes with an ended hold in an outcome, want well above %d", got, known)
 	}
@@ -139,7 +141,8 @@ func TestBytesOfEndedHolds(t *testing.T) {
 // KnowsAttempt and KnowsClient are checked at each stage of two attempts.
 func TestKnowsAttemptAndClient(t *testing.T) {
 	m := fsm.New()
-	first, second := acquire("a", 1, 1), waiting("a", 2, 1)
+	first := acquire("a", 1, 1)
+	second := waiting("a", 2, 1)
 	knows := func(when string, first1, second1, client2 bool) {
 		t.Helper()
 		if got := m.KnowsAttempt("a", first.Attempt); got != first1 {
@@ -183,7 +186,8 @@ func TestMemoryLimitRejectsSnapshot(t *testing.T) {
 }
 
 func testMemoryLimit(t *testing.T, full *fsm.Machine, step uint64) {
-	snapshot, needed := snapshotOf(t, full), full.Bytes()
+	snapshot := snapshotOf(t, full)
+	needed := full.Bytes()
 	m := held(t, "a")
 	before := snapshotOf(t, m)
 	for allowed := uint64(1); allowed < needed; allowed += step {
@@ -216,14 +220,16 @@ func TestMemoryLimitBoundsHeapDuringRestore(t *testing.T) {
 	snapshot := snapshotOf(t, full)
 	inUse := func(allowed uint64) uint64 {
 		before := heap()
-		m, end := fsm.New(), &atEnd{Reader: bytes.NewReader(snapshot)}
+		m := fsm.New()
+		end := &atEnd{Reader: bytes.NewReader(snapshot)}
 		m.SetMemoryLimit(allowed)
 		if err := m.Restore(io.NopCloser(end)); (err == nil) != (allowed == 0) {
 			t.Errorf("allowed %d: %v", allowed, err)
 		}
 		return end.heap - min(before, end.heap)
 	}
-	little, all := inUse(full.Bytes()/10), inUse(0)
+	little := inUse(full.Bytes() / 10)
+	all := inUse(0)
 	if little > all/4 {
 		t.Errorf("%d bytes in use with a limit of a tenth of the state, and %d without a limit", little, all)
 	}

@@ -129,7 +129,8 @@ func (m *multiModel) step(r *modelRequest) bool {
 
 func (m *multiModel) grant(r *modelRequest) {
 	m.token++
-	r.slots, r.fences = map[string][]uint64{}, map[string][]uint64{}
+	r.slots = map[string][]uint64{}
+	r.fences = map[string][]uint64{}
 	for _, p := range r.parts {
 		var taken []uint64
 		r.fences[p.Name] = []uint64{m.token}
@@ -145,9 +146,13 @@ func (m *multiModel) grant(r *modelRequest) {
 		}
 	}
 	times := terms(r.Command)
-	r.phase, r.token, r.until, r.deadline = holding, m.token, m.now+times.AtLeast, m.now+max(r.Timeout, times.AtLeast)
+	r.phase = holding
+	r.token = m.token
+	r.until = m.now + times.AtLeast
+	r.deadline = m.now + max(r.Timeout, times.AtLeast)
 	if times.AtMost > 0 {
-		r.reason, r.renewUntil = sema.MaxHoldTime, m.now+times.AtMost
+		r.reason = sema.MaxHoldTime
+		r.renewUntil = m.now + times.AtMost
 	}
 }
 
@@ -175,7 +180,8 @@ func (m *multiModel) expired(name string, finished bool) []*modelRequest {
 
 // expireForQueue ends as few expired holds as let the first waiter take the name, or none if it still could not.
 func (m *multiModel) expireForQueue(name string) {
-	queue, expired := m.queue(name), m.expired(name, false)
+	queue := m.queue(name)
+	expired := m.expired(name, false)
 	for n := range expired {
 		if len(queue) > 0 && m.fits(queue[0], name, expired[:n+1]...) {
 			m.end(expired[:n+1]...)
@@ -232,14 +238,16 @@ func (m *multiModel) applyTo(h *modelRequest, c fsm.Command) string {
 	case c.Kind == fsm.Touch && h.reason != 0 && m.now >= h.renewUntil:
 		return h.reason.String()
 	case c.Kind == fsm.Touch:
-		h.deadline, h.claimed = max(h.deadline, m.now+h.Timeout), true
+		h.deadline = max(h.deadline, m.now+h.Timeout)
+		h.claimed = true
 	case c.Kind == fsm.Revoke && !h.finished:
 		if h.reason == 0 || m.now+c.Timeout < h.renewUntil {
 			h.renewUntil = m.now + c.Timeout
 		}
 		h.reason = sema.Revoked
 	case c.Kind == fsm.Release && m.now < h.until:
-		h.finished, h.deadline = true, h.until
+		h.finished = true
+		h.deadline = h.until
 	case c.Kind == fsm.Expire && expired && c.Wait && !h.isPlain(c.Name):
 		m.expireForQueue(c.Name)
 	case c.Kind == fsm.Release, c.Kind == fsm.ForceRelease, c.Kind == fsm.Expire && expired:
@@ -279,7 +287,9 @@ func (m *multiModel) acquire(c fsm.Command) string {
 		m.grant(r)
 	default:
 		m.ticket++
-		r.phase, r.ticket, r.reserved = queued, m.ticket, 0
+		r.phase = queued
+		r.ticket = m.ticket
+		r.reserved = 0
 		m.serve()
 	}
 	switch {

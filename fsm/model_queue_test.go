@@ -71,7 +71,9 @@ func (m *model) end(name string, h *modelHold) fsm.Result {
 		delete(m.holds, name)
 	}
 	r := m.served(m.serve(name))
-	r.Ended, r.Held, r.Finished = h.token, m.ago(h.created), h.finished
+	r.Ended = h.token
+	r.Held = m.ago(h.created)
+	r.Finished = h.finished
 	return r
 }
 

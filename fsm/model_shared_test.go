@@ -28,7 +28,8 @@ func termsOf(t *sema.Terms) sema.Terms {
 
 // fits reports whether the sum of all weights is within the smallest permit limit.
 func (m *model) fits(t sema.Terms, holders []*modelHold) bool {
-	weights, limit := 0, math.MaxInt
+	weights := 0
+	limit := math.MaxInt
 	for _, t := range append([]sema.Terms{t}, termsOfAll(holders)...) {
 		weights += max(1, t.Weight)
 		if !t.Shared {
@@ -78,7 +79,8 @@ func (m *model) blockers(c fsm.Command) (out []*modelHold) {
 		if left[0].deadline > m.clock {
 			return nil
 		}
-		out, left = append(out, left[0]), left[1:]
+		out = append(out, left[0])
+		left = left[1:]
 	}
 	return out
 }

@@ -42,7 +42,8 @@ func (m *swapModel) deadline(ttl time.Duration) fsm.Time {
 
 func (m *swapModel) grant(name string, l swapModelLock, ttl time.Duration) {
 	m.lastToken++
-	l.token, l.deadline = m.lastToken, m.deadline(ttl)
+	l.token = m.lastToken
+	l.deadline = m.deadline(ttl)
 	m.locks[name] = &l
 }
 
@@ -131,14 +132,17 @@ func randomCommand(rng *rand.Rand, m *fsm.Machine, seq uint64) fsm.Command {
 	c.Swap.Reclaim = rng.IntN(4) > 0
 	for _, i := range rng.Perm(len(swapNames))[:1+rng.IntN(5)/2] {
 		p := grant(swapNames[i], 0, []time.Duration{time.Millisecond, 3 * time.Second, 1000 * time.Hour, fsm.NoTTL}[rng.IntN(4)])
-		p.Action, p.Owner = fsm.SwapAction(rng.IntN(4)), fmt.Sprint(seq)
+		p.Action = fsm.SwapAction(rng.IntN(4))
+		p.Owner = fmt.Sprint(seq)
 		if d, held := m.Describe(p.Name, fsm.Wanted{}); held {
 			deadline, _ := m.DeadlineOf(p.Name, d.Info.Token)
-			p.Token, p.Deadline = d.Info.Token, deadline.At
+			p.Token = d.Info.Token
+			p.Deadline = deadline.At
 		}
 		switch rng.IntN(12) {
 		case 0:
-			p.Token, p.Deadline = rng.Uint64N(seq), 0
+			p.Token = rng.Uint64N(seq)
+			p.Deadline = 0
 		case 1:
 			p.Deadline = 1
 		case 2, 3, 4:
@@ -162,7 +166,8 @@ func runSwaps(t *testing.T, seed uint64, budget int,
 	change func(*rand.Rand, *fsm.Command), check func(fsm.Time, *fsm.Command, fsm.Result),
 ) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	m, replica := fsm.NewWithEffects(budget), fsm.NewWithEffects(budget)
+	m := fsm.NewWithEffects(budget)
+	replica := fsm.NewWithEffects(budget)
 	var now time.Duration
 	var swaps []fsm.Command
 	for seq := uint64(1); seq < 200; {
@@ -178,7 +183,9 @@ func runSwaps(t *testing.T, seed uint64, budget int,
 			commands = append(commands, c)
 		}
 		now += time.Duration(rng.IntN(3)) * time.Second
-		entry, before, captured := entryOf(t, at(now), commands...), snapshotOf(t, m), capture(t, m)
+		entry := entryOf(t, at(now), commands...)
+		before := snapshotOf(t, m)
+		captured := capture(t, m)
 		results := apply(t, m, entry)
 		if !bytes.Equal(persist(t, captured), before) {
 			t.Fatalf("seed %d: an entry changed an earlier snapshot", seed)

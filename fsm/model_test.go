@@ -91,9 +91,11 @@ func (m *model) info(status sema.Status, name string, h modelHold) sema.Info {
 // held describes a current hold.
 func (m *model) held(status sema.Status, name string, h *modelHold) sema.Info {
 	info := m.info(status, name, *h)
-	info.Waiting, info.Expired = len(m.queues[name]), h.deadline <= m.clock
+	info.Waiting = len(m.queues[name])
+	info.Expired = h.deadline <= m.clock
 	if h.terms != (sema.Terms{}) {
-		inUse, limit := 0, 0
+		inUse := 0
+		limit := 0
 		for _, other := range m.holds[name] {
 			inUse += max(1, other.terms.Weight)
 			if permits := max(1, other.terms.Permits); !other.terms.Shared && (limit == 0 || permits < limit) {
@@ -149,7 +151,8 @@ func (m *model) command(c fsm.Command) fsm.Result {
 		}
 	}
 	r := m.execute(c)
-	r.More, m.more = fsm.NewEffects(m.more...), nil
+	r.More = fsm.NewEffects(m.more...)
+	m.more = nil
 	return r
 }
 
@@ -276,7 +279,8 @@ func (m *model) grant(c fsm.Command) *modelHold {
 		h.until = m.clock + h.terms.AtLeast
 		h.deadline = max(h.deadline, h.until)
 	}
-	h.slots, h.fence = m.slotsFor(c.Name, h.terms), m.fenceFor(c.Name, h.token)
+	h.slots = m.slotsFor(c.Name, h.terms)
+	h.fence = m.fenceFor(c.Name, h.token)
 	m.holds[c.Name] = append(m.holds[c.Name], h)
 	return h
 }
@@ -320,7 +324,8 @@ func (m *model) release(c fsm.Command, h *modelHold) fsm.Result {
 	case h == nil:
 		return fsm.Result{Err: sema.ErrNotHeld}
 	case h.until > m.clock:
-		h.finished, h.deadline = true, h.until
+		h.finished = true
+		h.deadline = h.until
 		return fsm.Result{Finished: true, Deadline: fsm.Time(h.deadline)}
 	}
 	return m.end(c.Name, h)

@@ -31,8 +31,12 @@ func newMultiLock(name string, terms *sema.Terms) *multiLock {
 
 // termsAt returns the lock options for the i-th name, or nil if it is a plain exclusive lock.
 func (ml *multiLock) termsAt(i int) *sema.Terms {
-	t, part := ml.terms, ml.parts[i].Terms()
-	t.Permits, t.Weight, t.Shared, t.Also = part.Permits, part.Weight, part.Shared, sema.Parts{}
+	t := ml.terms
+	part := ml.parts[i].Terms()
+	t.Permits = part.Permits
+	t.Weight = part.Weight
+	t.Shared = part.Shared
+	t.Also = sema.Parts{}
 	if t == (sema.Terms{}) {
 		return nil
 	}
@@ -64,7 +68,8 @@ func (st *state) multiOf(h *hold) *multiLock {
 
 // partsOf iterates over the semaphores that have a hold with the token of h, which is a hold of s.
 func (st *state) partsOf(s *semaphore, h *hold) iter.Seq[*semaphore] {
-	ml, token := st.multiOf(h), h.token
+	ml := st.multiOf(h)
+	token := h.token
 	return func(yield func(*semaphore) bool) {
 		if ml == nil {
 			yield(s)
@@ -189,7 +194,8 @@ func (st *state) grantMulti(ml *multiLock, h hold) (first *semaphore, firstHold 
 		s := st.open(p.Name)
 		st.cow.saveSemaphore(s)
 		if added, _ := st.addHold(s, h, ml.termsAt(i)); i == 0 {
-			first, firstHold = s, added
+			first = s
+			firstHold = added
 		}
 	}
 	return first, firstHold
@@ -229,9 +235,11 @@ func (st *state) otherSlotsAndFences(s *semaphore, h *hold, ml *multiLock) (slot
 		switch m := part.member(h.token); {
 		case part == s:
 		case m == nil:
-			allSlots, allFences = append(allSlots, "0"), append(allFences, strconv.FormatUint(h.token, 10))
+			allSlots = append(allSlots, "0")
+			allFences = append(allFences, strconv.FormatUint(h.token, 10))
 		default:
-			allSlots, allFences = append(allSlots, joinNumbers(m.slots)), append(allFences, m.fence)
+			allSlots = append(allSlots, joinNumbers(m.slots))
+			allFences = append(allFences, m.fence)
 		}
 	}
 	return strings.Join(allSlots, ";"), strings.Join(allFences, ";")

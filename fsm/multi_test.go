@@ -23,7 +23,8 @@ func TestMultiLockHasSlotsAndFencesPerName(t *testing.T) {
 		{Part: sema.Part{Name: "b", Permits: 4, Weight: 2}, Slots: []int{1, 2}, Fence: "3,1"},
 		{Part: sema.Part{Name: "c", Shared: true}, Fence: "3,2"},
 	}
-	retry, renewal := c.run(c.requests["M"].Command), c.on(fsm.Touch, "M", "a")
+	retry := c.run(c.requests["M"].Command)
+	renewal := c.on(fsm.Touch, "M", "a")
 	for what, r := range map[string]fsm.Result{"grant": grant, "retry": retry, "renewal": renewal} {
 		if got := r.Info.Parts(); fmt.Sprint(got) != fmt.Sprint(want) || r.Info.Token != 3 {
 			t.Errorf("%s: token %d and parts %+v, want 3 and %+v", what, r.Info.Token, got, want)
@@ -247,7 +248,8 @@ func TestEntryMakesBoundedChanges(t *testing.T) {
 			if changed := m.Counts().Reservations - before; changed > limit || changed < -limit || changed == 0 {
 				t.Fatalf("an entry changed the number of reservations by %d, want 1 to %d", changed, limit)
 			}
-			m, command = restore(t, snapshotOf(t, m)), fsm.Command{Kind: fsm.Query}
+			m = restore(t, snapshotOf(t, m))
+			command = fsm.Command{Kind: fsm.Query}
 		}
 		if got := m.Counts(); got.Holds != step.holds || got.Reservations != step.reservations {
 			t.Fatalf("after the release of %s: %+v, want %+v", step.name, got, step)
@@ -348,9 +350,11 @@ func TestDropRemovesWholeMultiLocks(t *testing.T) {
 func TestSucceedWithMultiLocks(t *testing.T) {
 	for _, drop := range []bool{false, true} {
 		c := withMultiLocks(t)
-		want, counts := c.String(), c.m.Counts()
+		want := c.String()
+		counts := c.m.Counts()
 		if drop {
-			want, counts = "", fsm.Counts{Clock: counts.Clock}
+			want = ""
+			counts = fsm.Counts{Clock: counts.Clock}
 		}
 		if err := c.m.Succeed(fsm.Succession{Generation: 1, DropHolds: drop}); err != nil {
 			t.Fatal(err)
@@ -367,7 +371,8 @@ func TestSucceedWithMultiLocks(t *testing.T) {
 // reclaiming makes a try name the expired hold that a leader would see.
 func (c *checker) reclaiming(command *fsm.Command) {
 	if v := c.m.LookAs(command.Name, command.Terms, fsm.Time(c.now)); v.Held && v.Deadline <= fsm.Time(c.now) {
-		command.Token, command.Deadline = v.Token, v.Deadline
+		command.Token = v.Token
+		command.Deadline = v.Deadline
 	}
 }
 

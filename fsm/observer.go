@@ -155,20 +155,34 @@ func (st *state) observeEnd(s *semaphore, token uint64) {
 
 // describeLock sets l to a description of h. cause applies unless the hold has expired or was cut off.
 func (st *state) describeLock(l *Lock, s *semaphore, h *hold, m *member, cause sema.EndCause) {
-	l.Part, l.Multi = sema.Part{Name: s.name}, nil
-	l.Token, l.Owner, l.Identity = h.token, h.owner, h.account.name()
-	l.Granted, l.Ended, l.Clock, l.Deadline = h.created, st.wall(st.clock), st.clock, h.deadline
-	l.BlockedUntil, l.Waited, l.WaitUnknown, l.End, l.Expired = 0, 0, true, cause, h.expired(st.clock)
+	l.Part = sema.Part{Name: s.name}
+	l.Multi = nil
+	l.Token = h.token
+	l.Owner = h.owner
+	l.Identity = h.account.name()
+	l.Granted = h.created
+	l.Ended = st.wall(st.clock)
+	l.Clock = st.clock
+	l.Deadline = h.deadline
+	l.BlockedUntil = 0
+	l.Waited = 0
+	l.WaitUnknown = true
+	l.End = cause
+	l.Expired = h.expired(st.clock)
 	var atLeast time.Duration
 	if m != nil {
-		l.Part.Permits, l.Part.Weight, l.Part.Shared, atLeast = m.terms.Permits, m.terms.Weight, m.terms.Shared, m.terms.AtLeast
+		l.Part.Permits = m.terms.Permits
+		l.Part.Weight = m.terms.Weight
+		l.Part.Shared = m.terms.Shared
+		atLeast = m.terms.AtLeast
 	}
 	if ml := st.multiOf(h); ml != nil {
 		l.Multi = ml.parts
 	}
 	if l.Expired {
 		// Converting the deadline would move it by every later period without a leader.
-		l.End, l.Ended = sema.EndExpired, min(l.Ended, max(h.updated+int64(h.timeout), h.created+int64(atLeast)))
+		l.End = sema.EndExpired
+		l.Ended = min(l.Ended, max(h.updated+int64(h.timeout), h.created+int64(atLeast)))
 		if deadline := st.wall(h.deadline); deadline > max(l.Ended, l.Granted)+int64(time.Second) { // more than clock drift
 			l.BlockedUntil = deadline
 		}
@@ -223,7 +237,9 @@ func (m *Machine) Waits(ctx context.Context, visit func(*Lock)) error {
 		defer m.mu.RUnlock()
 		left := locksPerPage
 		bTree(m.state.tickets.byNumber).Ascend(entry[uint64, *ticket]{key: next}, func(e entry[uint64, *ticket]) bool {
-			l, next, left = m.state.describeWait(e.value, sema.StillHeld), e.key+1, left-1
+			l = m.state.describeWait(e.value, sema.StillHeld)
+			next = e.key + 1
+			left--
 			visit(&l)
 			return left > 0
 		})

@@ -35,7 +35,8 @@ func eachSeed(t *testing.T, test func(t testing.TB, seed uint64)) {
 func TestMultiLocksMatchModel(t *testing.T) { eachSeed(t, compareWithModel) }
 
 func compareWithModel(t testing.TB, seed uint64) {
-	w, model := newWorkload(t, seed, 1<<20), &multiModel{}
+	w := newWorkload(t, seed, 1<<20)
+	model := &multiModel{}
 	for range 200 {
 		command := w.command()
 		r := w.step(command)[0]
@@ -126,7 +127,8 @@ func checkProgress(t testing.TB, seed uint64) {
 		rounds        int
 	}
 	w := newWorkload(t, seed, []int{1, 2, fsm.MaxEffects}[seed%3])
-	agreed, workers := w.Perm(len(workloadNames)), make([]worker, 8)
+	agreed := w.Perm(len(workloadNames))
+	workers := make([]worker, 8)
 	blocked := func(k worker) bool { return len(k.owners) > 0 && w.requests[k.owners[len(k.owners)-1]].token == 0 }
 	for n := 0; slices.ContainsFunc(workers, func(k worker) bool { return k.rounds < 5 }); n++ {
 		for w.m.Unserved() && !slices.ContainsFunc(workers, func(k worker) bool { return !blocked(k) }) {
@@ -141,7 +143,8 @@ func checkProgress(t testing.TB, seed uint64) {
 		case len(k.lists) > 0:
 			owner := fmt.Sprint("r", len(w.requests))
 			w.step(w.newRequest(owner, k.lists[0]))
-			k.owners, k.lists = append(k.owners, owner), k.lists[1:]
+			k.owners = append(k.owners, owner)
+			k.lists = k.lists[1:]
 		case len(k.owners) > 0:
 			r := w.requests[k.owners[0]]
 			w.step(fsm.Command{Kind: fsm.Release, Name: pick(w, r.parts...).Name, Token: r.token})
@@ -236,13 +239,16 @@ func (w *workload) command() fsm.Command {
 	case 3, 4, 5:
 		c.Kind = fsm.Touch
 	case 6, 7:
-		c.Kind, c.Wait = fsm.Expire, w.IntN(2) == 0
+		c.Kind = fsm.Expire
+		c.Wait = w.IntN(2) == 0
 	case 8:
 		c.Kind = fsm.ForceRelease
 	case 9:
-		c.Kind, c.Timeout = fsm.Revoke, pick(w, 0, 2*time.Second, time.Minute)
+		c.Kind = fsm.Revoke
+		c.Timeout = pick(w, 0, 2*time.Second, time.Minute)
 	case 10:
-		c.Kind, c.Name = pick(w, fsm.Query, fsm.Release, fsm.Revoke), pick(w, workloadNames...)
+		c.Kind = pick(w, fsm.Query, fsm.Release, fsm.Revoke)
+		c.Name = pick(w, workloadNames...)
 	case 11:
 		return w.recent().Command
 	default:

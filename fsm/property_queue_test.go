@@ -64,9 +64,13 @@ func (r *replicas) drawTicketCommand(t *rapid.T, c *fsm.Command) bool {
 		c.Attempt.LowestOpen = 0
 	}
 	if c.Kind == fsm.Acquire {
-		c.Owner, c.Timeout, c.Wait, c.Terms = ticket.Owner, ticket.Timeout, rapid.Bool().Draw(t, "wait"), ticket.Terms
+		c.Owner = ticket.Owner
+		c.Timeout = ticket.Timeout
+		c.Wait = rapid.Bool().Draw(t, "wait")
+		c.Terms = ticket.Terms
 		if h := r.model.oldest(name); rapid.Bool().Draw(t, "overdue") {
-			c.Token, c.Deadline = h.token, fsm.Time(h.deadline)
+			c.Token = h.token
+			c.Deadline = fsm.Time(h.deadline)
 		}
 	}
 	return true

@@ -17,7 +17,8 @@ func (r *replicas) share(t *rapid.T) {
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: r.term, Clock: fsm.Time(r.model.clock), Wall: r.wall.UnixNano()}}
 	if h := r.model.someHold(t, name); h != nil && h.deadline > r.model.clock && rapid.IntRange(0, 3).Draw(t, "advance to deadline") == 0 {
 		r.wall = r.wall.Add(h.deadline - r.model.clock)
-		batch.Clock, batch.Wall = fsm.Time(h.deadline), r.wall.UnixNano()
+		batch.Clock = fsm.Time(h.deadline)
+		batch.Wall = r.wall.UnixNano()
 	}
 	for range rapid.IntRange(1, 4).Draw(t, "commands") {
 		batch.Commands = append(batch.Commands, r.shareCommand(t, name, time.Duration(batch.Clock)))
@@ -29,10 +30,12 @@ func (r *replicas) shareCommand(t *rapid.T, name string, now time.Duration) fsm.
 	r.attempts++
 	c := fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "x", Timeout: 10 * time.Second,
 		Attempt: sema.Attempt{Client: clientID(4), Seq: r.attempts, LowestOpen: max(1, r.attempts-min(r.attempts, 20))}}
-	h, queue := r.model.someHold(t, name), r.model.queues[name]
+	h := r.model.someHold(t, name)
+	queue := r.model.queues[name]
 	switch what := rapid.SampledFrom([]string{"wait", "wait", "try", "release", "release", "give up", "reclaim"}).Draw(t, "what"); {
 	case what == "release" && h != nil:
-		c.Kind, c.Token = fsm.Release, h.token
+		c.Kind = fsm.Release
+		c.Token = h.token
 	case what == "give up" && len(queue) > 0:
 		c.Kind = rapid.SampledFrom([]fsm.Kind{fsm.Release, fsm.Cancel}).Draw(t, "by")
 		c.Attempt = queue[0].Attempt
@@ -40,7 +43,8 @@ func (r *replicas) shareCommand(t *rapid.T, name string, now time.Duration) fsm.
 		c.Terms = r.terms(t)
 		c.Wait = what == "wait"
 		if late := r.model.byDeadline(name); what == "reclaim" && len(late) > 0 && late[0].deadline <= now {
-			c.Token, c.Deadline = late[0].token, fsm.Time(late[0].deadline)
+			c.Token = late[0].token
+			c.Deadline = fsm.Time(late[0].deadline)
 		}
 	}
 	return c

@@ -187,7 +187,8 @@ func (r *replicas) command(t *rapid.T) fsm.Command {
 		return c
 	}
 	if h := r.model.someHold(t, c.Name); h != nil && c.Kind == fsm.Cancel && rapid.Bool().Draw(t, "as the holder") {
-		c.Attempt.Client, c.Attempt.Seq = h.attempt.Client, h.attempt.Seq
+		c.Attempt.Client = h.attempt.Client
+		c.Attempt.Seq = h.attempt.Seq
 	}
 	c.Token = rapid.Uint64Range(0, r.model.token+1).Draw(t, "token")
 	c.Deadline = fsm.Time(r.model.clock)

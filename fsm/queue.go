@@ -143,12 +143,16 @@ func (l *queue) head() *ticket {
 func (l *queue) insert(t *ticket) {
 	switch next := l.successor(t.number); {
 	case l.first == nil:
-		l.first, t.prev = t, t
+		l.first = t
+		t.prev = t
 	case next == nil:
 		t.prev = l.first.prev
 		t.prev.next, l.first.prev = t, t
 	case next == l.first:
-		l.first, t.prev, t.next, next.prev = t, next.prev, next, t
+		l.first = t
+		t.prev = next.prev
+		t.next = next
+		next.prev = t
 	default:
 		t.prev, t.next = next.prev, next
 		t.prev.next, next.prev = t, t

@@ -119,7 +119,8 @@ func TestRestoreRejectsInvalidTickets(t *testing.T) {
 		"half a client":     func(s *logv1.Snapshot) { s.Tickets[0].Client = s.Tickets[0].Client[:8] },
 		"attempt 0":         func(s *logv1.Snapshot) { s.Tickets[0].Seq = 0 },
 		"an attempt twice": func(s *logv1.Snapshot) {
-			s.Tickets[2].Client, s.Tickets[2].Seq = s.Tickets[0].Client, s.Tickets[0].Seq
+			s.Tickets[2].Client = s.Tickets[0].Client
+			s.Tickets[2].Seq = s.Tickets[0].Seq
 		},
 	} {
 		message := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
@@ -137,7 +138,8 @@ func TestRestoreRejectsInvalidTickets(t *testing.T) {
 func TestTicketsHaveOneEncoding(t *testing.T) {
 	message := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
 	ticket := marshal(t, message.Tickets[0])
-	message.Tickets, message.State.TicketCount = nil, 1
+	message.Tickets = nil
+	message.State.TicketCount = 1
 	before := snapshotFile(t, message)
 	before = before[12 : len(before)-trailerSize]
 	field := func(num protowire.Number, bits uint64) []byte {

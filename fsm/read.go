@@ -59,7 +59,8 @@ func (st *state) lookShared(s *semaphore, terms *sema.Terms, now Time) View {
 	}
 	v := View{Held: true, Deadline: math.MaxInt64, Info: st.blockerInfo(s)}
 	if out := s.expiredBlockers(terms, now, 1); len(out) > 0 {
-		v.Token, v.Deadline = out[0].token, out[0].deadline
+		v.Token = out[0].token
+		v.Deadline = out[0].deadline
 	}
 	return v
 }
@@ -109,7 +110,8 @@ func (m *Machine) describe(name string, w Wanted) (d Description, holders select
 		d.Info = m.state.blockerInfo(s)
 	}
 	if w.Holders > 0 {
-		d.Reservations, d.Reserved = m.state.showReservations(s, MaxShown), s.queue.reservations().len()
+		d.Reservations = m.state.showReservations(s, MaxShown)
+		d.Reserved = s.queue.reservations().len()
 	}
 	return d, m.state.holders(s, w.HoldersAfter, w.Holders), true
 }
@@ -159,7 +161,8 @@ func (st *state) holders(s *semaphore, after uint64, limit int) (sel selection) 
 	sel = selection{name: s.name, waiting: s.queue.len(), holding: s.group.len(), clock: st.clock, wallOffset: st.wallOffset}
 	sel.inUse, sel.permitLimit = s.group.usage()
 	s.group.ascend(after, func(m *member) bool {
-		sel.members, sel.slots = append(sel.members, m), sel.slots+len(m.slots)
+		sel.members = append(sel.members, m)
+		sel.slots += len(m.slots)
 		if ml := st.multiOf(&m.hold); ml != nil {
 			if sel.multi == nil {
 				sel.multi = map[uint64]*multiLock{}
@@ -176,7 +179,8 @@ func (sel *selection) infos() []sema.Info {
 	infos := sel.exclusive
 	for _, m := range sel.members {
 		info := describe(sema.OwnedBySomeoneElse, sel.name, &m.hold, sel.wallOffset)
-		info.Waiting, info.Expired = sel.waiting, m.expired(sel.clock)
+		info.Waiting = sel.waiting
+		info.Expired = m.expired(sel.clock)
 		sharing := m.sharing(sel.holding)
 		if ml := sel.multi[m.token]; ml != nil {
 			sharing.Also = ml.others(sel.name)

@@ -159,7 +159,8 @@ func (st *state) settle() {
 		default:
 			changes := st.step(s)
 			allowed := min(changes, st.allowance)
-			st.allowance, st.budget = st.allowance-allowed, st.budget-(changes-allowed)
+			st.allowance -= allowed
+			st.budget -= changes - allowed
 		}
 	}
 }
@@ -189,7 +190,8 @@ func (st *state) step(s *semaphore) (changes int) {
 // move transfers a multi-lock's ticket to the queue of the name with the given index, so that it has
 // reserved exactly the names before that one. It returns the number of names that changed.
 func (st *state) move(t *ticket, to int) (changes int) {
-	ml, from := t.multi(), t.options.reserved
+	ml := t.multi()
+	from := t.options.reserved
 	for _, p := range ml.parts[:min(from, to)] {
 		st.recordChange(st.open(p.Name)) // these reservations now wait for another name
 	}

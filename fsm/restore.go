@@ -39,7 +39,8 @@ func readSnapshot(from io.Reader, maxLevel int, allowed uint64) (*state, error) 
 	}
 	d := &snapshotDecoder{state: newState(), maxLevel: maxLevel, memoryLimit: allowed}
 	for !d.done {
-		length, sum := r.length, r.sum
+		length := r.length
+		sum := r.sum
 		num, body, err := r.record()
 		if err != nil {
 			return nil, err
@@ -87,10 +88,15 @@ func (d *snapshotDecoder) checkMemory() error { return checkMemory(d.state.bytes
 // against earlier ones.
 func (d *snapshotDecoder) switchToCounting() {
 	d.countOnly = true
-	st, fresh := d.state, newState()
-	st.semaphores, st.attempts, st.multiLocks = fresh.semaphores, fresh.attempts, fresh.multiLocks
-	st.clients.young, st.clients.old = fresh.clients.young, fresh.clients.old
-	st.tickets.byNumber, st.tickets.byAttempt = fresh.tickets.byNumber, fresh.tickets.byAttempt
+	st := d.state
+	fresh := newState()
+	st.semaphores = fresh.semaphores
+	st.attempts = fresh.attempts
+	st.multiLocks = fresh.multiLocks
+	st.clients.young = fresh.clients.young
+	st.clients.old = fresh.clients.old
+	st.tickets.byNumber = fresh.tickets.byNumber
+	st.tickets.byAttempt = fresh.tickets.byAttempt
 }
 
 func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint64, sum uint32) error {
@@ -213,7 +219,8 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 	if s.name <= d.lastName {
 		return malformed("semaphore %q is out of order after %q", s.name, d.lastName)
 	}
-	d.lastName, d.lastGroup = s.name, nil
+	d.lastName = s.name
+	d.lastGroup = nil
 	if s.exclusive = read[0].hold; read[0].terms != (sema.Terms{}) {
 		return malformed("exclusive lock %q has lock options", s.name)
 	}
@@ -238,7 +245,9 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		return malformed("semaphore %q is out of order after %q", s.name, d.lastName)
 	default:
 		s.group = newGroup()
-		d.lastName, d.lastGroup, d.lastMember = s.name, s, nil
+		d.lastName = s.name
+		d.lastGroup = s
+		d.lastMember = nil
 		st.size += groupBytes + textBytes(s.name)
 		if !d.countOnly {
 			st.semaphores.append(s)
@@ -250,7 +259,8 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		d.lastMember = m
 		switch {
 		case m.fence == "" && last != nil && last.sharesFence() && last.finished == m.finished:
-			m.fenceID, m.fence = last.fenceID, last.fence
+			m.fenceID = last.fenceID
+			m.fence = last.fence
 		case m.sharesFence():
 			if !d.countOnly && s.group.fences.sharers(m) > 0 {
 				return malformed("semaphore %q repeats the shared fence of token %d", s.name, m.token)
@@ -354,7 +364,8 @@ func (m *member) decode(body []byte) error {
 				f.fail("invalid fence %v", numbers)
 				break
 			}
-			m.fenceID, m.fence = numbers[0], joinNumbers(numbers)
+			m.fenceID = numbers[0]
+			m.fence = joinNumbers(numbers)
 		default:
 			f.unknown("sharing")
 		}
@@ -509,7 +520,8 @@ func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error 
 	if d.countOnly {
 		return nil
 	}
-	semaphores, clients := d.state.semaphores.len(), d.state.clients.young.len()+d.state.clients.old.len()
+	semaphores := d.state.semaphores.len()
+	clients := d.state.clients.young.len() + d.state.clients.old.len()
 	tickets := d.state.tickets.byNumber.Len()
 	if uint64(semaphores) != d.wantSemaphores || uint64(clients) != d.wantClients || uint64(tickets) != d.wantTickets {
 		return malformed("found %d semaphores, %d clients and %d tickets, want %d, %d and %d",

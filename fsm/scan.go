@@ -25,7 +25,8 @@ func (m *Machine) HoldsWithPrefix(
 	current := after
 	to, more, err := m.scan(ctx, prefix, position{name: after}, func(s *semaphore, h *hold, _ *member) bool {
 		if s.name != current {
-			next, current = current, s.name
+			next = current
+			current = s.name
 		}
 		if h.token <= upTo {
 			holds = append(holds, Hold{s.name, h.token})
@@ -43,7 +44,8 @@ func (m *Machine) HoldsWithPrefix(
 func (m *Machine) CountWithPrefix(
 	ctx context.Context, prefix, after string, upTo uint64, limit int,
 ) (n int, next string, more bool, err error) {
-	to, more := position{name: after}, true
+	to := position{name: after}
+	more = true
 	for more && err == nil && (n < limit || to.token != 0) {
 		visited := 0
 		to, more, err = m.scan(ctx, prefix, to, func(_ *semaphore, h *hold, _ *member) bool {
@@ -103,7 +105,8 @@ func (st *state) visit(prefix string, from position, limit int, visit func(*sema
 func (m *Machine) scan(
 	ctx context.Context, prefix string, from position, visit func(*semaphore, *hold, *member) bool,
 ) (to position, more bool, err error) {
-	to, more = from, true
+	to = from
+	more = true
 	err = inBatches(ctx, func() bool {
 		m.mu.RLock()
 		defer m.mu.RUnlock()

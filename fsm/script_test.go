@@ -71,7 +71,8 @@ func TestScripts(t *testing.T) {
 // wantLines reports the first line that differs.
 func wantLines(t *testing.T, what, want, got string) {
 	t.Helper()
-	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
+	w := strings.Split(want, "\n")
+	g := strings.Split(got, "\n")
 	for i := range min(len(w), len(g)) {
 		if w[i] != g[i] {
 			t.Fatalf("%s:%d\nwant %s\ngot  %s", what, i+1, w[i], g[i])
@@ -193,7 +194,8 @@ func (s *scriptRun) arguments(text string) map[string]string {
 	for _, word := range strings.Fields(text) {
 		name, value, ok := strings.Cut(word, "=")
 		if word == "wait" {
-			value, ok = "true", true
+			value = "true"
+			ok = true
 		}
 		if !ok {
 			s.t.Fatalf("want name=value, got %q", word)

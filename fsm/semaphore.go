@@ -52,7 +52,8 @@ func (s *semaphore) occupied() bool {
 func (s *semaphore) demand(t *sema.Terms) demand {
 	d := demandOf(t)
 	if rs := s.queue.reservations(); rs != nil && !ignoresReservations(t, rs) {
-		d.weight, d.limit = d.weight+rs.weight, min(d.limit, rs.limit())
+		d.weight += rs.weight
+		d.limit = min(d.limit, rs.limit())
 	}
 	return d
 }
@@ -264,7 +265,8 @@ func (ss *semaphores) append(s *semaphore) {
 // buildIndex must be called once, after the last append.
 func (ss *semaphores) buildIndex() {
 	buildIndex(&ss.all)
-	ss.held, ss.used = ss.all.len(), ss.all.len()
+	ss.held = ss.all.len()
+	ss.used = ss.all.len()
 }
 
 // ascend visits the semaphores in use with names of at least from, in order, until visit returns false.

@@ -127,7 +127,8 @@ func (st *state) endExtra(s *semaphore, h *hold) {
 	for range st.partsOf(s, h) {
 		st.budget--
 	}
-	before, allowance := len(st.extra), st.allowance
+	before := len(st.extra)
+	allowance := st.allowance
 	_, r := st.end(s, h.token)
 	st.allowance = allowance
 	st.extra = slices.Insert(st.extra, before,
@@ -149,7 +150,11 @@ func (st *state) finish(s *semaphore, m *member) Result {
 		st.recordChange(s)
 		st.cow.saveSemaphore(s)
 		st.size -= s.group.fences.sharedBytes
-		s.group.change(m.token, func(m *member) { m.finished, m.until, m.deadline = true, until, until })
+		s.group.change(m.token, func(m *member) {
+			m.finished = true
+			m.until = until
+			m.deadline = until
+		})
 		st.size += s.group.fences.sharedBytes
 		st.finished++
 	}

@@ -20,10 +20,13 @@ import (
 func TestPermitsAreGrantedInOrderUpToSmallestLimit(t *testing.T) {
 	options := []sema.Terms{{Permits: 2}, {Permits: 3}, {Permits: 3, Weight: 2}, {Permits: 5}}
 	for sequence := range 4 * 4 * 4 * 4 {
-		m, weight, limit := fsm.New(), 0, 5
+		m := fsm.New()
+		weight := 0
+		limit := 5
 		for i := range 4 {
 			terms := options[sequence>>(2*i)%4]
-			weight, limit = weight+max(1, terms.Weight), min(limit, terms.Permits)
+			weight += max(1, terms.Weight)
+			limit = min(limit, terms.Permits)
 			r := apply(t, m, entryOf(t, at(0), withTerms(terms, "a", i+1, true)))[0]
 			if granted := r.Info.Status == sema.Acquired; r.Err != nil || granted != (weight <= limit) {
 				t.Fatalf("sequence %d, request %d: got %v, %v with a total weight of %d and a limit of %d",
@@ -93,7 +96,8 @@ func TestQueuedReadersCountTowardClusterQuota(t *testing.T) {
 	m := fsm.New()
 	limited := func(terms *sema.Terms, name string, client int) fsm.Result {
 		c := withTerms(sema.Terms{}, name, client, true)
-		c.Terms, c.Account = terms, &fsm.Account{Identity: "x", AllHolds: 5}
+		c.Terms = terms
+		c.Account = &fsm.Account{Identity: "x", AllHolds: 5}
 		return apply(t, m, entryOf(t, at(0), c))[0]
 	}
 	limited(nil, "a", 0)
@@ -173,7 +177,9 @@ func TestDeferredGrantsSurviveRestore(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	unserved := 0
 	for effects := range 5 {
-		m, clock, tokens := fsm.NewWithEffects(effects), time.Duration(0), uint64(1)
+		m := fsm.NewWithEffects(effects)
+		clock := time.Duration(0)
+		tokens := uint64(1)
 		for client := range 100 {
 			clock += time.Duration(random.IntN(4)) * 7 * time.Second
 			var commands []fsm.Command
@@ -205,7 +211,8 @@ func TestDeferredGrantsSurviveRestore(t *testing.T) {
 				unserved++
 			}
 			entry := entryOf(t, at(clock), commands...)
-			want, got := apply(t, m, entry), apply(t, restored, entry)
+			want := apply(t, m, entry)
+			got := apply(t, restored, entry)
 			if !reflect.DeepEqual(got, want) || !bytes.Equal(snapshotOf(t, m), snapshotOf(t, restored)) || m.Bytes() != restored.Bytes() || m.Bytes() != m.Recount() {
 				t.Fatalf("seed %d: after %+v\nthe restored machine returns %+v\nwant %+v", seed, commands, got, want)
 			}
@@ -289,7 +296,8 @@ func TestUndecidedGroupAcquireIsRetried(t *testing.T) {
 	noHold := withTerms(sema.Terms{Shared: true}, "a", 2, false)
 	noHold.Token = fsm.NoHold
 	reclaim := withTerms(sema.Terms{}, "a", 2, false)
-	reclaim.Token, reclaim.Deadline = 1, fsm.Time(time.Minute)
+	reclaim.Token = 1
+	reclaim.Deadline = fsm.Time(time.Minute)
 	for name, c := range map[string]fsm.Command{"NoHold": noHold, "no budget to reclaim": reclaim} {
 		m := fsm.NewWithEffects(0)
 		apply(t, m, entryOf(t, at(0), withTerms(sema.Terms{Shared: true}, "a", 1, false)))

@@ -88,7 +88,8 @@ func TestSnapshotFormat(t *testing.T) {
 // predate waits.
 func TestEntryFormat(t *testing.T) {
 	second := acquire("ä/1", 2, 1000)
-	second.Token, second.Deadline = 300, 1<<40
+	second.Token = 300
+	second.Deadline = 1 << 40
 	golden(t, "testdata/entry-v1.golden", entryOf(t, at(time.Hour), acquire("a", 1, 1), second).Data)
 	golden(t, "testdata/entry-v1-wait.golden", entryOf(t, at(time.Hour), waiting("a", 1, 1), cancel("ä/1", 2, 1000)).Data)
 	multi := multiAcquire("owner", 1, parseParts("a/2 b c/4*2 d/shared")...)

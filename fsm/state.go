@@ -146,7 +146,8 @@ func (st *state) removeHold(s *semaphore, token uint64) (ended hold, r Result) {
 	if s.group != nil {
 		ended, r.Finished = st.removeMember(s, token)
 	} else {
-		ended, s.exclusive = s.exclusive, hold{}
+		ended = s.exclusive
+		s.exclusive = hold{}
 		st.size -= s.sizeOf(&ended)
 		st.countWithoutTTL(&ended, -1)
 	}
@@ -155,8 +156,12 @@ func (st *state) removeHold(s *semaphore, token uint64) (ended hold, r Result) {
 		st.semaphores.held--
 	}
 	st.accounts.add(ended.account, -1, 0)
-	r.Ended, r.Held, r.Stopped = ended.token, st.since(ended.created), st.stoppedBy(&ended, r.Finished)
-	ended.account, ended.state = nil, ended.state&claimedFlag // a hold in an outcome has no account or cutoff
+	r.Ended = ended.token
+	r.Held = st.since(ended.created)
+	r.Stopped = st.stoppedBy(&ended, r.Finished)
+	// A hold in an outcome has no account or cutoff.
+	ended.account = nil
+	ended.state = ended.state & claimedFlag
 	return ended, r
 }
 
@@ -215,7 +220,8 @@ func (st *state) info(status sema.Status, s *semaphore, h *hold) sema.Info {
 // memberInfo is like info. If m, the hold's member, is not nil, it saves a lookup.
 func (st *state) memberInfo(status sema.Status, s *semaphore, h *hold, m *member) (info sema.Info) {
 	info = st.describe(status, s.name, h)
-	info.Waiting, info.Expired = s.queue.len(), h.expired(st.clock)
+	info.Waiting = s.queue.len()
+	info.Expired = h.expired(st.clock)
 	if m == nil {
 		m = s.member(h.token)
 	}

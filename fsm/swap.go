@@ -141,7 +141,8 @@ func (st *state) swap(c *Command) Result {
 	st.readKeys(c, st.clock, r.Keys)
 	if client != nil && !failpoint.On(failpoint.SwapRepeats) {
 		if o, decided := client.outcome(c.Attempt.Seq); decided {
-			r.Applied, r.Repeated = o == swapOutcome(o.seq, true), true
+			r.Applied = o == swapOutcome(o.seq, true)
+			r.Repeated = true
 			return Result{Swap: r}
 		}
 	}
@@ -212,7 +213,8 @@ func (st *state) readKeys(c *Command, now Time, keys []KeyState) {
 		case !s.held():
 			keys[i] = KeyState{Token: ReservedToken, Owner: st.blockerInfo(s).Owner, Left: NoTTL, Native: true}
 		default:
-			h, deadline := s.first(), s.lastDeadline()
+			h := s.first()
+			deadline := s.lastDeadline()
 			keys[i] = KeyState{Token: h.token, Owner: h.owner, Deadline: deadline, Left: time.Duration(max(0, deadline-now)),
 				Native: !s.swappableBy(c.Account)}
 			if deadline == Never {
@@ -233,9 +235,11 @@ func (s *semaphore) swappableBy(a *Account) bool {
 
 // decideSwap checks the conditions against r.Keys and, if they hold, takes the actions and updates r.
 func (st *state) decideSwap(c *Command, r *SwapResult) error {
-	steps, created := c.Swap.Steps, 0
+	steps := c.Swap.Steps
+	created := 0
 	for i := range steps {
-		p, k := &steps[i], &r.Keys[i]
+		p := &steps[i]
+		k := &r.Keys[i]
 		expected := (p.Token == k.Token || p.Token == ReservedToken && k.Native) && (p.Deadline == 0 || p.Deadline == k.Deadline)
 		if !expected && !failpoint.On(failpoint.SwapUnchecked) || k.Native && p.Action != SwapCheck {
 			return nil
@@ -301,7 +305,8 @@ func (st *state) act(c *Command, p *SwapStep) {
 		}
 		// The hold has no sequence number, so that no acquire, release or cancellation finds it by attempt.
 		h := st.newHold(p.Owner, max(0, p.TTL), attemptID{client: c.Attempt.Client}, st.accountOf(c), nil)
-		h.deadline, h.state = st.swapDeadline(p.TTL), state
+		h.deadline = st.swapDeadline(p.TTL)
+		h.state = state
 		st.addHold(s, h, nil)
 	}
 	if s.queue.len() > 0 {
@@ -317,7 +322,9 @@ func (st *state) setTTL(s *semaphore, ttl time.Duration) {
 	}
 	st.cow.saveSemaphore(s)
 	st.countWithoutTTL(h, -1)
-	h.timeout, h.deadline, h.updated = max(0, ttl), st.swapDeadline(ttl), st.wall(st.clock)
+	h.timeout = max(0, ttl)
+	h.deadline = st.swapDeadline(ttl)
+	h.updated = st.wall(st.clock)
 	st.countWithoutTTL(h, 1)
 }
 

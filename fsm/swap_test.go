@@ -73,7 +73,8 @@ func (s *swapper) look(name string) fsm.KeyState {
 func withSwapLocks(tb testing.TB) *fsm.Machine {
 	s := newSwapper(tb)
 	c := swap(grant("a", 0, time.Millisecond), grant("b", 0, fsm.NoTTL))
-	c.Attempt, c.Account = acquire("", 1, 1).Attempt, &fsm.Account{Identity: "gateway"}
+	c.Attempt = acquire("", 1, 1).Attempt
+	c.Account = &fsm.Account{Identity: "gateway"}
 	s.want(true, c)
 	s.run(fsm.Command{Kind: fsm.Revoke, Name: "a", Token: 1, Timeout: time.Second})
 	s.run(waiting("b", 2, 1))
@@ -209,7 +210,8 @@ func TestSwapRespectsQuotasAndCapacity(t *testing.T) {
 
 func TestSwapAttemptGrantsNothingToAnAcquire(t *testing.T) {
 	s := newSwapper(t)
-	native, c := acquire("a", 1, 1), swap(grant("a", 0, time.Hour))
+	native := acquire("a", 1, 1)
+	c := swap(grant("a", 0, time.Hour))
 	c.Attempt = native.Attempt
 	s.want(true, c)
 	s.wantErr(sema.ErrAttemptFinished, native)
@@ -244,7 +246,8 @@ func TestSwapIsWatchedAndObserved(t *testing.T) {
 }
 
 func TestRestoreDropsSwapLocks(t *testing.T) {
-	dropped, succeeded := withSwapLocks(t), withSwapLocks(t)
+	dropped := withSwapLocks(t)
+	succeeded := withSwapLocks(t)
 	dropped.Drop("")
 	if err := succeeded.Succeed(fsm.Succession{Generation: 1, DropHolds: true}); err != nil {
 		t.Fatal(err)

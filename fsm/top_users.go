@@ -168,7 +168,8 @@ func (h *heavyHitters) add(u user, bytes uint64, owner, name string) {
 			h.shrink()
 		}
 		if last := len(h.spare) - 1; last >= 0 {
-			w, h.spare = h.spare[last], h.spare[:last]
+			w = h.spare[last]
+			h.spare = h.spare[:last]
 		} else {
 			w = new(counter)
 		}
@@ -180,7 +181,9 @@ func (h *heavyHitters) add(u user, bytes uint64, owner, name string) {
 	switch {
 	case name == "":
 	case !w.named:
-		w.owner, w.prefix, w.named = owner, name, true
+		w.owner = owner
+		w.prefix = name
+		w.named = true
 	default:
 		w.prefix = commonPrefix(w.prefix, name)
 	}

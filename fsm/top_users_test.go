@@ -97,7 +97,8 @@ func TestUsersFindsLargeAmongManySmall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	total, big := m.Bytes(), 0
+	total := m.Bytes()
+	big := 0
 	for _, u := range all {
 		if u.Many || u.Bytes < total/100 {
 			continue

@@ -56,7 +56,9 @@ func (m *Machine) suspects(nested map[sema.Attempt]*nesting.List, limits viewLim
 		reserved bool // the queue's name has reservations
 	}
 	var candidates []candidate
-	pinned, few, examined := map[*semaphore]bool{}, len(nested) <= limits.page, 0
+	pinned := map[*semaphore]bool{}
+	few := len(nested) <= limits.page
+	examined := 0
 	m.mu.RLock()
 	for attempt, under := range nested {
 		if examined++; examined%limits.page == 0 {
@@ -72,7 +74,8 @@ func (m *Machine) suspects(nested map[sema.Attempt]*nesting.List, limits viewLim
 		for s, h := range st.enclosing(t, under) {
 			for part := range st.partsOf(s, h) {
 				if part.queue.len() > 0 {
-					pinned[part], blocks = true, true
+					pinned[part] = true
+					blocks = true
 				}
 			}
 		}
@@ -170,7 +173,8 @@ func (b *viewBuilder) add(t *ticket) bool {
 			w.Under = append(w.Under, i)
 		}
 	}
-	b.view.Waiters, b.added[t.number] = append(b.view.Waiters, w), true
+	b.view.Waiters = append(b.view.Waiters, w)
+	b.added[t.number] = true
 	return true
 }
 
@@ -185,9 +189,11 @@ func (b *viewBuilder) addHold(s *semaphore, h *hold) int {
 		if m := part.member(h.token); m != nil {
 			terms = &m.terms
 		}
-		out.Claims, b.pinned[part.name] = append(out.Claims, b.claim(part.name, terms)), true
+		out.Claims = append(out.Claims, b.claim(part.name, terms))
+		b.pinned[part.name] = true
 	}
-	b.holds[h.token], b.view.Holds = len(b.view.Holds), append(b.view.Holds, out)
+	b.holds[h.token] = len(b.view.Holds)
+	b.view.Holds = append(b.view.Holds, out)
 	return len(b.view.Holds) - 1
 }
 
@@ -243,13 +249,15 @@ func (b *viewBuilder) addRivals(name string, number uint64) (complete bool) {
 
 func (b *viewBuilder) indexRivals() {
 	b.rivals = map[string][]*ticket{}
-	missing, space := b.st.tickets.multi, b.left.claims
+	missing := b.st.tickets.multi
+	space := b.left.claims
 	bTree(b.st.tickets.byNumber).Scan(func(e entry[uint64, *ticket]) bool {
 		if ml := e.value.multi(); ml != nil {
 			for _, p := range ml.parts {
 				b.rivals[p.Name] = append(b.rivals[p.Name], e.value)
 			}
-			missing, space = missing-1, space-len(ml.parts)
+			missing--
+			space -= len(ml.parts)
 		}
 		b.indexed = e.key
 		b.left.steps--

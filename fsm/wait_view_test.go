@@ -127,7 +127,8 @@ func (w *nestedWorld) canEnd(i int) bool {
 // doomed is the reference. It ends requests in every possible order, and returns those that never stop waiting. It
 // calls atRest, if not nil, for every state in which nothing can end.
 func (w *nestedWorld) doomed(atRest func(*nestedWorld)) (doomed []int) {
-	served, seen := map[int]bool{}, map[string]bool{}
+	served := map[int]bool{}
+	seen := map[string]bool{}
 	var explore func(w *nestedWorld)
 	explore = func(w *nestedWorld) {
 		var key strings.Builder
@@ -179,7 +180,8 @@ func (w *nestedWorld) String() string {
 }
 
 func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi bool) *nestedWorld {
-	w, names := newNestedWorld(tb), []string{"a", "b", "c", "d"}[:2+rng.IntN(3)]
+	w := newNestedWorld(tb)
+	names := []string{"a", "b", "c", "d"}[:2+rng.IntN(3)]
 	part := func(name string) sema.Part {
 		modes := []sema.Part{{}, {}, {Shared: true}, {Shared: true}, {Permits: 2}, {Permits: 3}, {Permits: 3, Weight: 2}}
 		p := modes[rng.IntN(len(modes))]
@@ -226,12 +228,15 @@ func randomNestedWorld(tb testing.TB, rng *rand.Rand, multi bool) *nestedWorld {
 func TestDeadlocksMatchSimulation(t *testing.T) {
 	t.Parallel()
 	testutil.Slow(t)
-	seeds, deadlocked, late := testutil.Scale(300, 3000), 0, 0
+	seeds := testutil.Scale(300, 3000)
+	deadlocked := 0
+	late := 0
 	if *deadlockSeeds > 0 {
 		seeds = *deadlockSeeds
 	}
 	for seed := range seeds {
-		rng, multi := rand.New(rand.NewPCG(uint64(seed), 0)), seed%3 != 0
+		rng := rand.New(rand.NewPCG(uint64(seed), 0))
+		multi := seed%3 != 0
 		w := randomNestedWorld(t, rng, multi)
 		found := w.deadlocks()
 		doomed := w.doomed(func(rest *nestedWorld) {
@@ -277,7 +282,8 @@ func TestDeadlocksMatchSimulation(t *testing.T) {
 
 // crossed adds two jobs that nest two names in opposite orders, and returns their waiters.
 func (w *nestedWorld) crossed(a, b string, terms sema.Terms) []int {
-	first, second := w.request(a, terms), w.request(b, sema.Terms{})
+	first := w.request(a, terms)
+	second := w.request(b, sema.Terms{})
 	return []int{w.request(b, sema.Terms{}, first), w.request(a, sema.Terms{}, second)}
 }
 
@@ -302,7 +308,8 @@ func TestDeadlockIgnoresForeignLocks(t *testing.T) {
 	t.Parallel()
 	w := newNestedWorld(t)
 	holder := withTerms(sema.Terms{}, "a", 100, false)
-	holder.Terms, holder.Account = nil, &fsm.Account{Identity: "other"}
+	holder.Terms = nil
+	holder.Account = &fsm.Account{Identity: "other"}
 	token := w.do(holder).Info.Token
 	w.request("a", sema.Terms{})
 	own := w.requests[w.request("b", sema.Terms{})]

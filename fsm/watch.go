@@ -85,7 +85,9 @@ func (w *Watch) Take() Changes {
 	defer w.m.mu.Unlock()
 	taken := w.changes
 	taken.LastToken = w.m.state.lastToken
-	w.changes, w.bytes, w.round = Changes{}, 0, w.m.nextWatchRound()
+	w.changes = Changes{}
+	w.bytes = 0
+	w.round = w.m.nextWatchRound()
 	return taken
 }
 

@@ -39,7 +39,8 @@ func everything(m *fsm.Machine) map[string]sema.Semaphore {
 		var page []sema.Semaphore
 		page, more = m.SemaphoresWithPrefix("", last)
 		for _, s := range page {
-			all[s.Name], last = untouched(s), s.Name
+			all[s.Name] = untouched(s)
+			last = s.Name
 		}
 	}
 	return all
@@ -47,7 +48,9 @@ func everything(m *fsm.Machine) map[string]sema.Semaphore {
 
 func untouched(s sema.Semaphore) sema.Semaphore {
 	for i := range s.Holders {
-		s.Holders[i].ExpiresAt, s.Holders[i].UpdatedAt, s.Holders[i].Expired = time.Time{}, time.Time{}, false
+		s.Holders[i].ExpiresAt = time.Time{}
+		s.Holders[i].UpdatedAt = time.Time{}
+		s.Holders[i].Expired = false
 		cutoff := s.Holders[i].Cutoff()
 		cutoff.In = 0
 		s.Holders[i].SetCutoff(cutoff)
@@ -171,7 +174,8 @@ func TestWatchReportsEndedHolds(t *testing.T) {
 		fsm.Command{Kind: fsm.Release, Name: "min-hold", Token: held[6].Info.Token},
 		fsm.Command{Kind: fsm.ForceRelease, Name: "forced", Token: held[1].Info.Token}, waiting("shared", 2, 1)))
 	taking := acquire("taken", 2, 2)
-	taking.Token, taking.Deadline = held[3].Info.Token, over
+	taking.Token = held[3].Info.Token
+	taking.Deadline = over
 	apply(t, m, entryOf(t, at(10*time.Second), fsm.Command{Kind: fsm.Query, Name: "min-hold"},
 		fsm.Command{Kind: fsm.Expire, Name: "expired", Token: held[2].Info.Token, Deadline: over}, taking,
 		fsm.Command{Kind: fsm.Expire, Name: "shared", Token: held[4].Info.Token, Deadline: over, Wait: true}))
