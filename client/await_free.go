@@ -47,7 +47,8 @@ func (c *Client) await(ctx context.Context, name string, check func() (done bool
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer stop()
-	freed, changed := make(chan struct{}, 1), make(chan struct{}, 1)
+	freed := make(chan struct{}, 1)
+	changed := make(chan struct{}, 1)
 	watching.Go(func() { c.watchHolders(ctx, name, freed, changed) })
 	for {
 		done, wait, err := check()
@@ -136,7 +137,8 @@ func (r *renewalTracker) allExpired(holders []sema.Info, readAt time.Time) bool 
 		blocked = blocked || h.Sharing().Finished || h.Waiting > 0
 	}
 	if !lastRenewal.Equal(r.lastRenewal) {
-		r.lastRenewal, r.firstSeen = lastRenewal, time.Now()
+		r.lastRenewal = lastRenewal
+		r.firstSeen = time.Now()
 	}
 	return len(holders) > 0 && !blocked && readAt.Sub(r.firstSeen) >= lifetime
 }
@@ -151,7 +153,8 @@ func (c *Client) watchHolders(ctx context.Context, name string, freed, changed c
 		listed := false
 		for _, s := range change.Semaphores {
 			if s.Name == name {
-				listed, held = true, !s.Free()
+				listed = true
+				held = !s.Free()
 			}
 		}
 		if !listed && !change.Synced {

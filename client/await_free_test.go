@@ -17,7 +17,8 @@ func TestAwaitFree(t *testing.T) {
 	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
-		c, other := dial(t, node.addr), dial(t, node.addr)
+		c := dial(t, node.addr)
+		other := dial(t, node.addr)
 		await := func() <-chan error {
 			done := make(chan error, 1)
 			go func() { done <- other.AwaitFree(withTimeout(t, time.Hour), "a") }()
@@ -116,7 +117,8 @@ func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 				node.ReclaimExpired = reportsExpiry
 				c := dial(t, node.addr)
 				test.setUp(t, c)
-				began, requests := time.Now(), len(node.Requests())
+				began := time.Now()
+				requests := len(node.Requests())
 				if err := c.AwaitFree(withTimeout(t, 10*time.Minute), "a"); err != nil {
 					t.Fatal(err)
 				}

@@ -66,7 +66,8 @@ func saveFrom(ctx context.Context, n *node, req sema.SaveRequest, w *countingWri
 	defer context.AfterFunc(life, func() { cancel(sema.ErrClosed) })()
 	silence := time.AfterFunc(saveIdleTimeout, func() { cancel(errSaveStalled) })
 	defer silence.Stop()
-	w.beforeWrite, w.afterWrite = func() { silence.Stop() }, func() { silence.Reset(saveIdleTimeout) }
+	w.beforeWrite = func() { silence.Stop() }
+	w.afterWrite = func() { silence.Reset(saveIdleTimeout) }
 	var err error
 	if local, ok := n.client.(interface {
 		Save(context.Context, sema.SaveRequest, io.Writer) error

@@ -259,7 +259,8 @@ func (c *caller) observe(n *node, call *wire.Call, took time.Duration) {
 // sendWait is like send for a Wait call. If ctx expires after the node has reported a queue position,
 // it returns a queuedError, because "no response" would be misleading.
 func (c *caller) sendWait(ctx context.Context, n *node, call *wire.Call, onPosition func(sema.Place)) (sent bool, err error) {
-	queued, deadlocked := false, false
+	queued := false
+	deadlocked := false
 	if call.Retry { // it may be queued already, and gets no initial position
 		n.addWaiters(1)
 	}
@@ -267,7 +268,8 @@ func (c *caller) sendWait(ctx context.Context, n *node, call *wire.Call, onPosit
 		if !queued && !call.Retry {
 			n.addWaiters(1)
 		}
-		queued, deadlocked = true, p.Deadlock != nil
+		queued = true
+		deadlocked = p.Deadlock != nil
 		onPosition(p)
 	})
 	if queued || call.Retry {

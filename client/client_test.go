@@ -23,7 +23,8 @@ import (
 func TestClientImplementsService(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
-		c, other := dial(t, node.addr), dial(t, node.addr)
+		c := dial(t, node.addr)
+		other := dial(t, node.addr)
 		ctx := withTimeout(t, testutil.Timeout)
 
 		info := mustAcquire(t, c, "a")
@@ -59,7 +60,8 @@ func TestClientImplementsService(t *testing.T) {
 func TestOperationsByToken(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
-		holder, admin := dial(t, node.addr), dial(t, node.addr)
+		holder := dial(t, node.addr)
+		admin := dial(t, node.addr)
 		ctx := withTimeout(t, testutil.Timeout)
 		token := mustAcquire(t, holder, "a").Token
 
@@ -106,7 +108,8 @@ func TestOperationsByToken(t *testing.T) {
 func TestListMarksOwnLocks(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
-		c, other := dial(t, node.addr), dial(t, node.addr)
+		c := dial(t, node.addr)
+		other := dial(t, node.addr)
 		for i := range 5 {
 			mustAcquire(t, []*client.Client{c, other}[i%2], fmt.Sprint("job/", i))
 		}
@@ -238,7 +241,8 @@ func TestClose(t *testing.T) {
 		node := serve(t, nil)
 		received := node.hang()
 		c := dial(t, node.addr)
-		acquired, got := make(chan error, 1), make(chan error, 1)
+		acquired := make(chan error, 1)
+		got := make(chan error, 1)
 		go func() {
 			_, err := c.Acquire(t.Context(), "a", "me", timeout)
 			acquired <- err

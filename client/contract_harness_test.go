@@ -103,7 +103,9 @@ func (c *leaseCase) hold() (held context.Context, end func()) {
 		l := lock(c.T, c.client, "job", client.LockOptions{Timeout: c.ttl, WindDown: c.windDown})
 		return l.Context(), func() { _ = l.Unlock(c.Context()) }
 	}
-	started, stop, done := make(chan context.Context), make(chan struct{}), make(chan error)
+	started := make(chan context.Context)
+	stop := make(chan struct{})
+	done := make(chan error)
 	go func() {
 		_, err := sema.Isolate(c.Context(), c.client, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 			started <- ctx

@@ -90,7 +90,8 @@ func TestHolderKeepsLockThroughAFaultAfterSlowResponses(t *testing.T) {
 				lift()
 				c.wantHeldFor(held, slow+time.Millisecond)
 
-				hang, left := fault == "hung connections" || c.endpoints == 1, c.budget()-c.switchTime()
+				hang := fault == "hung connections" || c.endpoints == 1
+				left := c.budget() - c.switchTime()
 				if hang {
 					left -= time.Duration(c.endpoints-1) * c.switchTime()
 				}

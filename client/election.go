@@ -97,7 +97,9 @@ func (e *Election) run(opts LockOptions, onDemand bool) {
 			idle, rejoin := context.WithCancel(e.life)
 			e.mu.Lock()
 			close(e.elected)
-			e.lock, e.elected, e.rejoin = lock, make(chan struct{}), rejoin
+			e.lock = lock
+			e.elected = make(chan struct{})
+			e.rejoin = rejoin
 			e.mu.Unlock()
 			e.join(lock)
 			<-lock.Context().Done()
@@ -161,7 +163,9 @@ func (e *Election) Term() (term context.Context, token uint64, ok bool) {
 func (e *Election) Await(ctx context.Context) (term context.Context, token uint64, err error) {
 	for {
 		e.mu.Lock()
-		lock, elected, rejoin := e.lock, e.elected, e.rejoin
+		lock := e.lock
+		elected := e.elected
+		rejoin := e.rejoin
 		e.mu.Unlock()
 		if lock != nil {
 			if lock.Context().Err() == nil {

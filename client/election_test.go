@@ -56,7 +56,8 @@ func TestCampaignRejectsInvalidOptions(t *testing.T) {
 
 func TestElectionHandsOverInQueueOrder(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		a, b := campaign(t, c, "a:80"), campaign(t, c, "b:80")
+		a := campaign(t, c, "a:80")
+		b := campaign(t, c, "b:80")
 		first, firstToken := awaitTerm(t, a)
 		if errA, errB := a.IsLeader(t.Context()), b.IsLeader(t.Context()); errA != nil || errB != client.ErrNotElected {
 			t.Errorf("IsLeader returned %v and %v, want nil and ErrNotElected", errA, errB)
@@ -176,7 +177,8 @@ func TestElectionRetriesOnlyTemporaryErrors(t *testing.T) {
 
 func TestIsLeaderReportsAndLogsUnreachableCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, log := new(fakenode.Node), new(strings.Builder)
+		node := new(fakenode.Node)
+		log := new(strings.Builder)
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
 		defer local.Stop()
 		c := client.NewLocal(local, hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Error}))
@@ -199,7 +201,8 @@ func TestIsLeaderReportsAndLogsUnreachableCluster(t *testing.T) {
 // The previous leader may have done the run for which IsLeader was called.
 func TestIsLeaderIgnoresTermThatBeginsDuringCall(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		a, b := campaign(t, c, "a"), campaign(t, c, "b")
+		a := campaign(t, c, "a")
+		b := campaign(t, c, "b")
 		defer closeElection(t, b)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			if _, ok := req.(transport.GetRequest); ok {
@@ -228,7 +231,8 @@ func TestElectionRetriesAuthenticationThatOnceSucceeded(t *testing.T) {
 			}
 			return apply()
 		})
-		leader, follower := campaign(t, c, "a"), campaign(t, c, "b")
+		leader := campaign(t, c, "a")
+		follower := campaign(t, c, "b")
 		defer closeElection(t, leader)
 		defer closeElection(t, follower)
 		_, token := awaitTerm(t, leader)
@@ -293,7 +297,8 @@ func TestIsLeaderWaitsForFirstAcquire(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer closeElection(t, e)
-				began, wait := time.Now(), min(tt.delay, 5*time.Second)
+				began := time.Now()
+				wait := min(tt.delay, 5*time.Second)
 				if err := e.IsLeader(t.Context()); !errors.Is(err, tt.want) || time.Since(began) != wait {
 					t.Errorf("got %v after %v of virtual time, want %v after %v", err, time.Since(began), tt.want, wait)
 				}

@@ -37,7 +37,8 @@ func TestOneWorkingEndpointIsEnough(t *testing.T) {
 
 func TestFailoverFromHangingNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		hanging, node := serve(t, nil), serve(t, nil)
+		hanging := serve(t, nil)
+		node := serve(t, nil)
 		c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}, TryTimeout: 400 * time.Millisecond})
 		if _, err := c.Status(withTimeout(t, testutil.Timeout)); err != nil { // waits for the connection
 			t.Error(err)
@@ -59,7 +60,8 @@ func TestFailoverFromHangingNode(t *testing.T) {
 // A hanging node must not use up the whole of a short deadline.
 func TestTryLeavesTimeForAnotherNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		hanging, node := serve(t, nil), serve(t, nil)
+		hanging := serve(t, nil)
+		node := serve(t, nil)
 		hanging.hang()
 		c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}, TryTimeout: time.Hour})
 		if _, err := c.Acquire(withTimeout(t, time.Second), "a", "me", timeout); err != nil {
@@ -70,7 +72,8 @@ func TestTryLeavesTimeForAnotherNode(t *testing.T) {
 
 func TestRedirectIsFollowedAndRemembered(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		follower, leader := serve(t, nil), serve(t, nil)
+		follower := serve(t, nil)
+		leader := serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
 		// A backoff would last up to an hour, so following the redirect must not back off.
 		c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
@@ -91,7 +94,8 @@ func TestRedirectIsFollowedAndRemembered(t *testing.T) {
 
 func TestFailoverFromRedirectedLeader(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		first, second := serve(t, nil), serve(t, nil)
+		first := serve(t, nil)
+		second := serve(t, nil)
 		second.follow(first.addr, first.addr)
 		c := dial(t, second.addr)
 		mustAcquire(t, c, "a")
@@ -104,7 +108,8 @@ func TestFailoverFromRedirectedLeader(t *testing.T) {
 // Two nodes each report the other as the leader. The client backs off, but does not give up.
 func TestCircularRedirectsBackOff(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		one, two := serve(t, nil), serve(t, nil)
+		one := serve(t, nil)
+		two := serve(t, nil)
 		one.follow(two.addr, two.addr)
 		two.follow(one.addr, one.addr)
 		c := dialWith(t, client.Config{Endpoints: []string{one.addr, two.addr}, BackoffBase: 50 * time.Millisecond})
@@ -123,7 +128,8 @@ func TestCircularRedirectsBackOff(t *testing.T) {
 // A forwarding node reports the leader's address, and the client then calls the leader directly.
 func TestClientSwitchesFromFollowerToLeader(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		follower, leader := serve(t, newPeers(t)), serve(t, nil)
+		follower := serve(t, newPeers(t))
+		leader := serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
 		c := dial(t, follower.addr)
 		mustAcquire(t, c, "a")
@@ -152,7 +158,8 @@ func TestClientStaysWithFollowerIfLeaderIsUnreachable(t *testing.T) {
 		"invalid": func(testing.TB) string { return "leader.invalid" },
 	} {
 		t.Run(what, virtual(func(t *testing.T) {
-			follower, leader := serve(t, newPeers(t)), serve(t, nil)
+			follower := serve(t, newPeers(t))
+			leader := serve(t, nil)
 			follower.follow(leader.addr, unreachable(t))
 			// A backoff would last up to an hour, so no try may fail.
 			c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
@@ -173,7 +180,8 @@ func TestClientStaysWithFollowerIfLeaderIsUnreachable(t *testing.T) {
 // respond.
 func TestFailedRedirectIsNotFollowedAgain(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		redirecting, node := serve(t, nil), serve(t, nil)
+		redirecting := serve(t, nil)
+		node := serve(t, nil)
 		unreachable := silentAddr(t)
 		redirecting.follow(unreachable, unreachable)
 		followed := 0
@@ -199,7 +207,8 @@ func TestFailedRedirectIsNotFollowedAgain(t *testing.T) {
 
 func TestOverloadIsRetriedOnSameNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		node, other := serve(t, nil), serve(t, nil)
+		node := serve(t, nil)
+		other := serve(t, nil)
 		node.failNext(sema.ErrOverloaded, sema.ErrOverloaded, sema.ErrOverloaded)
 		c := dial(t, node.addr, other.addr)
 		mustAcquire(t, c, "a")
@@ -235,7 +244,8 @@ func TestOverloadRetriesBackOff(t *testing.T) {
 
 func TestFailoverFromStoppingNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		stopping, node := serve(t, nil), serve(t, nil)
+		stopping := serve(t, nil)
+		node := serve(t, nil)
 		stopping.Intercept(func(_ context.Context, _ any, _ func() error) error { return sema.ErrClosed })
 		c := dial(t, stopping.addr, node.addr)
 		mustAcquire(t, c, "a")
@@ -249,7 +259,8 @@ func TestFailoverFromStoppingNode(t *testing.T) {
 // The leader restarts at its old address, which the client is avoiding after the failure.
 func TestAvoidedAddressIsUsedAgain(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		follower, leader := serve(t, nil), serve(t, nil)
+		follower := serve(t, nil)
+		leader := serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
 		c := dial(t, follower.addr)
 		mustAcquire(t, c, "a")

@@ -35,7 +35,9 @@ func (c *Client) CountHolds(ctx context.Context, prefix string) (Holds, error) {
 		if err != nil {
 			return Holds{Prefix: prefix}, err
 		}
-		holds.Count, holds.LastToken, after = holds.Count+page.GetHolds(), page.GetUpTo(), page.GetNext()
+		holds.Count += page.GetHolds()
+		holds.LastToken = page.GetUpTo()
+		after = page.GetNext()
 		if !page.GetMore() {
 			return holds, nil
 		}

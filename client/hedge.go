@@ -42,7 +42,9 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 	defer running.Wait()
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
-	t, results, open := c.newRetryState(renewCall), make(chan *hedgedTry), map[*node]int{}
+	t := c.newRetryState(renewCall)
+	results := make(chan *hedgedTry)
+	open := map[*node]int{}
 	var latest *hedgedTry // nil once it has failed
 	for next := time.Now(); ; {
 		select {
@@ -62,7 +64,8 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 				return err
 			}
 			if !again {
-				next, t.hops = time.Now().Add(min(time.Until(next), t.backoff.Next())), 0
+				next = time.Now().Add(min(time.Until(next), t.backoff.Next()))
+				t.hops = 0
 				continue
 			}
 		case <-time.After(time.Until(next)):
@@ -70,7 +73,8 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 		case <-ctx.Done():
 		}
 		if latest != nil && ctx.Err() == nil && time.Now().Before(latest.due) { // an earlier try has failed
-			t.tried, t.maybeApplied = append(t.tried, latest.node), true
+			t.tried = append(t.tried, latest.node)
+			t.maybeApplied = true
 		} else if latest != nil {
 			_, _ = t.handleFailure(ctx, latest.node, errTryLeftOpen, true) // a timeout is never final
 		}
@@ -89,7 +93,8 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 			t.tried = nil
 		}
 		try := &hedgedTry{node: n, due: time.Now().Add(switchTime)}
-		latest, next = try, try.due
+		latest = try
+		next = try.due
 		running.Go(func() {
 			defer conn.renewals.Done()
 			limited, cancel := context.WithTimeout(nodeconn.KeepOpen(ctx), retry.OpenTryTime)

@@ -68,7 +68,8 @@ func TestFollowerForwardsHistoryQueries(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(kill)
-		c, ctx := dialFollowerOf(t, leader), withTimeout(t, timeout)
+		c := dialFollowerOf(t, leader)
+		ctx := withTimeout(t, timeout)
 		check := func(got any, err error, want, wantRequest any) {
 			t.Helper()
 			if err != nil || !reflect.DeepEqual(got, want) {
@@ -93,7 +94,8 @@ func TestFollowerForwardsHistoryQueries(t *testing.T) {
 
 func TestHistoryAtOlderNodeReturnsUpgrading(t *testing.T) {
 	virtual(func(t *testing.T) {
-		old, ctx := serveGRPC(t, grpc.NewServer()), withTimeout(t, timeout)
+		old := serveGRPC(t, grpc.NewServer())
+		ctx := withTimeout(t, timeout)
 		for _, c := range []*client.Client{dial(t, old), dialFollowerOf(t, old)} {
 			_, historyErr := c.History(ctx, sema.HistoryQuery{})
 			_, rankErr := c.Rank(ctx, sema.HistoryQuery{}, sema.ByHeld)

@@ -87,7 +87,8 @@ func (k *keepAlive) add(r *renewal) bool {
 	}
 	if k.stop == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		k.stop, k.nextHeartbeat = stop, time.Now().Add(sema.MaxTimeout)
+		k.stop = stop
+		k.nextHeartbeat = time.Now().Add(sema.MaxTimeout)
 		k.running.Go(func() { k.run(ctx) })
 	}
 	k.schedule(r.startedAt.Until(r.ttl / 3))
@@ -185,12 +186,14 @@ func (k *keepAlive) schedule(d time.Duration) {
 // beginHeartbeat schedules the next heartbeat, and returns the locks that cannot wait for it. It also removes lost locks.
 // k.mu must be held.
 func (k *keepAlive) beginHeartbeat() (due []*renewal, number int) {
-	k.shortest, k.slack = sema.MaxTimeout, sema.MaxTimeout
+	k.shortest = sema.MaxTimeout
+	k.slack = sema.MaxTimeout
 	for r := range k.locks {
 		if r.lease.Ended() {
 			k.removeLocked(r)
 		} else {
-			k.shortest, k.slack = min(k.shortest, r.ttl/3), min(k.slack, r.lease.ValidFor()-r.ttl/3)
+			k.shortest = min(k.shortest, r.ttl/3)
+			k.slack = min(k.slack, r.lease.ValidFor()-r.ttl/3)
 		}
 	}
 	k.nextHeartbeat = time.Now().Add(sema.MaxTimeout)

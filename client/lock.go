@@ -118,7 +118,8 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	if err := errors.Join(sema.ValidateName(name), opts.validateFor(name)); err != nil {
 		return nil, err
 	}
-	waiting, cancel := ctx, context.CancelFunc(func() {})
+	waiting := ctx
+	cancel := context.CancelFunc(func() {})
 	if wait && opts.Wait > 0 {
 		waiting, cancel = context.WithTimeout(ctx, opts.Wait)
 	}
@@ -134,7 +135,8 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	var renewing bool
 	keep := func(granted session.Granted) (stop func()) {
 		l.renewal = newRenewal(granted.Info, lease.NewWatched(ctx, granted.Sent, l.validFor-opts.WindDown, sema.ErrLost))
-		l.marked, l.names = mark, []string{name}
+		l.marked = mark
+		l.names = []string{name}
 		for _, part := range opts.Also {
 			l.names = append(l.names, part.Name)
 		}
@@ -162,7 +164,8 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		l.stopRenewing()
 		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, err))
 	}
-	l.info, l.attempt = granted.Info, granted.Attempt
+	l.info = granted.Info
+	l.attempt = granted.Attempt
 	mark.Bind(l.lease)
 	return l, nil
 }

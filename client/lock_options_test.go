@@ -156,7 +156,8 @@ type sharedNode struct{ *fakenode.Node }
 
 func withOlderHolder(own sema.Info) []sema.Info {
 	other := own
-	other.Token, other.Owner = 1, "other"
+	other.Token = 1
+	other.Owner = "other"
 	return []sema.Info{other, own}
 }
 

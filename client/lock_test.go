@@ -109,7 +109,8 @@ func TestRenewalFrequencyFollowsEachTTL(t *testing.T) {
 		var locks []*client.Lock
 		for i, timeout := range []time.Duration{sema.MinTimeout, time.Second, 10 * time.Second, 10 * time.Second, 30 * time.Second} {
 			l := lock(t, c, string(rune('a'+i)), client.LockOptions{Timeout: timeout})
-			locks, timeouts[l.Token()] = append(locks, l), timeout
+			locks = append(locks, l)
+			timeouts[l.Token()] = timeout
 		}
 		began := time.Now()
 		time.Sleep(time.Minute)
@@ -706,7 +707,8 @@ func TestLockFailsImmediatelyAtWaiterCapacity(t *testing.T) {
 		}
 		t.Cleanup(kill)
 		mustAcquire(t, dial(t, addr), "a")
-		c, before := dial(t, addr), len(node.Requests())
+		c := dial(t, addr)
+		before := len(node.Requests())
 		_, locked := c.Lock(withTimeout(t, testutil.Timeout), "a", client.LockOptions{})
 		_, waited := c.AcquireWait(withTimeout(t, testutil.Timeout), "a", "me", timeout, nil)
 		for what, err := range map[string]error{"Lock": locked, "AcquireWait": waited} {

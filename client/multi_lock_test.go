@@ -60,7 +60,8 @@ func TestHeldErrorDescribesBlockingName(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		b := lock(t, c, "b", client.LockOptions{})
 		lock(t, c, "c", client.LockOptions{Owner: "last"})
-		opts, held := also("b", "c"), new(sema.HeldError)
+		opts := also("b", "c")
+		held := new(sema.HeldError)
 		if _, err := c.TryLock(t.Context(), "a", opts); !errors.As(err, &held) || held.Info.Name != "b" {
 			t.Errorf("TryLock: got %v, want a HeldError for b", err)
 		}

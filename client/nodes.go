@@ -163,12 +163,15 @@ func localNodes(svc semav1.SemaClient) *nodes {
 // newNode prepares a connection to an endpoint at the address addr. If addr is empty, gRPC selects one
 // of the endpoint's addresses.
 func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
-	n, target, options := &node{addr: endpoint, endpoint: endpoint, resolved: addr}, "passthrough:///", slices.Clip(ns.options)
+	n := &node{addr: endpoint, endpoint: endpoint, resolved: addr}
+	target := "passthrough:///"
+	options := slices.Clip(ns.options)
 	if addr == "" && strings.Contains(endpoint, "%") { // the zone must not be part of the authority
 		addr = endpoint
 	}
 	if addr != "" {
-		n.addr, target = addr, addressOf(addr).Scheme()+":///"
+		n.addr = addr
+		target = addressOf(addr).Scheme() + ":///"
 		options = append(options, grpc.WithResolvers(addressOf(addr)))
 	}
 	var err error
@@ -203,7 +206,8 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 	}
 	ns.settleSpares()
 	if b := ns.leader; b != nil && b.connected() && !b.hungUntil.After(time.Now()) {
-		ns.preferred, ns.leader = b, nil
+		ns.preferred = b
+		ns.leader = nil
 	}
 	if ns.preferred != nil && !ns.preferred.silent() && !slices.Contains(tried, ns.preferred) {
 		return ns.preferred, false, nil
@@ -226,7 +230,8 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 		}
 	}
 	if n = cmp.Or(n, fallback); n == nil {
-		n, newRound = ns.endpoints[ns.nextEndpoint], true
+		n = ns.endpoints[ns.nextEndpoint]
+		newRound = true
 	}
 	ns.dialSpare(n)
 	return n, newRound, nil
@@ -253,7 +258,8 @@ func (ns *nodes) pickFollower(tried []*node) (n *node, newRound bool, err error)
 func (ns *nodes) markHealthy(n *node) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	n.avoidUntil, n.hungUntil = time.Time{}, time.Time{}
+	n.avoidUntil = time.Time{}
+	n.hungUntil = time.Time{}
 }
 
 // succeeded records a successful call to n. If leader is not empty, n forwarded the call to that
@@ -261,7 +267,8 @@ func (ns *nodes) markHealthy(n *node) {
 func (ns *nodes) succeeded(n *node, leader string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	n.avoidUntil, n.hungUntil = time.Time{}, time.Time{}
+	n.avoidUntil = time.Time{}
+	n.hungUntil = time.Time{}
 	if ns.preferred == nil && !n.retired {
 		ns.preferred = n
 	}
@@ -376,7 +383,9 @@ func (ns *nodes) closeLater(n *node) {
 func (ns *nodes) close() error {
 	ns.mu.Lock()
 	all := slices.Concat(ns.endpoints, ns.hinted)
-	ns.endpoints, ns.hinted, ns.closed = nil, nil, true
+	ns.endpoints = nil
+	ns.hinted = nil
+	ns.closed = true
 	ns.mu.Unlock()
 	ns.resolver.close()
 	var errs []error

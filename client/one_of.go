@@ -83,7 +83,8 @@ func (p *poolRequest) lock(ctx context.Context) (*Lock, error) {
 	if err := p.validate(); err != nil {
 		return nil, err
 	}
-	waiting, cancel := ctx, context.CancelFunc(func() {})
+	waiting := ctx
+	cancel := context.CancelFunc(func() {})
 	if p.wait && p.opts.Wait > 0 {
 		waiting, cancel = context.WithTimeout(ctx, p.opts.Wait)
 	}
@@ -114,8 +115,10 @@ func (p *poolRequest) lock(ctx context.Context) (*Lock, error) {
 // enter acquires the queue lock. That is not a [Lock], which would count as lost after a long failover and send the
 // head to the back. The queue lock protects no work, so the head keeps it until the cluster rejects a renewal.
 func (p *poolRequest) enter(ctx context.Context) (session.Granted, error) {
-	s, req := p.client.session, wire.AcquireRequest{Name: p.queue, Owner: p.opts.Owner, Timeout: queueTTL}
-	try, wait := session.ObtainRequest{AcquireRequest: req}, session.ObtainRequest{AcquireRequest: req, Wait: true}
+	s := p.client.session
+	req := wire.AcquireRequest{Name: p.queue, Owner: p.opts.Owner, Timeout: queueTTL}
+	try := session.ObtainRequest{AcquireRequest: req}
+	wait := session.ObtainRequest{AcquireRequest: req, Wait: true}
 	if p.wait {
 		return p.waitInQueue(ctx, wait)
 	}

@@ -34,7 +34,8 @@ func (h *poolHints) watch(ctx context.Context, c *caller, members []string) {
 	if w.req.Prefix == "" {
 		return
 	}
-	pending, unrelated := slices.Clone(members), 0 // the initial state omits free names
+	pending := slices.Clone(members) // the initial state omits free names
+	unrelated := 0
 	synced := false
 	w.yield = func(change sema.Change, _ error) bool {
 		h.mu.Lock()
@@ -118,7 +119,8 @@ func hasFreePermit(s sema.Semaphore) bool {
 
 // commonPrefix returns the longest prefix of all names that is valid UTF-8.
 func commonPrefix(names []string) string {
-	prefix, last := slices.Min(names), slices.Max(names)
+	prefix := slices.Min(names)
+	last := slices.Max(names)
 	for !strings.HasPrefix(last, prefix) {
 		prefix = prefix[:len(prefix)-1]
 	}

@@ -67,7 +67,8 @@ func TestPoolHeadUsesWatchOrPolls(t *testing.T) {
 					t.Fatal(err)
 				}
 				t.Cleanup(kill)
-				c, ctx := dial(t, addr), withTimeout(t, time.Minute)
+				c := dial(t, addr)
+				ctx := withTimeout(t, time.Minute)
 				lock := func() *client.Lock {
 					member, err := c.LockOneOf(ctx, "rigs", []string{"rig/a"}, client.LockOptions{Permits: 2})
 					if err != nil {
@@ -76,7 +77,8 @@ func TestPoolHeadUsesWatchOrPolls(t *testing.T) {
 					return member
 				}
 				lock() // a free member needs no watch
-				second, released := lock(), make(chan time.Time, 1)
+				second := lock()
+				released := make(chan time.Time, 1)
 				time.AfterFunc(600*time.Millisecond, func() {
 					if started, open := node.started.Load(), node.open.Load(); started != tc.started || open != tc.open {
 						t.Errorf("%d watches started and %d are open, want %d and %d", started, open, tc.started, tc.open)

@@ -24,7 +24,8 @@ import (
 
 func TestFailoverRetriesSameAttempt(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		first, second := serve(t, nil), serve(t, nil)
+		first := serve(t, nil)
+		second := serve(t, nil)
 		received := first.hang()
 		c := dialWith(t, client.Config{Endpoints: []string{first.addr, second.addr}, TryTimeout: time.Minute})
 		acquired := make(chan error, 1)
@@ -270,7 +271,8 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 	} {
 		t.Run(tc.what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
-			c, other := dial(t, node.addr), dial(t, node.addr)
+			c := dial(t, node.addr)
+			other := dial(t, node.addr)
 			token := mustAcquire(t, c, "a").Token
 			node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 				node.Intercept(nil)

@@ -114,7 +114,8 @@ func slowCluster(t *testing.T) (nodes []*slowNode, endpoints []string) {
 		if i > 0 {
 			n.follow(endpoints[0], endpoints[0])
 		}
-		nodes, endpoints = append(nodes, n), append(endpoints, n.addr)
+		nodes = append(nodes, n)
+		endpoints = append(endpoints, n.addr)
 	}
 	return nodes, endpoints
 }
@@ -169,7 +170,9 @@ func overloadSlowLeader(t *testing.T, clients int, endpointsPerClient int) error
 	holderDials.Store(0)
 	accepted := nodes[0].accepted.Load()
 	time.Sleep(measured)
-	got, capacity, dials := cycles.Load(), int64(measured/(2*readCost)), nodes[0].accepted.Load()-accepted-holderDials.Load()
+	got := cycles.Load()
+	capacity := int64(measured / (2 * readCost))
+	dials := nodes[0].accepted.Load() - accepted - holderDials.Load()
 	t.Logf("%d of %d possible cycles, %d new connections", got, capacity, dials)
 	switch {
 	case got < capacity*60/100:
@@ -229,7 +232,8 @@ func TestFailoverIsFastAgainAfterASlowPeriod(t *testing.T) {
 		},
 	} {
 		t.Run(name, virtual(func(t *testing.T) {
-			first, second := serveSlowly(t, nil), serve(t, nil)
+			first := serveSlowly(t, nil)
+			second := serve(t, nil)
 			second.follow(first.addr, first.addr)
 			c := dialWith(t, client.Config{Endpoints: []string{first.addr, second.addr}})
 			mustAcquire(t, c, "before")
@@ -248,7 +252,8 @@ func TestFailoverIsFastAgainAfterASlowPeriod(t *testing.T) {
 func TestBusyNodeThatFreezesIsLeftWithinTheBound(t *testing.T) {
 	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
-		first, second := serveSlowly(t, nil), serve(t, nil)
+		first := serveSlowly(t, nil)
+		second := serve(t, nil)
 		second.follow(first.addr, first.addr)
 		clients := make([]*client.Client, 120)
 		for i := range clients {
@@ -301,7 +306,8 @@ func countDials(dials *atomic.Int64, to string) grpc.DialOption {
 // A load balancer may route a new connection to a node that works.
 func TestOnlyEndpointIsRedialedAtOnceIfItsNodeFreezes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		frozen, healthy := serveSlowly(t, nil), serve(t, nil)
+		frozen := serveSlowly(t, nil)
+		healthy := serve(t, nil)
 		var dials atomic.Int64
 		balancer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			if dials.Add(1) <= 2 {
@@ -322,7 +328,8 @@ func TestOnlyEndpointIsRedialedAtOnceIfItsNodeFreezes(t *testing.T) {
 
 func TestNodeThatIsDownIsNotDialedWhileAnotherServes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		down, up := refusingAddr(t), serve(t, nil)
+		down := refusingAddr(t)
+		up := serve(t, nil)
 		var dials atomic.Int64
 		c := dialWith(t, client.Config{Endpoints: []string{down, up.addr}, DialOptions: []grpc.DialOption{countDials(&dials, down)}})
 		for i := range 60 {
@@ -338,7 +345,8 @@ func TestNodeThatIsDownIsNotDialedWhileAnotherServes(t *testing.T) {
 // The client's only connection is to a node without a leader, and stays so after the other node has returned.
 func TestRedialsBackOffDuringAnOutageAndFindANodeThatReturns(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		leaderless, down := serve(t, nil), refusingAddr(t)
+		leaderless := serve(t, nil)
+		down := refusingAddr(t)
 		leaderless.follow("", "")
 		var dials atomic.Int64
 		c := dialWith(t, client.Config{Endpoints: []string{leaderless.addr, down}, DialOptions: []grpc.DialOption{countDials(&dials, down)}})
@@ -438,7 +446,8 @@ func TestWaiterResumesPromptlyAfterManyLeaderChanges(t *testing.T) {
 			time.Sleep(term)
 			return &sema.OutcomeUnknownError{Cause: errors.New("leadership lost")}
 		})
-		c, began := dialWith(t, client.Config{Endpoints: []string{m.addr}}), time.Now()
+		c := dialWith(t, client.Config{Endpoints: []string{m.addr}})
+		began := time.Now()
 		if _, err := c.Lock(t.Context(), "job", client.LockOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -482,7 +491,8 @@ func releaseBehindAcquires(t *testing.T) error {
 
 func TestSlowConfirmationsShareTheirExtraConnections(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		m, dials := serve(t, nil), new(atomic.Int64)
+		m := serve(t, nil)
+		dials := new(atomic.Int64)
 		c := dialWith(t, client.Config{Endpoints: []string{m.addr}, DialOptions: []grpc.DialOption{countDials(dials, m.addr)}})
 		writer := lock(t, c, "job", client.LockOptions{Timeout: time.Hour})
 		var readers sync.WaitGroup

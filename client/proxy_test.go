@@ -148,7 +148,8 @@ func TestProxyErrorIsRetried(t *testing.T) {
 	testutil.Slow(t)
 	withStreamAndUnary(t, func(t *testing.T, _ bool, node *testNode, p *proxy, c *client.Client) {
 		for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
-			name, before := code.String(), len(node.acquires())
+			name := code.String()
+			before := len(node.acquires())
 			rejection := status.Error(code, "no")
 			p.replaceResponses(rejection, rejection)
 			info := mustAcquire(t, c, name)

@@ -153,7 +153,9 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 	}
 	again = append(again, resp.omitted...)
 	k.retrySoon(again...) // in case this heartbeat ends first
-	took, before, behind := now.Sub(began), k.batch, late || k.minTimeLeft > 0
+	took := now.Sub(began)
+	before := k.batch
+	behind := late || k.minTimeLeft > 0
 	k.resize(len(locks)-len(again), took, target, behind)
 	if behind {
 		// Expect the latency to scale with the batch. More than twice the target means retries.
@@ -186,21 +188,26 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 	var invalid error
 	limit := len(locks)
 	err = k.caller.hedge(ctx, semav1.Sema_TouchAll_FullMethodName, func() (rpcFunc, time.Duration) {
-		try, req, switchTime := renewalResponse{sent: boottime.Now()}, wire.TouchAllRequest{Attempt: k.session.Ack()}, retry.TryTimeout
+		try := renewalResponse{sent: boottime.Now()}
+		req := wire.TouchAllRequest{Attempt: k.session.Ack()}
+		switchTime := retry.TryTimeout
 		for i, r := range locks {
 			if len(try.locks) == limit {
 				try.omitted = locks[i:]
 				break
 			}
 			if !r.lease.Ended() && r.lease.Sent().Sub(began) <= 0 {
-				try.locks, req.Holds, switchTime = append(try.locks, r), append(req.Holds, r.id), min(switchTime, retry.SwitchTime(r.ttl))
+				try.locks = append(try.locks, r)
+				req.Holds = append(req.Holds, r.id)
+				switchTime = min(switchTime, retry.SwitchTime(r.ttl))
 			}
 		}
 		if len(try.locks) == 0 {
 			return nil, 0
 		}
 		if len(try.locks) > minBatch && !failpoint.On(failpoint.WholeRenewal) {
-			switchTime, limit = max(switchTime, 2*target), minBatch
+			switchTime = max(switchTime, 2*target)
+			limit = minBatch
 		}
 		return func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
 			resp, err := sc.TouchAll(ctx, wire.TouchAllToWire(req), opts...)

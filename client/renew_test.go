@@ -33,7 +33,8 @@ func (s *slowLeader) Acquire(_ context.Context, req transport.AcquireRequest) (s
 
 func (s *slowLeader) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
 	outcomes := make([]transport.TouchOutcome, len(req.Holds))
-	entries, limit := 0, int(s.maxEntries.Load())
+	entries := 0
+	limit := int(s.maxEntries.Load())
 	for i, h := range req.Holds {
 		if limit > 0 && i >= limit*entryLocks {
 			outcomes[i].Err = sema.ErrOverloaded

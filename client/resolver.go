@@ -64,7 +64,8 @@ func (n *nameResolver) refresh(failed bool) {
 	if n == nil || n.busy || !n.began.IsZero() && (!failed || time.Since(n.began) < lookupInterval) {
 		return
 	}
-	n.began, n.busy = time.Now(), true
+	n.began = time.Now()
+	n.busy = true
 	n.wg.Go(n.resolve)
 }
 
@@ -93,7 +94,8 @@ func (n *nameResolver) resolve() {
 	for endpoint, known := range n.known {
 		answer := answers[endpoint]
 		if len(answer) > 0 {
-			known, n.known[endpoint] = answer, answer
+			known = answer
+			n.known[endpoint] = answer
 		}
 		if len(answer) > 0 && !multipleHosts(answer) || failpoint.On(failpoint.OneAddress) {
 			continue // connecting to the name is enough
@@ -168,7 +170,8 @@ func (ns *nodes) resolved(all []address) {
 			ns.closeLater(n)
 		}
 	}
-	ns.endpoints, ns.nextEndpoint = endpoints, ns.nextEndpoint%len(endpoints)
+	ns.endpoints = endpoints
+	ns.nextEndpoint = ns.nextEndpoint % len(endpoints)
 }
 
 // addressOf is a [resolver.Builder] that resolves every name to one fixed address, so that gRPC still

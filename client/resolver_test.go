@@ -46,7 +46,8 @@ func replaceNodes(t *testing.T) error {
 		}
 		return nil
 	}
-	first, second := serveAt(t, at(1), nil), serveAt(t, at(2), nil)
+	first := serveAt(t, at(1), nil)
+	second := serveAt(t, at(2), nil)
 	if err := acquire("at first"); err != nil {
 		return err
 	}

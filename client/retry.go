@@ -77,11 +77,13 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n && (t.kind != waitCall || t.nodes.local) {
 		// The node is healthy but has just lost its leader. It will be among the first to learn of the
 		// next one. A waiter cannot afford to stay: if only this node is cut off, its queue position is running out.
-		t.lastUnknown, action = n, tryAgain
+		t.lastUnknown = n
+		action = tryAgain
 	}
 	if timedOut(err) && err != errTryLeftOpen && n.backlog() > 0 && !n.silent() && (!sent || t.lastBusy != n) {
 		// The timeout may not have allowed for the load yet. An unsent call is still waiting for its connection.
-		t.lastBusy, action = n, tryAgain
+		t.lastBusy = n
+		action = tryAgain
 	}
 	if t.kind == waitCall && t.maybeApplied && errors.Is(err, sema.ErrOverloaded) {
 		action = tryAnother // the node may have no memory for the waiter, whose queue position is running out

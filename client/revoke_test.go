@@ -54,7 +54,8 @@ func TestRevokedLockIsRenewedDuringGracePeriod(t *testing.T) {
 				t.Errorf("canceled after %v with %v, want ErrRevoked at the first renewal", time.Since(began), cause)
 			}
 			time.Sleep(grace + time.Second)
-			left, expires := time.Until(l.Deadline()), node.Holder("a").ExpiresAt
+			left := time.Until(l.Deadline())
+			expires := node.Holder("a").ExpiresAt
 			if left < time.Second || !l.Deadline().Equal(expires.Add(-sema.DriftMargin(timeout))) {
 				t.Errorf("grace %v: the deadline is in %v, and the lock expires in %v", grace, left, time.Until(expires))
 			}
@@ -147,7 +148,8 @@ func TestAwaitEnd(t *testing.T) {
 				t.Errorf("%s: AwaitEnd of a held lock returned %v", what, err)
 			}
 			revoke(t, c, l, time.Minute)
-			began, reports := time.Now(), 0
+			began := time.Now()
+			reports := 0
 			time.AfterFunc(5*time.Second, func() { unlock(t, l) })
 			err := c.AwaitEnd(t.Context(), "a", l.Token(), func(info sema.Info) {
 				if reports++; info.Token != l.Token() || info.Cutoff().Reason != sema.Revoked {

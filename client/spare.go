@@ -20,7 +20,8 @@ func (ns *nodes) settleSpares() {
 		switch {
 		case n.spare == nil:
 		case n.silent() && n.spare.connected():
-			ns.endpoints[i], n.spare = n.spare, nil
+			ns.endpoints[i] = n.spare
+			n.spare = nil
 			ns.forget(n)
 			ns.closeLater(n)
 		case !n.silent() || !n.established(): // in the second case gRPC redials n itself

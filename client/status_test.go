@@ -85,7 +85,8 @@ func TestStatusCombinesViews(t *testing.T) {
 				var endpoints, queried, placeholders []string
 				for i, view := range tc.Views {
 					addr := serveView(t, "127.0.0.1:0", view)
-					endpoints, placeholders = append(endpoints, addr), append(placeholders, "$"+strconv.Itoa(i), addr)
+					endpoints = append(endpoints, addr)
+					placeholders = append(placeholders, "$"+strconv.Itoa(i), addr)
 					if strings.Contains(view, "=") {
 						queried = append(queried, addr)
 					}

@@ -42,14 +42,17 @@ func TestSwapTakesEffectOnceAfterLostResponse(t *testing.T) {
 			t.Fatalf("a second request: got %+v, %v", got, err)
 		}
 		sent := node.Requests()
-		first, retry, next := sent[0].(wire.SwapRequest), sent[1].(wire.SwapRequest), sent[2].(wire.SwapRequest)
+		first := sent[0].(wire.SwapRequest)
+		retry := sent[1].(wire.SwapRequest)
+		next := sent[2].(wire.SwapRequest)
 		if first.Retry || !retry.Retry || retry.Attempt != first.Attempt || next.Attempt.LowestOpen <= first.Attempt.Seq {
 			t.Errorf("sent %+v", sent)
 		}
 	}
 	withLocalClient(t, test)
 	runVirtual(t, func(t *testing.T) { // through a follower
-		leader, follower := serve(t, nil), serve(t, newPeers(t))
+		leader := serve(t, nil)
+		follower := serve(t, newPeers(t))
 		follower.follow(leader.addr, "")
 		test(t, &leader.Node, dial(t, follower.addr))
 	})
@@ -99,9 +102,11 @@ func (n *nodeWithoutSwap) Exchange(stream semav1.Sema_ExchangeServer) error {
 
 func TestSwapAtOlderNodeReturnsUpgrading(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		old, server := new(nodeWithoutSwap), grpc.NewServer()
+		old := new(nodeWithoutSwap)
+		server := grpc.NewServer()
 		semav1.RegisterSemaServer(server, old)
-		addr, follower := serveGRPC(t, server), serve(t, newPeers(t))
+		addr := serveGRPC(t, server)
+		follower := serve(t, newPeers(t))
 		follower.follow(addr, "")
 		for _, c := range []*client.Client{dial(t, addr), dial(t, follower.addr)} {
 			var wg sync.WaitGroup

@@ -59,7 +59,9 @@ func (f *tokenFile) read() (string, error) {
 	token, err := readToken(f.path)
 	now := time.Now()
 	if err == nil {
-		f.token, f.lastRead, f.lastValid = token, now, now
+		f.token = token
+		f.lastRead = now
+		f.lastValid = now
 		return f.token, nil
 	}
 	if f.lastValid.IsZero() || now.Sub(f.lastValid) >= tokenGrace {

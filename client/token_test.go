@@ -21,7 +21,8 @@ func TestTokenFile(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		first, second := access.NewToken(), access.NewToken()
+		first := access.NewToken()
+		second := access.NewToken()
 		source := client.TokenFile(file)
 		if _, err := source(); err == nil {
 			t.Error("got a token without a file")
@@ -60,7 +61,10 @@ func TestConfigRejectsInvalidToken(t *testing.T) {
 	base := client.Config{Endpoints: []string{"127.0.0.1:1"}}
 	for _, change := range []func(*client.Config){
 		func(c *client.Config) { c.Token = "secret" },
-		func(c *client.Config) { c.Token, c.TokenSource = string(access.NewToken()), client.TokenFile("x") },
+		func(c *client.Config) {
+			c.Token = string(access.NewToken())
+			c.TokenSource = client.TokenFile("x")
+		},
 	} {
 		cfg := base
 		change(&cfg)

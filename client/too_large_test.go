@@ -50,7 +50,8 @@ func TestOversizedResponsesOfOlderNodes(t *testing.T) {
 		server := grpc.NewServer()
 		semav1.RegisterSemaServer(server, unboundedNode{})
 		semav1.RegisterWatcherServer(server, unboundedNode{})
-		c, ctx := dial(t, serveGRPC(t, server)), withTimeout(t, testutil.Timeout)
+		c := dial(t, serveGRPC(t, server))
+		ctx := withTimeout(t, testutil.Timeout)
 
 		if page, err := c.List(ctx, transport.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
 			t.Errorf("List returned %d names and %v, want a smaller page", len(page.Infos), err)

@@ -16,7 +16,8 @@ var forAnHour = client.LockOptions{AtLeast: time.Hour}
 
 func TestFirstOfUnlockAndUndoDecides(t *testing.T) {
 	type end func(*client.Lock, context.Context) error
-	unlock, undo := (*client.Lock).Unlock, (*client.Lock).Undo
+	unlock := (*client.Lock).Unlock
+	undo := (*client.Lock).Undo
 	for _, tt := range []struct {
 		name          string
 		first, second end

@@ -43,7 +43,8 @@ func (v *View) Apply(change sema.Change) (upToDate bool) {
 		}
 	}
 	if change.Synced && v.next != nil {
-		v.semaphores, v.next = v.next, nil
+		v.semaphores = v.next
+		v.next = nil
 	}
 	return v.next == nil
 }

@@ -78,7 +78,8 @@ func (w *watch) run(ctx context.Context) error {
 			if tooOld > 0 && tooOld == len(t.tried) {
 				return fmt.Errorf("%w: %s", sema.ErrUpgrading, describeEndpoints(t.lastErrors))
 			}
-			t.tried, tooOld = nil, 0
+			t.tried = nil
+			tooOld = 0
 		}
 		began := time.Now()
 		synced, sent, err := w.watchNode(ctx, n, t.timeLimit(ctx, n, began))
@@ -92,7 +93,8 @@ func (w *watch) run(ctx context.Context) error {
 			// Treat any error as retryable. If it applies to all nodes, the next one returns it too.
 			err = status.Errorf(codes.Unavailable, "the watch stream ended: %v", err)
 			pause := t.backoff
-			t, tooOld = w.newRetryState(readCall), 0
+			t = w.newRetryState(readCall)
+			tooOld = 0
 			if time.Since(began) < w.backoffMax { // keep backing off, or a flapping node would send its full state in a tight loop
 				t.backoff = pause
 			}
@@ -157,7 +159,8 @@ func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (sy
 		}
 		silence.Stop()
 		if !synced && m.GetSynced() {
-			synced, w.everSynced = true, true
+			synced = true
+			w.everSynced = true
 			w.nodes.markHealthy(n)
 		}
 		if !w.emit(wire.ChangeFromWire(m)) {

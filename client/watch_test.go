@@ -93,7 +93,8 @@ func (f *watcher) end() error {
 func TestWatchYieldsStateThenChanges(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
-		c, other := dial(t, node.addr), dial(t, node.addr)
+		c := dial(t, node.addr)
+		other := dial(t, node.addr)
 		token := mustAcquire(t, c, "job/a").Token
 		mustAcquire(t, c, "else")
 		f := startWatch(withTimeout(t, time.Hour), t, c, "job/")
@@ -177,7 +178,8 @@ func TestWatchFailsOverToAnotherNode(t *testing.T) {
 			for range 3 {
 				node := serve(t, nil)
 				mustAcquire(t, dial(t, node.addr), "at "+node.addr)
-				nodes[node.addr], vanished[node.addr] = node, new(atomic.Bool)
+				nodes[node.addr] = node
+				vanished[node.addr] = new(atomic.Bool)
 				endpoints = append(endpoints, node.addr)
 			}
 			c := dialWith(t, client.Config{Endpoints: endpoints, DialOptions: []grpc.DialOption{
@@ -206,7 +208,8 @@ func TestWatchFailsOverToAnotherNode(t *testing.T) {
 
 func TestWatchSkipsHangingNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		hanging, node := serve(t, nil), serve(t, nil)
+		hanging := serve(t, nil)
+		node := serve(t, nil)
 		received := hanging.hang()
 		for len(received) == 0 { // the client picks the first node at random
 			c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}})
@@ -218,7 +221,8 @@ func TestWatchSkipsHangingNode(t *testing.T) {
 // A watch uses a follower if one is available.
 func TestWatchPrefersFollowers(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		leader, follower := serve(t, nil), serve(t, nil)
+		leader := serve(t, nil)
+		follower := serve(t, nil)
 		for range 10 {
 			c := dial(t, leader.addr, follower.addr)
 			mustAcquire(t, c, "a")
