@@ -164,7 +164,8 @@ func (s *accessLog) report(log hclog.Logger, now time.Time, known map[string]str
 	s.bypassedBy = less
 	switch {
 	case all.Files < 2:
-		s.differSince, s.differLoggedAt = time.Time{}, time.Time{}
+		s.differSince = time.Time{}
+		s.differLoggedAt = time.Time{}
 	case s.differSince.IsZero():
 		s.differSince = now
 	case now.Sub(s.differSince) >= accessFilesGrace && (s.differLoggedAt.IsZero() || now.Sub(s.differLoggedAt) >= accessLogPeriod):

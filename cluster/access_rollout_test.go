@@ -27,7 +27,8 @@ func TestAccessControlCanBeEnabledNodeByNode(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
-		h, file := s.harness, readOnlyAccessFile(t, "a")
+		h := s.harness
+		file := readOnlyAccessFile(t, "a")
 		unchecked := func(want float64) {
 			t.Helper()
 			for id := range h.nodes {

@@ -51,7 +51,10 @@ rules:
 func TestQuotaSurvivesFailoverAndRestart(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h := startWithAccessControl(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
+		h := startWithAccessControl(t, 3, func(c *cluster.Config) {
+			c.SnapshotThreshold = 8
+			c.SnapshotInterval = 50 * time.Millisecond
+		})
 		c := h.clientAs(worker)
 		for i := range 5 {
 			acquire(t, c, fmt.Sprint("a/", i), "me", 10*time.Minute)
@@ -192,7 +195,8 @@ func flood(t *testing.T, h *harness, flooders, cycles int) (quiet, flooded time.
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	accepted, rejected := 0, 0
+	accepted := 0
+	rejected := 0
 	began := time.Now()
 	for i := range flooders {
 		c := h.clientAs(flooder)
@@ -258,7 +262,8 @@ rules:
   - {who: ["*"], names: [""], rights: [read, acquire]}
 `)
 			h := startHarness(t, 3, func(c *cluster.Config) { c.AccessFile = file })
-			ctx, c := testContext(t), h.clientAs(worker)
+			ctx := testContext(t)
+			c := h.clientAs(worker)
 			other := h.clientAs(crashed)
 			crash := func(name string) {
 				testutil.Eventually(t, "the quota admits "+name, func() error { _, err := other.Acquire(ctx, name, "crashed", sema.MinTimeout); return err })

@@ -31,7 +31,8 @@ type admissionTest struct {
 // runAdmissionTest runs test once with blocking calls and once with asynchronous calls.
 func runAdmissionTest(t *testing.T, test func(t *admissionTest)) {
 	runAdmissionTestWith(t, testcluster.Options{Tune: func(cfg *cluster.Config) {
-		cfg.WaiterLinger, cfg.WaiterGrace = undoAfter, undoAfter
+		cfg.WaiterLinger = undoAfter
+		cfg.WaiterGrace = undoAfter
 	}}, test)
 }
 
@@ -71,7 +72,8 @@ func (c sentCall) result() (sema.Info, error) {
 // send starts a call and returns without letting time pass.
 func (t *admissionTest) send(call transport.Call) sentCall {
 	a := &asyncCall{done: make(chan struct{})}
-	a.Call, a.By = call, a
+	a.Call = call
+	a.By = a
 	backend := t.leader.Backend()
 	waits := backend.(transport.WaitStarter)
 	if !t.blocking && (backend.(transport.Starter).Start(&a.Started) || waits.StartWait(&a.Started)) {
@@ -243,7 +245,8 @@ func TestRetryWithdrawsPendingWait(t *testing.T) {
 	for name, held := range map[string]bool{"lock is held": true, "lock still appears free": false} {
 		t.Run(name, func(t *testing.T) {
 			runAdmissionTest(t, func(t *admissionTest) {
-				holder, caller := tryCall(1, nil), tryCall(2, nil)
+				holder := tryCall(1, nil)
+				caller := tryCall(2, nil)
 				if held {
 					t.expect(holder, sema.Acquired)
 				}
@@ -267,7 +270,8 @@ func TestRetryDecidesAttemptFromEarlierTerm(t *testing.T) {
 	testutil.Slow(t)
 	runAdmissionTest(t, func(t *admissionTest) {
 		lock := t.expect(tryCall(1, nil), sema.Acquired)
-		granted, rejected := tryCall(2, nil), tryCall(3, nil)
+		granted := tryCall(2, nil)
+		rejected := tryCall(3, nil)
 		t.enqueue(waitOf(granted))
 		t.enqueue(waitOf(rejected))
 		t.cluster.Kill(t.leader.ID())
@@ -327,7 +331,8 @@ func TestDuplicateOfPendingAcquireIsNotRejectedFromMemory(t *testing.T) {
 		lock := t.expect(holder, sema.Acquired)
 		resume := t.stallLog()
 		t.send(releaseCall(lock))
-		first, duplicate := t.send(retryOf(caller)), t.send(caller)
+		first := t.send(retryOf(caller))
+		duplicate := t.send(caller)
 		resume()
 		t.expectResult(first, sema.Acquired)
 		t.expectResult(duplicate, sema.Acquired)
@@ -360,7 +365,8 @@ func (t *admissionTest) fill() {
 	t.Helper()
 	for i := range 10_000 {
 		call := tryCall(0, nil)
-		call.Name, call.Attempt = fmt.Sprint("filler/", i), sema.Attempt{}
+		call.Name = fmt.Sprint("filler/", i)
+		call.Attempt = sema.Attempt{}
 		c := t.send(call)
 		select {
 		case <-c.done:

@@ -29,7 +29,8 @@ func TestMembershipChangesAreAudited(t *testing.T) {
 			audit := new(testutil.Buffer)
 			h := startHarness(t, 1, func(c *cluster.Config) {
 				c.AccessFile = file
-				c.Logger, c.AuditLogger = hclog.NewNullLogger(), hclog.New(&hclog.LoggerOptions{Output: audit})
+				c.Logger = hclog.NewNullLogger()
+				c.AuditLogger = hclog.New(&hclog.LoggerOptions{Output: audit})
 			})
 			h.prepareJoin("n2")
 			h.start("n2")
@@ -81,7 +82,9 @@ func TestInsecureDoesNotAcceptTokens(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, tokens := range []bool{false, true} {
 			h := startWithAccessControl(t, 1, func(c *cluster.Config) {
-				c.Host.Network, c.Insecure, c.InsecureTokens = remoteNetwork{c.Host.Network}, true, tokens
+				c.Host.Network = remoteNetwork{c.Host.Network}
+				c.Insecure = true
+				c.InsecureTokens = tokens
 			})
 			if _, err := h.clientAs(worker).Acquire(testContext(t), "a/1", "o", time.Minute); tokens != (err == nil) || !tokens && !errors.Is(err, sema.ErrUnauthenticated) {
 				t.Errorf("InsecureTokens=%v: unexpected result %v", tokens, err)

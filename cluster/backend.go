@@ -197,7 +197,8 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 		if l := b.leader.Load(); l != nil && !l.MayExpire() { // an acquire would not reclaim anything yet
 			desc.ExpiresIn = max(desc.ExpiresIn, leader.ClockTick)
 		}
-		got.ExpiresIn, got.Deadlocks = &desc.ExpiresIn, b.deadlocksOn(req.Name)
+		got.ExpiresIn = &desc.ExpiresIn
+		got.Deadlocks = b.deadlocksOn(req.Name)
 	}
 	return got, nil
 }

@@ -45,7 +45,8 @@ func (h *history) end(o *op, token uint64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o.end = h.now(); err == nil {
-		o.known, o.token = true, token
+		o.known = true
+		o.token = token
 	}
 }
 
@@ -53,7 +54,8 @@ func (h *history) end(o *op, token uint64, err error) {
 // lock is contended, so that the history includes handoffs to waiters.
 func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker int) {
 	for i := 0; ctx.Err() == nil; i++ {
-		name, shared := fmt.Sprintf("own/%d/%d", worker, i), i%2 == 0
+		name := fmt.Sprintf("own/%d/%d", worker, i)
+		shared := i%2 == 0
 		if shared {
 			name = fmt.Sprintf("shared/%d", i%8)
 		}
@@ -92,7 +94,8 @@ func (h *history) violations(m *fsm.Machine, backupStart, backupEnd int64) (foun
 		view := m.Look(o.name)
 		return !o.release || !view.Held || view.Token != o.token
 	}
-	granted, released := map[uint64]string{}, map[uint64]bool{}
+	granted := map[uint64]string{}
+	released := map[uint64]bool{}
 	latest := int64(-1) // the start of the latest operation that the state includes
 	for _, o := range h.ops {
 		if o.rejected || !o.known {

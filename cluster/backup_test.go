@@ -154,7 +154,8 @@ func TestConcurrentBackupIsRejected(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		node := h.leader()
 		saver := node.Backend().(transport.Saver)
-		begun, proceed := make(chan struct{}), make(chan struct{})
+		begun := make(chan struct{})
+		proceed := make(chan struct{})
 		full := errors.New("no space left on device")
 		var once sync.Once
 		ended := make(chan error, 1)

@@ -43,7 +43,8 @@ func BenchmarkBlockingCycle(b *testing.B) {
 func BenchmarkRejectionFromMemory(b *testing.B) {
 	leader := startRealHarness(b, 1, benchmarkConfig).leader()
 	acquire(b, leader, "job", "holder", time.Hour)
-	backend, ctx := leader.Backend(), b.Context()
+	backend := leader.Backend()
+	ctx := b.Context()
 	req := transport.AcquireRequest{Name: "job", Owner: "owner", Timeout: time.Minute}
 	req.Attempt.Client = sema.ClientID{1}
 	b.ReportAllocs()
@@ -58,5 +59,6 @@ func BenchmarkRejectionFromMemory(b *testing.B) {
 
 // benchmarkConfig restores the default segment size, which the harness reduces.
 func benchmarkConfig(cfg *cluster.Config) {
-	cfg.LogSegmentSize, cfg.ElectionTimeout = 0, 50*time.Millisecond
+	cfg.LogSegmentSize = 0
+	cfg.ElectionTimeout = 50 * time.Millisecond
 }

@@ -20,7 +20,9 @@ func TestLaggingFollowerInstallsSnapshot(t *testing.T) {
 	t.Parallel()
 	const missed = 1000
 	h := newRealHarness(t, 3, func(c *cluster.Config) {
-		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 200, 100
+		c.SnapshotInterval = 50 * time.Millisecond
+		c.SnapshotThreshold = 200
+		c.TrailingLogs = 100
 	})
 	here := h.start("n1")
 	h.start("n2")

@@ -21,7 +21,8 @@ type certificateCheck struct {
 
 // certificateChains returns the current chains of both ports, and whether the peer CAs reject the peer certificate.
 func (n *Node) certificateChains() (peer, client pki.Chain, untrusted bool) {
-	peerTLS, clientTLS := &tls.Config{}, cmp.Or(n.cfg.TLS, &tls.Config{})
+	peerTLS := &tls.Config{}
+	clientTLS := cmp.Or(n.cfg.TLS, &tls.Config{})
 	if n.cfg.PeerTLS != nil {
 		peerTLS = cmp.Or(n.cfg.PeerTLS(), peerTLS)
 	}
@@ -51,15 +52,19 @@ func (n *Node) certificateWarnings() (warnings []string) {
 			warnings = append(warnings, warning)
 		}
 	}
-	check.at, check.warnings = time.Now(), warnings
+	check.at = time.Now()
+	check.warnings = warnings
 	return warnings
 }
 
 // expiryWarning returns a warning if the renewal of cert is overdue, by the rule of the alert SemaCertificateExpires.
 func expiryWarning(cert *x509.Certificate) string {
-	kind, fix, date := "certificate", "renew it", cert.NotAfter.UTC().Format(time.RFC3339)
+	kind := "certificate"
+	fix := "renew it"
+	date := cert.NotAfter.UTC().Format(time.RFC3339)
 	if cert.IsCA {
-		kind, fix = "CA certificate", "replace the CA"
+		kind = "CA certificate"
+		fix = "replace the CA"
 	}
 	switch left := time.Until(cert.NotAfter); {
 	case left < 0:

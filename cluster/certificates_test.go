@@ -40,7 +40,8 @@ func TestEarliestExpiryOfChainIsReported(t *testing.T) {
 			peer := &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: x509.NewCertPool()}
 			peer.RootCAs.AppendCertsFromPEM(append(root, unrelated...))
 			h := startWithMetrics(t, 1, func(c *cluster.Config) {
-				c.PeerTLS, c.TLS = func() *tls.Config { return peer }, &tls.Config{Certificates: peer.Certificates}
+				c.PeerTLS = func() *tls.Config { return peer }
+				c.TLS = &tls.Config{Certificates: peer.Certificates}
 			})
 			date := expiry.UTC().Format(time.RFC3339)
 			for _, want := range []string{"", name + `" expires at ` + date, name + `" expired at ` + date} {
@@ -61,7 +62,8 @@ func TestPeerCAThatRejectsOwnCertificateIsReported(t *testing.T) {
 		var current atomic.Pointer[tls.Config]
 		current.Store(good)
 		h := startHarness(t, 1, func(c *cluster.Config) {
-			c.PeerTLS, c.TLS = current.Load, pkitest.New(t).Config(nil) // the client port may have any CA
+			c.PeerTLS = current.Load
+			c.TLS = pkitest.New(t).Config(nil) // the client port may have any CA
 		})
 		wantOnlyWarning(t, h.leader(), "")
 

@@ -59,7 +59,8 @@ func (h *harness) rawCaller(node *cluster.Node, unary bool) func(c transport.Cal
 	h.t.Cleanup(func() { stream.Close() })
 	notify := func(sema.Place) {}
 	return func(c transport.Call) (sema.Info, error) {
-		c.Owner, c.Timeout = "o", time.Hour
+		c.Owner = "o"
+		c.Timeout = time.Hour
 		if unary {
 			c.Answer = c.Unary(testContext(h.t), semav1.NewSemaClient(conn), notify)
 		} else {

@@ -130,7 +130,8 @@ func TestOpenRejectsDifferentLogStore(t *testing.T) {
 func TestFailedConvertKeepsLog(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
-	inBolt, inWAL := usedDirectory(t, cluster.BoltDB), usedDirectory(t, cluster.WAL)
+	inBolt := usedDirectory(t, cluster.BoltDB)
+	inWAL := usedDirectory(t, cluster.WAL)
 	running := startRealHarness(t, 1, nil)
 	for name, c := range map[string]struct {
 		dir  func(t *testing.T) string

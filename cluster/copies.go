@@ -72,10 +72,12 @@ func (n *Node) stopIfCopy(ctx context.Context, nodes survey) bool {
 
 // newestAddr returns this node's address in the newest membership that it or any of the nodes has.
 func (n *Node) newestAddr(nodes survey) string {
-	addr, index := n.listedAddr(), uint64(0)
+	addr := n.listedAddr()
+	index := uint64(0)
 	for _, i := range nodes {
 		if i.MemberRaftAddr != "" && i.MembershipIndex > index && n.raft.LacksMembership(i.MembershipIndex) {
-			addr, index = i.MemberRaftAddr, i.MembershipIndex
+			addr = i.MemberRaftAddr
+			index = i.MembershipIndex
 		}
 	}
 	return addr
@@ -84,7 +86,8 @@ func (n *Node) newestAddr(nodes survey) string {
 // checkMove returns an error unless the member with the given name may move from its old address to the requested one.
 func (b backend) checkMove(ctx context.Context, name raft.ServerID, old string, req transport.JoinRequest) error {
 	nodes := b.survey(ctx, old, req.RaftAddr)
-	original, mover := nodes[old], nodes[req.RaftAddr]
+	original := nodes[old]
+	mover := nodes[req.RaftAddr]
 	if name == b.serverID() && mover.Process != b.process { // a node may be unable to reach its own address
 		original = b.Identify(b.introduction())
 	}

@@ -20,7 +20,8 @@ import (
 func (h *harness) clone(id string) {
 	h.t.Helper()
 	cfg := h.newConfig("copy")
-	cfg.ID, cfg.RaftAddr = id, h.freeAddr()
+	cfg.ID = id
+	cfg.RaftAddr = h.freeAddr()
 	cfg.RaftAdvertise = cfg.RaftAddr
 	if h.cfgs["copy"] = cfg; h.kind == simulatedDisks {
 		h.disks["copy"].Restore(h.disks[id].Image())
@@ -32,7 +33,8 @@ func (h *harness) clone(id string) {
 // roles returns the IDs of the leader and the two followers.
 func (h *harness) roles() (leader, follower, other string) {
 	h.t.Helper()
-	leader, follower = h.leader().ID(), h.follower().ID()
+	leader = h.leader().ID()
+	follower = h.follower().ID()
 	for id := range h.nodes {
 		if id != leader && id != follower {
 			other = id

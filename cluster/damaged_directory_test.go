@@ -25,7 +25,9 @@ import (
 func usedDirectory(t *testing.T, store cluster.LogStore) cluster.Config {
 	t.Helper()
 	h := newRealHarness(t, 1, func(c *cluster.Config) {
-		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 10*time.Millisecond, 50, 20
+		c.SnapshotInterval = 10 * time.Millisecond
+		c.SnapshotThreshold = 50
+		c.TrailingLogs = 20
 		c.LogStore = store
 	})
 	node := h.start("n1")
@@ -66,7 +68,8 @@ func TestOpenRejectsDamagedDirectory(t *testing.T) {
 			return was == raft.LogCommand
 		}), "is damaged: entry"},
 		"undecodable membership": {editLog(func(e *raft.Log) bool {
-			e.Type, e.Data = raft.LogConfiguration, []byte{0xff, 1, 2}
+			e.Type = raft.LogConfiguration
+			e.Data = []byte{0xff, 1, 2}
 			return true
 		}), "is damaged: entry"},
 		"entry from a future term": {editLog(func(e *raft.Log) bool {
@@ -128,7 +131,8 @@ func TestOpenRejectsDamagedSegments(t *testing.T) {
 			}
 		}, "is truncated"},
 		"zeroed last entry": {func(t *testing.T, dir string) {
-			path, at := newestSegment(t, dir), segmentLength(t, dir)
+			path := newestSegment(t, dir)
+			at := segmentLength(t, dir)
 			data := readFile(t, path)
 			clear(data[at-at%512:])
 			if err := os.WriteFile(path, data, 0o600); err != nil {
@@ -248,7 +252,9 @@ func TestOpenDiscardsLogBehindSnapshot(t *testing.T) {
 		t.Run(string(store), func(t *testing.T) {
 			t.Parallel()
 			h := newRealHarness(t, 1, func(c *cluster.Config) {
-				c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 10*time.Millisecond, 50, 5
+				c.SnapshotInterval = 10 * time.Millisecond
+				c.SnapshotThreshold = 50
+				c.TrailingLogs = 5
 				c.LogStore = store
 			})
 			node := h.start("n1")

@@ -54,7 +54,8 @@ func TestDamagedTails(t *testing.T) {
 					return data
 				}},
 			} {
-				started, failed := 0, 0
+				started := 0
+				failed := 0
 				for range *tails {
 					cfg := copyDirectory(t, used)
 					path := filepath.Join(cfg.DataDir, "raft.db")
@@ -100,8 +101,10 @@ func garbage(r *rand.Rand, n int) []byte {
 func directoryWithLocks(t *testing.T, store cluster.LogStore) (cluster.Config, map[string]uint64) {
 	t.Helper()
 	h := startRealHarness(t, 1, func(c *cluster.Config) {
-		c.LogStore, c.LogSegmentSize = store, 64<<10
-		c.GRPCAddr, c.RaftAddr = "", "127.0.0.1:0"
+		c.LogStore = store
+		c.LogSegmentSize = 64 << 10
+		c.GRPCAddr = ""
+		c.RaftAddr = "127.0.0.1:0"
 	})
 	acked := map[string]uint64{}
 	for i := range 300 {

@@ -42,7 +42,8 @@ type nestedWait struct {
 func waitUnder(ctx context.Context, c *client.Client, owner, name string, opts client.LockOptions) *nestedWait {
 	w := new(nestedWait)
 	ctx, w.cancel = context.WithCancel(ctx)
-	opts.Owner, opts.Notify = owner, func(p sema.Place) { w.deadlock.Store(p.Deadlock) }
+	opts.Owner = owner
+	opts.Notify = func(p sema.Place) { w.deadlock.Store(p.Deadlock) }
 	go func() { _, _ = c.Lock(ctx, name, opts) }()
 	time.Sleep(100 * time.Millisecond) // orders the queue
 	return w
@@ -74,8 +75,10 @@ func TestDeadlockIsReportedAcrossLeaderChange(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const text = `A holds "a" and waits for "b"; B holds "b" and waits for "a"`
 		s := startWithMetrics(t, 3, nil)
-		c, forwarded := s.client(), s.clientAt(s.follower(), "", true)
-		a, b := lockAs(t, c, "A", "a", client.LockOptions{}), lockAs(t, forwarded, "B", "b", client.LockOptions{})
+		c := s.client()
+		forwarded := s.clientAt(s.follower(), "", true)
+		a := lockAs(t, c, "A", "a", client.LockOptions{})
+		b := lockAs(t, forwarded, "B", "b", client.LockOptions{})
 		other := lockAs(t, c, "C", "c", client.LockOptions{})
 		bystander := waitUnder(other.Context(), c, "C", "a", client.LockOptions{})
 		first := waitUnder(a.Context(), c, "A", "b", client.LockOptions{})
@@ -120,7 +123,8 @@ func TestDeadlockIsReportedAcrossLeaderChange(t *testing.T) {
 func TestDeadlockIncludesWriterBetweenReaders(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const text = `W waits for "a"; R holds "a" and waits for "a"`
-		c, shared := startHarness(t, 1, nil).client(), client.LockOptions{Shared: true}
+		c := startHarness(t, 1, nil).client()
+		shared := client.LockOptions{Shared: true}
 		outer := lockAs(t, c, "R", "a", shared)
 		writer := waitUnder(t.Context(), c, "W", "a", client.LockOptions{})
 		inner := waitUnder(outer.Context(), c, "R", "a", shared)
@@ -185,10 +189,14 @@ rules:
   - {who: [reader], names: ["b"], rights: [acquire]}
 `)
 			h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
-			all, none := h.clientAs(worker), client.LockOptions{}
+			all := h.clientAs(worker)
+			none := client.LockOptions{}
 			some := h.clientAt(h.leader(), reader, unary)
-			a, b, c := lockAs(t, some, "A", "a", none), lockAs(t, all, "B", "b", none), lockAs(t, all, "C", "c", none)
-			limited, full := waitUnder(a.Context(), some, "A", "b", none), waitUnder(b.Context(), all, "B", "c", none)
+			a := lockAs(t, some, "A", "a", none)
+			b := lockAs(t, all, "B", "b", none)
+			c := lockAs(t, all, "C", "c", none)
+			limited := waitUnder(a.Context(), some, "A", "b", none)
+			full := waitUnder(b.Context(), all, "B", "c", none)
 			waitUnder(c.Context(), all, "C", "a", none)
 			time.Sleep(reportedWithin)
 			full.want(t, `A holds "a" and waits for "b"; B holds "b" and waits for "c"; C holds "c" and waits for "a"`)

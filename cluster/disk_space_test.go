@@ -23,7 +23,9 @@ func TestNearlyFullDiskCompactsLog(t *testing.T) {
 			var free atomic.Uint64
 			free.Store(size / 2)
 			h := startDiskHarness(t, 1, func(c *cluster.Config) {
-				c.LogStore, c.LogSegmentSize, c.SnapshotThreshold = store, 64<<10, 1<<40
+				c.LogStore = store
+				c.LogSegmentSize = 64 << 10
+				c.SnapshotThreshold = 1 << 40
 				c.Host.DiskRoom = func() (uint64, uint64) { return free.Load(), size }
 			})
 			n := h.leader()

@@ -47,7 +47,8 @@ func (e *expiryLog) logIfExpired(l *fsm.Lock) {
 func (n *Node) watchExpiries(ctx context.Context) {
 	var previous fsm.Time
 	for pause := expiryScanPeriod; wakeup.Sleep(ctx, pause); {
-		began, now := time.Now(), n.machine.Clock()
+		began := time.Now()
+		now := n.machine.Clock()
 		if n.leader.Load() == nil {
 			// A follower stays one period behind, because the leader may fail before its next scan.
 			n.expiries.scanned.Store(int64(previous))
@@ -59,6 +60,7 @@ func (n *Node) watchExpiries(ctx context.Context) {
 			})
 			n.expiries.scanned.Store(int64(now))
 		}
-		previous, pause = now, max(expiryScanPeriod, 100*time.Since(began))
+		previous = now
+		pause = max(expiryScanPeriod, 100*time.Since(began))
 	}
 }

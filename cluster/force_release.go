@@ -55,7 +55,8 @@ func (b backend) EndHolds(ctx context.Context, req transport.HoldsRequest) (tran
 			page.Unsure = errors.Is(err, sema.ErrOutcomeUnknown)
 			break
 		}
-		page.Next, page.More = next, more
+		page.Next = next
+		page.More = more
 		page.Holds += ended
 	}
 	if page.Holds > 0 {

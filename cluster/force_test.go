@@ -156,7 +156,8 @@ rules:
 `)
 		audit := new(testutil.Buffer)
 		h := startHarness(t, 1, func(c *cluster.Config) {
-			c.AccessFile, c.AuditLogger = file, hclog.New(&hclog.LoggerOptions{Output: audit})
+			c.AccessFile = file
+			c.AuditLogger = hclog.New(&hclog.LoggerOptions{Output: audit})
 		})
 		node := localClient(t, h.leader()) // exempt from access control
 		for _, name := range []string{"jobs/a1", "jobs/a2", "jobs/b", "jobs/c"} {

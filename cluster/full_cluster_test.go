@@ -76,7 +76,8 @@ func TestFullClusterRejectsOnlyNewLocks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h, _ := startWithMemory(t, 3, 500_000)
 		ctx := context.Background()
-		leader, follower := h.leader(), h.follower()
+		leader := h.leader()
+		follower := h.follower()
 		cl := follower.Client()
 		kept := acquire(t, cl, "kept", "owner", time.Hour)
 		n := fillCluster(t, leader, "job/")
@@ -197,7 +198,8 @@ func TestDuplicatesAgreeWhileCapacityChanges(t *testing.T) {
 		backend := node.Backend()
 		fillCluster(t, node, "job/")
 		client := session.NewClientID()
-		granted, rejected := 0, 0
+		granted := 0
+		rejected := 0
 		for seq := uint64(1); seq <= 300; seq++ {
 			name := fmt.Sprintf("copied%d", seq)
 			tokens := make([]uint64, 6)
@@ -285,7 +287,8 @@ func TestOneClientGetsHalfTheCapacity(t *testing.T) {
 		h, _ := startWithMemory(t, 1, 1_250_000) // the capacity is 40% of this: 500,000 bytes
 		ctx := testContext(t)
 		node := h.leader()
-		greedy, other := newSession(node), newSession(node)
+		greedy := newSession(node)
+		other := newSession(node)
 		var err error
 		n := 0
 		for !errors.Is(err, sema.ErrFull) { // slowly, because usage per client is measured once per second

@@ -176,7 +176,10 @@ identities:
 rules:
   - {who: [worker], names: [""], rights: [acquire]}
 `)
-			h := startHarness(t, 3, func(c *cluster.Config) { c.AccessFile, c.WaiterLinger = file, time.Hour })
+			h := startHarness(t, 3, func(c *cluster.Config) {
+				c.AccessFile = file
+				c.WaiterLinger = time.Hour
+			})
 			sent := 0
 			exhaust := func(n *cluster.Node) {
 				for range 20 {

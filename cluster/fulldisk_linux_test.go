@@ -36,7 +36,8 @@ func TestFullDisk(t *testing.T) {
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {
 			f := newFullDiskNode(t, store)
-			failedStarts, stopped := 0, 0
+			failedStarts := 0
+			stopped := 0
 			for range *fills {
 				f.process = f.startProcess("n1")
 				f.verify(t)
@@ -65,8 +66,10 @@ func TestClusterKeepsServingWhenDisksFill(t *testing.T) {
 	t.Parallel()
 	const size, workers = 64 << 20, 64
 	h := newRealHarness(t, 3, func(c *cluster.Config) {
-		c.DataDir, c.GRPCAddr = filepath.Join(smallDisk(t, size), "node"), loopback.FreeAddr()
-		c.ElectionTimeout, c.LogSegmentSize = 2*time.Second, 0
+		c.DataDir = filepath.Join(smallDisk(t, size), "node")
+		c.GRPCAddr = loopback.FreeAddr()
+		c.ElectionTimeout = 2 * time.Second
+		c.LogSegmentSize = 0
 	})
 	var endpoints []string
 	var starting sync.WaitGroup
@@ -155,9 +158,13 @@ func newFullDiskNode(t *testing.T, store cluster.LogStore) *fullDiskNode {
 	t.Logf("-cutseed %d", *cutSeed)
 	f := &fullDiskNode{ledger: newLedger(), dir: smallDisk(t, tmpfsSize), r: rand.New(rand.NewPCG(*cutSeed, 0))}
 	f.harness = newRealHarness(t, 1, func(c *cluster.Config) {
-		c.DataDir, c.GRPCAddr = filepath.Join(f.dir, "node"), loopback.FreeAddr()
-		c.LogStore, c.LogSegmentSize = store, 128<<10
-		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 100*time.Millisecond, 2000, 1000
+		c.DataDir = filepath.Join(f.dir, "node")
+		c.GRPCAddr = loopback.FreeAddr()
+		c.LogStore = store
+		c.LogSegmentSize = 128 << 10
+		c.SnapshotInterval = 100 * time.Millisecond
+		c.SnapshotThreshold = 2000
+		c.TrailingLogs = 1000
 	})
 	return f
 }

@@ -88,7 +88,8 @@ func (l *ledger) oldest(era, enough int) (name string, token uint64, ok bool) {
 	}
 	for n, t := range l.held {
 		if name == "" || n < name {
-			name, token = n, t
+			name = n
+			token = t
 		}
 	}
 	delete(l.held, name)
@@ -168,7 +169,8 @@ func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	if fresh.Token <= l.highest {
 		violations = append(violations, fmt.Sprintf("token %d was issued after token %d", fresh.Token, l.highest))
 	}
-	l.highest, l.held[name] = max(l.highest, fresh.Token), fresh.Token
+	l.highest = max(l.highest, fresh.Token)
+	l.held[name] = fresh.Token
 	listed := listTokens(ctx, t, c)
 	for name, token := range l.held {
 		if info := currentLock(ctx, t, c, listed, name, token); info.Token != token {

@@ -98,7 +98,8 @@ func newHarnessOfKind(t testing.TB, kind harnessKind, n int, tune func(*cluster.
 	}
 	for _, p := range peers {
 		cfg := h.newConfig(p.ID)
-		cfg.RaftAddr, cfg.Peers = p.Addr, peers
+		cfg.RaftAddr = p.Addr
+		cfg.Peers = peers
 		if kind == realHost && n == 1 {
 			cfg.ElectionTimeout = 20 * time.Millisecond // A single node cannot lose its leadership.
 		}
@@ -127,10 +128,12 @@ func (h *harness) newConfig(id string) cluster.Config {
 		cfg.LogSegmentSize = 256 << 10 // faster to check and copy than the default
 	}
 	if h.kind == realHost {
-		cfg.GRPCAddr, cfg.WatchdogTimeout = "127.0.0.1:0", testutil.Timeout
+		cfg.GRPCAddr = "127.0.0.1:0"
+		cfg.WatchdogTimeout = testutil.Timeout
 	} else {
 		cfg.GRPCAddr = h.freeAddr()
-		cfg.Host.Network, cfg.Host.Clock = h.network, virtualClock{time.Now()}
+		cfg.Host.Network = h.network
+		cfg.Host.Clock = virtualClock{time.Now()}
 		cfg.Host.Memory = func() uint64 { return 4 << 30 }
 	}
 	return cfg

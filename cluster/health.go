@@ -113,7 +113,8 @@ func (n *Node) checkLeader() check {
 
 func (n *Node) checkBehind() check {
 	c := check{name: "up-to-date"}
-	silence, limit := n.sinceContact(), maxSilentTimeouts*n.cfg.ElectionTimeout
+	silence := n.sinceContact()
+	limit := maxSilentTimeouts * n.cfg.ElectionTimeout
 	if c.problem = n.commitProgress.behind(n.raft.AppliedIndex(), n.raft.CommitIndex()); c.problem == "" && silence > limit {
 		c.problem = fmt.Sprintf("last contact with the leader was %v ago (limit %v)", silence.Round(time.Millisecond), limit)
 	}

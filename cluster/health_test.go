@@ -72,7 +72,9 @@ func TestNotReadyUntilCaughtUp(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(cfg *cluster.Config) {
-			cfg.TrailingLogs, cfg.SnapshotThreshold = 100_000, 1<<40 // catch up from the log, not from a snapshot
+			// Catch up from the log, not from a snapshot.
+			cfg.TrailingLogs = 100_000
+			cfg.SnapshotThreshold = 1 << 40
 		})
 		behind := h.follower().ID()
 		h.kill(behind)

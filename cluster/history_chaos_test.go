@@ -16,7 +16,9 @@ import (
 )
 
 func snapshotOften(c *cluster.Config) {
-	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 1, time.Second, 1
+	c.SnapshotThreshold = 1
+	c.SnapshotInterval = time.Second
+	c.TrailingLogs = 1
 }
 
 // runJob holds a name for a second, and returns a query for the middle of that time.
@@ -62,7 +64,8 @@ func TestHistoryAccountsForEveryLockUnderChaos(t *testing.T) {
 			faults := []string{"snapshot", "snapshot", "damage", "damage", "damage", "restore"}
 			chance.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 			for i, fault := range faults {
-				id, name := fmt.Sprint("n", 1+chance.IntN(3)), fmt.Sprint("job", i)
+				id := fmt.Sprint("n", 1+chance.IntN(3))
+				name := fmt.Sprint("job", i)
 				switch fault {
 				case "snapshot":
 					jobs = append(jobs, h.missJob(id, name))

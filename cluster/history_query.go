@@ -132,7 +132,8 @@ func (q historyQuery[Result]) readPeers(ctx context.Context, b backend, req wire
 	wg.Wait()
 	for i, result := range responses {
 		if result != nil {
-			ids, results = append(ids, member.NodeID(servers[i].ID)), append(results, *result)
+			ids = append(ids, member.NodeID(servers[i].ID))
+			results = append(results, *result)
 		}
 	}
 	return ids, results

@@ -35,7 +35,10 @@ func lockOnce(t *testing.T, n *cluster.Node) {
 
 func TestHistorySurvivesKillAfterSnapshot(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		h := startDiskHarness(t, 1, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 1, time.Second })
+		h := startDiskHarness(t, 1, func(c *cluster.Config) {
+			c.SnapshotThreshold = 1
+			c.SnapshotInterval = time.Second
+		})
 		lockOnce(t, h.leader())
 		time.Sleep(3 * time.Second)
 		h.awaitLog("snapshot taken")

@@ -40,7 +40,8 @@ rules:
   - {who: [worker], names: ["jobs/"], rights: [acquire]}
 `)
 		h := startHarness(t, 3, func(c *cluster.Config) { c.AccessFile = file })
-		leader, follower := h.leader(), h.follower()
+		leader := h.leader()
+		follower := h.follower()
 		time.Sleep(2 * time.Second) // the follower fetches the leader's address
 		var calls []string
 		for _, name := range []string{"jobs/1", "secret", "jobs/2", "jobs/3"} {
@@ -92,7 +93,8 @@ func TestHTTPBatchHasAnIdempotencyKeyAndAResultForEachCall(t *testing.T) {
 				t.Fatalf("result %d is %+v", i, r)
 			}
 		}
-		want[2].Status, want[2].Body.Token = 409, ""
+		want[2].Status = 409
+		want[2].Body.Token = ""
 		if got := acquire(h.follower(), "abXdefgh"); !slices.Equal(got, want) {
 			t.Errorf("a retry with one new key got %+v, want %+v", got, want)
 		}

@@ -74,8 +74,11 @@ func (n *Node) joinCluster(ctx context.Context) {
 // retry calls attempt until it succeeds. It returns false if ctx is done or the error is a
 // [permanentError], which shuts the node down.
 func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) bool {
-	period, logged, at := firstRetryDelay, "", time.Time{}
-	began, warned := time.Now(), false
+	period := firstRetryDelay
+	logged := ""
+	at := time.Time{}
+	began := time.Now()
+	warned := false
 	for {
 		err := attempt(ctx)
 		var permanent *permanentError
@@ -90,7 +93,8 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 		case period <= firstRetryDelay*4:
 		case shortReason(err) != logged && time.Since(at) > changeAfter, time.Since(at) > repeatAfter,
 			!warned && time.Since(began) > changeAfter:
-			logged, at = shortReason(err), time.Now()
+			logged = shortReason(err)
+			at = time.Now()
 			level := hclog.Info // the other nodes may still be starting
 			if warned = time.Since(began) > changeAfter; warned {
 				level = hclog.Warn
@@ -160,7 +164,9 @@ func (n *Node) Identify(in transport.Introduction) transport.Identity {
 	i := transport.Identity{ID: r.NodeID, Incarnation: r.Incarnation, ClusterName: r.ClusterName, Founders: r.Peers,
 		Restored: r.Restored, Founded: r.IsMember(), Known: r.Incarnations()[in.ID]}
 	i.ClusterID, _ = r.Cluster()
-	i.Disks, i.Level, i.Process = r.Founders, n.ownLevel(), n.process
+	i.Disks = r.Founders
+	i.Level = n.ownLevel()
+	i.Process = n.process
 	if r.IsMember() {
 		i.Member = string(r.ServerID())
 	}
@@ -341,7 +347,10 @@ func recordForJoin(r datadir.BootstrapRecord, i transport.Identity, addr string)
 			addr, i.Founders, r.Peers)
 	}
 	joined := r
-	joined.ClusterName, joined.Peers, joined.Restored, joined.Founders = i.ClusterName, i.Founders, i.Restored, i.Disks
+	joined.ClusterName = i.ClusterName
+	joined.Peers = i.Founders
+	joined.Restored = i.Restored
+	joined.Founders = i.Disks
 	joined = joined.WithClusterID()
 	if err := joined.Check(); err != nil {
 		return r, fmt.Errorf("invalid response from the node at %s: %w", addr, err)

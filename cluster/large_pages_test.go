@@ -27,7 +27,8 @@ func TestWatchSplitsInitialStateByBytes(t *testing.T) {
 			m.apply(command)
 		}
 	}
-	synced, seen := errors.New("synced"), 0
+	synced := errors.New("synced")
+	seen := 0
 	err := m.watch(t.Context(), transport.WatchRequest{}, func(encoded transport.EncodedChange) error {
 		if len(encoded) > transport.MaxMessageBytes {
 			t.Errorf("a message has %d bytes", len(encoded))
@@ -62,7 +63,8 @@ func TestListWithinLimitsSlotsAcrossPrefixes(t *testing.T) {
 			if err != nil || len(page.Infos)*sema.MaxPermits > fsm.MaxPageSlots {
 				t.Fatalf("a page has %d names: %v", len(page.Infos), err)
 			}
-			listed, req.After = listed+len(page.Infos), page.Next
+			listed += len(page.Infos)
+			req.After = page.Next
 		}
 		if listed != len(req.Within) {
 			t.Errorf("listed %d of %d names", listed, len(req.Within))

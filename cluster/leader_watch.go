@@ -74,7 +74,8 @@ func (n *Node) watchLeader(ctx context.Context) {
 	})
 	n.raft.RegisterObserver(observer) // never deregistered: Raft holds the observer lock while it syncs the log, so that could block
 	lastAddr := ""                    // the Raft address of the last leader
-	last, absent := "", time.After(n.absentLeaderTimeout())
+	last := ""
+	absent := time.After(n.absentLeaderTimeout())
 	isMember := false // as of the start of absent; until then, joinCluster logs why the node is waiting
 	for {
 		before, _ := n.watcher.get()
@@ -96,7 +97,9 @@ func (n *Node) watchLeader(ctx context.Context) {
 		n.setServing(leader.ID != "")
 		switch {
 		case leader.ID != "":
-			last, absent, isMember = leader.ID, nil, true
+			last = leader.ID
+			absent = nil
+			isMember = true
 		case before.ID != "":
 			absent = time.After(n.absentLeaderTimeout())
 		}
@@ -108,7 +111,8 @@ func (n *Node) watchLeader(ctx context.Context) {
 				n.log.Warn("no leader: check that a majority of the nodes is running and reachable from this node",
 					"last", last, "for", n.absentLeaderTimeout().String())
 			} else {
-				isMember, absent = n.record.get().IsMember(), time.After(n.absentLeaderTimeout())
+				isMember = n.record.get().IsMember()
+				absent = time.After(n.absentLeaderTimeout())
 			}
 		case <-observations:
 		case <-n.watcher.wakeup:

@@ -60,7 +60,8 @@ func (n *Node) lead(ctx context.Context) {
 func (n *Node) startLeading(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	served, raftGone := make(chan struct{}), make(chan struct{})
+	served := make(chan struct{})
+	raftGone := make(chan struct{})
 	wg.Go(func() {
 		defer close(served)
 		n.serveTerm(ctx, raftGone)

@@ -30,7 +30,8 @@ func acquireAsBob(t *testing.T, n *cluster.Node, name string) sema.Info {
 
 func TestAcquireReclaimsExpiredLock(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
+		leader := startHarness(t, 1, nil).leader()
+		ctx := t.Context()
 		first := acquire(t, leader, "forced", "alice", 2*time.Second)
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.OwnedBySomeoneElse || got.Owner != "alice" {
 			t.Fatalf("before the deadline: got %+v, want a rejection", got)
@@ -56,7 +57,8 @@ func TestAcquireReclaimsExpiredLock(t *testing.T) {
 
 func TestLateRenewalSavesExpiredLock(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
+		leader := startHarness(t, 1, nil).leader()
+		ctx := t.Context()
 		first := acquire(t, leader, "saved", "alice", 2*time.Second)
 		sleepUntilExpired(first)
 		renewed, err := leader.Touch(ctx, "saved")
@@ -71,7 +73,8 @@ func TestLateRenewalSavesExpiredLock(t *testing.T) {
 
 func TestAcquireReportsConcurrentRelease(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
+		leader := startHarness(t, 1, nil).leader()
+		ctx := t.Context()
 		testutil.Eventually(t, "a release commits between an acquire's check and its entry", func() error {
 			first := acquire(t, leader, "race", "alice", sema.MinTimeout)
 			sleepUntilExpired(first)
@@ -198,7 +201,8 @@ func TestListAndStaleReads(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
-		leader, ctx := h.leader(), context.Background()
+		leader := h.leader()
+		ctx := context.Background()
 		for i := range 25 {
 			acquire(t, leader, fmt.Sprintf("list/%02d", i), "alice", time.Minute)
 		}
@@ -238,7 +242,8 @@ func TestStampFromAnotherTermDoesNotMoveClock(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
 		info := acquire(t, leader, "stamped", "alice", time.Minute)
-		before, term := leader.Clock(), leader.Term()
+		before := leader.Clock()
+		term := leader.Term()
 		forged := fsm.Batch{
 			Stamp:    fsm.Stamp{Term: term - 1, Clock: before.Add(time.Hour), Wall: time.Now().Add(time.Hour).UnixNano()},
 			Commands: []fsm.Command{{Kind: fsm.Expire, Name: "stamped", Token: info.Token, Deadline: fsm.Time(0)}, {Kind: fsm.Query, Name: "stamped"}},

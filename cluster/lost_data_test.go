@@ -194,7 +194,10 @@ func TestFirstNodeWarnsUntilItsPeersAreReplaced(t *testing.T) {
 		if got := statusWarnings(t, h.nodes["n2"]); !strings.Contains(got, warning) {
 			t.Errorf("got the warnings %q", got)
 		}
-		node := h.restartWith("n1", func(cfg *cluster.Config) { cfg.Peers, cfg.Join = nil, []string{h.cfgs["n2"].RaftAddr} })
+		node := h.restartWith("n1", func(cfg *cluster.Config) {
+			cfg.Peers = nil
+			cfg.Join = []string{h.cfgs["n2"].RaftAddr}
+		})
 		testutil.Must(t, node.WaitReady(testContext(t)))
 		if got := statusWarnings(t, node); got != "" {
 			t.Errorf("with Join, got the warnings %q", got)

@@ -33,7 +33,8 @@ func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration
 }
 
 func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
-	began, earliestEnd := time.Now(), m.node.history.EarliestEnd()
+	began := time.Now()
+	earliestEnd := m.node.history.EarliestEnd()
 	if err := m.Machine.Restore(snapshot); err != nil {
 		m.node.fail(m.node.memory.Explain(fmt.Errorf("cannot restore snapshot: %w", err)))
 		return err

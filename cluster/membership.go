@@ -150,7 +150,8 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 func checkJoin(
 	m raft.Configuration, req transport.JoinRequest,
 ) (name raft.ServerID, suffrage raft.ServerSuffrage, unchanged bool, err error) {
-	name, suffrage = raft.ServerID(req.ID), raft.Nonvoter
+	name = raft.ServerID(req.ID)
+	suffrage = raft.Nonvoter
 	founder := req.Incarnation == [16]byte{}
 	if !founder {
 		name = member.Incarnation(req.Incarnation).ServerID(req.ID)
@@ -159,7 +160,9 @@ func checkJoin(
 	for _, s := range m.Servers {
 		switch {
 		case s.ID == name:
-			known, suffrage, unchanged = true, s.Suffrage, string(s.Address) == req.RaftAddr
+			known = true
+			suffrage = s.Suffrage
+			unchanged = string(s.Address) == req.RaftAddr
 		case member.NodeID(s.ID) == req.ID:
 			return name, suffrage, false,
 				membershipError("node %s is already a member with a different disk; if that disk is lost, "+
@@ -380,7 +383,8 @@ func (m *committedMembership) set(index uint64, c raft.Configuration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if index >= m.index {
-		m.index, m.members = index, c.Servers
+		m.index = index
+		m.members = c.Servers
 	}
 }
 

@@ -88,7 +88,8 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
-		addrs, endpoints := map[string]string{}, []string{h.nodes["n1"].GRPCAddr()}
+		addrs := map[string]string{}
+		endpoints := []string{h.nodes["n1"].GRPCAddr()}
 		for _, id := range []string{"n2", "n3", "n4", "n5"} {
 			addrs[id] = h.freeAddr()
 			endpoints = append(endpoints, addrs[id])
@@ -242,7 +243,8 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		h.start(wiped) // reuses the directory of the rejected attempt
 		h.awaitVoters("n1", "n2", "n3")
 		h.close(wiped)
-		cfg.Join, cfg.Peers = nil, nil
+		cfg.Join = nil
+		cfg.Peers = nil
 		h.cfgs[wiped] = cfg
 		h.start(wiped) // reads its membership from the directory
 		h.awaitVoters("n1", "n2", "n3")
@@ -299,7 +301,8 @@ func TestUnadvertisedAddressIsLogged(t *testing.T) {
 		if host == "127.0.0.2" && runtime.GOOS != "linux" { // other systems may have only one loopback address
 			continue
 		}
-		cfg.RaftAddr, cfg.Insecure = net.JoinHostPort(host, port), true
+		cfg.RaftAddr = net.JoinHostPort(host, port)
+		cfg.Insecure = true
 		h.cfgs["n1"] = cfg
 		before := h.logs.String()
 		h.start("n1")
@@ -397,7 +400,8 @@ func TestOpenRejectsInvalidJoinConfig(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	cfg := h.prepareJoin("n2")
-	cfg.RaftAddr, cfg.Insecure = ":0", true
+	cfg.RaftAddr = ":0"
+	cfg.Insecure = true
 	if _, err := cluster.Open(context.Background(), cfg); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "raft-advertise") {
 		t.Errorf("wildcard address: got %v, want ErrInvalid for raft-advertise", err)
 	}

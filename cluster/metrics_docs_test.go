@@ -42,10 +42,12 @@ func exportedMetrics(t *testing.T) (leader, follower map[string]*dto.MetricFamil
 		s := metricsHarness{registries: map[string]*prometheus.Registry{}}
 		s.harness = startDiskHarness(t, 2, func(c *cluster.Config) {
 			s.register(c)
-			c.TLS, c.PeerTLS = config, func() *tls.Config { return config }
+			c.TLS = config
+			c.PeerTLS = func() *tls.Config { return config }
 		})
 		testutil.Until(t, "the periodic metrics are available", func() bool {
-			leader, follower = s.families(s.leader().ID()), s.families(s.follower().ID())
+			leader = s.families(s.leader().ID())
+			follower = s.families(s.follower().ID())
 			return leader["sema_overdue_holds"] != nil && leader["sema_log_store_bytes"] != nil && follower["sema_log_store_bytes"] != nil &&
 				leader["sema_disk_free_bytes"] != nil && follower["sema_disk_free_bytes"] != nil
 		})

@@ -91,7 +91,8 @@ func cycle(t *testing.T, c *client.Client, prefix string, names int) {
 	var wg sync.WaitGroup
 	for i := range names {
 		wg.Go(func() {
-			svc, name := c.Fork(), fmt.Sprint(prefix, i)
+			svc := c.Fork()
+			name := fmt.Sprint(prefix, i)
 			if info, err := svc.Acquire(ctx, name, "owner", time.Minute); err != nil || info.Status != sema.Acquired {
 				t.Errorf("acquire %s: %v %v", name, info.Status, err)
 			}
@@ -233,7 +234,8 @@ func (unwritable) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuratio
 func TestMetricsCountFailedSnapshots(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
-			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
+			cfg.SnapshotInterval = 10 * time.Millisecond
+			cfg.SnapshotThreshold = 16
 			wrapDisk(cfg, func(d host.Disk) host.Disk { return unwritable{d} })
 		})
 		c := s.connect(client.Config{Unary: true})
@@ -250,7 +252,8 @@ func TestMetricsDistinguishReleaseCauses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		ctx := testContext(t)
-		a, b := s.client(), s.client()
+		a := s.client()
+		b := s.client()
 		acquire(t, a, "queue", "first", time.Minute)
 		waiting := make(chan error, 1)
 		go func() {
@@ -341,7 +344,8 @@ func TestSnapshotsAreCountedAndLogged(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
-			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
+			cfg.SnapshotInterval = 10 * time.Millisecond
+			cfg.SnapshotThreshold = 16
 		})
 		c := s.connect(client.Config{Unary: true})
 		for i := range 40 { // one entry each

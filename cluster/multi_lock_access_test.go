@@ -106,7 +106,8 @@ func TestUnreadableNamesAreHidden(t *testing.T) {
 		file := writeAccessFile(t, `{identities: [{name: worker, tokens: ["`+worker.Hash().String()+`"]}],
  rules: [{who: [worker], names: ["a/"], rights: [read]}, {who: [worker], names: [""], rights: [acquire, force]}]}`)
 		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
-		leader, c := h.leader(), h.clientAs(worker)
+		leader := h.leader()
+		c := h.clientAs(worker)
 		held := mustHold(t, leader.WithTerms(also("secret/held", "a/other")), "a/held", time.Hour)
 		beginWait(t, localClient(t, leader).WithTerms(also("secret/reserved", "secret/held")), "a/reserved", time.Hour)
 		hidden := also(sema.HiddenName, "a/other").Also

@@ -121,7 +121,8 @@ func TestMultiLockTakesOneEntry(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
 		leader := s.leader()
-		svc, before := s.client().WithTerms(also("b", "c", "d")), leader.LastIndex()
+		svc := s.client().WithTerms(also("b", "c", "d"))
+		before := leader.LastIndex()
 		info, err := svc.(sema.Waiter).AcquireWait(t.Context(), "a", "me", time.Minute, nil)
 		if err != nil || len(info.Parts()) != 4 || info.Parts()[3].Fence != fmt.Sprint(info.Token) {
 			t.Fatalf("got %+v, %v, want four names with fences", info.Parts(), err)
@@ -242,7 +243,10 @@ func TestMultiLockPositionsFollowItsQueue(t *testing.T) {
 func TestReservationSurvivesFailoverAndSnapshot(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h := startHarness(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			c.SnapshotThreshold = 8
+			c.SnapshotInterval = 50 * time.Millisecond
+		})
 		c := h.client()
 		mustHold(t, c, "b", time.Hour)
 		multi := beginWait(t, c.WithTerms(also("b")), "a", time.Hour)
@@ -278,7 +282,8 @@ func TestReservationSurvivesFailoverAndSnapshot(t *testing.T) {
 func TestDisconnectedMultiLockLosesReservations(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
-		leader, c := h.leader(), h.client()
+		leader := h.leader()
+		c := h.client()
 		mustHold(t, c, "c", time.Hour)
 		terms := also("b", "c")
 		ctx, disconnect := context.WithCancel(t.Context())
@@ -368,7 +373,8 @@ func TestLargestMultiLocksDoNotOverflowEntries(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
 		c := s.client()
 		var wg sync.WaitGroup
-		services, names := make([]sema.Service, requests), make([][]string, requests)
+		services := make([]sema.Service, requests)
+		names := make([][]string, requests)
 		for i := range requests {
 			for part := range sema.MaxParts {
 				names[i] = append(names[i], fmt.Sprintf("%0*d", sema.MaxPartsBytes/sema.MaxParts, i*sema.MaxParts+part))

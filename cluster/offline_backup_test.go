@@ -25,7 +25,9 @@ func TestSaveDirectoryBacksUpStoppedNode(t *testing.T) {
 		runSimulated(t, fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
 			h := startDiskHarness(t, 3, func(c *cluster.Config) {
 				if snapshots {
-					c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 20*time.Millisecond, 16, 4
+					c.SnapshotInterval = 20 * time.Millisecond
+					c.SnapshotThreshold = 16
+					c.TrailingLogs = 4
 				}
 			})
 			leader := h.leader()

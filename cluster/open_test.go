@@ -48,7 +48,8 @@ func TestOpenRejectsInvalidSetup(t *testing.T) {
 		{"directory with foreign files", func(c *cluster.Config) { c.DataDir = filepath.Dir(file) }, "does not belong to a node", false},
 		{"another node's directory", func(c *cluster.Config) {
 			c.DataDir = used.cfgs["n1"].DataDir
-			c.ID, c.Peers[0].ID = "n2", "n2"
+			c.ID = "n2"
+			c.Peers[0].ID = "n2"
 		}, `belongs to node "n1"`, false},
 		{"another cluster's directory", func(c *cluster.Config) { c.DataDir = used.cfgs["n1"].DataDir }, "with the initial members", false},
 		{"different cluster name", func(c *cluster.Config) {

@@ -41,7 +41,8 @@ func TestOtherIdentityCannotRenewOrRelease(t *testing.T) {
 			for _, unary := range []bool{false, true} {
 				way := fmt.Sprintf("%s, unary %v", where, unary)
 				name := "a/" + way
-				owner, other := h.clientAt(node, victim, unary), h.clientAt(node, thief, unary)
+				owner := h.clientAt(node, victim, unary)
+				other := h.clientAt(node, thief, unary)
 				held := acquire(t, owner, name, "victim", time.Hour)
 				seen := acquire(t, other, name, "thief", time.Hour)
 				if held.Status != sema.Acquired || seen.Token != held.Token {
@@ -134,7 +135,8 @@ func TestOtherIdentityCannotCancelWait(t *testing.T) {
 		b := h.leader().Backend()
 		first := acquire(t, h.leader(), "a/x", "first", time.Hour)
 		attempt := sema.Attempt{Client: sema.ClientID{1}, Seq: 1, LowestOpen: 1}
-		placed, granted := make(chan struct{}, 1), make(chan error, 1)
+		placed := make(chan struct{}, 1)
+		granted := make(chan error, 1)
 		go func() {
 			_, err := b.Wait(testContext(t), transport.AcquireRequest{Name: "a/x", Owner: "victim", Timeout: time.Hour, Attempt: attempt, Account: accountOf("victim")},
 				func(sema.Place) { placed <- struct{}{} })

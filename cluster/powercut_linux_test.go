@@ -70,8 +70,11 @@ func newPowerCutCluster(t *testing.T, nodes int, store cluster.LogStore) *powerC
 	c := &powerCutCluster{ledger: newLedger(), r: rand.New(rand.NewPCG(*cutSeed, uint64(nodes))),
 		disks: map[string]*crashdisk.Disk{}, mounts: map[string]string{}, processes: map[string]*exec.Cmd{}}
 	c.harness = newRealHarness(t, nodes, func(cfg *cluster.Config) {
-		cfg.LogStore, cfg.LogSegmentSize = store, 128<<10
-		cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = 50*time.Millisecond, 200, 100
+		cfg.LogStore = store
+		cfg.LogSegmentSize = 128 << 10
+		cfg.SnapshotInterval = 50 * time.Millisecond
+		cfg.SnapshotThreshold = 200
+		cfg.TrailingLogs = 100
 		cfg.ElectionTimeout = 300 * time.Millisecond
 		if nodes == 1 {
 			cfg.ElectionTimeout = 50 * time.Millisecond
@@ -90,8 +93,10 @@ func newPowerCutCluster(t *testing.T, nodes int, store cluster.LogStore) *powerC
 		if err := disk.Format(diskSize, []int{1024, 4096}[c.r.IntN(2)]); err != nil {
 			t.Fatal(err)
 		}
-		c.disks[id], c.mounts[id] = disk, t.TempDir()
-		cfg.DataDir, cfg.GRPCAddr = filepath.Join(c.mounts[id], "node"), loopback.FreeAddr()
+		c.disks[id] = disk
+		c.mounts[id] = t.TempDir()
+		cfg.DataDir = filepath.Join(c.mounts[id], "node")
+		cfg.GRPCAddr = loopback.FreeAddr()
 		c.cfgs[id] = cfg
 	}
 	t.Cleanup(c.powerOff)
@@ -186,7 +191,8 @@ func (c *powerCutCluster) cutPower() {
 	c.cuts++
 	for i, disk := range disks {
 		image, pending, lost := moments[i].Image(c.r)
-		c.pending, c.lost = c.pending+pending, c.lost+lost
+		c.pending += pending
+		c.lost += lost
 		disk.Load(image)
 	}
 }

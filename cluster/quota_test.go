@@ -80,7 +80,8 @@ func TestNameQuotaCountsWaitingMultiLocks(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startWithQuota(t, 3, "cluster: {names: 5}")
-		c, ctx := h.clientAs(worker), testContext(t)
+		c := h.clientAs(worker)
+		ctx := testContext(t)
 		mustHold(t, c, "gate", time.Hour)
 		leaving := beginWait(t, c.WithTerms(also("a", "b")), "gate", time.Hour)
 		for range 10 { // a name counts once
@@ -128,7 +129,8 @@ func TestNameQuotaRepeatsRecordedOutcomes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		h.awaitCurrentLevel()
-		n, ctx := h.leader(), testContext(t)
+		n := h.leader()
+		ctx := testContext(t)
 		req := transport.AcquireRequest{Name: "a", Owner: "me", Timeout: time.Hour, Retry: true,
 			Attempt: asAttempt(wire.SwapRequest{}).Attempt, Account: &transport.Account{Identity: "ci", AllNames: 1}}
 		grant, err := n.Backend().Acquire(ctx, req)
@@ -151,7 +153,9 @@ func TestNameQuotaHoldsForConcurrentMultiLocks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const quota = 12
 		h := startWithQuota(t, 3, fmt.Sprintf("cluster: {names: %d}", quota))
-		c, machine, ctx := h.clientAs(worker), h.leader().Machine(), testContext(t)
+		c := h.clientAs(worker)
+		machine := h.leader().Machine()
+		ctx := testContext(t)
 		var granted, rejected atomic.Int64
 		var wg sync.WaitGroup
 		for w := range uint64(30) {

@@ -21,7 +21,8 @@ func newUniformHarness(t *testing.T, later ...string) *harness {
 	var join []string
 	for _, id := range later {
 		cfg := h.newConfig(id)
-		cfg.RaftAddr, cfg.Peers = h.freeAddr(), h.cfgs["n1"].Peers
+		cfg.RaftAddr = h.freeAddr()
+		cfg.Peers = h.cfgs["n1"].Peers
 		h.cfgs[id] = cfg
 		join = append(join, cfg.RaftAddr)
 	}

@@ -129,7 +129,8 @@ func TestRestoreDropsPrefixes(t *testing.T) {
 
 		orders := [][]string{{"jobs/", "tmp/", "nothing"}, {"tmp/", "nothing", "jobs/"}, {"nothing", "tmp/b", "tmp/", "jobs/", "jobs/1"}}
 		fresh, restored := h.restoreAll(file, func(rc *cluster.RestoreConfig) {
-			rc.DropPrefixes, orders = orders[0], orders[1:]
+			rc.DropPrefixes = orders[0]
+			orders = orders[1:]
 		})
 		if restored.Holds != 3 || restored.Dropped != 4 {
 			t.Fatalf("wrong result of Restore: %+v", restored)
@@ -203,7 +204,8 @@ func TestRestoreCreatesNewCluster(t *testing.T) {
 		}
 		// Restore all three nodes, then restart n1 with its old disk.
 		h.closeAll()
-		old, peers := h.cfgs["n1"], h.cfgs["n2"].Peers
+		old := h.cfgs["n1"]
+		peers := h.cfgs["n2"].Peers
 		for _, id := range []string{"n1", "n2", "n3"} {
 			cfg := h.cfgs[id]
 			cfg.DataDir = filepath.Join(t.TempDir(), id)
@@ -235,7 +237,8 @@ func TestRestoredNodeRejectsOldPeer(t *testing.T) {
 		file := takeBackup(t, localClient(t, h.leader()))
 		h.closeAll()
 		cfg := h.cfgs["n1"]
-		cfg.DataDir, cfg.Peers = filepath.Join(t.TempDir(), "n1"), cfg.Peers[:1]
+		cfg.DataDir = filepath.Join(t.TempDir(), "n1")
+		cfg.Peers = cfg.Peers[:1]
 		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}
@@ -282,7 +285,10 @@ func TestRestoreRejectsInvalidInput(t *testing.T) {
 		{"no peers", file, func(c *cluster.RestoreConfig) { c.Peers = nil }, "peers"},
 		{"generation too high", file, func(c *cluster.RestoreConfig) { c.Generation = fsm.MaxGeneration + 1 }, "generation"},
 		{"empty prefix", file, func(c *cluster.RestoreConfig) { c.DropPrefixes = []string{""} }, "use drop-holds to drop all"},
-		{"DropHolds with a prefix", file, func(c *cluster.RestoreConfig) { c.DropHolds, c.DropPrefixes = true, []string{"a"} }, "no prefix together with drop-holds"},
+		{"DropHolds with a prefix", file, func(c *cluster.RestoreConfig) {
+			c.DropHolds = true
+			c.DropPrefixes = []string{"a"}
+		}, "no prefix together with drop-holds"},
 		{"directory in use", file, func(c *cluster.RestoreConfig) { c.DataDir = h.cfgs["n1"].DataDir }, "not empty"},
 		{"directory with foreign files", file, func(c *cluster.RestoreConfig) { c.DataDir = full }, "contains mine"},
 	} {

@@ -32,7 +32,8 @@ func TestRevokeIsAuthorizedForwardedAndAudited(t *testing.T) {
 		file := writeAccessFile(t, `{identities: [{name: worker, tokens: ["`+worker.Hash().String()+`"]}],
  rules: [{who: [worker], names: [""], rights: [read, acquire]}, {who: [worker], names: ["b"], rights: [force]}]}`)
 		s := startWithMetrics(t, 3, func(c *cluster.Config) { c.AccessFile = file })
-		follower, svc := s.follower(), s.clientAs(worker).WithTerms(also("b"))
+		follower := s.follower()
+		svc := s.clientAs(worker).WithTerms(also("b"))
 		held := mustHold(t, svc, "a", time.Hour)
 		for _, tc := range []struct {
 			name  string
@@ -75,7 +76,8 @@ func TestCutOffLockIsReclaimedAtItsDeadline(t *testing.T) {
 		runSimulated(t, reason.String(), func(t *testing.T) {
 			const ttl, renewable = 10 * time.Second, 2 * time.Second
 			s := startWithMetrics(t, 1, nil)
-			backend, c := s.leader().Backend(), s.client()
+			backend := s.leader().Backend()
+			c := s.client()
 			var terms sema.Terms
 			if reason == sema.MaxHoldTime {
 				terms.AtMost = renewable

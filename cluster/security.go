@@ -70,7 +70,8 @@ func (c Config) Openings() (all []Opening) {
 	certificate, known := needsCertificate(c.TLS)
 	checksClients := c.GRPCAddr != "" && (c.AccessFile != "" || certificate)
 	if c.PeerTLS == nil && (checksClients || beyondLoopback(c.RaftAddr)) {
-		who, despite := "anyone who can reach the port", ""
+		who := "anyone who can reach the port"
+		despite := ""
 		if !beyondLoopback(c.RaftAddr) {
 			who = "any process on this machine"
 		}
@@ -82,17 +83,20 @@ func (c Config) Openings() (all []Opening) {
 	if c.GRPCAddr == "" || !beyondLoopback(c.GRPCAddr) {
 		return all
 	}
-	what, fix := "", "--tls-cert and --tls-key"
+	what := ""
+	fix := "--tls-cert and --tls-key"
 	switch {
 	case c.TLS == nil && c.AccessFile == "":
-		what, fix = "listening without TLS: anyone who can reach the port can acquire and release any lock", fix+", and "+clientAuthFlags
+		what = "listening without TLS: anyone who can reach the port can acquire and release any lock"
+		fix = fix + ", and " + clientAuthFlags
 	case c.TLS == nil && c.InsecureTokens:
 		what = "listening without TLS: anyone on the network path can read and reuse access tokens"
 	case c.TLS == nil:
 		what = "listening without TLS: access tokens from other machines are rejected, and anyone on the network path can " +
 			"read and modify traffic"
 	case c.AccessFile == "" && !certificate && known:
-		what, fix = "TLS without client authentication: anyone who can reach the port can acquire and release any lock", clientAuthFlags
+		what = "TLS without client authentication: anyone who can reach the port can acquire and release any lock"
+		fix = clientAuthFlags
 	default:
 		return all
 	}

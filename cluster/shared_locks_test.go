@@ -34,7 +34,8 @@ func TestPermitsLimitHolders(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			locks, slots = append(locks, l), append(slots, l.Slots()...)
+			locks = append(locks, l)
+			slots = append(slots, l.Slots()...)
 		}
 		if slices.Sort(slots); !slices.Equal(slots, []int{0, 1, 2, 3}) {
 			t.Errorf("got slots %v, want 0 to 3", slots)
@@ -309,7 +310,10 @@ func TestNewLeaderMakesOutstandingGrants(t *testing.T) {
 		}, func(*fsm.Facts) {})
 
 		registry := prometheus.NewRegistry()
-		h := newDiskHarness(t, 1, func(c *cluster.Config) { c.Metrics, c.WaiterGrace = registry, time.Hour })
+		h := newDiskHarness(t, 1, func(c *cluster.Config) {
+			c.Metrics = registry
+			c.WaiterGrace = time.Hour
+		})
 		cfg := h.cfgs["n1"]
 		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
 			t.Fatal(err)

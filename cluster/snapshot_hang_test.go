@@ -29,9 +29,12 @@ func (d hangingSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 func TestKillReturnsWhileSnapshotInstallHangs(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		hanging, resume := make(chan struct{}), make(chan struct{})
+		hanging := make(chan struct{})
+		resume := make(chan struct{})
 		h := startHarness(t, 3, func(c *cluster.Config) {
-			c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 20, 10
+			c.SnapshotInterval = 50 * time.Millisecond
+			c.SnapshotThreshold = 20
+			c.TrailingLogs = 10
 		})
 		lagging := h.follower().ID()
 		h.close(lagging)

@@ -21,7 +21,8 @@ func TestStartFailsIfStateExceedsMemory(t *testing.T) {
 			h := startDiskHarness(t, 1, func(c *cluster.Config) {
 				c.SnapshotThreshold = 1 << 40
 				if saved {
-					c.SnapshotInterval, c.SnapshotThreshold = 20*time.Millisecond, 10
+					c.SnapshotInterval = 20 * time.Millisecond
+					c.SnapshotThreshold = 10
 				}
 			})
 			n := h.leader()

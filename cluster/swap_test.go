@@ -79,7 +79,9 @@ func TestWaiterIsServedAtShortenedDeadline(t *testing.T) {
 			for _, action := range []wire.SwapAction{wire.SwapSetTTL, wire.SwapGrant, wire.SwapEnd} {
 				name := fmt.Sprint(ttl, "/", action)
 				k := wantSwap(t, h.leader(), true, swapGrant(name, ttl))
-				w, began, want := beginWait(t, h.client(), name, time.Minute), time.Now(), 30*time.Millisecond
+				w := beginWait(t, h.client(), name, time.Minute)
+				began := time.Now()
+				want := 30 * time.Millisecond
 				wantSwap(t, h.leader(), true, swapStep(action, name, k.Token, want))
 				if action == wire.SwapEnd {
 					want = 0
@@ -96,7 +98,8 @@ func TestWaiterIsServedAtShortenedDeadline(t *testing.T) {
 func TestOnlyFirstTryToLockIsRejectedFromMemory(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startHarness(t, 1, nil).leader()
-		first, retry := asAttempt(swapGrant("a", time.Hour)), asAttempt(swapGrant("a", time.Hour))
+		first := asAttempt(swapGrant("a", time.Hour))
+		retry := asAttempt(swapGrant("a", time.Hour))
 		retry.Retry = true
 		held := wantSwap(t, n, true, first)
 		other := swapGrant("a", time.Hour)
@@ -135,7 +138,8 @@ func TestSwapSurvivesFailover(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		h.awaitCurrentLevel()
-		old, released := h.leader(), asAttempt(swapGrant("released", time.Hour))
+		old := h.leader()
+		released := asAttempt(swapGrant("released", time.Hour))
 		wantSwap(t, old, true, swapStep(wire.SwapEnd, "released", wantSwap(t, old, true, released).Token, 0))
 		forever := wantSwap(t, old, true, swapGrant("forever", wire.NoTTL))
 		wantSwap(t, old, true, swapGrant("short", 3*time.Second))
@@ -192,7 +196,9 @@ func TestFullClusterRejectsOnlySwapsThatAddLocks(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, memory := startWithMemory(t, 1, 500_000)
-		n, granted, rejected := h.leader(), asAttempt(swapGrant("a", time.Hour)), asAttempt(swapGrant("a/new/name/that/is/long", time.Hour))
+		n := h.leader()
+		granted := asAttempt(swapGrant("a", time.Hour))
+		rejected := asAttempt(swapGrant("a/new/name/that/is/long", time.Hour))
 		k := wantSwap(t, n, true, granted)
 		fillCluster(t, n, "job/")
 		for _, rejected.Retry = range []bool{false, true} {

@@ -27,7 +27,8 @@ func TestClusterWorksWithMutualTLS(t *testing.T) {
 			node := ca.Config(func(r *pki.Request) { r.Name = c.ID })
 			c.PeerTLS = func() *tls.Config { return node }
 			c.TLS = ca.Config(nil)
-			c.TLS.ClientCAs, c.TLS.ClientAuth = ca.Pool(), tls.RequireAndVerifyClientCert
+			c.TLS.ClientCAs = ca.Pool()
+			c.TLS.ClientAuth = tls.RequireAndVerifyClientCert
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -125,7 +126,8 @@ func TestValidateRequiresTLSBeyondLoopback(t *testing.T) {
 		{"nil peer TLS", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return nil }}, []string{"peer-tls"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tc.cfg.ID, tc.cfg.DataDir = "n1", "d"
+			tc.cfg.ID = "n1"
+			tc.cfg.DataDir = "d"
 			err := tc.cfg.Validate()
 			if (err == nil) != (tc.want == nil) {
 				t.Fatal(err)
@@ -179,7 +181,8 @@ func TestOpeningsReportUnprotectedPorts(t *testing.T) {
 		{"insecure tokens", cluster.Config{RaftAddr: local, GRPCAddr: remote, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tc.cfg.ID, tc.cfg.DataDir = "n1", "d"
+			tc.cfg.ID = "n1"
+			tc.cfg.DataDir = "d"
 			if err := tc.cfg.Validate(); err != nil {
 				t.Fatal(err)
 			}
@@ -211,7 +214,9 @@ func TestMissingTLSErrorNamesFlags(t *testing.T) {
 func TestInsecurePortsAreLogged(t *testing.T) {
 	log := new(testutil.Buffer)
 	h := newRealHarness(t, 1, func(c *cluster.Config) {
-		c.RaftAddr, c.GRPCAddr, c.Insecure = "0.0.0.0:0", "0.0.0.0:0", true
+		c.RaftAddr = "0.0.0.0:0"
+		c.GRPCAddr = "0.0.0.0:0"
+		c.Insecure = true
 		c.Logger = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn})
 	})
 	h.start("n1")

@@ -114,7 +114,8 @@ func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
 		if now := n.raft.LaggingEntry(); now != 0 && now == late {
 			behind++
 		} else {
-			late, behind = now, max(behind-1, 0)
+			late = now
+			behind = max(behind-1, 0)
 		}
 		if behind < diskChecksPerTimeout {
 			continue

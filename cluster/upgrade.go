@@ -36,7 +36,8 @@ func (n *Node) ownLevel() int { return cmp.Or(n.cfg.Host.Level, fsm.Level) }
 // watchUpgrade raises the log's feature level as soon as all members support a higher one.
 func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
 	period := firstLevelPeriod
-	warnAt, responseDeadline := time.Now().Add(ignoredQuotasAfter), time.Now().Add(levelResponseTimeout)
+	warnAt := time.Now().Add(ignoredQuotasAfter)
+	responseDeadline := time.Now().Add(levelResponseTimeout)
 	for l.Level() < n.ownLevel() {
 		lowest, outdated, silent := n.lowestLevel(ctx)
 		if lowest > l.Level() {
@@ -98,7 +99,8 @@ func (n *Node) raiseLevel(ctx context.Context, l *leader.Leader) error {
 func (n *Node) lowestLevel(ctx context.Context) (lowest int, outdated []string, silent int) {
 	lowest = n.ownLevel()
 	for _, s := range n.otherMembers() {
-		id, level := member.NodeID(s.ID), fsm.LevelBase
+		id := member.NodeID(s.ID)
+		level := fsm.LevelBase
 		i, err := n.fetchIdentity(ctx, string(s.Address))
 		if err == nil && i.ID == id {
 			level = max(level, i.Level)

@@ -297,7 +297,8 @@ func TestRaisingTheLevelDeliversDeferredGrants(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		h.awaitCurrentLevel()
-		n, ctx := h.leader(), testContext(t)
+		n := h.leader()
+		ctx := testContext(t)
 		mustHold(t, n, "catalog", time.Hour)
 		readers := make([]*pendingWait, 3*fsm.MaxEffects)
 		for i := range readers {

@@ -61,7 +61,8 @@ func TestLateDuplicateDoesNotRevokeGrant(t *testing.T) {
 			if err != nil || info.Status != sema.Acquired {
 				t.Fatalf("%+v, %v", info, err)
 			}
-			ctx, cancel := canceledContext(), context.CancelFunc(func() {})
+			ctx := canceledContext()
+			cancel := context.CancelFunc(func() {})
 			if i%2 == 1 { // The duplicate may commit before the leader notices the disconnect.
 				ctx, cancel = context.WithTimeout(t.Context(), time.Duration(i)*20*time.Microsecond)
 			}

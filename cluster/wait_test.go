@@ -169,7 +169,8 @@ func TestGrantRacingWithCancellationIsReleased(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())
-		won, undone := 0, 0
+		won := 0
+		undone := 0
 		last := uint64(0)
 		for i := range 40 {
 			lock, err := c.Lock(t.Context(), "a", client.LockOptions{})

@@ -88,7 +88,8 @@ func (w *stateWatcher) receive(t *testing.T, encoded transport.EncodedChange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c.Restart {
-		w.held, w.synced = map[string]uint64{}, false
+		w.held = map[string]uint64{}
+		w.synced = false
 		w.restarts++
 	}
 	for _, s := range c.Semaphores {
@@ -263,7 +264,8 @@ func TestSlowWatcherRestarts(t *testing.T) {
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
-		slow, fast := m.join(t.Context(), transport.WatchRequest{}, time.Minute), m.join(t.Context(), transport.WatchRequest{}, 0)
+		slow := m.join(t.Context(), transport.WatchRequest{}, time.Minute)
+		fast := m.join(t.Context(), transport.WatchRequest{}, 0)
 		for i := range 2000 {
 			m.acquire(fmt.Sprint(i))
 			time.Sleep(25 * time.Millisecond)

@@ -119,7 +119,8 @@ func (f *file) page(id uint64, kinds uint16) ([]byte, error) {
 	if _, err := f.ReadAt(head[:], int64(id)*f.pageSize); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
-	flags, overflow := order.Uint16(head[8:]), uint64(order.Uint32(head[12:]))
+	flags := order.Uint16(head[8:])
+	overflow := uint64(order.Uint32(head[12:]))
 	if order.Uint64(head[:]) != id || flags&kinds == 0 || flags&(flags-1) != 0 || id+overflow >= f.limit {
 		return nil, fmt.Errorf("page %d has an invalid header: id %d, flags %x, %d overflow pages",
 			id, order.Uint64(head[:]), flags, overflow)
@@ -154,17 +155,23 @@ func (f *file) walk(id uint64, from, below []byte, depth int) error {
 
 // elements checks the elements of a page, or of a bucket that is stored within a page.
 func (f *file) elements(data, from, below []byte, depth int) error {
-	count, branch := int(order.Uint16(data[10:])), order.Uint16(data[8:]) == branchFlag
+	count := int(order.Uint16(data[10:]))
+	branch := order.Uint16(data[8:]) == branchFlag
 	if branch && count == 0 || headerLen+count*elementLen > len(data) {
 		return fmt.Errorf("invalid element count %d", count)
 	}
-	keys, values := make([][]byte, count), make([][]byte, count)
+	keys := make([][]byte, count)
+	values := make([][]byte, count)
 	for i := range count {
 		at := headerLen + i*elementLen
 		e := data[at:]
-		position, keySize, valueSize := order.Uint32(e[4:]), order.Uint32(e[8:]), order.Uint32(e[12:])
+		position := order.Uint32(e[4:])
+		keySize := order.Uint32(e[8:])
+		valueSize := order.Uint32(e[12:])
 		if branch {
-			position, keySize, valueSize = order.Uint32(e), order.Uint32(e[4:]), 0
+			position = order.Uint32(e)
+			keySize = order.Uint32(e[4:])
+			valueSize = 0
 		}
 		begin := uint64(at) + uint64(position)
 		if begin+uint64(keySize)+uint64(valueSize) > uint64(len(data)) || begin < uint64(headerLen+count*elementLen) {

@@ -92,7 +92,8 @@ func TestAcceptedFilesAreSafeToOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "bolt.db")
-	passed, refused := 0, 0
+	passed := 0
+	refused := 0
 	for range testutil.Scale(80, 300) {
 		data := bytes.Clone(whole)
 		switch at := r.IntN(len(data)); r.IntN(5) {

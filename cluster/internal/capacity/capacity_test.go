@@ -14,7 +14,8 @@ import (
 // New locks are rejected unless a majority of the voters has disk space.
 func TestDisksAreFullWithoutMajority(t *testing.T) {
 	t.Parallel()
-	some, none := transport.Room{DiskFree: 10, DiskNeeded: 10}, transport.Room{DiskFree: 9, DiskNeeded: 10}
+	some := transport.Room{DiskFree: 10, DiskNeeded: 10}
+	none := transport.Room{DiskFree: 9, DiskNeeded: 10}
 	for _, c := range []struct {
 		name        string
 		members     []transport.Room // n1 is this node

@@ -70,7 +70,8 @@ func (t *Tracker) WatchClients(ctx context.Context) {
 			return
 		case <-next.C:
 		}
-		size, limit := t.machine.Bytes(), t.maxState.Load()
+		size := t.machine.Bytes()
+		limit := t.maxState.Load()
 		previous := t.largest.Load()
 		took := time.Duration(0)
 		switch {
@@ -78,7 +79,8 @@ func (t *Tracker) WatchClients(ctx context.Context) {
 			t.largest.Store(nil)
 		case previous == nil || previous.capped || max(size, measuredSize)-min(size, measuredSize) > limit/64 ||
 			time.Since(measuredAt) > largestClientMaxAge:
-			measuredAt, measuredSize = time.Now(), size
+			measuredAt = time.Now()
+			measuredSize = size
 			users, err := t.machine.Users(ctx, 1)
 			if err != nil || len(users) == 0 {
 				break

@@ -37,7 +37,8 @@ func (l *Log) Report(t *Tracker, used uint64) {
 		l.rejectedAt = now
 	}
 	if l.rejectedAt.IsZero() { // the first report ignores rejections from earlier terms
-		before, l.rejectedAt = rejected, now.Add(-fullEndsAfter)
+		before = rejected
+		l.rejectedAt = now.Add(-fullEndsAfter)
 	}
 	limit := t.maxState.Load()
 	percent := uint64(0)

@@ -41,7 +41,8 @@ func (t *Tracker) Rejections() map[string]uint64 {
 // state, including the growth expected from pending commands.
 func (t *Tracker) Check(c *fsm.Command, used uint64) *Shortage {
 	limit := t.maxState.Load()
-	disks, largest := t.fullDisks.Load(), t.largest.Load()
+	disks := t.fullDisks.Load()
+	largest := t.largest.Load()
 	overShare := largest != nil && largest.capped && largest.matches(c)
 	if disks == nil && !overShare && (limit == 0 || used+uint64(AcquireBytes(c)) <= limit) {
 		return nil
@@ -64,7 +65,8 @@ func (t *Tracker) Check(c *fsm.Command, used uint64) *Shortage {
 func (t *Tracker) fullMemory(c *fsm.Command, used, limit uint64, largest *largestClient) error {
 	e := &sema.FullError{Of: "memory for locks", Used: used, Most: limit, Advice: t.advice(c, largest)}
 	if largest != nil && (c.Account == nil && !t.accessControl || largest.matches(c)) {
-		e.By, e.Share = largest.String(), largest.share
+		e.By = largest.String()
+		e.Share = largest.share
 	}
 	return e
 }

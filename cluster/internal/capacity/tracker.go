@@ -65,7 +65,8 @@ func (t *Tracker) StateLimit() uint64 { return t.maxState.Load() }
 
 // IsShort reports whether a state of the given size is nearly at the limit, or one client has used up its share.
 func (t *Tracker) IsShort(used uint64) bool {
-	limit, largest := t.maxState.Load(), t.largest.Load()
+	limit := t.maxState.Load()
+	largest := t.largest.Load()
 	return limit > 0 && used >= limit/100*fullUntil || largest != nil && largest.capped
 }
 
@@ -105,8 +106,11 @@ func (t *Tracker) SetFromLeader(leader wire.Room) {
 func (t *Tracker) Update(self string, own wire.Room, servers []raft.Server) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	limit, by := own.StateMost, self
-	voters, unreachable, short := 0, 0, []string(nil)
+	limit := own.StateMost
+	by := self
+	voters := 0
+	unreachable := 0
+	short := []string(nil)
 	ids := map[string]bool{}
 	for _, s := range servers {
 		id := member.NodeID(s.ID)
@@ -116,7 +120,8 @@ func (t *Tracker) Update(self string, own wire.Room, servers []raft.Server) {
 			m = memberReport{Room: own}
 		}
 		if m.StateMost != 0 && (limit == 0 || m.StateMost < limit) {
-			limit, by = m.StateMost, id
+			limit = m.StateMost
+			by = id
 		}
 		switch {
 		case s.Suffrage != raft.Voter:

@@ -65,7 +65,8 @@ var (
 // newAsyncLogStore returns a store and starts its writer goroutine, which close stops.
 func newAsyncLogStore(inner raft.LogStore) *asyncLogStore {
 	l := &asyncLogStore{inner: inner, deposed: make(chan struct{}, 1)}
-	l.work.L, l.written.L = &l.mu, &l.mu
+	l.work.L = &l.mu
+	l.written.L = &l.mu
 	l.wg.Go(l.write)
 	return l
 }
@@ -117,7 +118,8 @@ func membersIfFollowerNeeded(r *raft.Raft, entries []*raft.Log) []raft.Server {
 	if r.State() != raft.Leader || slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
 		return nil
 	}
-	members, voters := r.GetConfiguration().Configuration().Servers, 0
+	members := r.GetConfiguration().Configuration().Servers
+	voters := 0
 	for _, s := range members {
 		if s.Suffrage == raft.Voter {
 			voters++
@@ -154,7 +156,8 @@ func (l *asyncLogStore) StoreLogs(entries []*raft.Log) error {
 		return errLogClosed
 	}
 	// Membership cannot change while entries are pending, because changes are written synchronously.
-	l.pending, l.acks.members = append(l.pending, entries...), members
+	l.pending = append(l.pending, entries...)
+	l.acks.members = members
 	l.work.Signal()
 	return nil
 }

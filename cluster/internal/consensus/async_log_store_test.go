@@ -180,8 +180,10 @@ func TestAbortAwaitsUnblocksAwait(t *testing.T) {
 func TestDeposedLeaderWithFailedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conf := raft.DefaultConfig()
-		conf.LocalID, conf.LogOutput = "n1", io.Discard
-		inner, snapshots := &slowLog{InmemStore: raft.NewInmemStore()}, raft.NewInmemSnapshotStore()
+		conf.LocalID = "n1"
+		conf.LogOutput = io.Discard
+		inner := &slowLog{InmemStore: raft.NewInmemStore()}
+		snapshots := raft.NewInmemSnapshotStore()
 		l := newAsyncLogStore(inner)
 		defer l.close()
 		_, trans := raft.NewInmemTransport("n1")

@@ -35,7 +35,8 @@ func (c *contacts) answered(id raft.ServerID, term uint64, sent time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if term > c.term || c.sent == nil {
-		c.term, c.sent = term, map[raft.ServerID]time.Duration{}
+		c.term = term
+		c.sent = map[raft.ServerID]time.Duration{}
 	}
 	if term == c.term {
 		c.sent[id] = max(c.sent[id], sent)

@@ -42,7 +42,8 @@ func (s *Store) timed(h *histogram.Histogram, write func() error) error {
 // WatchHealth probes a slow disk until it is fast enough for a leader again. It runs until ctx is
 // canceled.
 func (s *Store) WatchHealth(ctx context.Context) {
-	log, limit := s.cfg.Logger, s.cfg.SlowWrite
+	log := s.cfg.Logger
+	limit := s.cfg.SlowWrite
 	for {
 		select {
 		case <-ctx.Done():

@@ -30,7 +30,8 @@ func (t *Transport) mayCampaign() bool {
 func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 	r.noteLeaderChanges()
 	shortest := r.electionTimeout() / silencesPerTimeout
-	failed, stale := false, false
+	failed := false
+	stale := false
 	for pause := shortest; ctx.Err() == nil; {
 		before, _ := r.LeaderWithID()
 		delay := pause // a node that denied its pre-vote may soon detect the leader's failure too
@@ -63,7 +64,8 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 // campaign waits for this node's turn and starts an election if a pre-vote succeeds. It returns false
 // if the attempt failed and should be retried, and true if it started an election or none is needed.
 func (r *Raft) campaign(ctx context.Context, leader raft.ServerAddress, id raft.ServerID) bool {
-	c, term := r.candidacy(id), r.CurrentTerm()
+	c := r.candidacy(id)
+	term := r.CurrentTerm()
 	turn := r.electionTimeout() / turnsPerTimeout
 	if c.ahead < 0 || !wakeup.Sleep(ctx, time.Duration(c.ahead)*turn) || r.CurrentTerm() != term || !r.isLeaderGone(ctx, leader) {
 		return true

@@ -27,8 +27,10 @@ func (m *blockedMachine) Apply(*raft.Log) any {
 func TestEndWithUnblocksAbandonedFutures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conf := raft.DefaultConfig()
-		conf.LocalID, conf.LogOutput = "n1", io.Discard
-		store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+		conf.LocalID = "n1"
+		conf.LogOutput = io.Discard
+		store := raft.NewInmemStore()
+		snapshots := raft.NewInmemSnapshotStore()
 		_, trans := raft.NewInmemTransport("n1")
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
 		if err := raft.BootstrapCluster(conf, store, store, snapshots, trans, members); err != nil {
@@ -58,7 +60,9 @@ func TestEndWithUnblocksAbandonedFutures(t *testing.T) {
 			{"AddVoter", func() raft.Future { return r.AddVoter("n2", "n2", 0, 0) }},
 			{"VerifyLeader", r.VerifyLeader},
 		} {
-			future, closed, done := c.start(), make(chan struct{}), make(chan error, 1)
+			future := c.start()
+			closed := make(chan struct{})
+			done := make(chan error, 1)
 			EndWith(future, closed)
 			go func() { done <- future.Error() }()
 			if synctest.Wait(); len(done) > 0 {

@@ -66,7 +66,8 @@ func (l *followerLogs) raise(id raft.ServerID, term, index uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if term > l.term || l.acked == nil {
-		l.term, l.acked = term, map[raft.ServerID]uint64{}
+		l.term = term
+		l.acked = map[raft.ServerID]uint64{}
 	}
 	if term < l.term {
 		return 0

@@ -29,7 +29,8 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 	probe := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}},
 		RespChan: responses}
 	loop := r.trans.filter.toRaft
-	probeTo, answered := chan<- raft.RPC(nil), true
+	probeTo := chan<- raft.RPC(nil)
+	answered := true
 	for silent, excused, applied := 0, 0, uint64(0); silent < ticksPerTimeout && excused < excusedTimeouts*ticksPerTimeout; {
 		select {
 		case <-ctx.Done():
@@ -42,7 +43,9 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 			r.trans.cfg.Clock.Monotonic() // blocks while a simulated machine is paused
 			switch now := r.machine.applied.Load(); {
 			case answered || now != applied:
-				silent, excused, applied = 0, 0, now
+				silent = 0
+				excused = 0
+				applied = now
 			case r.mainLoopIsExcused():
 				silent = 0
 				excused++
@@ -50,7 +53,8 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 				silent++
 			}
 			if answered && r.CurrentTerm() > 0 { // in term 0, the probe would not be rejected
-				probeTo, answered = loop, false
+				probeTo = loop
+				answered = false
 			}
 		}
 	}

@@ -20,7 +20,8 @@ func (f *followerAcks) acknowledged(id raft.ServerID, term, index uint64) {
 		return // another leader may have replaced the entry since
 	}
 	if f.last == nil || term > f.term {
-		f.term, f.last = term, map[raft.ServerID]uint64{}
+		f.term = term
+		f.last = map[raft.ServerID]uint64{}
 	}
 	f.last[id] = max(f.last[id], index)
 }
@@ -30,7 +31,8 @@ func (f *followerAcks) isQuorum(term, index uint64) bool {
 	if term != f.term || failpoint.On(failpoint.SickLeader) {
 		return false
 	}
-	voters, have := 0, 0
+	voters := 0
+	have := 0
 	for _, s := range f.members {
 		if s.Suffrage == raft.Voter {
 			voters++

@@ -89,21 +89,24 @@ func New(c Config) (*Raft, error) {
 	if err != nil {
 		return nil, err
 	}
-	log, runs := newAsyncLogStore(cache), false
+	log := newAsyncLogStore(cache)
+	runs := false
 	defer func() {
 		if !runs { // NewRaft failed, or panicked on a damaged file
 			log.close()
 		}
 	}()
 	log.onRead = c.OnRead
-	c.Transport.log, c.Transport.store = log, c.Store
+	c.Transport.log = log
+	c.Transport.store = c.Store
 	var trans raft.Transport = c.Transport
 	if c.WrapTransport != nil {
 		trans = c.WrapTransport(trans)
 	}
 	r := &Raft{cfg: c, trans: c.Transport, log: log, machine: &machine{ConfigurationStore: c.Machine,
 		log: log, ownSnapshots: &c.Transport.filter.ownSnapshots, backoff: c.Transport.backoff}}
-	stable, snapshots := &stableStore{StableStore: c.Store}, &snapshotStore{SnapshotStore: c.Snapshots, trans: trans}
+	stable := &stableStore{StableStore: c.Store}
+	snapshots := &snapshotStore{SnapshotStore: c.Snapshots, trans: trans}
 	if r.Raft, err = raft.NewRaft(c.options(), r.machine, log, stable, snapshots, trans); err != nil {
 		return nil, err
 	}

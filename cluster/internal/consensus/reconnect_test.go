@@ -37,7 +37,8 @@ func TestVoteOverBrokenConnections(t *testing.T) {
 		}
 		return raft.NewNetworkTransport(plainStream{recordingListener{lis, conns}}, maxPool, time.Minute, io.Discard)
 	}
-	member, candidate := listen(), newTransport(listen(), TransportConfig{ElectionTimeout: time.Minute / 2})
+	member := listen()
+	candidate := newTransport(listen(), TransportConfig{ElectionTimeout: time.Minute / 2})
 	defer func() {
 		if err := errors.Join(candidate.Close(), member.Close()); err != nil {
 			t.Error(err)

@@ -221,7 +221,8 @@ func (f *rpcFilter) amendAppend(req *raft.AppendEntriesRequest) {
 		return
 	}
 	if errors.Is(node.log.GetLog(req.PrevLogEntry, new(raft.Log)), raft.ErrLogNotFound) {
-		req.PrevLogEntry, req.PrevLogTerm = 0, 0
+		req.PrevLogEntry = 0
+		req.PrevLogTerm = 0
 	}
 }
 

@@ -19,8 +19,10 @@ func TestLoserOfAnElectionAcceptsATransfer(t *testing.T) {
 		f := newRPCFilter(requests, filterConfig{})
 		defer f.close()
 		conf := raft.DefaultConfig()
-		conf.LocalID, conf.LogOutput = "n1", io.Discard
-		store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+		conf.LocalID = "n1"
+		conf.LogOutput = io.Discard
+		store := raft.NewInmemStore()
+		snapshots := raft.NewInmemSnapshotStore()
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}, {ID: "n2", Address: "n2"}}}
 		if err := raft.BootstrapCluster(conf, store, store, snapshots, inmem, members); err != nil {
 			t.Fatal(err)
@@ -77,8 +79,11 @@ func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, trans := raft.NewInmemTransport("n1")
 		conf := raft.DefaultConfig()
-		conf.LocalID, conf.LogOutput = "n1", io.Discard
-		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
+		conf.LocalID = "n1"
+		conf.LogOutput = io.Discard
+		conf.HeartbeatTimeout = 50 * time.Millisecond
+		conf.ElectionTimeout = 50 * time.Millisecond
+		conf.LeaderLeaseTimeout = 50 * time.Millisecond
 		store := raft.NewInmemStore()
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
 		if err := raft.BootstrapCluster(conf, store, store, raft.NewInmemSnapshotStore(), trans, members); err != nil {

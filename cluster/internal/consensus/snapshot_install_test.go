@@ -72,13 +72,18 @@ type follower struct {
 func newFollower(t *testing.T) *follower {
 	f := &follower{t: t, requests: make(chan raft.RPC), machine: &wordMachine{}}
 	conf := raft.DefaultConfig()
-	conf.LocalID, conf.LogOutput = "n1", io.Discard
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = time.Hour, time.Hour, time.Hour
+	conf.LocalID = "n1"
+	conf.LogOutput = io.Discard
+	conf.HeartbeatTimeout = time.Hour
+	conf.ElectionTimeout = time.Hour
+	conf.LeaderLeaseTimeout = time.Hour
 	in := newRPCFilter(f.requests, filterConfig{fail: func(err error) { t.Errorf("the node failed: %v", err) }})
-	f.machine.ownSnapshots, f.filter = &in.ownSnapshots, in
+	f.machine.ownSnapshots = &in.ownSnapshots
+	f.filter = in
 	_, inner := raft.NewInmemTransport("n1")
 	trans := filteredTransport{inner, in}
-	store, snapshots := raft.NewInmemStore(), &snapshotStore{SnapshotStore: raft.NewInmemSnapshotStore(), trans: trans}
+	store := raft.NewInmemStore()
+	snapshots := &snapshotStore{SnapshotStore: raft.NewInmemSnapshotStore(), trans: trans}
 	f.log = newAsyncLogStore(store)
 	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}, {ID: "n2", Address: "n2"}, {ID: "n3", Address: "n3"}}}
 	err := raft.BootstrapCluster(conf, f.log, store, snapshots, trans, members) // entry 1, of term 1

@@ -52,13 +52,17 @@ func (d *recordingStore) GetUint64(key []byte) (uint64, error) {
 func TestInterruptedVote(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		log, members := raft.NewInmemStore(), raft.Configuration{}
+		log := raft.NewInmemStore()
+		members := raft.Configuration{}
 		for _, id := range []string{"n1", "n2", "n3"} {
 			members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 		}
 		conf := raft.DefaultConfig()
-		conf.LocalID, conf.LogOutput = "n1", io.Discard
-		conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour // it never stands for election itself
+		conf.LocalID = "n1"
+		conf.LogOutput = io.Discard
+		// It never stands for election itself.
+		conf.HeartbeatTimeout = time.Hour
+		conf.ElectionTimeout = time.Hour
 
 		// votesFor starts the node with this disk, and reports whether it votes for a candidate.
 		votesFor := func(disk *recordingStore, candidate string, term, lastEntry uint64) bool {
@@ -133,9 +137,14 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	conf := raft.DefaultConfig()
-	conf.LocalID, conf.LogOutput, conf.PreVoteDisabled = "n1", io.Discard, true
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = time.Hour, time.Hour, 10*time.Millisecond
-	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	conf.LocalID = "n1"
+	conf.LogOutput = io.Discard
+	conf.PreVoteDisabled = true
+	conf.HeartbeatTimeout = time.Hour
+	conf.ElectionTimeout = time.Hour
+	conf.LeaderLeaseTimeout = 10 * time.Millisecond
+	log := raft.NewInmemStore()
+	snapshots := raft.NewInmemSnapshotStore()
 	_, inner := raft.NewInmemTransport("n1")
 	trans := &heartbeatTransport{InmemTransport: inner}
 	if err := raft.BootstrapCluster(conf, log, log, snapshots, trans, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}); err != nil {
@@ -144,7 +153,8 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 
 	written := make(chan uint64, 100)
 	stable := &stableStore{StableStore: termObserver{log, func(term uint64) { written <- term }}}
-	candidate, follower := make(chan struct{}), make(chan struct{})
+	candidate := make(chan struct{})
+	follower := make(chan struct{})
 	var stood, fell sync.Once
 	r, err := raft.NewRaft(conf, &raft.MockFSM{}, log, termObserver{stable, func(term uint64) {
 		if term > 1 {
@@ -178,7 +188,8 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 		// Shorten the timeouts, so that the election starts exactly now. The test runs in real time
 		// because synctest cannot advance the clock while raft is blocked on a mutex.
 		short := r.ReloadableConfig()
-		short.HeartbeatTimeout, short.ElectionTimeout = conf.LeaderLeaseTimeout, conf.LeaderLeaseTimeout
+		short.HeartbeatTimeout = conf.LeaderLeaseTimeout
+		short.ElectionTimeout = conf.LeaderLeaseTimeout
 		if err := r.ReloadConfig(short); err != nil {
 			t.Fatal(err)
 		}

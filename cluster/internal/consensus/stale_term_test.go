@@ -21,7 +21,8 @@ import (
 func newIdleRaft(t *testing.T, last uint64) (r *raft.Raft, others *raft.InmemTransport) {
 	t.Helper()
 	conf := raft.DefaultConfig()
-	conf.LocalID, conf.LogOutput = "n1", io.Discard
+	conf.LocalID = "n1"
+	conf.LogOutput = io.Discard
 	_, trans := raft.NewInmemTransport("n1")
 	_, others = raft.NewInmemTransportWithTimeout("n2", testutil.Timeout)
 	others.Connect("n1", trans)
@@ -70,7 +71,8 @@ func TestNothingIsSentForEndedTerm(t *testing.T) {
 		defer there.Close()
 		var read atomic.Int64
 		trans := newTransport(raft.NewNetworkTransport(silentStream{pipeStream{here, make(chan struct{})}, &read}, 0, time.Second, io.Discard), TransportConfig{ElectionTimeout: time.Minute / 2})
-		trans.log, trans.store = newAsyncLogStore(raft.NewInmemStore()), NewStore(StoreConfig{})
+		trans.log = newAsyncLogStore(raft.NewInmemStore())
+		trans.store = NewStore(StoreConfig{})
 		trans.raft.Store(r)
 		defer trans.log.close()
 		defer trans.Close()
@@ -117,7 +119,8 @@ func TestNothingIsSentForEndedTerm(t *testing.T) {
 				return 0, err
 			}},
 		} {
-			term, before := r.CurrentTerm(), read.Load()
+			term := r.CurrentTerm()
+			before := read.Load()
 			notified, _ := c.send(term) // fails because the member never responds
 			synctest.Wait()             // until the member has read it
 			if notified != 0 || read.Load() == before {
@@ -179,7 +182,8 @@ func TestResponsesForEndedTermAreIgnored(t *testing.T) {
 		}
 	}()
 	trans := newTransport(listen(), TransportConfig{ElectionTimeout: time.Minute / 2})
-	trans.log, trans.store = newAsyncLogStore(raft.NewInmemStore()), NewStore(StoreConfig{})
+	trans.log = newAsyncLogStore(raft.NewInmemStore())
+	trans.store = NewStore(StoreConfig{})
 	trans.raft.Store(r)
 	t.Cleanup(func() {
 		trans.closePipelines()
@@ -225,7 +229,8 @@ func TestEntriesBeyondSenderTermAreRejected(t *testing.T) {
 			"the one before them": {PrevLogEntry: 1, PrevLogTerm: 4, Entries: []*raft.Log{{Index: 2, Term: 4}}},
 			"nothing new":         {PrevLogEntry: 1, PrevLogTerm: 4},
 		} {
-			req.RPCHeader, req.Term = leaderHeader(2), 2
+			req.RPCHeader = leaderHeader(2)
+			req.Term = 2
 			if response := f.roundTrip(req).(*raft.AppendEntriesResponse); response.Success || response.Term != 4 {
 				t.Errorf("%s of term 4 from the leader of term 2: %+v", name, response)
 			}

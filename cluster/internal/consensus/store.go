@@ -96,7 +96,9 @@ func (s *Store) watch(name string) *operation {
 	if op, ok := s.idle.Get().(*operation); ok {
 		op.mu.Lock()
 		defer op.mu.Unlock()
-		op.name, op.left, op.stopped = name, ticksPerTimeout, false
+		op.name = name
+		op.left = ticksPerTimeout
+		op.stopped = false
 		op.timer.Reset(s.SlowAfter())
 		return op
 	}
@@ -116,7 +118,8 @@ func (op *operation) tick() {
 	if !op.stopped && op.left > 0 {
 		op.timer.Reset(op.store.SlowAfter())
 	}
-	name, slow := op.name, !op.stopped && !op.slow
+	name := op.name
+	slow := !op.stopped && !op.slow
 	if slow {
 		op.slow = true
 		op.store.slow.Add(1)
@@ -136,7 +139,8 @@ func (op *operation) stop() {
 	op.mu.Lock()
 	op.stopped = true
 	reusable := op.timer.Stop()
-	name, slow := op.name, op.slow
+	name := op.name
+	slow := op.slow
 	if slow {
 		op.slow = false
 		op.store.slow.Add(-1)

@@ -47,7 +47,8 @@ func (d *failingDisk) SetUint64(_ []byte, _ uint64) error { d.writes++; return d
 // example in a slow logger.
 func TestOperationStopDoesNotWaitForFail(t *testing.T) {
 	t.Parallel()
-	failing, notified := make(chan struct{}), make(chan struct{})
+	failing := make(chan struct{})
+	notified := make(chan struct{})
 	s := NewStore(StoreConfig{Clock: host.System().Clock, Timeout: 10 * time.Millisecond, Fail: func(error) {
 		close(failing)
 		<-notified

@@ -34,7 +34,9 @@ func TestSuspendedProcessIsNotAStall(t *testing.T) {
 
 	var out testutil.Buffer
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$")
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), suspendEnv+"=1"), &out, &out
+	cmd.Env = append(os.Environ(), suspendEnv+"=1")
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

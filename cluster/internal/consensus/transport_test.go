@@ -16,7 +16,8 @@ import (
 // other, must not look the same there, or a node could vote twice in a term.
 func TestEncodePeerDistinguishesMembers(t *testing.T) {
 	var trans Transport
-	one, another := trans.EncodePeer("n1", "10.0.0.1:7373"), trans.EncodePeer("n2@00", "10.0.0.1:7373")
+	one := trans.EncodePeer("n1", "10.0.0.1:7373")
+	another := trans.EncodePeer("n2@00", "10.0.0.1:7373")
 	if bytes.Equal(one, another) {
 		t.Errorf("two members are both %q", one)
 	}

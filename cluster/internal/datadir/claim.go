@@ -114,7 +114,8 @@ func NewRecord(owner Owner) (BootstrapRecord, error) {
 		return BootstrapRecord{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, "+
 			"on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
 	case len(owner.Join) > 0 && !isInitialMember:
-		f.Format, f.Joined = joinedFormat, true
+		f.Format = joinedFormat
+		f.Joined = true
 		return f, nil
 	case len(owner.Peers) == 0:
 		return BootstrapRecord{}, member.Invalid("peers", "", "the initial members, or nodes to join, on a node's first start")

@@ -113,7 +113,8 @@ func (c *conversion) write(ctx context.Context, from, to raft.LogStore, first, l
 			if err := from.GetLog(next, entry); err != nil {
 				return fmt.Errorf("entry %d: %w", next, err)
 			}
-			batch, size = append(batch, entry), size+len(entry.Data)
+			batch = append(batch, entry)
+			size += len(entry.Data)
 		}
 		if err := to.StoreLogs(batch); err != nil {
 			return err

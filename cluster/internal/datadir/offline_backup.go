@@ -26,7 +26,8 @@ func ReadBackup(from io.Reader, machine *fsm.Machine) (backup.Summary, error) {
 	if err := machine.Examine(); err != nil {
 		return summary, fmt.Errorf("%w: %w", backup.ErrDamaged, err)
 	}
-	claimed, actual := summary.Header.Facts, machine.Facts()
+	claimed := summary.Header.Facts
+	actual := machine.Facts()
 	actual.Index, actual.Term = claimed.Index, claimed.Term
 	if claimed != actual {
 		return summary, fmt.Errorf("%w: the header describes %+v, but the content is %+v", backup.ErrDamaged, claimed, actual)
@@ -127,7 +128,9 @@ func (b *offlineBackup) restoreSnapshot() error {
 	if err != nil {
 		return err
 	}
-	b.index, b.term, b.members = meta.Index, meta.Term, meta.Configuration
+	b.index = meta.Index
+	b.term = meta.Term
+	b.members = meta.Configuration
 	return b.machine.Restore(content)
 }
 

@@ -93,7 +93,9 @@ func (d *Disk) open(o Options) error {
 	if err != nil {
 		return err
 	}
-	d.LogStore, d.FileSnapshotStore, d.close = log, snapshots, closeLog
+	d.LogStore = log
+	d.FileSnapshotStore = snapshots
+	d.close = closeLog
 	d.Segments, _ = log.(*disklog.Log)
 	if err := RemoveStaleLog(log, snapshots); err != nil {
 		return fmt.Errorf("the log in %s: %w", o.Dir, err)

@@ -19,7 +19,8 @@ func explainPermission(dir string, err error) error {
 	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	self, path := os.Geteuid(), dir
+	self := os.Geteuid()
+	path := dir
 	if at := (*fs.PathError)(nil); errors.As(err, &at) {
 		path = at.Path
 	}

@@ -219,7 +219,8 @@ func (f BootstrapRecord) withStore(s LogStore) BootstrapRecord {
 	case f.Joined:
 		f.Format = joinedFormat
 	case s == BoltDB:
-		f.Format, f.LogStore = boltFormat, ""
+		f.Format = boltFormat
+		f.LogStore = ""
 	default:
 		f.Format = storesFormat
 	}

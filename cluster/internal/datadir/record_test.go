@@ -27,7 +27,12 @@ func TestRecordFormatIsStable(t *testing.T) {
 	}
 	founder.Incarnation = incarnation
 	joined := founder
-	joined.Format, joined.NodeID, joined.Joined, joined.Admitted, joined.Bootstrapped, joined.LogStore = 3, "n3", true, 7, true, datadir.WAL
+	joined.Format = 3
+	joined.NodeID = "n3"
+	joined.Joined = true
+	joined.Admitted = 7
+	joined.Bootstrapped = true
+	joined.LogStore = datadir.WAL
 	for _, c := range []struct {
 		record datadir.BootstrapRecord
 		server string

@@ -48,7 +48,9 @@ func TestWritesWaitForSync(t *testing.T) {
 		t.Cleanup(func() { testutil.Must(t, closeLog()) })
 		return &Disk{LogStore: log, StableStore: bolt}
 	}
-	wal, bolt, dir := open(WAL), open(BoltDB), t.TempDir()
+	wal := open(WAL)
+	bolt := open(BoltDB)
+	dir := t.TempDir()
 	for name, write := range map[string]func(n uint64) error{
 		"wal":       func(n uint64) error { return wal.StoreLog(&raft.Log{Index: n, Term: 1}) },
 		"boltdb":    func(n uint64) error { return bolt.StoreLog(&raft.Log{Index: n, Term: 1}) },

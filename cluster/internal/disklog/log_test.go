@@ -29,17 +29,20 @@ func TestAgainstModel(t *testing.T) {
 		d := newDisk(t)
 		l := d.mustOpen(t)
 		var want []*raft.Log
-		last, term := uint64(0), uint64(1)
+		last := uint64(0)
+		term := uint64(1)
 		rt.Repeat(map[string]func(*rapid.T){
 			"append": func(rt *rapid.T) {
 				entries := batch(last, term, rapid.IntRange(1, 40).Draw(rt, "n"), rapid.IntRange(0, 3000).Draw(rt, "size"))
 				store(t, l, entries)
-				want, last = append(want, entries...), last+uint64(len(entries))
+				want = append(want, entries...)
+				last += uint64(len(entries))
 			},
 			"a long append": func(rt *rapid.T) { // longer than a segment
 				entries := batch(last, term, 3, rapid.IntRange(segmentSize, testutil.Scale(2*segmentSize, 1<<20)).Draw(rt, "size"))
 				store(t, l, entries)
-				want, last = append(want, entries...), last+3
+				want = append(want, entries...)
+				last += 3
 			},
 			"cut the beginning": func(rt *rapid.T) {
 				if len(want) == 0 {
@@ -67,7 +70,8 @@ func TestAgainstModel(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				want, last = nil, last+rapid.Uint64Range(0, 1000).Draw(rt, "ahead")
+				want = nil
+				last = last + rapid.Uint64Range(0, 1000).Draw(rt, "ahead")
 			},
 			"restart": func(*rapid.T) {
 				if err := l.Close(); err != nil {
@@ -90,7 +94,8 @@ func TestAgainstModel(t *testing.T) {
 func TestEveryFieldIsStored(t *testing.T) {
 	t.Parallel()
 	want := *entry(1, 2, 3)
-	want.Type, want.Extensions = raft.LogConfiguration, []byte("more")
+	want.Type = raft.LogConfiguration
+	want.Extensions = []byte("more")
 	v := reflect.ValueOf(want)
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() {

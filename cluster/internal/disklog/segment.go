@@ -67,13 +67,15 @@ func readSegment(dir string, info types.SegmentInfo) (*scan, error) {
 }
 
 func (s *scan) readFrames() {
-	begin, at := 0, headerLen // the first append includes the header
+	begin := 0 // the first append includes the header
+	at := headerLen
 	var offsets []uint32
 	var index uint64
 	for {
 		length, typ, err := s.frame(at)
 		if err != nil {
-			s.stop, s.reason = at, err
+			s.stop = at
+			s.reason = err
 			return
 		}
 		switch typ {
@@ -83,15 +85,20 @@ func (s *scan) readFrames() {
 			index = uint64(at) + frameLen
 		case commitFrame:
 			if crc32.Checksum(s.data[begin:at], castagnoli) != binary.LittleEndian.Uint32(s.data[at+4:]) {
-				s.stop, s.reason = at, errMismatch
+				s.stop = at
+				s.reason = errMismatch
 				return
 			}
-			s.begin, s.end, s.offsets, s.index = begin, at+frameLen, offsets, index
+			s.begin = begin
+			s.end = at + frameLen
+			s.offsets = offsets
+			s.index = index
 			begin = s.end
 		}
 		at += length
 		if s.index > 0 {
-			s.stop, s.reason = at, errFull
+			s.stop = at
+			s.reason = errFull
 			return
 		}
 	}

@@ -71,7 +71,8 @@ func (t *table) makeSegment(name string, limit uint32) (uint32, error) {
 	}
 	if t.opening && isFull(err) {
 		if reserved := t.useReserve(path); reserved > 0 {
-			limit, err = reserved, nil
+			limit = reserved
+			err = nil
 		}
 	}
 	if err != nil {

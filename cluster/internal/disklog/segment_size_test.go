@@ -16,7 +16,8 @@ import (
 func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
 	testutil.Slow(t)
 	const size, free = 4 << 20, 2 << 20
-	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
+	dir := filepath.Join(t.TempDir(), "wal")
+	store := keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: size})
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +78,8 @@ func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
 // Segments that a snapshot covers can be removed to free space. Later ones remain.
 func TestRemoveCoveredKeepsLaterEntries(t *testing.T) {
 	testutil.Slow(t)
-	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
+	dir := filepath.Join(t.TempDir(), "wal")
+	store := keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +118,8 @@ func TestRemoveCoveredKeepsLaterEntries(t *testing.T) {
 
 // A log that failed on a full disk can be reopened once while the disk is still full.
 func TestReserveIsUsedOnce(t *testing.T) {
-	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
+	dir := filepath.Join(t.TempDir(), "wal")
+	store := keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})
 	if err != nil {
 		t.Fatal(err)

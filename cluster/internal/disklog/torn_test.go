@@ -37,14 +37,17 @@ func TestPowerCuts(t *testing.T) {
 	r := newRand(t)
 	d := newDisk(t)
 	var want []*raft.Log
-	last, kept, gone := uint64(0), 0, 0
+	last := uint64(0)
+	kept := 0
+	gone := 0
 	for cut := range 10 + 2**runs {
 		l := d.mustOpen(t)
 		expectEntries(t, l, want)
 		for range r.IntN(4) {
 			entries := batch(last, 1, 1+r.IntN(5), r.IntN(4000))
 			store(t, l, entries)
-			want, last = append(want, entries...), last+uint64(len(entries))
+			want = append(want, entries...)
+			last += uint64(len(entries))
 		}
 		if n := len(want) - 60; n > 0 {
 			if err := l.DeleteRange(want[0].Index, want[n-1].Index); err != nil {
@@ -72,7 +75,8 @@ func TestPowerCuts(t *testing.T) {
 			gone++
 		} else {
 			kept++
-			want, last = append(want, entries...), last+uint64(len(entries))
+			want = append(want, entries...)
+			last += uint64(len(entries))
 		}
 		expectEntries(t, reading, want)
 	}

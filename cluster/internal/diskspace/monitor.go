@@ -116,7 +116,8 @@ func (m *Monitor) Usage() (free, needed uint64) {
 func (m *Monitor) RecordSnapshot(size int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.snapshotBytes, m.stateBytes = uint64(max(0, size)), m.machine.Bytes()
+	m.snapshotBytes = uint64(max(0, size))
+	m.stateBytes = m.machine.Bytes()
 }
 
 // snapshotSize estimates the size in bytes of a snapshot of the current state.
@@ -191,7 +192,8 @@ func (m *Monitor) Run(ctx context.Context, node Node) {
 }
 
 func (m *Monitor) logDiskSpace(now usage) {
-	free, needed := capacity.Megabytes(now.free), capacity.Megabytes(now.needed)
+	free := capacity.Megabytes(now.free)
+	needed := capacity.Megabytes(now.needed)
 	if now.full() {
 		m.log.Warn("disk is nearly full: free space, enlarge the disk or release unneeded locks; "+
 			"new acquires are rejected unless a majority of the nodes has space",

@@ -45,7 +45,10 @@ func (n *node) benchmarkQueries(b *testing.B, name string, token uint64) {
 func BenchmarkQuery(b *testing.B) {
 	for _, size := range []int64{128e6, 12.8e6} {
 		b.Run(fmt.Sprint(float64(size)/1e6, "MB"), func(b *testing.B) {
-			n := newNode(b, func(c *Config) { c.Dir, c.MaxBytes = files.Dir(b.TempDir()), size })
+			n := newNode(b, func(c *Config) {
+				c.Dir = files.Dir(b.TempDir())
+				c.MaxBytes = size
+			})
 			for i := 0; n.Stats.Bytes.Load() < size*95/100; i++ {
 				n.pass(50 * time.Millisecond)
 				if n.inject(fmt.Sprint("jobs/tenant-", i%900), time.Second, sema.EndReleased); i%3 == 0 {
@@ -86,7 +89,8 @@ func BenchmarkApply(b *testing.B) {
 				for i := range all {
 					all[i] = fmt.Sprint("bench/", i)
 				}
-				batch, entry := fsm.Batch{Commands: make([]fsm.Command, 2*locks)}, raft.Log{Term: 1}
+				batch := fsm.Batch{Commands: make([]fsm.Command, 2*locks)}
+				entry := raft.Log{Term: 1}
 				results := make([]fsm.Result, 2*locks)
 				b.ReportAllocs()
 				b.ResetTimer()
@@ -97,7 +101,8 @@ func BenchmarkApply(b *testing.B) {
 						batch.Commands[locks+i] = fsm.Command{Kind: fsm.Release, Name: all[token%names], Token: uint64(token)}
 					}
 					n.pass(time.Millisecond)
-					batch.Stamp, entry.Index = n.stamp(), entry.Index+1
+					batch.Stamp = n.stamp()
+					entry.Index++
 					n.config.Machine.ApplyOwn(&entry, batch, results)
 					runtime.Gosched() // as a node does while it waits for the next entry
 				}

@@ -54,7 +54,8 @@ var noBounds = bounds{firstGrant: math.MaxInt64, firstEnd: math.MaxInt64, lastEn
 func boundsOf(l *fsm.Lock) bounds {
 	b := bounds{l.Granted, l.Ended, max(l.Ended, l.BlockedUntil), l.Token, l.Token}
 	if isWait(l) {
-		b.firstToken, b.lastToken = noBounds.firstToken, noBounds.lastToken
+		b.firstToken = noBounds.firstToken
+		b.lastToken = noBounds.lastToken
 	}
 	return b
 }
@@ -63,8 +64,11 @@ func boundsOf(l *fsm.Lock) bounds {
 func isWait(l *fsm.Lock) bool { return l.Token == 0 }
 
 func (b *bounds) include(o bounds) {
-	b.firstGrant, b.firstEnd, b.lastEnd = min(b.firstGrant, o.firstGrant), min(b.firstEnd, o.firstEnd), max(b.lastEnd, o.lastEnd)
-	b.firstToken, b.lastToken = min(b.firstToken, o.firstToken), max(b.lastToken, o.lastToken)
+	b.firstGrant = min(b.firstGrant, o.firstGrant)
+	b.firstEnd = min(b.firstEnd, o.firstEnd)
+	b.lastEnd = max(b.lastEnd, o.lastEnd)
+	b.firstToken = min(b.firstToken, o.firstToken)
+	b.lastToken = max(b.lastToken, o.lastToken)
 }
 
 // A block locates a payload and describes its items. It is immutable.
@@ -109,7 +113,8 @@ func readHeaders(r io.ReaderAt, name string, size int64) (blocks []*block, err e
 		case b.end() > size:
 			return blocks, io.ErrUnexpectedEOF
 		}
-		blocks, offset = append(blocks, b), b.end()
+		blocks = append(blocks, b)
+		offset = b.end()
 	}
 	return blocks, nil
 }
@@ -211,7 +216,8 @@ func (d *decoder) take(n uint64) (field []byte) {
 		*d = decoder{failed: true}
 		return nil
 	}
-	field, d.data = d.data[:n], d.data[n:]
+	field = d.data[:n]
+	d.data = d.data[n:]
 	return field
 }
 
@@ -247,10 +253,15 @@ func (d *decoder) record(r *record, name []byte) {
 	if granted := d.take(8); granted != nil {
 		r.granted = int64(le.Uint64(granted))
 	}
-	r.token, r.ended, r.waited = d.number(), r.granted+int64(d.number()), time.Duration(d.number())
+	r.token = d.number()
+	r.ended = r.granted + int64(d.number())
+	r.waited = time.Duration(d.number())
 	flags := d.number()
-	r.end, r.waitUnknown = sema.EndCause(flags>>1), flags&1 != 0
-	r.owner, r.identity, r.blockedUntil = d.bytes(), d.bytes(), 0
+	r.end = sema.EndCause(flags >> 1)
+	r.waitUnknown = flags&1 != 0
+	r.owner = d.bytes()
+	r.identity = d.bytes()
+	r.blockedUntil = 0
 	if len(d.data) > 0 {
 		r.blockedUntil = r.ended + int64(d.number())
 	}
@@ -275,7 +286,8 @@ func (d *decoder) summary(name []byte, kind uint64) *summary {
 		s.Locks, s.FailedWaits = 0, s.Locks
 	}
 	s.firstGrant = int64(d.number())
-	s.lastEnd, s.firstToken = s.firstGrant+int64(d.number()), d.number()
+	s.lastEnd = s.firstGrant + int64(d.number())
+	s.firstToken = d.number()
 	s.lastToken = s.firstToken + d.number()
 	s.key = key{s.firstGrant + int64(d.number()), s.firstToken + d.number(), d.number()}
 	s.moreOwners = d.number() != 0

@@ -94,14 +94,20 @@ func (l *lifetime) step() {
 		"damage":             func() { l.Close(l.rand.IntN(2) == 0); l.damage(); l.start() },
 		"turn off":           func() { l.without(l.lock); l.start() },
 		"fall behind": func() {
-			before, index := l.snapshot, l.config.SnapshotIndex
+			before := l.snapshot
+			index := l.config.SnapshotIndex
 			known := len(l.log)
 			l.without(l.lock)
-			log, snapshot := l.log, l.snapshot
-			l.log, l.snapshot, l.config.SnapshotIndex = log[:known], before, index
+			log := l.log
+			snapshot := l.snapshot
+			l.log = log[:known]
+			l.snapshot = before
+			l.config.SnapshotIndex = index
 			l.start()
 			l.restore(snapshot, uint64(len(log)))
-			l.log, l.snapshot, l.config.SnapshotIndex = log, snapshot, uint64(len(log))
+			l.log = log
+			l.snapshot = snapshot
+			l.config.SnapshotIndex = uint64(len(log))
 		},
 		"outage": func() {
 			for i, b := range l.locks {
@@ -172,7 +178,10 @@ func (l *lifetime) restoreBackup() {
 	}
 	generation := fsm.NextGeneration(l.config.Machine.Progress().LastToken)
 	l.Close(false)
-	l.config.Dir, l.snapshot, l.log, l.config.SnapshotIndex = nil, l.backup, l.log[:1], 1
+	l.config.Dir = nil
+	l.snapshot = l.backup
+	l.log = l.log[:1]
+	l.config.SnapshotIndex = 1
 	l.start()
 	l.check(l.config.Machine.Succeed(fsm.Succession{Generation: generation}))
 	l.compact()
@@ -206,7 +215,10 @@ func TestFilesOfAnotherDataDirectoryAreLeftAlone(t *testing.T) {
 	old := newNode(t, func(c *Config) { c.Disk = "old" })
 	old.cycles("a", 3)
 	old.Close(true)
-	n := newNode(t, func(c *Config) { c.Disk, c.Dir = "new", old.config.Dir })
+	n := newNode(t, func(c *Config) {
+		c.Disk = "new"
+		c.Dir = old.config.Dir
+	})
 	n.cycles("b", 1) // Its entries have indexes that the files already cover.
 	n.expect(0, reasonDisabled)
 	n.Close(true)
@@ -258,7 +270,8 @@ func TestRankCountsWaitsWithoutGrant(t *testing.T) {
 		n.check(n.apply(fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "waiter", Timeout: time.Minute, Wait: true, Attempt: a, Terms: terms}).Err)
 		return a
 	}
-	timesOut, disconnects := wait(1, "stuck", nil), wait(2, "free", &sema.Terms{Also: sema.NewParts(sema.Part{Name: "stuck"})})
+	timesOut := wait(1, "stuck", nil)
+	disconnects := wait(2, "free", &sema.Terms{Also: sema.NewParts(sema.Part{Name: "stuck"})})
 	n.pass(3 * time.Second)
 	n.apply(fsm.Command{Kind: fsm.Release, Name: "stuck", Attempt: timesOut})
 	n.apply(fsm.Command{Kind: fsm.Cancel, Name: "free", Attempt: disconnects})
@@ -274,7 +287,8 @@ func TestRankCountsWaitsWithoutGrant(t *testing.T) {
 		if got := rank(sema.HistoryQuery{}); !slices.Equal(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
-		want[0].Waited, want[0].FailedWaits = 10*time.Second, 0
+		want[0].Waited = 10 * time.Second
+		want[0].FailedWaits = 0
 		if got := rank(sema.HistoryQuery{Since: n.now()}); !slices.Equal(got, want) {
 			t.Errorf("since now: got %+v, want %+v", got, want)
 		}

@@ -86,7 +86,8 @@ func (f *filter) matchesRecord(r *record) bool {
 // be those of names that the caller may not read.
 func (f *filter) matchesSummary(s *summary) bool {
 	if !f.readable(s.Name) {
-		s.owners, s.moreOwners = nil, true
+		s.owners = nil
+		s.moreOwners = true
 	}
 	return f.mayOverlap(s.bounds) &&
 		(matchesName(f, s.Name) ||

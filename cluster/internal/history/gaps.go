@@ -40,11 +40,15 @@ func withGap(gaps []gap, g gap) []gap {
 	gaps = append(slices.Clone(gaps), g)
 	slices.SortStableFunc(gaps, func(a, b gap) int { return cmp.Compare(a.From, b.From) })
 	for {
-		first, second, distance := 0, 0, int64(math.MaxInt64)
+		first := 0
+		second := 0
+		distance := int64(math.MaxInt64)
 		previous := map[string]int{}
 		for i, g := range gaps {
 			if p, ok := previous[g.Reason]; ok && g.From-gaps[p].To < distance {
-				first, second, distance = p, i, g.From-gaps[p].To
+				first = p
+				second = i
+				distance = g.From - gaps[p].To
 			}
 			previous[g.Reason] = i
 		}

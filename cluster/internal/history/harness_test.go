@@ -100,7 +100,8 @@ func (n *node) compact() {
 	defer snapshot.Release()
 	var s sink
 	n.check(snapshot.Persist(&s))
-	n.snapshot, n.config.SnapshotIndex = s.data, uint64(len(n.log))
+	n.snapshot = s.data
+	n.config.SnapshotIndex = uint64(len(n.log))
 }
 
 func (n *node) stamp() fsm.Stamp {
@@ -137,7 +138,8 @@ func (n *node) cycles(name string, count int) {
 
 // inject passes a lock that ends now directly to the recorder, and waits if the inbox is filling up.
 func (n *node) inject(name string, held time.Duration, end sema.EndCause) {
-	n.index, n.token = n.index+1, n.token+1
+	n.index++
+	n.token++
 	s := n.stamp()
 	n.Observe(fsm.Progress{Index: n.index, Wall: s.Wall, LastToken: n.token}, []fsm.Lock{{Part: sema.Part{Name: name}, Token: n.token,
 		Owner: "worker-17.example.com:4711", Granted: s.Wall - int64(held), Ended: s.Wall, Clock: s.Clock,
@@ -153,7 +155,8 @@ func (n *node) query(q sema.HistoryQuery, within ...string) (all sema.History) {
 	for {
 		page, err := n.History(context.Background(), q, within)
 		n.check(err)
-		all.Records, all.Summaries = append(all.Records, page.Records...), append(all.Summaries, page.Summaries...)
+		all.Records = append(all.Records, page.Records...)
+		all.Summaries = append(all.Summaries, page.Summaries...)
 		if all.Coverage, q.After = page.Coverage, page.Next; page.Next == "" {
 			return all
 		}

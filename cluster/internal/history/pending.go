@@ -62,7 +62,8 @@ func (p *pending) summarize(l *fsm.Lock, index int, name string, v verdict) {
 	case s == nil:
 		s = &summary{Usage: sema.Usage{Name: name, Prefix: of.prefix}, bounds: noBounds,
 			key: key{l.Ended, l.Token, uint64(index)}}
-		p.bySubject[of], p.summaries = s, append(p.summaries, s)
+		p.bySubject[of] = s
+		p.summaries = append(p.summaries, s)
 	case s.added == l.Token && !of.waits: // a multi-lock with several names under the prefix
 		return
 	}
@@ -85,8 +86,10 @@ func usageOf(l *fsm.Lock) sema.Usage {
 
 // addUsage adds totals. Durations saturate: 10,000 holders reach the 292 years of a Duration in 11 days.
 func addUsage(to *sema.Usage, u sema.Usage) {
-	to.Locks, to.Expired = to.Locks+u.Locks, to.Expired+u.Expired
-	to.FailedWaits, to.Waiting = to.FailedWaits+u.FailedWaits, to.Waiting+u.Waiting
+	to.Locks += u.Locks
+	to.Expired += u.Expired
+	to.FailedWaits += u.FailedWaits
+	to.Waiting += u.Waiting
 	to.Waited += min(u.Waited, math.MaxInt64-to.Waited)
 	to.Held += min(u.Held, math.MaxInt64-to.Held)
 }

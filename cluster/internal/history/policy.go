@@ -89,7 +89,8 @@ func (t *sources) get(hash uint64) *source {
 
 func (t *sources) add(hash uint64, s *source) {
 	if t.recent == nil || len(t.recent) >= maxSources {
-		t.old, t.recent = t.recent, map[uint64]*source{}
+		t.old = t.recent
+		t.recent = map[uint64]*source{}
 	}
 	t.recent[hash] = s
 }
@@ -121,7 +122,8 @@ func (p *policy) remember(name []byte) {
 
 // judge charges a lock to one of its names.
 func (p *policy) judge(name string, l *fsm.Lock) verdict {
-	now, hash := l.Clock, maphash.String(p.seed, name)
+	now := l.Clock
+	hash := maphash.String(p.seed, name)
 	s := p.names.get(hash)
 	if s == nil {
 		family, otherwise := p.family(name, now)

@@ -84,7 +84,8 @@ func (n *newest) add(k key) (it *item) {
 		it = new(item)
 		heap.Push(n, keyedItem{k, it})
 	case n.items[0].less(k):
-		it, n.items[0].key = n.items[0].item, k
+		it = n.items[0].item
+		n.items[0].key = k
 		heap.Fix(n, 0)
 	}
 	return it

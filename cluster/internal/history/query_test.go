@@ -42,7 +42,8 @@ func TestRecordsCauseAndDuration(t *testing.T) {
 			n.expect(1)
 			n.pass(c.after)
 			for _, command := range c.commands {
-				command.Name, command.Token = "a", token
+				command.Name = "a"
+				command.Token = token
 				n.check(n.apply(command).Err)
 			}
 			n.sync()

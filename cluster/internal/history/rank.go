@@ -74,7 +74,8 @@ func (r *Recorder) Rank(ctx context.Context, q sema.HistoryQuery, within []strin
 	f := newFilter(q, within)
 	totals := &ranking{by: by, names: map[string]*sema.Usage{}, prefixes: map[string]*sema.Usage{}}
 	blocks := rd.selectBlocks(f) // before the machine is read, so that no lock counts twice
-	now, addLive := r.cfg.Now().UnixNano(), func(l *fsm.Lock) { addTotal(totals, totals.names, l.Part.Name, usageOf(l)) }
+	now := r.cfg.Now().UnixNano()
+	addLive := func(l *fsm.Lock) { addTotal(totals, totals.names, l.Part.Name, usageOf(l)) }
 	if f.eachLive(ctx, r.cfg.Machine, now, addLive) != nil || r.cfg.Machine.Waits(ctx, f.ifMatches(now, addLive)) != nil {
 		return sema.Ranking{}, context.Cause(ctx)
 	}

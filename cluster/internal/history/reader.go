@@ -51,8 +51,11 @@ func (rd *reader) selectBlocks(f *filter) []*block {
 	r := rd.Recorder
 	r.mu.Lock()
 	atBackup := r.drain()
-	stored, writing, pending := r.blocks, r.writing, r.pending.blocks(0)
-	rd.found, f.pauses = r.gaps, r.pauses
+	stored := r.blocks
+	writing := r.writing
+	pending := r.pending.blocks(0)
+	rd.found = r.gaps
+	f.pauses = r.pauses
 	for _, g := range r.newGaps {
 		rd.found = withGap(rd.found, g)
 	}

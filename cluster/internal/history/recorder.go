@@ -116,7 +116,8 @@ func Open(cfg Config) *Recorder {
 		close(r.done)
 		return r
 	}
-	r.inbox.position, r.inbox.pauses = r.store.Position, r.store.Pauses
+	r.inbox.position = r.store.Position
+	r.inbox.pauses = r.store.Pauses
 	r.flush(false)
 	r.loadKnownNames()
 	go r.run()
@@ -162,7 +163,8 @@ func (r *Recorder) Observe(after fsm.Progress, ended []fsm.Lock) {
 	}
 	in.position, in.pauses = position(after), in.pauses.with(in.position, position(after))
 	if in.atBackup {
-		in.gaps, in.atBackup = withGap(in.gaps, gap{To: after.Wall, Reason: reasonRestore}), false
+		in.gaps = withGap(in.gaps, gap{To: after.Wall, Reason: reasonRestore})
+		in.atBackup = false
 		wakeup.Signal(r.wake)
 	}
 	if failpoint.On(failpoint.HistoryDrops) && after.Index%20 == 0 {
@@ -207,7 +209,8 @@ func (r *Recorder) EarliestEnd() int64 {
 
 // Restored records that the machine has skipped to the snapshot with the given index.
 func (r *Recorder) Restored(index uint64, earliestEnd int64) {
-	now, blockedUntil := position(r.cfg.Machine.Progress()), r.cfg.Machine.BlockedUntil()
+	now := position(r.cfg.Machine.Progress())
+	blockedUntil := r.cfg.Machine.BlockedUntil()
 	now.Index = index
 	in := &r.inbox
 	in.Lock()
@@ -220,7 +223,8 @@ func (r *Recorder) Restored(index uint64, earliestEnd int64) {
 		g.Reason = r.startReason
 	}
 	if in.atBackup || now.startsGeneration() {
-		g.From, g.Reason = 0, reasonRestore
+		g.From = 0
+		g.Reason = reasonRestore
 	}
 	if before := in.position; index > before.Index && (now.LastToken != before.LastToken || now.Active != before.Active || now.Waits != before.Waits || in.atBackup) {
 		in.gaps = withGap(in.gaps, g)
@@ -286,8 +290,13 @@ func (r *Recorder) run() {
 func (r *Recorder) drain() (atBackup bool) {
 	in := &r.inbox
 	in.Lock()
-	locks, gaps, atBackup := in.locks, in.gaps, in.atBackup
-	in.locks, in.gaps, r.position, r.pauses = r.drained[:0], nil, in.position, in.pauses
+	locks := in.locks
+	gaps := in.gaps
+	atBackup = in.atBackup
+	in.locks = r.drained[:0]
+	in.gaps = nil
+	r.position = in.position
+	r.pauses = in.pauses
 	in.Unlock()
 	if r.pending.size() >= maxPending {
 		gaps = r.drop(gaps, locks)
@@ -348,12 +357,19 @@ func (r *Recorder) flush(always bool) {
 	s := &r.store
 	r.mu.Lock()
 	r.drain()
-	sealed, count := r.pending.blocks(r.position.Index), r.count
+	sealed := r.pending.blocks(r.position.Index)
+	count := r.count
 	for _, g := range r.newGaps {
-		s.Gaps, s.changed = withGap(s.Gaps, g), true
+		s.Gaps = withGap(s.Gaps, g)
+		s.changed = true
 	}
-	s.Position, s.Pauses, s.changed = r.position, r.pauses, s.changed || always
-	r.pending, r.count, r.newGaps, r.gaps = newPending(), [streams]uint64{}, nil, s.Gaps
+	s.Position = r.position
+	s.Pauses = r.pauses
+	s.changed = s.changed || always
+	r.pending = newPending()
+	r.count = [streams]uint64{}
+	r.newGaps = nil
+	r.gaps = s.Gaps
 	r.writing = sealed
 	r.mu.Unlock()
 
@@ -364,7 +380,8 @@ func (r *Recorder) flush(always bool) {
 	}
 	s.trim()
 	r.mu.Lock()
-	r.writing, r.gaps = [streams]*block{}, s.Gaps
+	r.writing = [streams]*block{}
+	r.gaps = s.Gaps
 	r.blocks = [streams][]*block{slices.Clip(s.blocks[quiet]), slices.Clip(s.blocks[busy])}
 	r.mu.Unlock()
 	r.Stats.Bytes.Store(s.size(quiet) + s.size(busy))

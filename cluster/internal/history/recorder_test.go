@@ -99,7 +99,8 @@ func TestDamagedFile(t *testing.T) {
 }
 
 func TestInstalledSnapshotIsGap(t *testing.T) {
-	leader, n := newNode(t), newNode(t)
+	leader := newNode(t)
+	n := newNode(t)
 	for _, n := range []*node{leader, n} {
 		n.acquire("expires", nil)
 		n.cycles("a", 9)

@@ -56,7 +56,8 @@ type store struct {
 }
 
 func (s *store) addGap(from, to int64, reason string) {
-	s.Gaps, s.changed = withGap(s.Gaps, lostBlocks(from, to, reason)), true
+	s.Gaps = withGap(s.Gaps, lostBlocks(from, to, reason))
+	s.changed = true
 }
 
 // limit returns a stream's share of the size limit.
@@ -114,7 +115,8 @@ func (s *store) load() (reason string, ok bool) {
 			s.lastNumber = max(s.lastNumber, fileNumber(stream, f.Name))
 			if err := s.loadFile(stream, f, sizes[f.Name]); err != nil {
 				s.warn.Warn("skipping damaged history file", "file", f.Name, "error", err)
-				damage, f.damaged = append(damage, lostBlocks(f.From, f.To, reasonDamaged)), true
+				damage = append(damage, lostBlocks(f.From, f.To, reasonDamaged))
+				f.damaged = true
 				if last := lastPosition(s.blocks[stream]); last.Index < intact.Index {
 					intact = last
 				}
@@ -123,17 +125,21 @@ func (s *store) load() (reason string, ok bool) {
 	}
 	if rebuild {
 		until := s.rebuild()
-		intact, damage = position{Active: -1}, []gap{{To: until, Reason: reasonDamaged, BlockedUntil: until + int64(sema.MaxTimeout)}}
+		intact = position{Active: -1}
+		damage = []gap{{To: until, Reason: reasonDamaged, BlockedUntil: until + int64(sema.MaxTimeout)}}
 	}
 	replayable := len(damage) > 0 && intact.Index >= s.cfg.SnapshotIndex // the log has everything that was lost
 	if replayable {
-		s.Position, damage = intact, nil
+		s.Position = intact
+		damage = nil
 	}
 	for _, g := range damage {
 		s.Gaps = withGap(s.Gaps, g)
 	}
 	s.discardUncommitted(sizes, replayable)
-	s.Disk, s.Closed, s.changed = s.cfg.Disk, false, true
+	s.Disk = s.cfg.Disk
+	s.Closed = false
+	s.changed = true
 	return reason, true
 }
 
@@ -154,7 +160,8 @@ func (s *store) loadFile(stream int, f *file, size int64) error {
 	}
 	defer r.Close()
 	blocks, err := readHeaders(r, f.Name, min(size, f.Size))
-	s.blocks[stream], f.blocks = append(s.blocks[stream], blocks...), len(blocks)
+	s.blocks[stream] = append(s.blocks[stream], blocks...)
+	f.blocks = len(blocks)
 	if err == nil && size < f.Size {
 		return fmt.Errorf("only %d of %d bytes exist", size, f.Size)
 	}
@@ -194,7 +201,9 @@ func (s *store) discardUncommitted(sizes map[string]int64, replayable bool) {
 				s.remove(f.Name)
 				return true
 			}
-			kept, f.blocks, f.Size = append(kept, own...), len(own), own[len(own)-1].end()
+			kept = append(kept, own...)
+			f.blocks = len(own)
+			f.Size = own[len(own)-1].end()
 			if sizes[f.Name] > f.Size {
 				if err := s.cfg.Dir.Truncate(f.Name, f.Size); err != nil {
 					s.warn.Warn("cannot truncate history file", "file", f.Name, "error", err)
@@ -214,14 +223,16 @@ func (s *store) remove(name string) {
 
 // append writes a block, or records a gap and returns false.
 func (s *store) append(stream int, b block) bool {
-	b.length, b.sum = uint32(len(b.payload)), checksum(b.payload)
+	b.length = uint32(len(b.payload))
+	b.sum = checksum(b.payload)
 	data := b.encode()
 	if s.cfg.Spare() < int64(len(data)) {
 		s.warn.Warn("history is not recorded because the disk is low on space")
 		s.addGap(b.firstEnd, b.lastEnd, reasonDisk)
 		return false
 	}
-	list, now := s.Files[stream], s.cfg.Now()
+	list := s.Files[stream]
+	now := s.cfg.Now()
 	if len(list) == 0 || !now.Before(s.appendTill[stream]) || list[len(list)-1].Size >= s.limit(stream)/filesPerStream {
 		s.lastNumber++
 		list = append(list, &file{Name: fileName(stream, s.lastNumber), From: b.firstEnd, To: b.lastEnd})
@@ -237,9 +248,16 @@ func (s *store) append(stream int, b block) bool {
 		}
 		return false
 	}
-	b.file, b.offset, b.payload = f.Name, f.Size, nil
-	f.Size, f.From, f.To, f.blocks = b.end(), min(f.From, b.firstEnd), max(f.To, b.lastEnd), f.blocks+1
-	s.Files[stream], s.blocks[stream], s.changed = list, append(s.blocks[stream], &b), true
+	b.file = f.Name
+	b.offset = f.Size
+	b.payload = nil
+	f.Size = b.end()
+	f.From = min(f.From, b.firstEnd)
+	f.To = max(f.To, b.lastEnd)
+	f.blocks++
+	s.Files[stream] = list
+	s.blocks[stream] = append(s.blocks[stream], &b)
+	s.changed = true
 	return true
 }
 
@@ -265,7 +283,8 @@ func (s *store) trim() {
 func (s *store) deleteOldest(stream int) *file {
 	f := s.Files[stream][0]
 	s.remove(f.Name)
-	s.Files[stream], s.blocks[stream] = s.Files[stream][1:], s.blocks[stream][f.blocks:]
+	s.Files[stream] = s.Files[stream][1:]
+	s.blocks[stream] = s.blocks[stream][f.blocks:]
 	return f
 }
 

@@ -64,8 +64,12 @@ func (l *Leader) admit(call *wire.Call, done preparation, a *admission) decision
 	case wire.MethodSwap:
 		return l.admitSwap(call, done, a)
 	default:
-		c.Kind, c.Wait = fsm.Acquire, call.Method == wire.MethodWait
-		c.Owner, c.Timeout, c.Terms, c.Account = call.Owner, call.Timeout, call.Terms, (*fsm.Account)(call.Account)
+		c.Kind = fsm.Acquire
+		c.Wait = call.Method == wire.MethodWait
+		c.Owner = call.Owner
+		c.Timeout = call.Timeout
+		c.Terms = call.Terms
+		c.Account = (*fsm.Account)(call.Account)
 		return l.admitAcquire(call, done, a)
 	}
 	c.Token = call.Token
@@ -79,7 +83,8 @@ func (l *Leader) admit(call *wire.Call, done preparation, a *admission) decision
 // copy of the attempt was or may yet be granted. Retry does not identify all such copies, because a proxy can
 // duplicate a request, so the leader also looks for the attempt among its pending commands and in the state machine.
 func (l *Leader) admitAcquire(call *wire.Call, done preparation, a *admission) decision {
-	c, machine := &a.command, l.env.Machine
+	c := &a.command
+	machine := l.env.Machine
 	var view fsm.View
 	if !c.Wait && (c.Terms == nil || c.Level() <= l.Level()) { // unsupported options are an error even if the lock is busy
 		view = machine.LookAsNow(c.Name, c.Terms, l.clock.now)
@@ -92,7 +97,8 @@ func (l *Leader) admitAcquire(call *wire.Call, done preparation, a *admission) d
 		switch {
 		case view.Deadline <= l.clock.now() && l.clock.mayExpire():
 			// The command reclaims the expired lock, unless a renewal changes the deadline first.
-			c.Token, c.Deadline = view.Token, view.Deadline
+			c.Token = view.Token
+			c.Deadline = view.Deadline
 		case known || call.Retry:
 		case done.leaseValid || l.lease.isFresh():
 			call.Info = view.Info
@@ -130,7 +136,8 @@ func (l *Leader) admitBlocking(ctx context.Context, call *wire.Call, a *admissio
 	for {
 		switch d := l.admit(call, done, a); d {
 		case verifyLease:
-			done.leaseChecked, done.leaseValid = true, l.lease.verify(ctx, l.raft)
+			done.leaseChecked = true
+			done.leaseValid = l.lease.verify(ctx, l.raft)
 		case reclaimExpired:
 			l.reclaimForQuota(ctx, &a.command)
 			done.reclaimed = true

@@ -36,7 +36,8 @@ func (w *batchWait) expect(n int, took time.Duration) {
 		w.skipNext--
 		return
 	}
-	w.want, w.until = min(n*batchShare/100, maxEntryCommands), time.Now().Add(min(took, maxBatchWait))
+	w.want = min(n*batchShare/100, maxEntryCommands)
+	w.until = time.Now().Add(min(took, maxBatchWait))
 }
 
 // awaitBatch performs the wait that expect scheduled.

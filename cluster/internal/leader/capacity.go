@@ -22,7 +22,9 @@ func (l *Leader) StateBytes() uint64 {
 // The rewritten acquire names an expired lock that does not exist. Releasing the attempt instead would be wrong,
 // because another copy may already have returned a grant to its caller.
 func (l *Leader) rejectInLog(c *fsm.Command) error {
-	c.Token, c.Deadline, c.Wait = fsm.NoHold, 0, false
+	c.Token = fsm.NoHold
+	c.Deadline = 0
+	c.Wait = false
 	return l.checkClientRecord(c)
 }
 

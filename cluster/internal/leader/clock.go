@@ -56,7 +56,8 @@ func (c *clock) now() fsm.Time { return c.base.Add(c.elapsed()) }
 func (c *clock) nowAndWall() (now fsm.Time, wall time.Time) {
 	const maxGap, maxReadings = 10 * time.Millisecond, 3
 	for range maxReadings {
-		now, wall = c.now(), c.machine.Wall()
+		now = c.now()
+		wall = c.machine.Wall()
 		if c.now() <= now.Add(maxGap) {
 			break
 		}

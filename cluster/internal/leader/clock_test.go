@@ -33,7 +33,8 @@ func (c *stallingClock) Wall() time.Time {
 
 func TestStampHasOneMomentDespiteAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, began := testLeader(1), time.Now()
+		l := testLeader(1)
+		began := time.Now()
 		l.clock = newClock(0, &stallingClock{host.System().Clock, 200 * time.Millisecond})
 		s := l.stamp()
 		if cluster, wall := time.Duration(s.Clock), time.Unix(0, s.Wall).Sub(began); cluster != wall {

@@ -13,12 +13,14 @@ import (
 func TestDeadlineHeapMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		named := func(token uint64) string { return fmt.Sprint("name", token) }
-		e, list := newDeadlines(), map[uint64]fsm.Time{}
+		e := newDeadlines()
+		list := map[uint64]fsm.Time{}
 		token := rapid.Uint64Range(1, 20)
 		at := rapid.Int64Range(0, 100)
 		t.Repeat(map[string]func(*rapid.T){
 			"grant": func(t *rapid.T) {
-				k, d := token.Draw(t, "token"), fsm.Time(at.Draw(t, "at"))
+				k := token.Draw(t, "token")
+				d := fsm.Time(at.Draw(t, "at"))
 				e.add(fsm.Deadline{Name: named(k), Token: k, At: d})
 				list[k] = d
 			},

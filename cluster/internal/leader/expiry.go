@@ -63,7 +63,8 @@ func (l *Leader) watchDeadlines() {
 // untilDeadline returns the time until the next deadline, but at most ClockTick, because the clock must
 // be read that often to detect a pause.
 func (l *Leader) untilDeadline() time.Duration {
-	wait, now := ClockTick, l.clock.now()
+	wait := ClockTick
+	now := l.clock.now()
 	for _, deadlines := range []*deadlines{l.contendedDeadlines, l.finalDeadlines} {
 		if at, ok := deadlines.next(); ok {
 			wait = min(wait, max(time.Millisecond, time.Duration(at-now)))

@@ -50,7 +50,8 @@ func (l *Leader) countExpired() {
 			return
 		case <-pause.C:
 		}
-		began, expired := clock.Monotonic(), int64(0)
+		began := clock.Monotonic()
+		expired := int64(0)
 		for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
 			now := l.clock.now()
 			next = l.env.Machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {

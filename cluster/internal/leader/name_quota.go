@@ -35,7 +35,8 @@ func (n *pendingNames) remove(c *fsm.Command) {
 // command with a query and sets the proposal's rejection. The query confirms that this node still leads, and thus that
 // no other leader has granted an earlier copy of the request.
 func (l *Leader) applyNameQuota(p *proposal) {
-	c, pending := p.last(), &l.pendingNames
+	c := p.last()
+	pending := &l.pendingNames
 	if c.Account == nil || c.Account.AllNames == 0 || failpoint.On(failpoint.NamesUncounted) {
 		return
 	}
@@ -61,7 +62,8 @@ func (l *Leader) applyNameQuota(p *proposal) {
 
 // namesFit reports whether a command adds no name or stays within its quota. l.pendingNames.mu must be held.
 func (l *Leader) namesFit(c *fsm.Command) bool {
-	pending, quota := l.pendingNames.counts, int(c.Account.AllNames)
+	pending := l.pendingNames.counts
+	quota := int(c.Account.AllNames)
 	var names []string
 	for name := range c.NewLocks() {
 		if pending[name] == 0 {

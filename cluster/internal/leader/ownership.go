@@ -15,7 +15,8 @@ func (l *Leader) restrictToOwn(c *fsm.Command, by *wire.Account) (restricted boo
 	if by == nil || l.env.Machine.Owned(c, by.Identity) {
 		return false
 	}
-	c.Token, c.Attempt.Seq = 0, 0
+	c.Token = 0
+	c.Attempt.Seq = 0
 	return true
 }
 

@@ -103,7 +103,8 @@ func (p *proposal) resolve(results []fsm.Result, err error) {
 		p.request.complete(results, err)
 		return
 	}
-	p.results, p.err = results, err
+	p.results = results
+	p.err = err
 	if p.onResult != nil {
 		var r fsm.Result
 		if err == nil {

@@ -132,17 +132,20 @@ func (f *inFlight) isFull() bool {
 
 // add tracks an entry that was just proposed. The caller must have checked isFull.
 func (f *inFlight) add(e *entry) {
-	f.count, f.commands = f.count+1, f.commands+len(e.commands)
+	f.count++
+	f.commands += len(e.commands)
 	f.entries <- e
 }
 
 // done removes a completed entry. waiting is the number of commands queued for the next one.
 func (f *inFlight) done(done completedEntry, waiting int) {
 	if f.bulk.latency = done.took; done.bulk {
-		f.bulk.entries, f.bulk.bytes = f.bulk.entries-1, f.bulk.bytes-done.bytes
+		f.bulk.entries--
+		f.bulk.bytes -= done.bytes
 		return
 	}
-	f.count, f.commands = f.count-1, f.commands-done.commands
+	f.count--
+	f.commands -= done.commands
 	if done.returning >= smallCommands {
 		f.batching.expect(done.returning+waiting, done.took)
 	}
@@ -200,7 +203,9 @@ func (l *Leader) proposeClockEntry(f *inFlight) {
 // nextEntry builds an entry from the queued proposals. Commands that may reclaim an expired lock go last, so that a
 // renewal in the same entry saves the lock.
 func (l *Leader) nextEntry() *entry {
-	e, now, space := newEntry(), time.Now(), maxEntryCommands
+	e := newEntry()
+	now := time.Now()
+	space := maxEntryCommands
 	for p := l.queue.take(space); p != nil; p = l.queue.take(space) {
 		switch {
 		case !p.claim(): // the caller gave up
@@ -213,9 +218,11 @@ func (l *Leader) nextEntry() *entry {
 			l.countOverload(int64(len(p.commands)))
 			p.resolve(nil, sema.ErrOverloaded)
 		case reclaimsExpired(p.last()):
-			e.expiries, space = append(e.expiries, p), space-p.weight()
+			e.expiries = append(e.expiries, p)
+			space -= p.weight()
 		default:
-			e.batch, space = append(e.batch, p), space-p.weight()
+			e.batch = append(e.batch, p)
+			space -= p.weight()
 		}
 	}
 	e.batch = append(e.batch, e.expiries...)

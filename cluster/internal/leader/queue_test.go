@@ -64,7 +64,8 @@ func TestAcquiresGetAQuarterOfTheLog(t *testing.T) {
 		}
 		mustPush(t, l, entries*maxEntryCommands/size, renewals...)
 		mustPush(t, l, entries*maxEntryCommands, acquireCommand)
-		acquires, all := 0, 0
+		acquires := 0
+		all := 0
 		for range entries {
 			e := l.nextEntry()
 			acquires += countKind(e, fsm.Acquire)
@@ -77,7 +78,8 @@ func TestAcquiresGetAQuarterOfTheLog(t *testing.T) {
 }
 
 func TestUndoStaysBehindItsAcquire(t *testing.T) {
-	l, attempt := testLeader(8), sema.Attempt{Client: sema.ClientID{1}, Seq: 1}
+	l := testLeader(8)
+	attempt := sema.Attempt{Client: sema.ClientID{1}, Seq: 1}
 	mustPush(t, l, 1, fsm.Command{Kind: fsm.Acquire, Name: "a", Attempt: attempt})
 	mustPush(t, l, 1, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: attempt})
 	if e := l.nextEntry(); len(e.batch) != 2 || e.batch[0].last().Kind != fsm.Acquire {
@@ -106,7 +108,8 @@ func TestAcquireIsRejectedAfterHalfOfItsTimeInABacklog(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := testLeader(MaxQueued)
 			mustPush(t, l, test.ahead, test.command)
-			call, r := &transport.Started{Deadline: time.Now().Add(2 * time.Second), By: ignoreAnswer{}}, new(request)
+			call := &transport.Started{Deadline: time.Now().Add(2 * time.Second), By: ignoreAnswer{}}
+			r := new(request)
 			r.init(l, call, &admission{command: test.command})
 			r.submit()
 			time.Sleep(test.delay)

@@ -35,7 +35,8 @@ func (q reachedQuotas) any() bool { return q != reachedQuotas{} }
 // quotasReached returns the quotas that an acquire or swap may exceed. It assumes that the command and all pending
 // ones lock every name that they request.
 func (l *Leader) quotasReached(c *fsm.Command) (q reachedQuotas) {
-	a, machine := c.Account, l.env.Machine
+	a := c.Account
+	machine := l.env.Machine
 	if a == nil {
 		return q
 	}

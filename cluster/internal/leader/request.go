@@ -62,7 +62,8 @@ func (l *Leader) Call(ctx context.Context, call *wire.Call) (info sema.Info, rel
 	if c == nil {
 		c = &blockingCall{done: make(chan struct{}, 1)}
 	}
-	c.Call, c.By = *call, c
+	c.Call = *call
+	c.By = c
 	c.Deadline, _ = ctx.Deadline()
 	var a admission
 	if l.prepare(ctx, &c.Started, &a) {
@@ -83,7 +84,10 @@ func (l *Leader) Call(ctx context.Context, call *wire.Call) (info sema.Info, rel
 			return sema.Info{}, false, c.Err
 		}
 	}
-	info, released, call.Swapped, err = c.Info, c.Released, c.Swapped, c.Err
+	info = c.Info
+	released = c.Released
+	call.Swapped = c.Swapped
+	err = c.Err
 	*c = blockingCall{done: c.done}
 	l.env.blockingCalls.Put(c)
 	return info, released, err
@@ -122,7 +126,10 @@ type request struct {
 // the Cancel does nothing because it names no token, and the Acquire returns the grant. That also marks the lock as
 // claimed, after which the state machine refuses to revoke it.
 func (r *request) init(l *Leader, call *wire.Started, a *admission) {
-	r.leader, r.call, r.full, r.restricted = l, call, a.full, a.restricted
+	r.leader = l
+	r.call = call
+	r.full = a.full
+	r.restricted = a.restricted
 	r.request = r
 	if c := &a.command; a.withdraw {
 		r.commands = []fsm.Command{{Kind: fsm.Cancel, Name: c.Name, Attempt: waiters.AttemptID(c.Attempt)}, *c}
@@ -148,7 +155,8 @@ func (r *request) complete(results []fsm.Result, err error) {
 	if err == nil {
 		result = &results[len(results)-1]
 	}
-	l, call := r.leader, r.call
+	l := r.leader
+	call := r.call
 	if r.wait != nil {
 		l.waiters.AcquireDecided(&r.wait.waiter, result, err, r.waitRejection(result, err))
 		return
@@ -176,7 +184,9 @@ func (r *request) complete(results []fsm.Result, err error) {
 	case r.full != nil && result.Err == nil && result.Info.Status == sema.ReleasedInTheMeanTime:
 		call.Err = l.env.Capacity.Reject(r.full)
 	default:
-		call.Info, call.Released, call.Err = result.Info, result.Ended != 0 || result.Finished, result.Err
+		call.Info = result.Info
+		call.Released = result.Ended != 0 || result.Finished
+		call.Err = result.Err
 	}
 	call.By.Answered()
 }

@@ -48,7 +48,8 @@ func (l *Leader) evictBlockers() {
 	if began < l.sharedQueues.nextScan {
 		return
 	}
-	now, proposed := l.clock.now(), 0
+	now := l.clock.now()
+	proposed := 0
 	for name := range l.sharedQueues.take() {
 		first, waits := l.env.Machine.InTheWay(name, now)
 		if !waits {

@@ -13,9 +13,11 @@ func countedEntry(n int) (*entry, []fsm.Result) {
 	e := &entry{commands: make([]fsm.Command, n), took: time.Millisecond}
 	var results []fsm.Result
 	for i := range n {
-		c, r := fsm.Command{Kind: fsm.Acquire}, fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 7}, New: true}
+		c := fsm.Command{Kind: fsm.Acquire}
+		r := fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 7}, New: true}
 		if i%2 == 1 {
-			c, r = fsm.Command{Kind: fsm.Release, Token: 7}, fsm.Result{Ended: 7, Held: time.Second}
+			c = fsm.Command{Kind: fsm.Release, Token: 7}
+			r = fsm.Result{Ended: 7, Held: time.Second}
 		}
 		e.batch = append(e.batch, newProposal(c))
 		results = append(results, r)

@@ -12,7 +12,10 @@ import (
 // admitSwap is the part of admit that handles swaps. The rules for duplicates are those of [Leader.admitAcquire].
 func (l *Leader) admitSwap(call *wire.Call, done preparation, a *admission) decision {
 	c := &a.command
-	c.Kind, c.Name, c.Swap, c.Account = fsm.Swap, "", swapArgs(call.SwapRequest().Steps), (*fsm.Account)(call.Account)
+	c.Kind = fsm.Swap
+	c.Name = ""
+	c.Swap = swapArgs(call.SwapRequest().Steps)
+	c.Account = (*fsm.Account)(call.Account)
 	if call.Err = c.Swap.Validate(); call.Err != nil { // a command that cannot be encoded would fail its whole entry
 		return respondNow
 	}

@@ -84,7 +84,8 @@ func (c *blockingWait) Placed(p sema.Place) {
 // it is called with the queue position.
 func (l *Leader) Wait(ctx context.Context, call *wire.Call, onPlace func(sema.Place)) (sema.Info, error) {
 	c := &blockingWait{done: make(chan struct{})}
-	c.Call, c.By = *call, c
+	c.Call = *call
+	c.By = c
 	if onPlace != nil {
 		c.places = make(chan sema.Place, 1)
 	} else {

@@ -47,7 +47,8 @@ func FormatPeers(peers []Peer) string {
 // ValidatePeers checks a list of peers and returns all errors, joined. Each is a [sema.InvalidError].
 func ValidatePeers(peers []Peer) error {
 	var errs []error
-	ids, addrs := map[string]bool{}, map[string]bool{}
+	ids := map[string]bool{}
+	addrs := map[string]bool{}
 	for _, p := range peers {
 		errs = append(errs, ValidateID("peers", p.ID), ValidateAddr("peers", p.Addr))
 		if ids[p.ID] {
@@ -56,7 +57,8 @@ func ValidatePeers(peers []Peer) error {
 		if addrs[p.Addr] {
 			errs = append(errs, Invalid("peers", p.Addr, "unique addresses"))
 		}
-		ids[p.ID], addrs[p.Addr] = true, true
+		ids[p.ID] = true
+		addrs[p.Addr] = true
 	}
 	return errors.Join(errs...)
 }

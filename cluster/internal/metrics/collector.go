@@ -61,7 +61,8 @@ func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements [prometheus.Collector].
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
-	out, now := writer{ch}, c.Sample()
+	out := writer{ch}
+	now := c.Sample()
 	out.gauge(descBuild, 1, cmp.Or(c.Version, BuildVersion()), runtime.Version())
 	out.calls("client", c.Counters.Clients)
 	out.calls("peer", c.Counters.Peers)

@@ -47,8 +47,11 @@ const (
 // Init prepares an unused Call to respond to s. blocking is true if a goroutine waits for the response
 // and calls [Registry.Finish] before it returns a grant.
 func (c *Call) Init(s *wire.Started, blocking bool) {
-	c.started, c.id, c.blocking = s, AttemptID(s.Attempt), blocking
-	c.wantsPositions, c.forwarder = s.Positions, s.Forwarder
+	c.started = s
+	c.id = AttemptID(s.Attempt)
+	c.blocking = blocking
+	c.wantsPositions = s.Positions
+	c.forwarder = s.Forwarder
 	c.multi = s.Terms != nil && s.Terms.Also.Len() > 0
 }
 
@@ -62,7 +65,8 @@ func (c *Call) enterQueue(tracer trace.Tracer) {
 
 // reportPosition reports a queue position to the caller. Registry.mu must be held.
 func (c *Call) reportPosition(p sema.Place) {
-	c.position, c.queue = p.Position, p.Holder.Name
+	c.position = p.Position
+	c.queue = p.Holder.Name
 	if by, ok := c.started.By.(wire.PlaceAsker); ok {
 		by.Placed(p)
 	}

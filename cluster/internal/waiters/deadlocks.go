@@ -77,7 +77,8 @@ func (ws *Registry) isOutdated(w *waiter) bool {
 func (ws *Registry) report(call *Call, p sema.Place) {
 	call.deadlock = nil
 	if n := ws.notices[call.id]; n != nil {
-		call.deadlock, n.position = n.deadlock, p.Position
+		call.deadlock = n.deadlock
+		n.position = p.Position
 		p.Deadlock = deadlock.Clone(n.deadlock) // the caller may be in this process
 	}
 	call.reportPosition(p)

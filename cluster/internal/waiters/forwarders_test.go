@@ -51,12 +51,13 @@ func TestGrantIsWithheldFromSilentForwarder(t *testing.T) {
 		for path, run := range paths {
 			t.Run(tc.name+"/"+path, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					ws, log := New(Config{Linger: time.Second, ElectionTimeout: time.Second, Silence: func(id string) time.Duration {
+					ws := New(Config{Linger: time.Second, ElectionTimeout: time.Second, Silence: func(id string) time.Duration {
 						if id == "responsive" {
 							return 0
 						}
 						return time.Hour
-					}}), new(proposals)
+					}})
+					log := new(proposals)
 					call := addCall(t, ws, tc.forwarder)
 					if err := run(ws, call, tc.age); errors.Is(err, sema.ErrOutcomeUnknown) != tc.withheld {
 						t.Errorf("got error %v, want withheld = %v", err, tc.withheld)

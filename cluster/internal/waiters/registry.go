@@ -233,7 +233,8 @@ func (ws *Registry) Granted(g *fsm.Grant) {
 	defer ws.mu.Unlock()
 	switch w := ws.byAttempt[id]; {
 	case w != nil:
-		w.granted, w.ticket = g.Info.Token, false
+		w.granted = g.Info.Token
+		w.ticket = false
 		call := w.call
 		if call == nil || ws.disconnectIfSilent(call) || call.state != waitQueued {
 			return // a pending call gets the grant as the result of its acquire
@@ -279,7 +280,9 @@ func (ws *Registry) End(call *Call, cause error, final bool) (pending bool) {
 		call.failIfQueued(&sema.OutcomeUnknownError{Cause: cause})
 		return false
 	}
-	call.gone, call.goneFinal = cause, final // AcquireDecided completes the call
+	// AcquireDecided completes the call.
+	call.gone = cause
+	call.goneFinal = final
 	ws.mu.Unlock()
 	return true
 }
@@ -363,7 +366,8 @@ func (ws *Registry) Withdrawn(a sema.Attempt, r *fsm.Result) {
 // whose deadlock has changed. queueOf returns the name that an attempt is waiting for, or "".
 func (ws *Registry) WatchedQueues(queueOf func(sema.Attempt) string) map[string]int {
 	ws.mu.Lock()
-	watched, others := maps.Clone(ws.watchedQueues), slices.Collect(maps.Keys(ws.watchedMulti))
+	watched := maps.Clone(ws.watchedQueues)
+	others := slices.Collect(maps.Keys(ws.watchedMulti))
 	for id := range ws.notices {
 		if w := ws.byAttempt[id]; ws.isOutdated(w) && !w.call.wantsPositions {
 			others = append(others, id)

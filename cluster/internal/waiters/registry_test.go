@@ -22,7 +22,8 @@ func (p *proposals) propose(c fsm.Command, then func(fsm.Result, error)) bool {
 	if p.full {
 		return false
 	}
-	p.commands, p.then = append(p.commands, c), append(p.then, then)
+	p.commands = append(p.commands, c)
+	p.then = append(p.then, then)
 	return true
 }
 
@@ -33,7 +34,8 @@ func (p *proposals) resolve(t *testing.T, kind fsm.Kind, r fsm.Result, err error
 		t.Fatalf("proposed: %+v, want one of kind %d", p.commands, kind)
 	}
 	then := p.then[0]
-	p.commands, p.then = nil, nil
+	p.commands = nil
+	p.then = nil
 	then(r, err)
 }
 
@@ -46,7 +48,8 @@ var (
 func addCall(t *testing.T, ws *Registry, forwarder string) *Call {
 	t.Helper()
 	s := &transport.Started{By: ignoreAnswer{}}
-	s.Attempt, s.Forwarder = someAttempt, forwarder
+	s.Attempt = someAttempt
+	s.Forwarder = forwarder
 	call := new(Call)
 	call.Init(s, true)
 	if !ws.Register("a", call) {
@@ -67,7 +70,8 @@ func soon() time.Time { return time.Now().Add(time.Minute) }
 
 // An undo is retried if the proposal queue is full or its entry fails.
 func TestUndoIsRetriedUntilApplied(t *testing.T) {
-	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
+	ws := New(Config{Linger: expiredLinger})
+	log := new(proposals)
 	ws.End(addQueued(t, ws), context.Canceled, false)
 	log.full = true
 	ws.UndoDeparted(soon(), log.propose)
@@ -85,7 +89,8 @@ func TestUndoIsRetriedUntilApplied(t *testing.T) {
 
 // If a ticket is granted before its cancellation is applied, the grant is revoked.
 func TestGrantBeforeCancelIsRevoked(t *testing.T) {
-	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
+	ws := New(Config{Linger: expiredLinger})
+	log := new(proposals)
 	ws.End(addQueued(t, ws), context.Canceled, false)
 	ws.UndoDeparted(soon(), log.propose)
 	ws.Granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
@@ -103,7 +108,8 @@ func TestGrantBeforeCancelIsRevoked(t *testing.T) {
 // If a client resumes before the undo is proposed, nothing is undone. If it resumes later, its new
 // acquire is applied after the undo.
 func TestReturningClientPreventsUndo(t *testing.T) {
-	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
+	ws := New(Config{Linger: expiredLinger})
+	log := new(proposals)
 	ws.End(addQueued(t, ws), context.Canceled, false)
 	back := addQueued(t, ws)
 	ws.UndoDeparted(soon(), log.propose)
@@ -127,8 +133,10 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 // A call ends while another acquire of its attempt is pending. The leader must wait for the result
 // before it undoes anything.
 func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
-	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
-	superseded, call := addCall(t, ws, ""), addCall(t, ws, "")
+	ws := New(Config{Linger: expiredLinger})
+	log := new(proposals)
+	superseded := addCall(t, ws, "")
+	call := addCall(t, ws, "")
 	ws.AcquireDecided(call, &fsm.Result{}, context.DeadlineExceeded, nil)
 	for range 3 {
 		ws.UndoDeparted(soon(), log.propose)
@@ -159,7 +167,8 @@ func TestOnlyLatestCallReturnsGrant(t *testing.T) {
 // A client with a ticket from an earlier term calls the new leader, is rejected, and crashes. Its
 // ticket must be canceled.
 func TestTicketFromEarlierTermIsCanceled(t *testing.T) {
-	ws, log := New(Config{Linger: expiredLinger, Grace: time.Hour}), new(proposals)
+	ws := New(Config{Linger: expiredLinger, Grace: time.Hour})
+	log := new(proposals)
 	call := addCall(t, ws, "")
 	ws.AcquireDecided(call, &fsm.Result{}, sema.ErrOverloaded, nil)
 	ws.End(call, context.Canceled, false)
@@ -170,7 +179,8 @@ func TestTicketFromEarlierTermIsCanceled(t *testing.T) {
 // After an election, a waiter is granted the lock before it has called the new leader. It then calls
 // and crashes. The grant must be revoked.
 func TestUnclaimedGrantIsRevokedAfterClientCrash(t *testing.T) {
-	ws, log := New(Config{Linger: expiredLinger, Grace: time.Hour}), new(proposals)
+	ws := New(Config{Linger: expiredLinger, Grace: time.Hour})
+	log := new(proposals)
 	ws.Granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	call := addCall(t, ws, "")
 	ws.AcquireDecided(call, &fsm.Result{}, context.Canceled, nil)

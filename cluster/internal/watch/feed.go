@@ -116,8 +116,10 @@ func (f *changeFeed) wakeAll() {
 func (f *changeFeed) flush() {
 	f.reading.Lock()
 	defer f.reading.Unlock()
-	changes, early := f.changes.Take(), f.early
-	f.lastToken, f.early = changes.LastToken, map[string]bool{}
+	changes := f.changes.Take()
+	early := f.early
+	f.lastToken = changes.LastToken
+	f.early = map[string]bool{}
 	if changes.Lost {
 		f.restartAll()
 		return
@@ -174,13 +176,16 @@ func (f *changeFeed) page(prefix, after string) (p statePage) {
 	f.reading.Lock()
 	defer f.reading.Unlock()
 	read, more := f.machine.SemaphoresWithPrefix(prefix, after)
-	p.more, p.next, p.lost = more, f.end(), f.changes.Lost()
+	p.more = more
+	p.next = f.end()
+	p.lost = f.changes.Lost()
 	for _, s := range read {
 		if len(p.encoded) >= statePageBytes {
 			p.more = true
 			break
 		}
-		p.encoded, p.last = f.appendState(p.encoded, s), s.Name
+		p.encoded = f.appendState(p.encoded, s)
+		p.last = s.Name
 	}
 	return p
 }
@@ -204,7 +209,8 @@ func (f *changeFeed) restartAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.first += uint64(len(f.messages)) + 1 // the gap also restarts subscribers that are up to date
-	f.messages, f.bytes = nil, 0
+	f.messages = nil
+	f.bytes = 0
 }
 
 // end returns the sequence number of the next message.

@@ -48,7 +48,9 @@ func (r *reader) sendState(ctx context.Context, restart bool) error {
 // page it sends the changes to the earlier ones. It returns false if some of those changes were
 // dropped.
 func (r *reader) sendPages(ctx context.Context, restart bool) (kept bool, err error) {
-	r.next, r.upTo, r.unsent = r.feed.end(), "", nil
+	r.next = r.feed.end()
+	r.upTo = ""
+	r.unsent = nil
 	if restart {
 		r.unsent = wire.AppendChange(nil, sema.Change{Restart: true})
 	}
@@ -125,7 +127,8 @@ func (r *reader) emit(c wire.EncodedChange) error {
 		if r.unsent = append(r.unsent, c...); len(r.unsent) < changeBytes {
 			return nil
 		}
-		c, r.unsent = r.unsent, nil
+		c = r.unsent
+		r.unsent = nil
 	}
 	if len(c) == 0 {
 		return nil

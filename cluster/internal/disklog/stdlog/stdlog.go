@@ -19,9 +19,11 @@ func init() {
 	if !isCapnslog(log.Writer()) {
 		return
 	}
-	writer, flags := saved.Writer, saved.Flags
+	writer := saved.Writer
+	flags := saved.Flags
 	if isCapnslog(writer) { // saved too late, as on Windows
-		writer, flags = os.Stderr, log.LstdFlags
+		writer = os.Stderr
+		flags = log.LstdFlags
 	}
 	log.SetOutput(writer)
 	log.SetFlags(flags)
