@@ -42,7 +42,9 @@ func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
 			runVirtual(t, name+"/"+role, func(t *testing.T) {
 				a := adapter{calls: transport.NewCalls()}
 				a.securedNode = serveSecured(t, false, func(cfg *transport.ServerConfig) {
-					cfg.MaxConns, cfg.Calls, cfg.Peers = 100, a.calls, newPeers(t)
+					cfg.MaxConns = 100
+					cfg.Calls = a.calls
+					cfg.Peers = newPeers(t)
 					cfg.HTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
 						return httpapi.New(httpapi.Config{Backend: func(r *http.Request) httpapi.Backend { return g.Backend(r) }})
 					})
@@ -75,7 +77,10 @@ var allMethods = []transport.Method{transport.MethodAcquire, transport.MethodWai
 func validCall(m transport.Method, prefix string, client byte) *transport.Call {
 	call := &transport.Call{Method: m, Name: prefix + m.String(), Token: 1000}
 	if m == transport.MethodAcquire || m == transport.MethodWait {
-		call.Token, call.Owner, call.Timeout, call.Attempt = 0, "me", time.Hour, attemptBy(client, uint64(m))
+		call.Token = 0
+		call.Owner = "me"
+		call.Timeout = time.Hour
+		call.Attempt = attemptBy(client, uint64(m))
 		call.Attempt.LowestOpen = 1
 	}
 	return call
@@ -111,7 +116,8 @@ func TestAdaptersCheckPermissions(t *testing.T) {
 				if m == transport.MethodGet {
 					want = tc.read
 				}
-				call, before := validCall(m, tc.prefix, 1), len(a.leader.Requests())
+				call := validCall(m, tc.prefix, 1)
+				before := len(a.leader.Requests())
 				send(testContext(t), call)
 				executed := len(a.leader.Requests()) > before
 				if executed != (want == nil) || want != nil && !errors.Is(call.Err, want) {
@@ -128,10 +134,13 @@ func TestAdaptersChargeTheCallersAccount(t *testing.T) {
 		send := a.as(shipping)
 		for _, m := range allMethods {
 			call := validCall(m, "shipping/", 1)
-			call.Account, call.Forwarder = &transport.Account{Identity: "billing"}, "n3" // a claim that must be ignored
+			// A claim that must be ignored.
+			call.Account = &transport.Account{Identity: "billing"}
+			call.Forwarder = "n3"
 			send(testContext(t), call)
 		}
-		want, charged := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}, accountsOf(a.leader)
+		want := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
+		charged := accountsOf(a.leader)
 		if len(charged) < 4 || slices.ContainsFunc(charged, func(got transport.Account) bool { return got != want }) {
 			t.Errorf("the leader charged %+v, want %+v for each write", charged, want)
 		}
@@ -195,7 +204,8 @@ func TestAdaptersLimitTheRateButRenew(t *testing.T) {
 	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		a.reload(twoClients) // lets "limited" acquire
-		send, held := a.as(limited), a.occupy(t, "held")
+		send := a.as(limited)
+		held := a.occupy(t, "held")
 		testutil.Until(t, "a request exceeds the rate", func() bool {
 			_, err := send.Get(testContext(t), transport.GetRequest{Name: held.Name})
 			return errors.Is(err, sema.ErrLimit)
@@ -211,7 +221,8 @@ func TestAdaptersEndWaitsWhenPermissionIsRevoked(t *testing.T) {
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		call := validCall(transport.MethodWait, "shipping/", 1)
 		a.occupy(t, call.Name)
-		send, ended := a.as(shipping), make(chan error, 1)
+		send := a.as(shipping)
+		ended := make(chan error, 1)
 		go func() {
 			_, err := send.Wait(t.Context(), call.AcquireRequest(), nil)
 			ended <- err
@@ -275,7 +286,8 @@ func (l *olderLeader) Release(ctx context.Context, _ *semav1.ReleaseRequest) (*s
 
 func TestAccountReachesAnOlderLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, server := new(olderLeader), grpc.NewServer()
+		leader := new(olderLeader)
+		server := grpc.NewServer()
 		semav1.RegisterSemaServer(server, leader)
 		addr := runGRPC(t, server)
 		g := serveSecured(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = newPeers(t) })
@@ -321,7 +333,8 @@ func TestStreamsAreAuthenticatedBeforeTheirRequest(t *testing.T) {
 func TestLargeReadsDoNotUseTheSharedStream(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		calls := transport.NewCalls()
-		leader, follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls}), serve(t, "n1", newPeers(t))
+		leader := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls})
+		follower := serve(t, "n1", newPeers(t))
 		follower.follow("n2", leader.addr)
 		stream := newStream(t, follower.conn)
 		for _, tc := range []struct{ line, streams int }{{10, 0}, {0, 1}} {

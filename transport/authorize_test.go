@@ -87,7 +87,8 @@ func serveSecured(t testing.TB, withTLS bool, change func(*transport.ServerConfi
 		change(&cfg)
 	}
 	lis := listen(t)
-	g.addr, g.server = lis.Addr().String(), transport.NewServer(cfg)
+	g.addr = lis.Addr().String()
+	g.server = transport.NewServer(cfg)
 	runServer(t, g.server, lis)
 	return g
 }
@@ -110,7 +111,11 @@ func (g *securedNode) reload(text string) {
 
 // certificate returns a client certificate with the given common name and DNS names.
 func (g *securedNode) certificate(cn string, dns ...string) tls.Certificate {
-	return g.ca.Cert(func(r *pki.Request) { r.Name, r.Hosts, r.Server = cn, dns, false })
+	return g.ca.Cert(func(r *pki.Request) {
+		r.Name = cn
+		r.Hosts = dns
+		r.Server = false
+	})
 }
 
 // bearer sends a token, also without TLS.
@@ -224,7 +229,8 @@ func TestPermissionsOfEachCredential(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		g := serveSecured(t, true, nil)
-		billing, other := g.certificate("client", "billing.example.com"), g.certificate("client")
+		billing := g.certificate("client", "billing.example.com")
+		other := g.certificate("client")
 		callers := map[string]semav1.SemaClient{
 			"billing":                     semav1.NewSemaClient(g.connect("", &billing)),
 			"shipping":                    g.client(shipping),
@@ -294,8 +300,10 @@ func TestDenialRevealsNothing(t *testing.T) {
 				if method == "Status" || method == "List" || method == "TouchAll" && token == shipping {
 					continue
 				}
-				held, free := call(testContext(t), client, "billing/h"), call(testContext(t), client, "billing/f")
-				h, f := status.Convert(held), status.Convert(free)
+				held := call(testContext(t), client, "billing/h")
+				free := call(testContext(t), client, "billing/f")
+				h := status.Convert(held)
+				f := status.Convert(free)
 				if h.Code() != f.Code() || strings.ReplaceAll(h.Message(), "billing/h", "billing/f") != f.Message() || len(h.Details()) != 1 {
 					t.Errorf("%s: got %v for a held name and %v for a free one, want the same denial", method, held, free)
 				}
@@ -584,9 +592,11 @@ func TestRulesChangeUnderLoad(t *testing.T) {
 	}
 	probe := g.client(shipping)
 	for i := range testutil.Scale(10, 40) {
-		text, want := rules, codes.PermissionDenied
+		text := rules
+		want := codes.PermissionDenied
 		if i%2 == 0 {
-			text, want = strings.ReplaceAll(rules, `"shipping/"`, `"billing/"`), codes.NotFound
+			text = strings.ReplaceAll(rules, `"shipping/"`, `"billing/"`)
+			want = codes.NotFound
 		}
 		g.reload(text)
 		if err := namedCalls["Get"](ctx, probe, "billing/1"); status.Code(err) != want {

@@ -62,7 +62,8 @@ func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		const x, y = "shipping/x", "shipping/y"
-		none, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
+		none := sema.Attempt{}
+		limit := &sema.LimitError{Of: "clients for identity shipping", Most: 2}
 		for _, adapter := range []string{"multiplexed", "unary"} {
 			g := serveSecured(t, true, nil)
 			g.reload(twoClients)
@@ -99,7 +100,8 @@ func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 				if step.method == transport.MethodAcquire && c.Err == nil {
 					token = c.Info.Token
 				}
-				received, err := g.Requests()[before:], transport.ErrorFromStatus(c.Err)
+				received := g.Requests()[before:]
+				err := transport.ErrorFromStatus(c.Err)
 				if !matchesError(err, step.err) || step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received) || step.err != nil && len(received) > 0 {
 					t.Errorf("%s %s: %v, and the backend received %+v; want error %v or attempt %v", step.what, adapter, err, received, step.err, step.received)
 				}

@@ -163,7 +163,8 @@ func TestRejectedCertificatesAreLogged(t *testing.T) {
 			}), "not yet valid"},
 		} {
 			server := serveTLS(t, ca, 100)
-			s.config.RootCAs, s.config.NextProtos = ca.Pool(), []string{"h2"}
+			s.config.RootCAs = ca.Pool()
+			s.config.NextProtos = []string{"h2"}
 			conn, err := dialTLS(t, server.addr, s.config)
 			if err == nil { // in TLS 1.3, the server rejects a certificate after the client's handshake is complete
 				_, err = io.ReadAll(conn)

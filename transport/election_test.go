@@ -41,7 +41,8 @@ func (m *testNode) loseLeader() {
 func TestCallWaitsForElection(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		e := newFakeLeaders()
-		leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+		leader := serve(t, "n1", nil)
+		follower := serveAwaiting(t, "n2", newPeers(t), e)
 		follower.loseLeader()
 		e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
 		if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
@@ -57,7 +58,8 @@ func TestCallWaitsForSuccessorOfDeadLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		dead := closedAddr(t)
 		e := newFakeLeaders()
-		leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+		leader := serve(t, "n1", nil)
+		follower := serveAwaiting(t, "n2", newPeers(t), e)
 		follower.follow("n3", dead)
 		e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
 		if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
@@ -119,7 +121,8 @@ func TestCallWaitsForConnectionToLeader(t *testing.T) {
 				}
 				return dialer(t)(ctx, leader.addr)
 			})
-			e, node := newFakeLeaders(), new(fakenode.Node)
+			e := newFakeLeaders()
+			node := new(fakenode.Node)
 			node.Intercept(func(context.Context, any, func() error) error {
 				return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: "first"}}
 			})
@@ -140,9 +143,11 @@ func TestCallWaitsForConnectionToLeader(t *testing.T) {
 
 func TestCircularLeaderHintsDoNotLoop(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		a, b := newFakeLeaders(), newFakeLeaders()
+		a := newFakeLeaders()
+		b := newFakeLeaders()
 		peers := newPeers(t)
-		one, two := serveAwaiting(t, "n1", peers, a), serveAwaiting(t, "n2", peers, b)
+		one := serveAwaiting(t, "n1", peers, a)
+		two := serveAwaiting(t, "n2", peers, b)
 		one.follow("n2", two.addr)
 		two.follow("n1", one.addr)
 		_, err := one.client.Acquire(withTimeout(t, 200*time.Millisecond), acquireA())

@@ -11,9 +11,14 @@ import (
 // LowerExchangeLimits lowers a multiplexed stream's limits on open and waiting calls until the test
 // ends. Call it before starting a server.
 func LowerExchangeLimits(t testing.TB, open, waits int) {
-	before, waitsBefore := maxOpen, maxWaits
-	t.Cleanup(func() { maxOpen, maxWaits = before, waitsBefore })
-	maxOpen, maxWaits = open, waits
+	before := maxOpen
+	waitsBefore := maxWaits
+	t.Cleanup(func() {
+		maxOpen = before
+		maxWaits = waitsBefore
+	})
+	maxOpen = open
+	maxWaits = waits
 }
 
 // SaveStallTimeout is how long a client may stop reading its backup.

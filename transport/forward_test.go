@@ -34,7 +34,8 @@ func id16(b byte) []byte {
 
 func TestFollowerForwardsEveryMethod(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		ctx := testContext(t)
 		acquired, err := follower.client.Acquire(ctx, acquireA())
@@ -77,7 +78,8 @@ func TestFollowerForwardsEveryMethod(t *testing.T) {
 
 func TestResponseHeaderNamesNodeAndLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		for _, tc := range []struct {
 			target *testNode
@@ -99,7 +101,8 @@ func TestResponseHeaderNamesNodeAndLeader(t *testing.T) {
 
 func TestCallIsForwardedOnlyOnce(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		one, two := serve(t, "n1", newPeers(t)), serve(t, "n2", newPeers(t))
+		one := serve(t, "n1", newPeers(t))
+		two := serve(t, "n2", newPeers(t))
 		one.follow("n2", two.addr)
 		two.follow("n1", one.addr) // each node considers the other the leader
 		_, err := one.client.Acquire(testContext(t), acquireA())
@@ -115,7 +118,8 @@ func TestCallIsForwardedOnlyOnce(t *testing.T) {
 
 func TestDeadlineIsForwarded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		left := make(chan time.Duration, 1)
 		leader.Intercept(func(ctx context.Context, _ any, apply func() error) error {
@@ -145,7 +149,8 @@ func TestDeadlineIsForwarded(t *testing.T) {
 
 func TestLeaderErrorsAreRelayedUnchanged(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		for _, row := range wireErrors {
 			leader.Intercept(func(context.Context, any, func() error) error {
@@ -172,7 +177,8 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 		}
 	})
 	runVirtual(t, "leader dies during the call", func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
 			go leader.kill()
@@ -185,7 +191,8 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 		}
 	})
 	runVirtual(t, "leader returns an internal error", func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		leader.Intercept(func(context.Context, any, func() error) error { return errors.New("internal error") })
 		_, err := follower.client.Acquire(testContext(t), acquireA())
@@ -209,7 +216,8 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 // leader, which could execute it a second time.
 func TestUnknownOutcomeIsNotForwarded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		deposed, leader := serve(t, "n2", newPeers(t)), serve(t, "n1", nil)
+		deposed := serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
 		deposed.Intercept(func(context.Context, any, func() error) error {
 			return &sema.OutcomeUnknownError{Cause: &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr}}}
 		})
@@ -273,7 +281,8 @@ func TestWaitIsForwardedOnlyOnce(t *testing.T) {
 				return &sema.NotLeaderError{Leader: sema.Leader{ID: leader.id, RaftAddr: leader.addr}}
 			})
 		}
-		one, two := serve(t, "n1", newPeers(t)), serve(t, "n2", newPeers(t))
+		one := serve(t, "n1", newPeers(t))
+		two := serve(t, "n2", newPeers(t))
 		follow(one, two)
 		follow(two, one)
 		_, err := drain(testContext(t), one.client, &semav1.WaitRequest{Name: "a", Owner: "me", Timeout: durationpb.New(30 * time.Second),

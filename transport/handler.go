@@ -70,7 +70,8 @@ func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*se
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	req, err := wire.AcquireFromWire(m)
-	req.Positions, req.Under = m.GetPositions(), wire.UnderFromWire(m.GetUnder())
+	req.Positions = m.GetPositions()
+	req.Under = wire.UnderFromWire(m.GetUnder())
 	call := req.Call(MethodWait)
 	call.Err = err
 	if n := proto.Size(m); n > wire.SmallRequest { // the message stays in memory while the call waits

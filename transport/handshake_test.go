@@ -55,7 +55,8 @@ func ports(t *testing.T) []port {
 		}
 	}()
 	t.Cleanup(func() {
-		_, _ = raft.Close(), node.Close()
+		_ = raft.Close()
+		_ = node.Close()
 		<-done
 	})
 	s := serveTLS(t, ca, 10_000)
@@ -99,7 +100,8 @@ func serveTLSAt(t testing.TB, lis net.Listener, ca *pkitest.CA, maxConns int) *t
 	t.Helper()
 	s := &tlsServer{addr: lis.Addr().String(), log: new(testutil.Buffer)}
 	config := ca.Config(nil)
-	config.ClientCAs, config.ClientAuth = config.RootCAs, tls.RequireAndVerifyClientCert
+	config.ClientCAs = config.RootCAs
+	config.ClientAuth = tls.RequireAndVerifyClientCert
 	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node), TLS: config, MaxConns: maxConns,
 		Logger: hclog.New(&hclog.LoggerOptions{Output: s.log})})
 	runServer(t, server, lis)
@@ -155,7 +157,8 @@ func TestSlowLorisIsDisconnected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		for _, p := range ports(t) {
 			conn := dial(t, p.addr)
-			start, closed := time.Now(), make(chan time.Time, 1)
+			start := time.Now()
+			closed := make(chan time.Time, 1)
 			go func() {
 				_, _ = conn.Read(make([]byte, 1))
 				closed <- time.Now()

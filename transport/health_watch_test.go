@@ -42,7 +42,8 @@ func TestHealthWatchesAreBounded(t *testing.T) {
 				} else if err != nil {
 					t.Fatal(err)
 				}
-				n, cancels = n+1, append(cancels, cancel)
+				n++
+				cancels = append(cancels, cancel)
 			}
 		}
 		conn := g.connect("", nil)
@@ -80,7 +81,8 @@ func TestWatchesOfUnknownServicesDoNotLeak(t *testing.T) {
 			runtime.ReadMemStats(&m)
 			return int64(m.HeapAlloc)
 		}
-		name, watches := strings.Repeat("x", 50_000), testutil.Scale(120, 400)
+		name := strings.Repeat("x", 50_000)
+		watches := testutil.Scale(120, 400)
 		before := heap()
 		for i := range watches {
 			testutil.Until(t, "a watch is accepted", func() bool {

@@ -13,12 +13,16 @@ import (
 func TestHTTPRequestOverHTTP2NamesTheCause(t *testing.T) {
 	for _, withTLS := range []bool{false, true} {
 		virtual(t, func(t *testing.T) {
-			g := serveSecured(t, withTLS, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 10, gatewayService })
+			g := serveSecured(t, withTLS, func(c *transport.ServerConfig) {
+				c.MaxConns = 10
+				c.HTTP = gatewayService
+			})
 			var config *tls.Config
 			if withTLS {
 				config = &tls.Config{RootCAs: g.ca.Pool()}
 			}
-			web, protocols := newHTTPClient(t, g.addr, config), new(http.Protocols)
+			web := newHTTPClient(t, g.addr, config)
+			protocols := new(http.Protocols)
 			protocols.SetHTTP2(true)
 			protocols.SetUnencryptedHTTP2(true)
 			web.http.Transport.(*http.Transport).Protocols = protocols

@@ -138,17 +138,22 @@ func (c *httpClient) acquire(name string) error {
 func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 	t.Parallel()
 	for _, withTLS := range []bool{false, true} {
-		calls, spans := transport.NewCalls(), tracetest.NewInMemoryExporter()
+		calls := transport.NewCalls()
+		spans := tracetest.NewInMemoryExporter()
 		provider := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))
 		g := serveSecured(t, withTLS, func(c *transport.ServerConfig) {
-			c.MaxConns, c.HTTP, c.Calls, c.Tracer = 10, gatewayService, calls, provider.Tracer(transport.TracerName)
+			c.MaxConns = 10
+			c.HTTP = gatewayService
+			c.Calls = calls
+			c.Tracer = provider.Tracer(transport.TracerName)
 		})
 		var config *tls.Config
 		if withTLS {
 			config = &tls.Config{RootCAs: g.ca.Pool()}
 		}
 		web := newHTTPClient(t, g.addr, config)
-		web.token, web.traceparent = shipping, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+		web.token = shipping
+		web.traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 		if err := web.acquire("shipping/a"); err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +182,10 @@ func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 func TestPermissionsApplyOverHTTP(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
-		g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 100, gatewayService })
+		g := serveSecured(t, true, func(c *transport.ServerConfig) {
+			c.MaxConns = 100
+			c.HTTP = gatewayService
+		})
 		as := func(token access.Token, certs ...tls.Certificate) *httpClient {
 			c := newHTTPClient(t, g.addr, &tls.Config{RootCAs: g.ca.Pool(), Certificates: certs})
 			c.token = token
@@ -201,7 +209,8 @@ func TestPermissionsApplyOverHTTP(t *testing.T) {
 			}
 		}
 
-		hold, list := g.Holder("shipping/a"), new(semav1.ListResponse)
+		hold := g.Holder("shipping/a")
+		list := new(semav1.ListResponse)
 		if err := as(shipping).call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list); err != nil {
 			t.Error(err)
 		}
@@ -216,7 +225,8 @@ func TestPermissionsApplyOverHTTP(t *testing.T) {
 		if log := g.log.String(); !strings.Contains(log, "hold ended by force") || !strings.Contains(log, "identity=operator") {
 			t.Errorf("the audit log does not name the caller of ForceRelease: %s", log)
 		}
-		busy, rejected := as(limited), false
+		busy := as(limited)
+		rejected := false
 		for range 7 { // the burst is five
 			err := busy.call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list)
 			rejected = rejected || status.Code(err) == codes.ResourceExhausted
@@ -232,7 +242,9 @@ func TestTokensOverHTTPNeedTLS(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		for _, insecure := range []bool{false, true} {
 			g := serveSecured(t, false, func(c *transport.ServerConfig) {
-				c.MaxConns, c.HTTP, c.InsecureTokens = 10, gatewayService, insecure
+				c.MaxConns = 10
+				c.HTTP = gatewayService
+				c.InsecureTokens = insecure
 			})
 			lis := listenRemotely(t)
 			runServer(t, g.server, lis)
@@ -258,7 +270,8 @@ func TestStalledConnectionsDoNotEvictHTTPWaits(t *testing.T) {
 					continue // indistinguishable from a legitimate client
 				}
 				g := serveSecured(t, false, func(c *transport.ServerConfig) {
-					c.MaxConns, c.HTTP = 10, gatewayService
+					c.MaxConns = 10
+					c.HTTP = gatewayService
 					if !withAccess {
 						c.Access = nil
 					}
@@ -323,7 +336,8 @@ func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 		if _, err := node.client.Acquire(testContext(t), acquireA()); err != nil {
 			t.Fatal(err)
 		}
-		first, second := newHTTPClient(t, node.addr, nil), newHTTPClient(t, node.addr, nil)
+		first := newHTTPClient(t, node.addr, nil)
+		second := newHTTPClient(t, node.addr, nil)
 		if err := first.acquire("b"); err != nil {
 			t.Fatal(err)
 		}
@@ -345,7 +359,8 @@ func TestStopDrainsHTTPRequests(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := pkitest.New(t)
 		config := &tls.Config{Certificates: []tls.Certificate{ca.Cert(nil)}}
-		slow, proceed := make(chan struct{}), make(chan struct{})
+		slow := make(chan struct{})
+		proceed := make(chan struct{})
 		backend := new(fakenode.Node)
 		waits := make(chan struct{}, 1)
 		backend.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -372,7 +387,8 @@ func TestStopDrainsHTTPRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer silent.Close()
-		waited, finished := make(chan error, 1), make(chan error, 1)
+		waited := make(chan error, 1)
+		finished := make(chan error, 1)
 		go func() {
 			waited <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
 		}()

@@ -167,7 +167,8 @@ func TestLocalForwardsToLeader(t *testing.T) {
 			received := backend.requests()
 			forwarded, err := x.call(ctx, local)
 			if x.method == "Wait" { // a follower relays only the latest queue position, and none after the grant
-				direct, forwarded = direct[len(direct)-1:], forwarded[max(0, len(forwarded)-1):]
+				direct = direct[len(direct)-1:]
+				forwarded = forwarded[max(0, len(forwarded)-1):]
 			}
 			if err != nil || !equalMessages(forwarded, direct) || !reflect.DeepEqual(backend.requests(), received) {
 				t.Errorf("%s: forwarded call returned %v, %v, want %v", x.method, forwarded, err, direct)
@@ -192,7 +193,8 @@ func (h *headerStream) SetHeader(md metadata.MD) error {
 // call. The metadata of the two calls must not mix.
 func TestLocalIgnoresCallerMetadata(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), new(fakenode.Node)
+		leader := serve(t, "n1", nil)
+		follower := new(fakenode.Node)
 		atLeader := metadata.MD{}
 		leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
 			md, _ := metadata.FromIncomingContext(ctx)
@@ -334,7 +336,8 @@ func TestLocalWaitFailsWithCanceledContext(t *testing.T) {
 // leader has had no effect.
 func TestLocalStopEndsWaitingCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, e := new(fakenode.Node), newFakeLeaders()
+		node := new(fakenode.Node)
+		e := newFakeLeaders()
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node, Leaders: e})
 		if _, err := local.Acquire(t.Context(), acquireA()); err != nil {
 			t.Fatal(err)

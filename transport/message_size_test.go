@@ -140,7 +140,8 @@ func TestLargestListIsComplete(t *testing.T) {
 				if err != nil || len(m.GetInfos()) == 0 {
 					t.Fatalf("%d items per name: got %d names: %v", items, len(m.GetInfos()), err)
 				}
-				lines, holders := transport.LinesFromWire(m.GetLines()), transport.HoldersFromWire(m.GetHolders())
+				lines := transport.LinesFromWire(m.GetLines())
+				holders := transport.HoldersFromWire(m.GetHolders())
 				for _, info := range m.GetInfos() {
 					name := info.GetName()
 					if name != longestName(next) {

@@ -15,7 +15,8 @@ import (
 // originOf describes the sender of the gRPC call with the given context.
 func originOf(ctx context.Context) (o dispatch.Origin) {
 	if p, ok := peer.FromContext(ctx); ok {
-		o.Addr, o.LocalAddr = p.Addr, p.LocalAddr
+		o.Addr = p.Addr
+		o.LocalAddr = p.LocalAddr
 		var auth credentials.AuthInfo
 		auth, o.Conn = clientport.AuthOf(p)
 		if info, ok := auth.(credentials.TLSInfo); ok {

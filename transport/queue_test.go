@@ -119,7 +119,8 @@ func TestMissingQueueFieldsAreZero(t *testing.T) {
 // Get and List report the waiters, also through a follower.
 func TestGetAndListReportWaiters(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		ctx := testContext(t)
 		holdA(t, leader.client)
 		began := time.Now()

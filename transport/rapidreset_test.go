@@ -32,7 +32,8 @@ import (
 func TestRapidResetIsThrottled(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
-		ca, lis := pkitest.New(t), &countingListener{Listener: listen(t)}
+		ca := pkitest.New(t)
+		lis := &countingListener{Listener: listen(t)}
 		s := serveTLSAt(t, lis, ca, 10_000)
 		_, client := s.dial(t, ca)
 		get := func() {
@@ -94,7 +95,8 @@ func TestRapidResetLatency(t *testing.T) {
 	end := attack(t, ca, s.addr)
 	p50, p99 := latency(time.Second)
 	end()
-	resets, took := lis.resets(), time.Since(start).Seconds()
+	resets := lis.resets()
+	took := time.Since(start).Seconds()
 	t.Logf("with %v resets per connection in %.1f s: p50 %v, p99 %v; without them %v and %v", resets, took, p50, p99, quiet50, quiet99)
 	if len(resets) < attackers {
 		t.Errorf("%d connections, want %d", len(resets), attackers)
@@ -165,7 +167,8 @@ const attackers = 4
 // because a process can take seconds to start on a busy machine.
 func attack(t *testing.T, ca *pkitest.CA, addr string) (end func()) {
 	t.Helper()
-	dir, pair := t.TempDir(), ca.Issue(pkitest.AsClient)
+	dir := t.TempDir()
+	pair := ca.Issue(pkitest.AsClient)
 	for name, data := range map[string][]byte{"ca": ca.PEM, "cert": pair.Cert, "key": pair.Key, "addr": []byte(addr)} {
 		pkitest.Write(t, filepath.Join(dir, name), data)
 	}
@@ -265,7 +268,8 @@ func resetRapidly(ctx context.Context, addr string, config *tls.Config, started 
 // the frames once and then changes only the stream ID.
 func resetOn(conn net.Conn, calls uint32, started func()) {
 	var headers, call bytes.Buffer
-	encode, framer := hpack.NewEncoder(&headers), http2.NewFramer(&call, nil)
+	encode := hpack.NewEncoder(&headers)
+	framer := http2.NewFramer(&call, nil)
 	write := func() {
 		headers.Reset()
 		for _, f := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", semav1.Sema_Get_FullMethodName}, {":authority", "node"},

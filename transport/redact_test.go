@@ -64,7 +64,8 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 		withoutRead := strings.Replace(rules, `names: ["shipping/", "public"], rights: [read, acquire]`, `names: ["shipping/"], rights: [acquire]`, 1)
 		for _, servedBy := range []string{"this node", "the leader"} {
 			g := serveSecured(t, true, func(c *transport.ServerConfig) {
-				c.Peers, c.Backend = newPeers(t), sharedLockNode{c.Backend.(*fakenode.Node)}
+				c.Peers = newPeers(t)
+				c.Backend = sharedLockNode{c.Backend.(*fakenode.Node)}
 			})
 			node := &g.Node
 			if servedBy == "the leader" {
@@ -77,10 +78,12 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, reads := range []bool{true, false} {
-				wantOwner, wantToken := "the holder", held.Token
+				wantOwner := "the holder"
+				wantToken := held.Token
 				if !reads {
 					g.reload(withoutRead)
-					wantOwner, wantToken = transport.SomebodyElse, 0
+					wantOwner = transport.SomebodyElse
+					wantToken = 0
 				}
 				for kind, call := range calls {
 					info := call(testContext(t), g.client(shipping))

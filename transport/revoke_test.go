@@ -42,7 +42,8 @@ func TestWaitMemoryIncludesNames(t *testing.T) {
 		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: transport.NewWaits("n1", dispatch.WaitBytes)})
 		holdA(t, node.client)
 		multi := waitForA(1, false)
-		multi.Timeout, multi.Terms = nil, &semav1.Terms{Extra: &semav1.ExtraTerms{Timeout: durationpb.New(time.Minute),
+		multi.Timeout = nil
+		multi.Terms = &semav1.Terms{Extra: &semav1.ExtraTerms{Timeout: durationpb.New(time.Minute),
 			Also: []*semav1.Part{{Name: "b"}}}}
 		expectEnd(t, startWait(t, testContext(t), node.client, multi), sema.ErrFull)
 		expectPosition(t, startWait(t, testContext(t), node.client, waitForA(2, false)), 1, "me")

@@ -76,7 +76,8 @@ func TestInvalidRequestsDoNotReachTheBackend(t *testing.T) {
 			}, []string{"attempt.lowest_open"}},
 			{"too far ahead", func() error {
 				m := acquireA()
-				m.Attempt.Seq, m.Attempt.LowestOpen = 1025, 1
+				m.Attempt.Seq = 1025
+				m.Attempt.LowestOpen = 1
 				_, err := node.client.Acquire(ctx, m)
 				return err
 			}, []string{"attempt.lowest_open"}},
@@ -163,13 +164,15 @@ func TestReflectionListsServices(t *testing.T) {
 func TestStopLetsCallsFinish(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		node := serve(t, "n1", nil)
-		received, proceed := make(chan struct{}), make(chan struct{})
+		received := make(chan struct{})
+		proceed := make(chan struct{})
 		node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 			close(received)
 			<-proceed
 			return apply()
 		})
-		acquired, stopped := make(chan error, 1), make(chan struct{})
+		acquired := make(chan error, 1)
+		stopped := make(chan struct{})
 		go func() {
 			_, err := node.client.Acquire(testContext(t), acquireA())
 			acquired <- err
@@ -194,7 +197,8 @@ func TestStopLetsCallsFinish(t *testing.T) {
 func TestStopEndsCallsThatTakeTooLong(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		node := serve(t, "n1", nil)
-		received, handlerGone := make(chan struct{}), make(chan struct{})
+		received := make(chan struct{})
+		handlerGone := make(chan struct{})
 		node.Intercept(func(ctx context.Context, _ any, _ func() error) error {
 			defer close(handlerGone)
 			close(received)

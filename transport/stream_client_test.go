@@ -68,7 +68,8 @@ func TestStreamBatchesConcurrentCalls(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		const callers = 1000
-		node, count := serve(t, "n1", nil), new(messageCounter)
+		node := serve(t, "n1", nil)
+		count := new(messageCounter)
 		conn, open := delayedConn(t, node.addr, grpc.WithStatsHandler(count))
 		s := newStream(t, conn)
 		var wg sync.WaitGroup
@@ -95,7 +96,8 @@ func TestStreamSplitsLargeBatches(t *testing.T) {
 	testutil.Slow(t)
 	const calls = 2500 // the limit on calls per message alone would give fewer than four messages
 	virtual(t, func(t *testing.T) {
-		node, count := serve(t, "n1", nil), new(messageCounter)
+		node := serve(t, "n1", nil)
+		count := new(messageCounter)
 		conn, open := delayedConn(t, node.addr, grpc.WithStatsHandler(count))
 		s := newStream(t, conn)
 		var wg sync.WaitGroup
@@ -221,7 +223,8 @@ func TestStreamRejectsUnencodableCalls(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		node := serve(t, "n1", nil)
 		s := newStream(t, node.conn)
-		longOwner, odd := newAcquire("a"), newAcquire("a")
+		longOwner := newAcquire("a")
+		odd := newAcquire("a")
 		longOwner.Owner = strings.Repeat("x", sema.MaxOwnerBytes+1)
 		odd.Method = 7
 		for _, tc := range []struct {
@@ -251,7 +254,8 @@ func TestStreamRejectsUnencodableCalls(t *testing.T) {
 
 func TestStreamReconnectsAfterFailure(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		first, second := serve(t, "n1", nil), serve(t, "n2", nil)
+		first := serve(t, "n1", nil)
+		second := serve(t, "n2", nil)
 		arrived, _ := delaySlowCalls(&first.Node)
 		var addr atomic.Value
 		addr.Store(first.addr)
@@ -444,7 +448,9 @@ func TestStreamReportsPositionsOnCallersGoroutine(t *testing.T) {
 		}
 		s := newStream(t, node.conn)
 		c := newAcquire("a")
-		c.Method, c.Positions, c.Attempt = transport.MethodWait, true, sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
+		c.Method = transport.MethodWait
+		c.Positions = true
+		c.Attempt = sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
 		var positions []int
 		sent := s.Do(testContext(t), c, 0, func(p sema.Place) {
 			positions = append(positions, p.Position)
@@ -476,7 +482,8 @@ func TestStreamWaitWithoutPositionCallback(t *testing.T) {
 		holdA(t, node.client)
 		s := newStream(t, node.conn)
 		c := newAcquire("a")
-		c.Method, c.Attempt = transport.MethodWait, sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
+		c.Method = transport.MethodWait
+		c.Attempt = sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan bool, 1)
 		go func() { done <- s.Do(ctx, c, 0, nil) }()
@@ -497,8 +504,10 @@ func TestStreamWaitWithoutPositionCallback(t *testing.T) {
 // stream.
 func TestStreamDrains(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		first, second := serve(t, "n1", nil), serve(t, "n2", nil)
-		received, proceed := make(chan struct{}, 100), make(chan struct{})
+		first := serve(t, "n1", nil)
+		second := serve(t, "n2", nil)
+		received := make(chan struct{}, 100)
+		proceed := make(chan struct{})
 		first.Intercept(func(_ context.Context, _ any, apply func() error) error {
 			received <- struct{}{}
 			<-proceed
@@ -546,7 +555,8 @@ func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 	testutil.Slow(t)
 	node := serve(t, "n1", nil)
 	s := newStream(t, node.conn)
-	completed, stopping := new(atomic.Int64), make(chan struct{})
+	completed := new(atomic.Int64)
+	stopping := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range 20 {
 		wg.Go(func() {

@@ -178,17 +178,21 @@ func drawCall(t *rapid.T) wire.Call {
 		c.Trace = rapid.SliceOfN(rapid.Byte(), wire.TraceBytes, wire.TraceBytes).Draw(t, "trace")
 	}
 	if c.Method == wire.MethodGet {
-		c.Stale, c.Line, c.Token = rapid.Bool().Draw(t, "stale"), int(rapid.Uint32().Draw(t, "line")), rapid.Uint64().Draw(t, "own")
+		c.Stale = rapid.Bool().Draw(t, "stale")
+		c.Line = int(rapid.Uint32().Draw(t, "line"))
+		c.Token = rapid.Uint64().Draw(t, "own")
 		return c
 	}
 	acquires := c.Method == wire.MethodAcquire || c.Method == wire.MethodWait
 	if rapid.Bool().Draw(t, "attempt") {
 		copy(c.Attempt.Client[:], rapid.SliceOfN(rapid.ByteMin(1), 16, 16).Draw(t, "client"))
-		c.Attempt.Seq, c.Attempt.LowestOpen = rapid.Uint64().Draw(t, "seq"), rapid.Uint64().Draw(t, "lowest")
+		c.Attempt.Seq = rapid.Uint64().Draw(t, "seq")
+		c.Attempt.LowestOpen = rapid.Uint64().Draw(t, "lowest")
 		c.Retry = acquires && rapid.Bool().Draw(t, "retry")
 	}
 	if acquires {
-		c.Owner, c.Timeout = drawText(t, "owner"), time.Duration(rapid.Int64().Draw(t, "timeout"))
+		c.Owner = drawText(t, "owner")
+		c.Timeout = time.Duration(rapid.Int64().Draw(t, "timeout"))
 		c.Positions = c.Method == wire.MethodWait && rapid.Bool().Draw(t, "positions")
 		if rapid.Bool().Draw(t, "has terms") {
 			terms := drawTerms(t)
@@ -271,7 +275,8 @@ func TestResponseEncodingMatchesProtobuf(t *testing.T) {
 		var want []decodedAnswer
 		var calls []wire.Call
 		for range rapid.IntRange(0, 4).Draw(rt, "answers") {
-			id, c := rapid.Uint64().Draw(rt, "id"), drawCall(rt)
+			id := rapid.Uint64().Draw(rt, "id")
+			c := drawCall(rt)
 			m := new(semav1.Answer)
 			if c.Method == wire.MethodWait && rapid.Bool().Draw(rt, "queued") {
 				place := sema.Place{Position: int(rapid.Uint32().Draw(rt, "position")), Holder: drawInfo(rt)}
@@ -288,7 +293,8 @@ func TestResponseEncodingMatchesProtobuf(t *testing.T) {
 			}
 			generated.Answers = append(generated.Answers, m)
 			answer, _ := answerFromWire(m)
-			want, calls = append(want, answer), append(calls, c)
+			want = append(want, answer)
+			calls = append(calls, c)
 		}
 		if data := marshal(rt, generated); !bytes.Equal(encoded, data) {
 			rt.Fatalf("wrote %x, and the generated code %x", encoded, data)

@@ -45,7 +45,9 @@ func requestFromWire(request any) (c wire.Call) {
 	case *semav1.WaitRequest:
 		req, err := wire.AcquireFromWire(r)
 		c = req.Call(wire.MethodWait)
-		c.Positions, c.Under, c.Err = r.GetPositions(), wire.UnderFromWire(r.GetUnder()), err
+		c.Positions = r.GetPositions()
+		c.Under = wire.UnderFromWire(r.GetUnder())
+		c.Err = err
 	case *semav1.TouchRequest:
 		c = wire.Call{Method: wire.MethodTouch, Name: r.GetName(), Token: r.GetToken()}
 	case *semav1.ReleaseRequest:
@@ -67,7 +69,9 @@ func requestFromWire(request any) (c wire.Call) {
 	if r, ok := request.(interface{ GetAttempt() *semav1.Attempt }); ok {
 		a := r.GetAttempt()
 		_, err := wire.AttemptFromWire(a)
-		c.Attempt, c.Retry, c.Err = sema.Attempt{Seq: a.GetSeq(), LowestOpen: a.GetLowestOpen()}, a.GetRetry(), cmp.Or(err, c.Err)
+		c.Attempt = sema.Attempt{Seq: a.GetSeq(), LowestOpen: a.GetLowestOpen()}
+		c.Retry = a.GetRetry()
+		c.Err = cmp.Or(err, c.Err)
 		if err == nil {
 			copy(c.Attempt.Client[:], a.GetClient())
 		}
@@ -78,26 +82,35 @@ func requestFromWire(request any) (c wire.Call) {
 // answerFromWire returns the expected result of decoding a generated response. For an error, it only
 // sets failed.
 func answerFromWire(m *semav1.Answer) (got decodedAnswer, failed bool) {
-	got.ID, got.Leader = m.GetId(), m.GetLeader()
+	got.ID = m.GetId()
+	got.Leader = m.GetLeader()
 	switch r := oneofValue(m).(type) {
 	case nil:
 	case *semav1.AcquireResponse:
-		got.Method, got.Info = wire.MethodAcquire, wire.InfoFromWire(r.GetInfo())
+		got.Method = wire.MethodAcquire
+		got.Info = wire.InfoFromWire(r.GetInfo())
 	case *semav1.WaitResponse:
-		got.Method, got.Info, got.Waits = wire.MethodWait, wire.InfoFromWire(r.GetInfo()), r.GetInfo() == nil
+		got.Method = wire.MethodWait
+		got.Info = wire.InfoFromWire(r.GetInfo())
+		got.Waits = r.GetInfo() == nil
 		got.Place = sema.Place{Position: int(r.GetPosition()), Holder: wire.InfoFromWire(r.GetHolder())}
 		if r.GetDeadlock() != nil {
 			deadlock := wire.DeadlockFromWire(r.GetDeadlock())
 			got.Place.Deadlock = &deadlock
 		}
 	case *semav1.TouchResponse:
-		got.Method, got.Info = wire.MethodTouch, wire.InfoFromWire(r.GetInfo())
+		got.Method = wire.MethodTouch
+		got.Info = wire.InfoFromWire(r.GetInfo())
 	case *semav1.ReleaseResponse:
-		got.Method, got.Released = wire.MethodRelease, r.GetReleased()
+		got.Method = wire.MethodRelease
+		got.Released = r.GetReleased()
 	case *semav1.GetResponse:
-		got.Method, got.Info, got.Tickets = wire.MethodGet, wire.InfoFromWire(r.GetInfo()), wire.LineFromWire(r.GetLine())
+		got.Method = wire.MethodGet
+		got.Info = wire.InfoFromWire(r.GetInfo())
+		got.Tickets = wire.LineFromWire(r.GetLine())
 	case *semav1.SwapResponse:
-		got.Method, got.Swapped = wire.MethodSwap, wire.SwapResultFromWire(r)
+		got.Method = wire.MethodSwap
+		got.Swapped = wire.SwapResultFromWire(r)
 	case []byte:
 		failed = true
 	default:
@@ -187,7 +200,10 @@ func exchangeSeeds(f *fuzz.F, message proto.Message) {
 	for method := wire.MethodAcquire; method <= wire.MethodGet; method++ {
 		c := wire.Call{Method: method, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt, Retry: true, Positions: true, Line: 7, Token: math.MaxUint64}
 		requests = wire.AppendCall(requests, uint64(method), &c, time.Second)
-		c.Info, c.Released, c.Leader, c.Tickets = cannedInfo, true, "n1:1", cannedQueue
+		c.Info = cannedInfo
+		c.Released = true
+		c.Leader = "n1:1"
+		c.Tickets = cannedQueue
 		answers = wire.AppendAnswer(answers, uint64(method), &c)
 		c.Err = errors.Join(sema.ValidateName(""), sema.ErrNotHeld)
 		answers = wire.AppendAnswer(answers, uint64(method), &c)

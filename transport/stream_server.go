@@ -314,7 +314,8 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 	}
 	clear(s.moved[left:])
 	s.moved = s.moved[:left]
-	batch, s.completed = s.completed, spare
+	batch = s.completed
+	s.completed = spare
 	s.sending = len(batch)
 	wakeup.Signal(s.capacity)
 	return message, batch, s.halfClosed && len(s.open) == 0 && left == 0

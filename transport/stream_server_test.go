@@ -98,7 +98,8 @@ func (k *testExchange) next() *semav1.Answer {
 		if err != nil {
 			k.t.Fatalf("waiting for a response: %v", err)
 		}
-		k.got, k.drains = m.GetAnswers(), k.drains || m.GetDraining()
+		k.got = m.GetAnswers()
+		k.drains = k.drains || m.GetDraining()
 	}
 	a := k.got[0]
 	k.got = k.got[1:]
@@ -192,7 +193,8 @@ func TestExchangeRespondsOutOfOrder(t *testing.T) {
 // delaySlowCalls makes a node block each acquire of the name "slow" until its context is done. arrived
 // receives a value for each such call, and ended receives its context's error.
 func delaySlowCalls(node *fakenode.Node) (arrived chan struct{}, ended chan error) {
-	arrived, ended = make(chan struct{}, 1000), make(chan error, 1000)
+	arrived = make(chan struct{}, 1000)
+	ended = make(chan error, 1000)
 	node.Intercept(func(ctx context.Context, req any, apply func() error) error {
 		if req, ok := req.(transport.AcquireRequest); !ok || req.Name != "slow" {
 			return apply()
@@ -210,7 +212,8 @@ func TestExchangeDeadlineIsPerCall(t *testing.T) {
 		node := serve(t, "n1", nil)
 		_, ended := delaySlowCalls(&node.Node)
 		k := openTestExchange(t, testContext(t), node.client)
-		soon, late := acquireCall(1, "slow"), acquireCall(2, "slow")
+		soon := acquireCall(1, "slow")
+		late := acquireCall(2, "slow")
 		soon.TimeoutMicros = 20_000
 		late.TimeoutMicros = 3600 * 1e6
 		k.send(soon, late)
@@ -291,7 +294,8 @@ func TestExchangeCancelsStartedCall(t *testing.T) {
 		s := newStarter()
 		k := openTestExchange(t, testContext(t), serveBackend(t, "n1", s, nil, nil).client)
 		k.send(acquireCall(1, "a"), acquireCall(2, "b"))
-		first, second := s.next(t), s.next(t)
+		first := s.next(t)
+		second := s.next(t)
 		k.send(cancelCall(1), acquireCall(3, "c"))
 		if call := testutil.Receive(t, "the call to be abandoned", s.abandoned); call != first {
 			t.Fatalf("abandoned %q, want the first call", call.Name)
@@ -592,7 +596,8 @@ func TestExchangeKeepsReadingAtWaitLimit(t *testing.T) {
 // A deposed leader forwards the calls that it had started, once, and reports the new leader's address.
 func TestExchangeForwardsStartedCalls(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, s := serve(t, "n1", nil), newStarter()
+		leader := serve(t, "n1", nil)
+		s := newStarter()
 		notLeader := &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr, GRPCAddr: "clients.of.n1:1"}}
 		s.Intercept(func(context.Context, any, func() error) error { return notLeader })
 		k := openTestExchange(t, testContext(t), serveBackend(t, "n2", s, newPeers(t), nil).client)

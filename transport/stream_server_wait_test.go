@@ -42,14 +42,16 @@ func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
 // completes.
 func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		w, waits := newWaitStarter(), transport.NewWaits("n1", 2*dispatch.StartedBytes)
+		w := newWaitStarter()
+		waits := transport.NewWaits("n1", 2*dispatch.StartedBytes)
 		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
 		k := openTestExchange(t, testContext(t), node.client)
 		k.send(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
 		if err := k.errorOfNext(3); !errors.Is(err, sema.ErrFull) {
 			t.Errorf("wait beyond the limit: got %v, want ErrFull", err)
 		}
-		first, second := w.next(t), w.next(t)
+		first := w.next(t)
+		second := w.next(t)
 		if now, most := waits.Read(); now != 2 || most != 2 {
 			t.Errorf("got %d waiting calls with a limit of %d", now, most)
 		}
@@ -140,7 +142,8 @@ func TestFollowerForwardsWaitsOnOneStream(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
 		const waits = 20
-		e, calls := newFakeLeaders(), transport.NewCalls()
+		e := newFakeLeaders()
+		calls := transport.NewCalls()
 		leader := serveWith(t, transport.ServerConfig{NodeID: "n1", Calls: calls, FromNodes: true})
 		follower := serveAwaiting(t, "n2", newPeers(t), e)
 		holdA(t, leader.client)

@@ -103,7 +103,8 @@ func (o lockOptions) terms() (terms sema.Terms) {
 // termsSamples returns every valid combination of fields that is not empty. Numbers differ between fields, so that a
 // mix-up shows.
 func termsSamples(t *testing.T) []lockOptions {
-	samples, paths := []lockOptions{{}}, []string{}
+	samples := []lockOptions{{}}
+	paths := []string{}
 	visitOptions(reflect.ValueOf(new(sema.Terms)).Elem(), "", func(path string, field reflect.Value) {
 		n := 50 - len(paths) // decreases, because a weight must not exceed the permit limit before it
 		value, ok := map[reflect.Type]any{reflect.TypeFor[int](): n, reflect.TypeFor[time.Duration](): time.Duration(n) * time.Minute,
@@ -155,7 +156,8 @@ func throughLog(t *testing.T, terms sema.Terms) sema.Terms {
 // that it selects. Commands bypass the log's codec, as they do on a leader.
 func throughSnapshot(blocked func(names []string) string) func(*testing.T, sema.Terms) sema.Terms {
 	return func(t *testing.T, terms sema.Terms) sema.Terms {
-		machine, index := fsm.New(), uint64(0)
+		machine := fsm.New()
+		index := uint64(0)
 		apply := func(c fsm.Command) fsm.Result {
 			index++
 			results := make([]fsm.Result, 1)
@@ -228,7 +230,8 @@ func throughExchange(method wire.Method) func(*testing.T, sema.Terms) sema.Terms
 func asOptions[O any](t *testing.T, terms sema.Terms) (options O) {
 	from := reflect.ValueOf(terms)
 	for i := range from.NumField() {
-		name, value := from.Type().Field(i).Name, from.Field(i)
+		name := from.Type().Field(i).Name
+		value := from.Field(i)
 		if parts, ok := value.Interface().(sema.Parts); ok {
 			value = reflect.ValueOf(slices.Collect(parts.All()))
 		}

@@ -33,13 +33,15 @@ func (n *touchNode) TouchAll(context.Context, transport.TouchAllRequest) ([]tran
 func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
 	testutil.Slow(t)
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		ctx := testContext(t)
 		req := transport.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), LowestOpen: 3}}
 		for i := range 300 {
 			m := acquireA()
-			m.Name, m.Attempt = fmt.Sprint("n", i), nil
+			m.Name = fmt.Sprint("n", i)
+			m.Attempt = nil
 			held, err := leader.client.Acquire(ctx, m)
 			if err != nil {
 				t.Fatal(err)
@@ -82,7 +84,8 @@ func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
 		c := serveBackend(t, "n1", n, nil, nil).client
 		var want []error
 		add := func(err, comesBackAs error) {
-			n.outcomes, want = append(n.outcomes, transport.TouchOutcome{Err: err}), append(want, comesBackAs)
+			n.outcomes = append(n.outcomes, transport.TouchOutcome{Err: err})
+			want = append(want, comesBackAs)
 		}
 		add(nil, nil)
 		for _, row := range wireErrors {
@@ -195,7 +198,8 @@ func TestLargestTouchAllFitsInMessage(t *testing.T) {
 		for i := range n.outcomes {
 			n.outcomes[i].ExpiresAt = cannedTime.Add(time.Duration(i))
 		}
-		leader, follower := serveBackend(t, "n1", n, nil, nil), serve(t, "n2", newPeers(t))
+		leader := serveBackend(t, "n1", n, nil, nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		resp, err := follower.client.TouchAll(testContext(t), manyHolds(transport.MaxTouches, 8))
 		if err != nil {

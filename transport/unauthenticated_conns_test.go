@@ -47,7 +47,8 @@ func TestIncompleteUnauthenticatedMessagesAreLimited(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		log := new(testutil.Buffer)
 		g := serveSecured(t, true, func(c *transport.ServerConfig) {
-			c.MaxConns, c.Logger = 100, hclog.New(&hclog.LoggerOptions{Output: log})
+			c.MaxConns = 100
+			c.Logger = hclog.New(&hclog.LoggerOptions{Output: log})
 		})
 		conn, f := dialUnauthenticated(t, g)
 		gone := make(chan struct{})

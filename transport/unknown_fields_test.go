@@ -44,11 +44,13 @@ func waitWith(terms *semav1.Terms) *semav1.WaitRequest {
 
 func TestUnknownLockOptionIsRejected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		ctx := testContext(t)
 		for _, node := range []*testNode{leader, follower} {
-			stream, id := openTestExchange(t, ctx, node.client), uint64(0)
+			stream := openTestExchange(t, ctx, node.client)
+			id := uint64(0)
 			exchange := func(call *semav1.Call) error {
 				id++
 				call.Id = id

@@ -39,7 +39,8 @@ func TestStopEndsWaitsAsUnknown(t *testing.T) {
 		{"follower", func(_, follower *testNode) *testNode { return follower }},
 	} {
 		runVirtual(t, tc.what, func(t *testing.T) {
-			leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), newFakeLeaders())
+			leader := serve(t, "n1", nil)
+			follower := serveAwaiting(t, "n2", newPeers(t), newFakeLeaders())
 			follower.follow("n1", leader.addr)
 			holdA(t, leader.client)
 			stopped := tc.stop(leader, follower)
@@ -138,7 +139,8 @@ func TestDisconnectCancelsWait(t *testing.T) {
 	} {
 		for _, through := range []string{"directly", "through a follower"} {
 			runVirtual(t, tc.what+", "+through, func(t *testing.T) {
-				leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+				leader := serve(t, "n1", nil)
+				follower := serve(t, "n2", newPeers(t))
 				follower.follow("n1", leader.addr)
 				holdA(t, leader.client)
 				target := leader
@@ -164,7 +166,8 @@ func TestDisconnectCancelsWait(t *testing.T) {
 // cancellation.
 func TestWaitDeadlineReachesBackendAsTimeout(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		holdA(t, leader.client)
 		for _, target := range []*testNode{leader, follower} {
@@ -243,7 +246,8 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 			testutil.Receive(t, "positions to be sent", reported)
 			for i := range 200 {
 				m := acquireA()
-				m.Name, m.Attempt = fmt.Sprint("other ", i), nil
+				m.Name = fmt.Sprint("other ", i)
+				m.Attempt = nil
 				if _, err := node.client.Acquire(testContext(t), m); err != nil {
 					t.Fatalf("another call, on the same connection: %v", err)
 				}
@@ -271,7 +275,8 @@ func TestManyWaitsOnOneConnectionAreFIFO(t *testing.T) {
 		for i := range streams {
 			m := waitForA(1, false)
 			m.Owner = fmt.Sprint("owner ", i)
-			m.Attempt.Seq, m.Attempt.LowestOpen = uint64(i%ofOneClient+1), 1
+			m.Attempt.Seq = uint64(i%ofOneClient + 1)
+			m.Attempt.LowestOpen = 1
 			m.Attempt.Client = id16(byte(i / ofOneClient))
 			m.Attempt.Client[1] = 1
 			streams[i] = startWait(t, ctx, node.client, m)

@@ -150,7 +150,9 @@ func TestWaitReachesBackendUnchanged(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		node := serve(t, "n1", nil)
 		m := waitForA(9, true)
-		m.Attempt.Seq, m.Attempt.LowestOpen, m.Attempt.Retry = 7, 5, true
+		m.Attempt.Seq = 7
+		m.Attempt.LowestOpen = 5
+		m.Attempt.Retry = true
 		expectGrant(t, startWait(t, testContext(t), node.client, m), "owner 9")
 		want := fakenode.Wait{AcquireRequest: transport.AcquireRequest{Name: "a", Owner: "owner 9", Timeout: 30 * time.Second, Retry: true, Positions: true,
 			Attempt: sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 7, LowestOpen: 5}}}
@@ -200,7 +202,8 @@ func TestInvalidWaitsDoNotReachTheBackend(t *testing.T) {
 
 func TestFollowerForwardsWaitAndRelaysPositions(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		ctx := testContext(t)
 		release := holdA(t, follower.client)
@@ -221,7 +224,8 @@ func TestFollowerForwardsWaitAndRelaysPositions(t *testing.T) {
 func TestWaitIsForwardedAfterElection(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		e := newFakeLeaders()
-		leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+		leader := serve(t, "n1", nil)
+		follower := serveAwaiting(t, "n2", newPeers(t), e)
 		release := holdA(t, leader.client)
 		follower.loseLeader()
 		stream := startWait(t, testContext(t), follower.client, waitForA(1, false))
@@ -238,7 +242,8 @@ func TestWaitIsForwardedAfterElection(t *testing.T) {
 func TestForwardedWaitEndsOnLeaderChange(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		e := newFakeLeaders()
-		leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+		leader := serve(t, "n1", nil)
+		follower := serveAwaiting(t, "n2", newPeers(t), e)
 		holdA(t, leader.client)
 		atLeader := waitContexts(&leader.Node)
 		follower.follow("n1", leader.addr)
@@ -255,7 +260,8 @@ func TestForwardedWaitEndsOnLeaderChange(t *testing.T) {
 
 func TestForwardedWaitIsUnknownIfLeaderDies(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		leader := serve(t, "n1", nil)
+		follower := serve(t, "n2", newPeers(t))
 		holdA(t, leader.client)
 		follower.follow("n1", leader.addr)
 		stream := startWait(t, testContext(t), follower.client, waitForA(1, false))

@@ -16,7 +16,8 @@ import (
 // A client whose certificate is rejected receives the reason, even if the server closes the connection
 // before the client's first write.
 func TestWriteReportsRejectedCertificate(t *testing.T) {
-	ca, another := pkitest.New(t), pkitest.New(t)
+	ca := pkitest.New(t)
+	another := pkitest.New(t)
 	f := newTLSDir(t)
 	f.put(another.Issue(pkitest.AsClient), ca.PEM)
 	cfg := f.config()
@@ -37,7 +38,9 @@ func TestWriteReportsRejectedCertificate(t *testing.T) {
 		raw, err := listener.Accept()
 		if err == nil {
 			server := ca.Config(nil)
-			server.ClientAuth, server.ClientCAs, server.NextProtos = tls.RequireAndVerifyClientCert, ca.Pool(), []string{"h2"}
+			server.ClientAuth = tls.RequireAndVerifyClientCert
+			server.ClientCAs = ca.Pool()
+			server.NextProtos = []string{"h2"}
 			err = tls.Server(raw, server).Handshake()
 			raw.Close()
 		}

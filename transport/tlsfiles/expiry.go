@@ -24,7 +24,8 @@ const (
 )
 
 func urgencyOf(c *x509.Certificate, now time.Time) urgency {
-	left, life := c.NotAfter.Sub(now), c.NotAfter.Sub(c.NotBefore)
+	left := c.NotAfter.Sub(now)
+	life := c.NotAfter.Sub(c.NotBefore)
 	switch {
 	case left < 0:
 		return expired
@@ -39,27 +40,35 @@ func urgencyOf(c *x509.Certificate, now time.Time) urgency {
 // warnOfExpiry logs the most urgent expiry among the certificates, once a day and whenever the urgency
 // rises. f.mu must be held, unless f is not shared yet.
 func (f *Files) warnOfExpiry(m *material, now time.Time) {
-	worst, path, first := notExpiring, f.cfg.Cert, m.leaf
+	worst := notExpiring
+	path := f.cfg.Cert
+	first := m.leaf
 	for _, c := range m.chain {
 		if u := urgencyOf(c, now); u > worst {
-			worst, first = u, c
+			worst = u
+			first = c
 		}
 	}
 	for _, a := range m.authorities {
 		if u := urgencyOf(a, now); u > worst {
-			worst, path, first = u, f.cfg.CA, a
+			worst = u
+			path = f.cfg.CA
+			first = a
 		}
 	}
 	if worst == notExpiring || worst <= f.warnedUrgency && now.Sub(f.warnedAt) < repeatEvery {
 		return
 	}
-	f.warnedAt, f.warnedUrgency = now, worst
-	log, message := f.cfg.Logger.Warn, "certificate expires soon: renew it"
+	f.warnedAt = now
+	f.warnedUrgency = worst
+	log := f.cfg.Logger.Warn
+	message := "certificate expires soon: renew it"
 	switch worst {
 	case expiresVerySoon:
 		log = f.cfg.Logger.Error
 	case expired:
-		log, message = f.cfg.Logger.Error, "certificate has expired and new connections will fail: renew it"
+		log = f.cfg.Logger.Error
+		message = "certificate has expired and new connections will fail: renew it"
 	}
 	log(message, "file", path, "subject", first.Subject, "expires", formatTime(first.NotAfter))
 }

@@ -281,7 +281,8 @@ func TestOpenReportsAllErrors(t *testing.T) {
 
 // New connections use the renewed certificate and CA.
 func TestServerUsesReloadedFiles(t *testing.T) {
-	before, after := pkitest.New(t), pkitest.New(t)
+	before := pkitest.New(t)
+	after := pkitest.New(t)
 	dir := newTLSDir(t)
 	dir.put(before.Issue(nil), before.PEM)
 	files := dir.open()

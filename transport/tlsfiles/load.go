@@ -49,7 +49,9 @@ func read(cfg Config) (c contents) {
 		}
 		return data
 	}
-	c.cert, c.key, c.ca = file("certificate", cfg.Cert), file("key", cfg.Key), file("CA certificate", cfg.CA)
+	c.cert = file("certificate", cfg.Cert)
+	c.key = file("key", cfg.Key)
+	c.ca = file("CA certificate", cfg.CA)
 	c.sum = checksum(c.cert, c.key, c.ca)
 	return c
 }
@@ -64,7 +66,8 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 		if err != nil {
 			errs = append(errs, err)
 		} else {
-			m.leaf, certs = pair.Leaf, []tls.Certificate{pair}
+			m.leaf = pair.Leaf
+			certs = []tls.Certificate{pair}
 		}
 	}
 	var pool *x509.CertPool
@@ -86,7 +89,8 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, SessionTicketsDisabled: true}
 	m.chain, _ = pki.ChainOf(m.peer)
 	if pool != nil {
-		m.server.ClientCAs, m.server.ClientAuth = pool, tls.RequireAndVerifyClientCert
+		m.server.ClientCAs = pool
+		m.server.ClientAuth = tls.RequireAndVerifyClientCert
 		if cfg.Optional {
 			m.server.ClientAuth = tls.VerifyClientCertIfGiven
 		}

@@ -16,9 +16,11 @@ func TestTruncatedFilesAreRejected(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	t.Parallel()
-	ca, other := pkitest.New(t), pkitest.New(t)
+	ca := pkitest.New(t)
+	other := pkitest.New(t)
 	pair := ca.Issue(nil)
-	chain, bundle := slices.Concat(pair.Cert, other.PEM), slices.Concat(ca.PEM, other.PEM)
+	chain := slices.Concat(pair.Cert, other.PEM)
+	bundle := slices.Concat(ca.PEM, other.PEM)
 	cfg := Config{Cert: "cert.pem", Key: "key.pem", CA: "ca.pem", Use: Node}
 	for name, whole := range map[string][]byte{cfg.Cert: chain, cfg.CA: bundle} {
 		end := len(whole) - len(other.PEM) // end of the first certificate

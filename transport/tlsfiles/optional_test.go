@@ -11,12 +11,14 @@ import (
 
 // With Optional, a client needs no certificate, but one from another CA is still rejected.
 func TestOptionalClientCertificate(t *testing.T) {
-	ca, other := pkitest.New(t), pkitest.New(t)
+	ca := pkitest.New(t)
+	other := pkitest.New(t)
 	dir := newTLSDir(t)
 	dir.put(ca.Issue(nil), ca.PEM)
 	for _, optional := range []bool{false, true} {
 		cfg := dir.config()
-		cfg.Use, cfg.Optional = tlsfiles.Server, optional
+		cfg.Use = tlsfiles.Server
+		cfg.Optional = optional
 		files, err := tlsfiles.Open(cfg)
 		if err != nil {
 			t.Fatal(err)
