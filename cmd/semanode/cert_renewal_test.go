@@ -91,10 +91,12 @@ func TestReplacedSecretsKeepOwnerAndGroupAccess(t *testing.T) {
 
 func TestCertKeepRenewsWhenAnotherCASigns(t *testing.T) {
 	t.Parallel()
-	old, next := newCertDir(t), newCertDir(t)
+	old := newCertDir(t)
+	next := newCertDir(t)
 	for _, kind := range []string{"node", "client", "gateway"} {
 		for _, bundle := range []string{old.read("ca.pem") + next.read("ca.pem"), next.read("ca.pem") + old.read("ca.pem")} {
-			source, d := certDir{t, dataDir(t)}, certDir{t, dataDir(t)}
+			source := certDir{t, dataDir(t)}
+			d := certDir{t, dataDir(t)}
 			keep := func(signer certDir) result {
 				return d.cert(kind+" a --keep --with-ca", "--ca", source.path("ca.pem"), "--ca-key", signer.path("ca-key.pem"))
 			}

@@ -60,7 +60,8 @@ func TestCertCreatesAndShowsCertificates(t *testing.T) {
 func TestCertKeepPreservesValidFiles(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	ca, dir := t.TempDir(), filepath.Join(t.TempDir(), "nodes")
+	ca := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "nodes")
 	authority := []string{"cert", "ca", "--keep", "--dir", ca}
 	node := []string{"cert", "node", "n1", "--keep", "--dir", dir, "--ca", filepath.Join(ca, "ca.pem"), "--ca-key", filepath.Join(ca, "ca-key.pem"), "--with-ca"}
 	made := runInProcess(t, nil, authority...).mustSucceed(t) + runInProcess(t, nil, node...).mustSucceed(t)

@@ -102,7 +102,8 @@ func TestChaosLeavesNoProcessBehind(t *testing.T) {
 			if signal.Ignored(sig) && sig == syscall.SIGHUP {
 				t.Skip("chaos would inherit the ignored SIGHUP")
 			}
-			file, tmp := filepath.Join(t.TempDir(), "pids"), dataDir(t)
+			file := filepath.Join(t.TempDir(), "pids")
+			tmp := dataDir(t)
 			script := `echo pid $$ >> "$PIDS"; ` + asWorker + `lock job --ttl 1h -- sh -c 'sleep 600 & printf "pid %s\n" $$ $! $PPID >> "$PIDS"; wait'`
 			p := startEnv(t, []string{"PIDS=" + file, "TMPDIR=" + tmp},
 				"chaos", "--workers", "2", "--faults", "pause", "--", "sh", "-c", script, os.Args[0])

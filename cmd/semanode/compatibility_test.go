@@ -58,7 +58,8 @@ func TestReleasedFlagsStillWork(t *testing.T) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			line := flagLine(cmd, f)
 			lines = append(lines, line)
-			flags[line], of[line] = f, cmd
+			flags[line] = f
+			of[line] = cmd
 		})
 	}
 	for _, line := range recordedLines(t, "flags.txt", lines) {

@@ -25,7 +25,9 @@ func TestConfigCheckWarnsAboutInsecureSettings(t *testing.T) {
 	must(t, writeWhole(path("access.yaml"), []byte(accessRules), 0o600))
 	const here, reached = "127.0.0.1", "10.0.0.1"
 	tls := []string{"--tls-cert", path("n1.pem"), "--tls-key", path("n1-key.pem")}
-	peers, clients, rules := []string{"--peer-tls-ca", path("ca.pem")}, []string{"--tls-client-ca", path("ca.pem")}, []string{"--access-file", path("access.yaml")}
+	peers := []string{"--peer-tls-ca", path("ca.pem")}
+	clients := []string{"--tls-client-ca", path("ca.pem")}
+	rules := []string{"--access-file", path("access.yaml")}
 	for _, tc := range []struct {
 		name, host string
 		flags      [][]string
@@ -79,7 +81,8 @@ func TestServeWarnsAboutInsecureSettings(t *testing.T) {
 // scripts parse the table.
 func TestStatusWarnsAboutNodeWithoutAccessControl(t *testing.T) {
 	t.Parallel()
-	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
+	dir := dataDir(t)
+	addrs := []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(accessRules), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
@@ -95,7 +98,8 @@ func TestStatusWarnsAboutNodeWithoutAccessControl(t *testing.T) {
 
 func TestJoinFailsWithoutRequiredAccessFile(t *testing.T) {
 	t.Parallel()
-	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr()}
+	dir := dataDir(t)
+	addrs := []string{loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(accessRules+"required: true\n"), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")

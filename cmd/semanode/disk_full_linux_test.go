@@ -40,7 +40,8 @@ func TestServeExitsWhenDiskIsFull(t *testing.T) {
 				testutil.Long(t)
 			}
 			t.Parallel()
-			dir, addr := t.TempDir(), loopback.FreeAddr()
+			dir := t.TempDir()
+			addr := loopback.FreeAddr()
 			p := startWith(t, privateDisk(t, dir, size), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
 				"--grpc-addr", "127.0.0.1:0", "--log-level", "off", "--log-store", store)
 			p.waitForStdout("is ready")
@@ -121,7 +122,8 @@ func acquireUntil(t *testing.T, endpoint string, done <-chan struct{}, full func
 // A node without space for its first WAL segment reports that and does not start.
 func TestServeFailsOnTooSmallDisk(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), loopback.FreeAddr()
+	dir := t.TempDir()
+	addr := loopback.FreeAddr()
 	p := startWith(t, privateDisk(t, dir, "96k"), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
 		"--grpc-addr", "127.0.0.1:0", "--log-level", "off")
 	expectContains(t, p.result().mustFail(t, exitFailed), "cannot open the log "+dir+"/wal", "no space left on device")

@@ -209,7 +209,8 @@ func (doc *docRunner) begin(text string) *process {
 	p.cmd.Dir = doc.dir
 	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + doc.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(doc.data),
 		endpointsEnv + "=" + doc.localize("127.0.0.1:7362")}, doc.env)
-	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
+	p.cmd.Stdout = &p.stdout
+	p.cmd.Stderr = &p.stderr
 	p.begin()
 	return p
 }

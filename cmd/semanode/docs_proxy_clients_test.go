@@ -44,7 +44,10 @@ func startWaiter(t *testing.T, endpoint, dir, program string, args ...string) fu
 	t.Helper()
 	var out testutil.Buffer
 	cmd := exec.CommandContext(testContext(t), program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), "SEMANODE_ENDPOINTS="+endpoint), &out, &out
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "SEMANODE_ENDPOINTS="+endpoint)
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	must(t, cmd.Start())
 	wait := sync.OnceValues(func() (string, error) {
 		err := cmd.Wait()

@@ -46,7 +46,8 @@ func startProxy(t *testing.T, program, node string, edits ...string) (api httpEn
 	if block == nil {
 		t.Fatalf("docs/http.md has no configuration for %s", program)
 	}
-	addr, dir := loopback.FreeAddr(), t.TempDir()
+	addr := loopback.FreeAddr()
+	dir := t.TempDir()
 	grpcAddr = addr
 	if program == "nginx" {
 		grpcAddr = loopback.FreeAddr()
@@ -63,7 +64,8 @@ func startProxy(t *testing.T, program, node string, edits ...string) (api httpEn
 	file := filepath.Join(dir, "proxy.conf")
 	args := []string{"-db", "-n", "100", "-f", file}
 	if program == "nginx" {
-		config, args = fmt.Sprintf(nginxMain, config), []string{"-p", dir, "-c", file}
+		config = fmt.Sprintf(nginxMain, config)
+		args = []string{"-p", dir, "-c", file}
 	}
 	must(t, os.WriteFile(file, []byte(config), 0o600))
 

@@ -104,9 +104,11 @@ func commandTable(root *cobra.Command) string {
 		name := "`" + path + "`"
 		omitted := []string{"timeout"} // another name for --ttl
 		if callsCluster(cmd) {
-			name, omitted = name+"*", append(omitted, connectionFlags...)
+			name += "*"
+			omitted = append(omitted, connectionFlags...)
 			if hasDefault(cmd, "rpc-timeout", "10s") && hasDefault(cmd, "output", "text") {
-				name, omitted = name+"‡", append(omitted, "rpc-timeout", "output")
+				name += "‡"
+				omitted = append(omitted, "rpc-timeout", "output")
 			}
 		}
 		var flags []string

@@ -70,7 +70,8 @@ func TestDocumentedCAReplacementKeepsLocks(t *testing.T) {
 		t.Cleanup(func() { cl.Close() })
 		return cl
 	}
-	check, old := c.holdLock(dial()), d.read("ca.pem")
+	check := c.holdLock(dial())
+	old := d.read("ca.pem")
 	for _, step := range []string{"cert ca --dir new", "mv new/ca-key.pem", "mv new/ca.pem"} {
 		for _, p := range c.processes {
 			p.waitForOutput(&p.stderr, "loaded certificate", 2) // renew counts these lines
@@ -93,7 +94,8 @@ func TestDocumentedSwitchToPeerTLSKeepsLocks(t *testing.T) {
 	c := startNodes(t, 3)
 	check := c.holdLock(c.client())
 	for i := range c.processes {
-		id, config := localID(i), ""
+		id := localID(i)
+		config := ""
 		for args := c.args(i)[1:]; len(args) > 0; args = args[2:] {
 			config += strings.TrimPrefix(args[0], "--") + ": " + args[1] + "\n"
 		}

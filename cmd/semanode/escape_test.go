@@ -41,8 +41,12 @@ func wantEscaped(t testing.TB, what string, r result) {
 func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
-	sh, dir := shell{t, l.endpoints}, t.TempDir()
-	name, pool, free, owner := "job"+hidden, "pool"+hidden, "free"+hidden, "eve"+hidden
+	sh := shell{t, l.endpoints}
+	dir := t.TempDir()
+	name := "job" + hidden
+	pool := "pool" + hidden
+	free := "free" + hidden
+	owner := "eve" + hidden
 	check := func(run func(...string) result, args ...string) {
 		t.Helper()
 		wantEscaped(t, strings.Join(args, " "), run(args...))

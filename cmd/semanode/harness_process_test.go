@@ -53,7 +53,8 @@ func prepare(t testing.TB, by, env []string, args ...string) *process {
 	p.cmd = exec.Command(line[0], line[1:]...)
 	p.cmd.Env = append(os.Environ(), asSemanode, "TMPDIR="+dataDir(t))
 	p.cmd.Env = append(p.cmd.Env, env...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
+	p.cmd.Stdout = &p.stdout
+	p.cmd.Stderr = &p.stderr
 	return p
 }
 

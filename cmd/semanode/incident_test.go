@@ -39,7 +39,8 @@ func TestOperatorQuestionsAfterRestarts(t *testing.T) {
 	expired := l.get("printer")
 	l.lock("printer", []string{"--owner", "bob", "--quiet"}, "true").want(exitOK, "")
 
-	jobA, jobB := startNestedLock(l, "job-a", "accounts", "ledger"), startNestedLock(l, "job-b", "ledger", "accounts")
+	jobA := startNestedLock(l, "job-a", "accounts", "ledger")
+	jobB := startNestedLock(l, "job-b", "ledger", "accounts")
 	jobA.createFile()
 	l.waiting("ledger", 1)
 

@@ -101,7 +101,8 @@ func TestCommandsShowMultiLocksAndReservations(t *testing.T) {
 func TestMultiLockOutputIsEscaped(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
-	sh, odd := shell{t, l.endpoints}, "b"+hidden
+	sh := shell{t, l.endpoints}
+	odd := "b" + hidden
 	sh.run("acquire", "c", "--also", odd, "--ttl", "1h").mustSucceed(t)
 	waiter := l.lock("a", []string{"--also", odd, "--owner", "eve" + hidden}, "true")
 	waiter.waitForStderr("position 1")
@@ -121,7 +122,8 @@ func TestRandomPairsProgressThroughFailover(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needPrograms(t, "flock")
-	c, dir := startNodes(t, 3), t.TempDir()
+	c := startNodes(t, 3)
+	dir := t.TempDir()
 	cl := c.client()
 	sh := shell{t, c.endpoints()}
 	testutil.Until(t, "the leader has enabled multi-locks", func() bool { // it rejects them for a moment if a node starts late
@@ -136,10 +138,13 @@ func TestRandomPairsProgressThroughFailover(t *testing.T) {
 		workers.Go(func() {
 			for ctx.Err() == nil {
 				order := rand.Perm(5)
-				a, b := fmt.Sprint("name", order[0]), fmt.Sprint("name", order[1])
+				a := fmt.Sprint("name", order[0])
+				b := fmt.Sprint("name", order[1])
 				cmd := exec.CommandContext(ctx, os.Args[0], "lock", a, "--also", b, "--endpoints", c.endpoints(), "--ttl", "2m", "-q", "--",
 					"flock", "-n", "-E", "99", a, "flock", "-n", "-E", "99", b, "sleep", "0.02")
-				cmd.Dir, cmd.Stdin, cmd.Env = dir, stdin, append(os.Environ(), asSemanode)
+				cmd.Dir = dir
+				cmd.Stdin = stdin
+				cmd.Env = append(os.Environ(), asSemanode)
 				if out, err := cmd.CombinedOutput(); err == nil {
 					runs[i].Add(1)
 				} else if ctx.Err() == nil {

@@ -47,7 +47,9 @@ func runnerMain(times string) int {
 	ctx, stop := exit.WithInterrupt(context.Background())
 	defer stop()
 	all := strings.Split(times+",1h", ",")
-	windDown, left, before := mustParse(all[0]), mustParse(all[1]), mustParse(all[2])
+	windDown := mustParse(all[0])
+	left := mustParse(all[1])
+	before := mustParse(all[2])
 	hold := newFakeLease(before, left)
 	signals, release := child.TakeSignals(ctx)
 	defer release()
@@ -134,10 +136,13 @@ func startRunnerWith(t testing.TB, stderr *os.File, times string, args ...string
 	r := &runner{process: &process{t: t, args: strings.Join(args, " "), done: make(chan struct{})}}
 	childLease, hold := pipe(t)
 	childStdin, stdin := pipe(t)
-	r.stdin, r.hold = stdin, hold
+	r.stdin = stdin
+	r.hold = hold
 	r.cmd = exec.Command(os.Args[0], args...)
 	r.cmd.Env = append(os.Environ(), asRunner+"="+times)
-	r.cmd.Stdin, r.cmd.Stdout, r.cmd.Stderr = childStdin, &r.stdout, &r.stderr
+	r.cmd.Stdin = childStdin
+	r.cmd.Stdout = &r.stdout
+	r.cmd.Stderr = &r.stderr
 	if stderr != nil {
 		r.cmd.Stderr = stderr
 	}

@@ -68,7 +68,8 @@ func (l *locks) startNest(name, job string, flags []string, levels ...level) *ne
 
 // queueWaiters queues the waiters whose results [nest.wantNoOverlap] checks.
 func (l *locks) queueWaiters(n *nest) {
-	all, ctx := pids(n.stdout.String()), l.t.Context()
+	all := pids(n.stdout.String())
+	ctx := l.t.Context()
 	killAfterFailure(l.t, all)
 	for _, name := range n.names {
 		overlap := make(chan error, 1)
@@ -307,7 +308,8 @@ func TestDetachedProcessesOutliveLock(t *testing.T) {
 				tc.detach+` sh -c 'echo $$ >&5; exec sleep 120' 4>&- & `+
 				`until [ -s "$1/pid" ]; do sleep 0.03; done; echo pid $(cat "$1/pid") >&4; echo ready >&4; read line`)
 			r.waitForStdout("ready\n")
-			daemon, watchdog := pids(r.stdout.String()), watchdogOf(t, r.cmd.Process.Pid)
+			daemon := pids(r.stdout.String())
+			watchdog := watchdogOf(t, r.cmd.Process.Pid)
 			tc.end(r)
 			r.result()
 			waitUntilGone(t, []int{watchdog})
@@ -335,7 +337,8 @@ func TestInheritedChildrenOutliveLock(t *testing.T) {
 		p := prepare(t, nil, []string{"S=" + os.Args[0], endpointsEnv + "=" + l.endpoints})
 		sh, err := exec.LookPath("sh")
 		must(t, err)
-		p.cmd.Path, p.cmd.Args = sh, slices.Concat([]string{"sh", "-c", script, "sh", name}, shortLease, []string{"--", "sh", "-c", tc.job})
+		p.cmd.Path = sh
+		p.cmd.Args = slices.Concat([]string{"sh", "-c", script, "sh", name}, shortLease, []string{"--", "sh", "-c", tc.job})
 		p.begin()
 		got := p.result()
 		helper := running(pids(got.stdout))

@@ -73,7 +73,8 @@ func TestAcquireOneOfPrintsTheMember(t *testing.T) {
 
 func TestAcquireOneOfPrintsWorkingReleaseCommand(t *testing.T) {
 	t.Parallel()
-	l, doc := startLocks(t), newDocRunner(t)
+	l := startLocks(t)
+	doc := newDocRunner(t)
 	sh := shell{t, l.endpoints}
 	for member, format := range map[string]string{"rig/a": "json", "Bob's $rig *": "text", "-rig": "text"} {
 		args := []string{"acquire", "rigs", "--one-of=" + member, "--ttl", "1h", "-o", format}

@@ -22,7 +22,8 @@ func TestCommandsShowPermitsAndSlots(t *testing.T) {
 	}
 	_, ann := acquire("ann", "--permits", "4")
 	_, bob := acquire("bob", "--permits", "4", "--weight", "2")
-	first, second := ann["token"].(string), bob["token"].(string)
+	first := ann["token"].(string)
+	second := bob["token"].(string)
 	if text := describeJSON(ann["slots"], bob["slots"], ann["fence"], bob["fence"], bob["holding"]); text != "[0] [1 2] "+first+" "+second+","+first+" 2" {
 		t.Errorf("slots, fences and holder count are %s", text)
 	}

@@ -53,7 +53,8 @@ func TestLockLossKillsCommand(t *testing.T) {
 
 func TestKillTimeLeavesQuarterOfWindDown(t *testing.T) {
 	t.Parallel()
-	c, began := child.Command{WindDown: 12 * time.Second}, time.Now()
+	c := child.Command{WindDown: 12 * time.Second}
+	began := time.Now()
 	for left, want := range map[time.Duration]time.Duration{
 		time.Hour:        9 * time.Second,
 		12 * time.Second: 9 * time.Second,

@@ -39,7 +39,9 @@ func startSession(t testing.TB, times string, line ...string) *session {
 	s.hold = hold
 	s.cmd = exec.Command(line[0], line[1:]...)
 	s.cmd.Env = append(os.Environ(), "RUN="+os.Args[0], asRunner+"="+times)
-	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = screen, screen, screen
+	s.cmd.Stdin = screen
+	s.cmd.Stdout = screen
+	s.cmd.Stderr = screen
 	s.cmd.ExtraFiles = []*os.File{childLease}
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	s.read.Go(func() { _, _ = io.Copy(&s.stdout, keyboard) }) // until the last process closes the terminal

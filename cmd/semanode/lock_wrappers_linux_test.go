@@ -96,7 +96,8 @@ func TestWrappedJobStopsBeforeNextGrant(t *testing.T) {
 					}
 					args = slices.Concat(args, strings.Fields(w.wrapper), []string{wrappedJob})
 					p, lock := startWrapped(t, layout == "nested on a terminal", w.restrict, args)
-					n, step := &nest{lockProcess: &lockProcess{process: p}, names: names}, pids(p.stdout.String())[0]
+					n := &nest{lockProcess: &lockProcess{process: p}, names: names}
+					step := pids(p.stdout.String())[0]
 					killAtEnd(t, step)
 					if w.restrict == "" {
 						l.queueWaiters(n)
@@ -191,7 +192,8 @@ func TestDaemonsOfWrappersOutliveLock(t *testing.T) {
 				t.Parallel()
 				r := startRunnerOf(t, "200ms,0s", "env", "D="+daemon, "sh", "-c", tc.script) // SIGKILL at once, or runuser would kill its child
 				r.waitForStdout("ready")
-				pid, watchdog := pids(r.stdout.String()), watchdogOf(t, r.cmd.Process.Pid)
+				pid := pids(r.stdout.String())
+				watchdog := watchdogOf(t, r.cmd.Process.Pid)
 				killAtEnd(t, pid[0])
 				switch event {
 				case "exit":

@@ -10,7 +10,8 @@ import (
 // The log of a node can be converted only while the node is stopped.
 func TestConvertLogStore(t *testing.T) {
 	t.Parallel()
-	dir, addr := dataDir(t), loopback.FreeAddr()
+	dir := dataDir(t)
+	addr := loopback.FreeAddr()
 	serve := []string{"serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1=" + addr, "--log-level", "off"}
 	p := start(t, append(serve, "--log-store", "boltdb")...)
 	p.waitForStdout("is ready")

@@ -25,7 +25,8 @@ func TestMembersJoinAndLeave(t *testing.T) {
 		p.waitForStdout("is ready")
 		return p
 	}
-	n2, n3 := join("n2"), join("n3")
+	n2 := join("n2")
+	n3 := join("n3")
 	members := func() (all membersJSON) {
 		t.Helper()
 		if err := json.Unmarshal([]byte(semanode(t, append([]string{"members", "-o", "json"}, endpointFlags...)...).mustSucceed(t)), &all); err != nil {

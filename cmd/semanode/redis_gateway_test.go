@@ -43,7 +43,8 @@ func dialGateway(t *testing.T, addr string) redisConn {
 	t.Helper()
 	network := "tcp"
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
-		network, addr = "unix", path
+		network = "unix"
+		addr = path
 	}
 	conn, err := net.Dial(network, addr)
 	must(t, err)
@@ -136,7 +137,9 @@ func TestRedisClientAndLockExcludeEachOther(t *testing.T) {
 // The gateway starts and is live without a cluster, and becomes ready when the cluster does.
 func TestRedisGatewayStartsBeforeCluster(t *testing.T) {
 	t.Parallel()
-	notify, metrics, c := filepath.Join(socketDir(t), "notify"), loopback.FreeAddr(), newNodes(t, 1)
+	notify := filepath.Join(socketDir(t), "notify")
+	metrics := loopback.FreeAddr()
+	c := newNodes(t, 1)
 	manager := listenAsManager(t, notify)
 	p, addr := startGateway(t, []string{"NOTIFY_SOCKET=" + notify}, c.endpoints(), "--metrics-addr", metrics, "--log-format", "json")
 	fetch := func(path string) string {
@@ -172,7 +175,8 @@ func TestRedisGatewayStartsBeforeCluster(t *testing.T) {
 // The gateway uses TLS on both sides, requires its password, and reloads its certificate.
 func TestRedisGatewayWithTLSAndPassword(t *testing.T) {
 	t.Parallel()
-	s, dir := startTLSCluster(t, 1), t.TempDir()
+	s := startTLSCluster(t, 1)
+	dir := t.TempDir()
 	issue := func() {
 		semanode(t, "cert", "gateway", "gateway", "--force", "--dir", dir, "--host", "127.0.0.1").mustSucceed(t)
 	}

@@ -43,7 +43,8 @@ func TestRevokedCommandsDoNotOverlapWithNextHolder(t *testing.T) {
 	l := startLocks(t)
 	all := make([]handover, testutil.Scale(2, 20))
 	for i := range all {
-		name, flags := fmt.Sprint("job/", i), slices.Clone(safeLease)
+		name := fmt.Sprint("job/", i)
+		flags := slices.Clone(safeLease)
 		revoke := []string{"revoke", name, "--wait", "0"}
 		if i%3 == 2 { // through the second name of a multi-lock
 			revoke[1] += "/also"
@@ -127,7 +128,8 @@ func TestRevokeReportsOutcome(t *testing.T) {
 
 	_, ann := sh.json("acquire", "job", "--permits", "2", "--owner", "ann", "--ttl", "1h", "--at-most", "2h")
 	_, bob := sh.json("acquire", "job", "--permits", "2", "--owner", "bob", "--ttl", "1h")
-	annToken, bobToken := ann["token"].(string), bob["token"].(string)
+	annToken := ann["token"].(string)
+	bobToken := bob["token"].(string)
 	expectContains(t, describeJSON(ann["atMost"], ann["cutoff"]), "2h0m0s", "reason:maximum")
 	expectContains(t, sh.run("revoke", "job").mustFail(t, exitBusy), "use --token to choose which one to revoke", annToken+" (ann,")
 	expectContains(t, sh.run("revoke", "job", "--token", "999").mustFail(t, exitBusy), "nothing was changed")

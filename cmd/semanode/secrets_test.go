@@ -69,7 +69,8 @@ func TestSecretsInNodeSettingsAreRedacted(t *testing.T) {
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
 	secrets := sampleSecrets(t)
 	for kind, what := range slices.Sorted(maps.Keys(secrets)) {
-		secret, n := secrets[what], 0
+		secret := secrets[what]
+		n := 0
 		servecmd.NewServe().Flags().VisitAll(func(f *pflag.Flag) {
 			// The default tier tries the token and one other kind of secret for each flag.
 			if n++; what != "token" && n%len(secrets) != kind && !testutil.LongEnabled() {

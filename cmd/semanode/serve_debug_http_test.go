@@ -32,7 +32,8 @@ func fetch(t *testing.T, url string) (code int, body string) {
 // incomplete requests.
 func TestServeDebugPorts(t *testing.T) {
 	t.Parallel()
-	metrics, profiles := loopback.FreeAddr(), loopback.FreeAddr()
+	metrics := loopback.FreeAddr()
+	profiles := loopback.FreeAddr()
 	p := start(t, serveArgs(t, "--metrics-addr", metrics, "--pprof-addr", profiles)...)
 	p.waitForStdout("is ready")
 	endless, err := net.Dial("tcp", metrics)

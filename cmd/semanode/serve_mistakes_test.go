@@ -17,7 +17,8 @@ import (
 func TestMajorityMovesThroughABackup(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
-	cl, tokens := c.client(), map[string]uint64{}
+	cl := c.client()
+	tokens := map[string]uint64{}
 	for i := range 10 {
 		if i == 5 {
 			c.processes[0].kill()
@@ -45,7 +46,8 @@ func TestMajorityMovesThroughABackup(t *testing.T) {
 		out := semanode(t, "snapshot", "save", file, "--data-dir", filepath.Join(c.dir, localID(i)), "-o", "json").mustSucceed(t)
 		must(t, json.Unmarshal([]byte(out), &b))
 		if cmp.Or(cmp.Compare(b.Term, newest.Term), cmp.Compare(b.Index, newest.Index)) > 0 {
-			newest, chosen = b, file
+			newest = b
+			chosen = file
 		}
 	}
 	moved.restore(chosen)

@@ -8,7 +8,8 @@ import (
 
 func TestServeReportsPeersThatDifferInCase(t *testing.T) {
 	t.Parallel()
-	a, b := loopback.FreeAddr(), loopback.FreeAddr()
+	a := loopback.FreeAddr()
+	b := loopback.FreeAddr()
 	args := func(id, addr, peers string) []string {
 		return []string{"serve", "--id", id, "--data-dir", dataDir(t), "--raft-addr", addr, "--grpc-addr", loopback.FreeAddr(), "--peers", peers}
 	}

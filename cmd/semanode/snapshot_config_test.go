@@ -10,10 +10,12 @@ import (
 
 func TestSnapshotRestoreReadsConfig(t *testing.T) {
 	t.Parallel()
-	endpoint, file := startEmbeddedNode(t).GRPCAddr(), filepath.Join(t.TempDir(), "sema.backup")
+	endpoint := startEmbeddedNode(t).GRPCAddr()
+	file := filepath.Join(t.TempDir(), "sema.backup")
 	semanode(t, "acquire", "job", "--owner", "alice", "--ttl", "1h", "--endpoints", endpoint).mustSucceed(t)
 	semanode(t, "snapshot", "save", file, "--endpoints", endpoint).mustSucceed(t)
-	raft, grpc := loopback.FreeAddr(), loopback.FreeAddr()
+	raft := loopback.FreeAddr()
+	grpc := loopback.FreeAddr()
 	text := fmt.Sprintf("id: n7\ncluster-name: blue\nlog-store: boltdb\npeers:\n  n7: %s\nraft-addr: %[1]s\ngrpc-addr: %s\n", raft, grpc)
 	restore := func(t *testing.T, env map[string]string, flags ...string) result {
 		return runInProcess(t, env, append([]string{"snapshot", "restore", file}, flags...)...)
@@ -27,7 +29,8 @@ func TestSnapshotRestoreReadsConfig(t *testing.T) {
 		expectContains(t, semanode(t, "get", "job", "--endpoints", grpc).mustSucceed(t), "alice")
 	})
 	t.Run("flags and variables override the file", func(t *testing.T) {
-		dir, env := t.TempDir(), map[string]string{"SEMANODE_CLUSTER_NAME": "green"}
+		dir := t.TempDir()
+		env := map[string]string{"SEMANODE_CLUSTER_NAME": "green"}
 		expectContains(t, restore(t, env, "--config", configFile(t, text+"data-dir: data"), "--data-dir", dir).mustSucceed(t), "n7 in "+dir, "green")
 	})
 	t.Run("the variable is ignored", func(t *testing.T) {

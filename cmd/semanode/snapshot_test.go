@@ -107,7 +107,8 @@ func TestSnapshotRecoversFromQuorumLoss(t *testing.T) {
 		if err != nil || info.Status != sema.Acquired {
 			t.Fatalf("%+v, %v", info, err)
 		}
-		held[name], highest = info.Token, info.Token
+		held[name] = info.Token
+		highest = info.Token
 	}
 	c.waitCaughtUp(cl) // otherwise the survivor might lack the latest entries
 	c.killAll()
@@ -153,7 +154,8 @@ func TestSnapshotRejectsDamagedBackups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	flipped, next := bytes.Clone(data), bytes.Clone(data)
+	flipped := bytes.Clone(data)
+	next := bytes.Clone(data)
 	flipped[len(flipped)-40] ^= 4
 	next[11] = 9
 	for _, tc := range []struct {

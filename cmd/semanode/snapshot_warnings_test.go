@@ -10,7 +10,8 @@ import (
 
 func TestSnapshotRestoreWarnsOfUsedGeneration(t *testing.T) {
 	t.Parallel()
-	file, dir := filepath.Join(t.TempDir(), "sema.backup"), filepath.Join(t.TempDir(), "data")
+	file := filepath.Join(t.TempDir(), "sema.backup")
+	dir := filepath.Join(t.TempDir(), "data")
 	semanode(t, "snapshot", "save", file, "--endpoints", startEmbeddedNode(t).GRPCAddr()).mustSucceed(t)
 	for i, step := range []struct {
 		id, generation string

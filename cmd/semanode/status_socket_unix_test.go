@@ -24,7 +24,8 @@ func TestStatusUsesSocketInDataDir(t *testing.T) {
 	}
 	file := func(name string) string { return filepath.Join(files, name) }
 	dir := filepath.Join(dataDir(t), strings.Repeat("long/", 25)) // longer than the path of a socket may be
-	addr, other := loopback.FreeAddr(), loopback.FreeAddr()
+	addr := loopback.FreeAddr()
+	other := loopback.FreeAddr()
 	serve := []string{"serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0",
 		"--tls-cert", file("n1.pem"), "--tls-key", file("n1-key.pem"), "--tls-client-ca", file("ca.pem")}
 	status := func(more ...string) result {
@@ -76,7 +77,8 @@ func TestStatusUsesSocketInDataDir(t *testing.T) {
 // A node that cannot create its status socket logs one warning and keeps running.
 func TestServeRunsWithoutStatusSocket(t *testing.T) {
 	t.Parallel()
-	dir, addr := dataDir(t), loopback.FreeAddr()
+	dir := dataDir(t)
+	addr := loopback.FreeAddr()
 	p := start(t, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addr)
 	p.waitForStdout("is ready")
 	p.signal(syscall.SIGTERM)

@@ -23,7 +23,8 @@ func TestAccessTokenGrantsAccess(t *testing.T) {
 		t.Fatalf("want the hash but not the token on stderr, got\n%s", made.stderr)
 	}
 	dir := t.TempDir()
-	file, tokenFile := filepath.Join(dir, "access.yaml"), filepath.Join(dir, "token")
+	file := filepath.Join(dir, "access.yaml")
+	tokenFile := filepath.Join(dir, "token")
 	for path, text := range map[string]string{
 		file:      "identities:\n" + line + "rules: [{who: [worker], names: [jobs/], rights: [acquire, read]}]\n",
 		tokenFile: string(token) + "\n",

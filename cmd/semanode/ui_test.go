@@ -61,7 +61,8 @@ func TestUIRequiresSecret(t *testing.T) {
 	p := startEnv(t, env, append([]string{"ui"}, s.tlsFlags()...)...)
 	p.waitForStdout("\n\n  http://")
 	printed := uiAddress.FindStringSubmatch(p.stdout.String())
-	page, secret := uiPage{t, printed[1]}, printed[2]
+	page := uiPage{t, printed[1]}
+	secret := printed[2]
 
 	page.want(http.StatusOK, "GET", "", "")
 	page.want(http.StatusOK, "GET", "page/main.js", "")

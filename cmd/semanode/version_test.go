@@ -32,7 +32,8 @@ func TestVersionPrefersLinkedValues(t *testing.T) {
 		{"nothing known", &debug.BuildInfo{}, version.Info{}, version.Info{Version: "(devel)"}},
 	} {
 		got := version.FromBuildInfo(tc.info, tc.release)
-		got.Go, got.Platform = "", ""
+		got.Go = ""
+		got.Platform = ""
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
 		}

@@ -103,7 +103,8 @@ func (b *benchCmd) validate() error {
 
 // run runs the benchmark and prints the result, even if it was interrupted.
 func (b *benchCmd) run(cmd *cobra.Command) (err error) {
-	b.config.Mode, b.config.Prefix = load.Mode(b.mode.Value), load.NewPrefix()
+	b.config.Mode = load.Mode(b.mode.Value)
+	b.config.Prefix = load.NewPrefix()
 	if err := b.validate(); err != nil {
 		return err
 	}

@@ -30,7 +30,8 @@ In a pipe, the last three columns need --wide.` + output.DocsLink + "docs/operat
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
 	}
-	r, wide := connect.AddFlags(cmd), output.AddWide(cmd)
+	r := connect.AddFlags(cmd)
+	wide := output.AddWide(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			st, err := c.Status(ctx)

@@ -162,7 +162,8 @@ func printBackup(p output.Printer, b backupJSON) error {
 	row("TERMS", "SLOTS", "NAME", "OWNER", "TOKEN", "TIMEOUT", "LEFT", "WAITING")
 	for _, s := range *b.Semaphores {
 		if s.NeverExpires {
-			s.Timeout, s.Left = "none", "no TTL"
+			s.Timeout = "none"
+			s.Left = "no TTL"
 		}
 		if s.WaitingFor != "" {
 			row("", "", output.Quote(s.Name), output.Quote(s.Owner), "", "",
@@ -171,14 +172,16 @@ func printBackup(p output.Printer, b backupJSON) error {
 			row(output.Terms(sema.Terms{}), "0", output.Quote(s.Name), output.Quote(s.Owner),
 				s.Token, s.Timeout, s.Left, strconv.Itoa(s.Waiting))
 		}
-		first, waiting := output.Quote(s.Name), strconv.Itoa(s.Waiting)
+		first := output.Quote(s.Name)
+		waiting := strconv.Itoa(s.Waiting)
 		for _, h := range s.Holders {
 			if h.Finished {
 				h.Left = "finished, kept for " + h.Left
 			}
 			row(output.Terms(h.info.Sharing().Terms), output.Slots(h.info), first,
 				output.Quote(h.Owner), h.Token, h.Timeout, h.Left, waiting)
-			first, waiting = "  and", ""
+			first = "  and"
+			waiting = ""
 		}
 	}
 	return t.Flush()

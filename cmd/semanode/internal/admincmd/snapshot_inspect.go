@@ -54,7 +54,8 @@ needs as much memory as a node that stores the same locks.` + output.DocsLink + 
 
 // savedHolds returns all locks in a state machine that was loaded from a backup.
 func savedHolds(machine *fsm.Machine) []savedHold {
-	all, after := []savedHold{}, ""
+	all := []savedHold{}
+	after := ""
 	left := func(info sema.Info) string {
 		if info.Token == 0 || wire.NeverExpires(info) { // no deadline
 			return "0s"

@@ -177,7 +177,8 @@ func warnOfPartialBackups(w io.Writer, path string) {
 
 // pathsWithPrefix returns the entries of prefix's directory whose names extend its last element.
 func pathsWithPrefix(prefix string) (paths []string) {
-	dir, base := filepath.Dir(prefix), filepath.Base(prefix)
+	dir := filepath.Dir(prefix)
+	base := filepath.Base(prefix)
 	entries, _ := os.ReadDir(dir) // only warnings depend on this, and the directory need not be readable
 	for _, e := range entries {
 		if e.Name() != base && strings.HasPrefix(e.Name(), base) {
@@ -211,7 +212,8 @@ func publish(temporary, path string, force bool) error {
 
 // withProgress returns a writer to w that reports the number of bytes written, once per second.
 func withProgress(w, progress io.Writer) io.Writer {
-	total, reported := int64(0), time.Now()
+	total := int64(0)
+	reported := time.Now()
 	return writerFunc(func(p []byte) (int, error) {
 		n, err := w.Write(p)
 		if total += int64(n); time.Since(reported) >= time.Second {

@@ -16,7 +16,8 @@ func TestSaveReportsOnlyAbandonedFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for name, age := range map[string]time.Duration{"a": 2 * time.Hour, "a.tmp-1": 2 * time.Hour, "a.tmp-2": 0, "b.tmp-3": 2 * time.Hour} {
-		file, written := filepath.Join(dir, name), time.Now().Add(-age)
+		file := filepath.Join(dir, name)
+		written := time.Now().Add(-age)
 		if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Chtimes(file, written, written)); err != nil {
 			t.Fatal(err)
 		}

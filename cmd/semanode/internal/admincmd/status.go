@@ -69,7 +69,8 @@ type statusCmd struct {
 }
 
 func (s *statusCmd) run(cmd *cobra.Command) error {
-	dirSource, endpoints := settings.Of(cmd).Source("data-dir"), settings.Of(cmd).Source("endpoints")
+	dirSource := settings.Of(cmd).Source("data-dir")
+	endpoints := settings.Of(cmd).Source("endpoints")
 	switch {
 	case dirSource == settings.FromFlag && endpoints == settings.FromFlag:
 		return exit.Usagef("--data-dir and --endpoints cannot be combined")
@@ -147,7 +148,8 @@ func printWarnings(cmd *cobra.Command, p output.Printer, st transport.ClusterSta
 
 // diagnose returns the error for an unhealthy status. Only a majority of the voters can rule out a leader.
 func diagnose(st transport.ClusterStatus) error {
-	reachable, votes := 0, 0
+	reachable := 0
+	votes := 0
 	for _, n := range st.Nodes {
 		if n.Err == "" {
 			reachable++

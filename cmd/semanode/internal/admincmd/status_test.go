@@ -13,7 +13,8 @@ import (
 )
 
 func TestDiagnoseClaimsOnlyWhatTheStatusShows(t *testing.T) {
-	up, down := transport.NodeStatus{Voter: true}, transport.NodeStatus{Voter: true, Err: "gone"}
+	up := transport.NodeStatus{Voter: true}
+	down := transport.NodeStatus{Voter: true, Err: "gone"}
 	type nodes = []transport.NodeStatus
 	for want, st := range map[string]transport.ClusterStatus{
 		"no leader: 2 of 3 nodes are reachable; queried a":                       {ClusterID: "c", Nodes: nodes{up, up, down}},

@@ -86,7 +86,8 @@ func serveUI(ctx context.Context, c *client.Client, port int, browse bool, out i
 	auth := newUIAuth(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: webui.Handler()}))
 	server := http.Server{Handler: auth, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
 	at := "http://" + lis.Addr().String() + "/#"
-	printed, opened := at+auth.secret, at+auth.code
+	printed := at + auth.secret
+	opened := at + auth.code
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(lis) }()
 

@@ -163,7 +163,8 @@ func issueForHosts(cmd *cobra.Command, r pki.Request) *cobra.Command {
 				r.Hosts = append(r.Hosts, host)
 			}
 		}
-		r.Name, f.replaceHosts = args[0], f.force && len(*hosts) > 0
+		r.Name = args[0]
+		f.replaceHosts = f.force && len(*hosts) > 0
 		return f.issue(cmd, r)
 	}
 	return cmd
@@ -198,7 +199,8 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 			"1 to 64 of a-z A-Z 0-9 . _ - @, not %q, and not ending in -key, which is reserved for key files", caName)
 	}
 	ca, caKey := f.paths(caName)
-	f.ca, f.caKey = cmp.Or(f.ca, ca), cmp.Or(f.caKey, caKey)
+	f.ca = cmp.Or(f.ca, ca)
+	f.caKey = cmp.Or(f.caKey, caKey)
 	if f.withCA {
 		if err := f.copyCA(cmd); err != nil {
 			return err
@@ -218,9 +220,11 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if err != nil {
 		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", err)
 	}
-	previous, action := f.previousHosts(r), "drops"
+	previous := f.previousHosts(r)
+	action := "drops"
 	if !f.replaceHosts {
-		r.Hosts, action = append(r.Hosts, previous...), "keeps"
+		r.Hosts = append(r.Hosts, previous...)
+		action = "keeps"
 	}
 	r.From, r.To = pki.Valid(f.validity)
 	pair, err := authority.Issue(r)

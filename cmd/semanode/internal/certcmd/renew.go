@@ -35,7 +35,8 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
-	left, life := time.Until(cert.NotAfter), cert.NotAfter.Sub(cert.NotBefore)
+	left := time.Until(cert.NotAfter)
+	life := cert.NotAfter.Sub(cert.NotBefore)
 	gatewayCanJoin := !r.Client && transport.CheckNode(cert) == nil
 	if left <= 0 || gatewayCanJoin || len(hostsExcept(r.Hosts, hostsOf(cert))) > 0 {
 		return false, nil

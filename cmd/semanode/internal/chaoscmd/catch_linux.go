@@ -89,7 +89,8 @@ func (r *run) catch(ctx context.Context, g *group, point float64, limit time.Dur
 		return t, sleep(ctx, time.Until(t.lock.GrantedAt.Add(offset)))
 	}
 	// The section has not begun while the worker waits for a CPU, or for the renewal that follows a long wait.
-	cpuLimit, since := scaled(200*time.Millisecond, g.aim.reach), time.Now()
+	cpuLimit := scaled(200*time.Millisecond, g.aim.reach)
+	since := time.Now()
 	awaitIdle(ctx, longSection, func() bool {
 		if t.calling.Load() {
 			since = time.Now()
@@ -104,7 +105,8 @@ func (r *run) catch(ctx context.Context, g *group, point float64, limit time.Dur
 func (r *run) intercept(ctx context.Context, g *group, limit time.Duration, accept func(target) bool) (_ target, busy func() bool, found bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	closed, gate := time.Now(), &gate{make(chan *worker), make(chan struct{}), make(chan struct{})}
+	closed := time.Now()
+	gate := &gate{make(chan *worker), make(chan struct{}), make(chan struct{})}
 	r.gate.Store(gate)
 	defer close(gate.pass)
 	defer close(gate.opened)

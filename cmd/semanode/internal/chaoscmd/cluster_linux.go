@@ -59,7 +59,10 @@ func (b *testbed) open(ctx context.Context, identities []string, wrap func(ident
 		return err
 	}
 	b.local, err = localcluster.Open(ctx, localcluster.Config{Dir: b.dir, Peers: peers, Tune: func(cfg *cluster.Config) {
-		cfg.TLS, cfg.AccessFile, cfg.GRPCAdvertise, cfg.Page = configs["node"], accessFile, loopback.FreeAddr(), false
+		cfg.TLS = configs["node"]
+		cfg.AccessFile = accessFile
+		cfg.GRPCAdvertise = loopback.FreeAddr()
+		cfg.Page = false
 	}})
 	if err != nil {
 		return err
@@ -99,7 +102,8 @@ func newTLSConfigs(names []string) (map[string]*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	roots, configs := x509.NewCertPool(), map[string]*tls.Config{}
+	roots := x509.NewCertPool()
+	configs := map[string]*tls.Config{}
 	roots.AddCert(authority.Cert)
 	for _, name := range names {
 		pair, errIssue := authority.Issue(pki.Request{Name: name, Hosts: []string{localcluster.Host}, Server: true, Client: true, From: from, To: to})

@@ -89,7 +89,8 @@ not run.` + output.DocsLink + "docs/testing.md",
 	f.Uint64Var(&o.seed, "seed", 0, "repeat the fault schedule of an earlier run")
 	printer := settings.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		o.command, o.atLeast = args, cmp.Or(o.duration, defaultDuration)
+		o.command = args
+		o.atLeast = cmp.Or(o.duration, defaultDuration)
 		if o.seed == 0 {
 			o.seed = rand.Uint64N(1<<32) + 1
 		}

@@ -70,9 +70,11 @@ func newGroups(ignore []string) groups {
 
 // of returns the group of a name.
 func (gs groups) of(name string) *group {
-	key, limit := "", maxTopLevel
+	key := ""
+	limit := maxTopLevel
 	for _, match := range segments.FindAllStringSubmatch(generated.ReplaceAllString(name, "*"), -1) {
-		segment, known := match[1], gs.siblings[key]
+		segment := match[1]
+		known := gs.siblings[key]
 		if len(known) <= limit && !slices.Contains(known, segment) {
 			if gs.siblings[key] = append(known, segment); len(known) == limit {
 				maps.DeleteFunc(gs.byName, func(old string, _ *group) bool { return strings.HasPrefix(old, key) })
@@ -81,7 +83,8 @@ func (gs groups) of(name string) *group {
 		if len(gs.siblings[key]) > limit {
 			segment = "*"
 		}
-		key, limit = key+segment+match[2], maxSiblings
+		key = key + segment + match[2]
+		limit = maxSiblings
 	}
 	if gs.byName[key] == nil {
 		gs.byName[key] = &group{coverage: coverage{Name: key, Ignored: slices.Contains(gs.ignore, key)}, aim: aim{reach: 1},
@@ -100,7 +103,8 @@ func (gs groups) observe(lock sema.HistoryRecord) {
 			g.holders[part.Name] = lock.Identity
 		}
 		if lock.End == sema.EndReleased && len(g.sections) < maxSamples {
-			g.Released, g.sections[lock.Token] = true, lock.Duration
+			g.Released = true
+			g.sections[lock.Token] = lock.Duration
 		}
 	}
 }

@@ -19,9 +19,11 @@ func observe(gs groups, name string, identities ...string) {
 }
 
 func TestGeneratedNamesFormOneGroup(t *testing.T) {
-	gs, chance := newGroups(nil), rand.New(rand.NewPCG(1, 0))
+	gs := newGroups(nil)
+	chance := rand.New(rand.NewPCG(1, 0))
 	for range 500 {
-		n, word := chance.Uint32(), string([]rune{'g' + chance.Int32N(20), 'g' + chance.Int32N(20)})
+		n := chance.Uint32()
+		word := string([]rune{'g' + chance.Int32N(20), 'g' + chance.Int32N(20)})
 		for _, name := range []string{"app/leader", "job", fmt.Sprint("account/", n%100), fmt.Sprintf("blob:%08x", n),
 			fmt.Sprintf("order-%08x-%04x-4abc-beef-%012[1]x", n, n>>16), "app/user/" + word + "/cart"} {
 			observe(gs, name, "a")
@@ -66,9 +68,11 @@ func TestPassNeedsPausesOfBothKindsForEveryContendedGroup(t *testing.T) {
 		r.report = report{Faults: []tally{{Name: "pause", Injected: 30, Effective: 30}}, Check: &checkResult{}, Names: []coverage{
 			job, {Name: "leader", Contended: true, Overlapping: 9, Sequential: 9}, {Name: "own", probed: true},
 			{Name: "setup", Contended: true, Ignored: true}}}
-		code, texts := exit.Inconclusive, []string{`"job" needs 3 pauses of each kind`}
+		code := exit.Inconclusive
+		texts := []string{`"job" needs 3 pauses of each kind`}
 		if job.Overlapping >= 3 && job.Sequential >= 3 {
-			code, texts = 0, []string{`"leader" was never released`, "only once"}
+			code = 0
+			texts = []string{`"leader" was never released`, "only once"}
 		}
 		if err := r.conclude(nil); (err == nil) != (code == 0) || err != nil && exit.Code(err) != code {
 			t.Errorf("%v: got %v, want exit code %d", job, err, code)

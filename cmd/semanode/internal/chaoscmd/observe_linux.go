@@ -51,7 +51,8 @@ func (r *run) workerOf(lock sema.HistoryRecord) *worker {
 
 // survey adds the locks that were held since its last call to their groups, and returns them, oldest first.
 func (r *run) survey(ctx context.Context) (all []sema.HistoryRecord) {
-	q, began := sema.HistoryQuery{Since: r.surveyed.Add(-longSection), Limit: 1000}, time.Now()
+	q := sema.HistoryQuery{Since: r.surveyed.Add(-longSection), Limit: 1000}
+	began := time.Now()
 	for more := true; more; more = q.After != "" {
 		page := r.history(ctx, q)
 		if all, q.After = append(all, page.Records...), page.Next; page.Next == "" && page.Coverage.Node != "" {

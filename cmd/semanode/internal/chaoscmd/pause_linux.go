@@ -13,7 +13,8 @@ import (
 func (r *run) pause(ctx context.Context, t target) outcome {
 	t.tree.Pause()
 	defer t.tree.Resume(0)
-	at, g := time.Now(), t.group
+	at := time.Now()
+	g := t.group
 	lease, held := r.lease(ctx, t)
 	// A release may already be on its way. This wait ends in time to intercept the next grant.
 	held = held && r.awaitEnd(ctx, t, time.Until(lease.ExpiresAt)-longSection).End != sema.EndReleased

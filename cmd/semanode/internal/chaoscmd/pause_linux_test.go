@@ -65,7 +65,8 @@ func workUntilResumed(dir string) {
 func TestOldHolderRunsWhileSuccessorIsPaused(t *testing.T) {
 	t.Parallel()
 	testutil.Slow(t)
-	dir, pipes := t.TempDir(), map[string]*os.File{}
+	dir := t.TempDir()
+	pipes := map[string]*os.File{}
 	for _, name := range []string{"events", "1", "2"} {
 		testutil.Must(t, syscall.Mkfifo(filepath.Join(dir, name), 0o600))
 		pipe, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)

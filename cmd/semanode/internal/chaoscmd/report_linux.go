@@ -73,7 +73,8 @@ func (r *run) note(at time.Time, kind, format string, args ...any) {
 
 // noteLock adds the grant and the end of a lock to the timeline.
 func (r *run) noteLock(lock sema.HistoryRecord) {
-	w, ended := r.workerOf(lock), lock.GrantedAt.Add(lock.Duration)
+	w := r.workerOf(lock)
+	ended := lock.GrantedAt.Add(lock.Duration)
 	r.note(lock.GrantedAt, "grant", "%v acquires %q with token %d", w, lock.Parts[0].Name, lock.Token)
 	if lock.End == sema.EndReleased {
 		r.note(ended, "release", "%v releases token %d", w, lock.Token)
@@ -150,12 +151,14 @@ func (c coverage) String() string {
 // conclude completes the report, and returns the command's error. failure is the reason why the run was not carried out.
 func (r *run) conclude(failure error) error {
 	rep := &r.report
-	rep.Seed, rep.Grants = r.seed, r.grants
+	rep.Seed = r.seed
+	rep.Grants = r.grants
 	for _, w := range r.workers {
 		rep.Workers = append(rep.Workers, workerOutput{w.number, w.output.lines()})
 	}
 	if failure != nil {
-		rep.Result, rep.Error = "error", failure.Error()
+		rep.Result = "error"
+		rep.Error = failure.Error()
 		return &exit.Error{Code: exit.NotRun, Err: failure}
 	}
 	switch rep.Advice = r.advice(); {

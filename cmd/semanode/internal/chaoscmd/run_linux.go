@@ -127,7 +127,8 @@ func (r *run) run() (err error) {
 	r.injectFaults()
 	var section time.Duration
 	for _, g := range r.groups.sorted() {
-		r.report.Names, section = append(r.report.Names, g.coverage), max(section, g.section())
+		r.report.Names = append(r.report.Names, g.coverage)
+		section = max(section, g.section())
 	}
 	sleep(r.life, min(section, patience)) // so that the target of the last fault can make its stale write
 	r.printf("stopping the workers")

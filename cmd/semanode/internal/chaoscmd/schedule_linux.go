@@ -75,7 +75,8 @@ func (r *run) injectFaults() {
 	earliestEnd := time.Now().Add(r.atLeast)
 	for name, delay := range schedule(r.seed, r.faults) {
 		r.survey(r.life)
-		tally, conclusive := &r.report.Faults[slices.Index(r.faults, name)], !slices.ContainsFunc(r.report.Faults, r.needsMore)
+		tally := &r.report.Faults[slices.Index(r.faults, name)]
+		conclusive := !slices.ContainsFunc(r.report.Faults, r.needsMore)
 		if ctx.Err() != nil || conclusive && time.Now().After(earliestEnd) {
 			return
 		}
@@ -92,7 +93,9 @@ func (r *run) needsMore(t tally) bool {
 
 // inject injects one fault into the next group, and counts the result.
 func (r *run) inject(ctx context.Context, tally *tally) {
-	g, result, isPause := r.groups.next(tally.Name), missed, tally.Name == "pause"
+	g := r.groups.next(tally.Name)
+	result := missed
+	isPause := tally.Name == "pause"
 	if g == nil {
 		return
 	}

@@ -58,7 +58,8 @@ func (w *worker) run(ctx context.Context, command, env []string) error {
 			return err
 		}
 		w.mu.Lock()
-		w.tree, w.started = tree, started
+		w.tree = tree
+		w.started = started
 		w.mu.Unlock()
 		var grace time.Duration
 		select {

@@ -17,7 +17,8 @@ import (
 func forkZombie() (int, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	all, was := ^uint64(0), uint64(0) // the child has no Go runtime to handle signals, so block them all
+	all := ^uint64(0) // the child has no Go runtime to handle signals, so block them all
+	was := uint64(0)
 	mask := func(set, old *uint64) {
 		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
 			uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)

@@ -105,7 +105,8 @@ func (c *Command) start(lease Lease) (*group, error) {
 	adoptOrphans()
 	t := openTerminal()
 	attr := &syscall.SysProcAttr{Setpgid: true}
-	shared, alone := 0, isTerminal(c.Files[0]) && isTerminal(c.Files[1])
+	shared := 0
+	alone := isTerminal(c.Files[0]) && isTerminal(c.Files[1])
 	if t.fd >= 0 && seesAllProcesses() { // the members of a shared group are signaled one by one
 		shared = sharedGroup(alone)
 	}
@@ -113,13 +114,15 @@ func (c *Command) start(lease Lease) (*group, error) {
 	if shared != 0 {
 		var err error
 		if release, err = leaveGroup(); err != nil {
-			shared, release = 0, func() {}
+			shared = 0
+			release = func() {}
 		}
 	}
 	if shared != 0 {
 		attr.Pgid = shared
 	} else if t.isOurs() && alone {
-		attr.Foreground, attr.Ctty = true, t.fd
+		attr.Foreground = true
+		attr.Ctty = t.fd
 	}
 	g := &group{Command: c, shared: shared, lease: lease, terminal: t, sessions: wrappedSessions{}}
 	if err := g.exec(attr); err != nil {
@@ -242,11 +245,13 @@ func (g *group) reap() {
 		case status.Stopped():
 			g.handleSuspended(status.StopSignal())
 		case status.Signaled():
-			g.reaped, g.outcome.Code = true, exit.Signaled+int(status.Signal())
+			g.reaped = true
+			g.outcome.Code = exit.Signaled + int(status.Signal())
 			g.CtrlC = status.Signal() == syscall.SIGINT && !g.gotInterrupt && g.terminal.fd >= 0
 			g.reportCrash(status.Signal())
 		case status.Exited():
-			g.reaped, g.outcome.Code = true, status.ExitStatus()
+			g.reaped = true
+			g.outcome.Code = status.ExitStatus()
 		}
 	}
 }

@@ -118,8 +118,11 @@ func waitInRealTime(t *testing.T, condition string, holds func() bool) {
 // a process with a pending fatal signal cannot do.
 func startEcho(t *testing.T, c *Command, script string, lease Lease) (g *group, responds func() bool) {
 	t.Helper()
-	in, out := testPipe(t), testPipe(t)
-	c.Path, c.Args, c.Env = "/bin/sh", []string{"sh", "-c", script}, os.Environ()
+	in := testPipe(t)
+	out := testPipe(t)
+	c.Path = "/bin/sh"
+	c.Args = []string{"sh", "-c", script}
+	c.Env = os.Environ()
 	c.Files = []uintptr{uintptr(in[0]), uintptr(out[1]), 2}
 	g, err := c.start(lease)
 	testutil.Must(t, err)

@@ -65,7 +65,9 @@ func readProcess(pid int) (p process, ok bool) {
 		&p.parent, &p.group, &p.session, &p.terminal, &flags, &threads, &p.began)
 	const pfExiting = 0x4
 	alone := threads <= 1 // the state and flags describe only the first thread
-	p.pid, p.exiting, p.ended = pid, alone && flags&pfExiting != 0, alone && strings.Contains("ZXx", f[0])
+	p.pid = pid
+	p.exiting = alone && flags&pfExiting != 0
+	p.ended = alone && strings.Contains("ZXx", f[0])
 	return p, err == nil
 }
 

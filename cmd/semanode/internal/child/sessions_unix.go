@@ -27,7 +27,8 @@ func (w wrappedSessions) search(t *processTable, find func(processTable) []proce
 		t.include(id)
 	}
 	for known := -1; known != len(w); { // a new session may contain another wrapper
-		known, job = len(w), find(*t)
+		known = len(w)
+		job = find(*t)
 		if !slices.ContainsFunc(job, process.isWrapper) {
 			break
 		}

@@ -21,7 +21,8 @@ import (
 
 // sharedGroup returns the process group that the command must stay in, or 0 if it gets its own.
 func sharedGroup(alone bool) int {
-	pid, group := os.Getpid(), unix.Getpgrp()
+	pid := os.Getpid()
+	group := unix.Getpgrp()
 	if session, err := unix.Getsid(0); err != nil || session == pid || group == pid && alone {
 		return 0 // there is no parent shell, or no other process in the group
 	}

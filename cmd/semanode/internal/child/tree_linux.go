@@ -37,8 +37,11 @@ type Tree struct {
 // StartTree starts a command without input, and sends its output to out. The caller must call Close.
 func StartTree(args, env []string, out io.Writer) (*Tree, error) {
 	t := &Tree{cmd: exec.Command(args[0], args[1:]...), id: rand.Text(), exited: make(chan struct{})}
-	t.cmd.Env, t.cmd.Stdout, t.cmd.Stderr = SetEnv(env, treeEnv+"="+t.id), out, out
-	t.cmd.SysProcAttr, t.cmd.WaitDelay = &syscall.SysProcAttr{Setsid: true}, time.Second
+	t.cmd.Env = SetEnv(env, treeEnv+"="+t.id)
+	t.cmd.Stdout = out
+	t.cmd.Stderr = out
+	t.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	t.cmd.WaitDelay = time.Second
 	if err := t.cmd.Start(); err != nil {
 		return nil, startError(args[0], err)
 	}
@@ -68,7 +71,8 @@ func (t *Tree) members() []process {
 	for _, entry := range entries {
 		pid, _ := strconv.Atoi(entry.Name())
 		if p, ok := readProcess(pid); ok && p.began >= root.began && !p.ended {
-			table.byPID[pid], table.inSession = p, append(table.inSession, p)
+			table.byPID[pid] = p
+			table.inSession = append(table.inSession, p)
 		}
 	}
 	all := table.families(func(p process) bool { return p.session == t.cmd.Process.Pid || p.getenv(treeEnv) == t.id })

@@ -63,7 +63,10 @@ func TestTreeSignalsAllDescendantsAndNoOtherProcess(t *testing.T) {
 	if err := bystander.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _, _ = bystander.Process.Kill(), bystander.Wait() }()
+	defer func() {
+		_ = bystander.Process.Kill()
+		_ = bystander.Wait()
+	}()
 
 	waitForStates(t, pids, "S") // during an exec, /proc does not show the variable
 	tree.Pause()

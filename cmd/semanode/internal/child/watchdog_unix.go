@@ -72,7 +72,8 @@ func (w *watchdog) update(pid int, killAt time.Time) {
 	if w.pid == 0 {
 		return
 	}
-	next, now := order{PID: int64(pid), Due: w.last.Due}, monotonic()
+	next := order{PID: int64(pid), Due: w.last.Due}
+	now := monotonic()
 	if due := now + time.Until(killAt); !w.overdue && due > max(now, next.Due+time.Millisecond) {
 		next.Due = due
 	}

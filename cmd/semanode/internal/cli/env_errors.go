@@ -19,7 +19,8 @@ var flagInText = regexp.MustCompile(`--[a-z][a-z-]*[a-z]`)
 // those. A variable may have been meant for another command: clients and nodes have flags with the same
 // names, and a variable overrides a node's config file.
 func nameVariables(cmd *cobra.Command, err error) error {
-	text, s := err.Error(), settings.Of(cmd)
+	text := err.Error()
+	s := settings.Of(cmd)
 	client := &cobra.Command{}
 	connect.AddFlags(client)
 	var names []string

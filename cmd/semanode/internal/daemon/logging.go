@@ -21,7 +21,9 @@ import (
 // process.
 func RedirectLogs(stderr io.Writer) {
 	log.SetOutput(stderr)
-	info, warning, errorLog := io.Discard, io.Discard, io.Discard
+	info := io.Discard
+	warning := io.Discard
+	errorLog := io.Discard
 	switch os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") { // the same variables and levels as gRPC's default logger
 	case "INFO", "info":
 		info = stderr

@@ -49,10 +49,12 @@ func (s *Size) String() string {
 	if *s == 0 {
 		return ""
 	}
-	best, unit := uint64(*s), "B"
+	best := uint64(*s)
+	unit := "B"
 	for _, u := range sizeUnits {
 		if n := uint64(*s) / u.bytes; uint64(*s)%u.bytes == 0 && n < best {
-			best, unit = n, u.name
+			best = n
+			unit = u.name
 		}
 	}
 	return strconv.FormatUint(best, 10) + unit

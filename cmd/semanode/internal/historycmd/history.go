@@ -148,7 +148,8 @@ type query struct {
 
 // query validates the flags and arguments. It returns all errors, joined.
 func (o *options) query(cmd *cobra.Command, args []string, now time.Time) (query, error) {
-	q, given := query{HistoryQuery: o.filter, zone: now.Location()}, cmd.Flags().Changed
+	q := query{HistoryQuery: o.filter, zone: now.Location()}
+	given := cmd.Flags().Changed
 	if len(args) == 1 {
 		q.Prefix = args[0]
 	}
@@ -166,7 +167,9 @@ func (o *options) query(cmd *cobra.Command, args []string, now time.Time) (query
 	times := period.Resolve(texts, now, func(flag string, want error) {
 		errs = append(errs, settings.Invalid(flag, output.Clip(texts[flag]), "%v", want))
 	})
-	q.Since, q.Until, q.notes = times.From, times.To, times.Notes
+	q.Since = times.From
+	q.Until = times.To
+	q.notes = times.Notes
 	if given("at") && (given("since") || given("until")) {
 		errs = append(errs, exit.Usagef("--at cannot be combined with --since or --until"))
 	}

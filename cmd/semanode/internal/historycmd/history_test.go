@@ -43,7 +43,9 @@ func (s *fakeSource) History(ctx context.Context, q sema.HistoryQuery) (sema.His
 		page.Coverage.Node = s.laterNode
 	}
 	if n := min(2, q.Limit); len(page.Records) > n {
-		page.Records, page.Summaries, page.Next = page.Records[:n], nil, strconv.Itoa(start+n)
+		page.Records = page.Records[:n]
+		page.Summaries = nil
+		page.Next = strconv.Itoa(start + n)
 	}
 	return page, s.serve(ctx, q)
 }
@@ -56,7 +58,8 @@ func (s *fakeSource) Rank(ctx context.Context, q sema.HistoryQuery, by sema.Rank
 // run runs the command in Berlin, at 09:00 on 2026-12-26.
 func (s *fakeSource) run(t *testing.T, args ...string) (string, error) {
 	cmd := &cobra.Command{}
-	o, json := addFlags(cmd), cmd.Flags().Bool("json", false, "")
+	o := addFlags(cmd)
+	json := cmd.Flags().Bool("json", false, "")
 	if err := cmd.ParseFlags(args); err != nil {
 		t.Fatal(err)
 	}
@@ -189,9 +192,14 @@ func TestOutputIsEscaped(t *testing.T) {
 	const text = "x\u202e\x1b[2J\nforged"
 	s := sample()
 	h := &s.history
-	h.Records[0].Owner, h.Records[0].Identity, h.Records[0].Parts[0].Name = text, text, text
-	h.Summaries[0].Name, h.Summaries[0].Owners[0] = text, text
-	h.Coverage.Node, h.Coverage.Rules[0], h.Coverage.Gaps[0].Reason = text, text, text
+	h.Records[0].Owner = text
+	h.Records[0].Identity = text
+	h.Records[0].Parts[0].Name = text
+	h.Summaries[0].Name = text
+	h.Summaries[0].Owners[0] = text
+	h.Coverage.Node = text
+	h.Coverage.Rules[0] = text
+	h.Coverage.Gaps[0].Reason = text
 	for _, args := range []string{"", "--json"} {
 		s.expect(t, args+" a\u202e", "!\u202e", "!\x1b", "!\nforged")
 	}
@@ -220,7 +228,8 @@ func TestTextExplainsBlockingAndFailedWaits(t *testing.T) {
 	s := sample()
 	s.expect(t, "", "!BLOCKED-UNTIL", "!minimum hold time")
 	s.expect(t, "--top", "!FAILED-WAITS")
-	s.history.Records[2].End, s.history.Records[2].BlockedUntil = sema.EndReleased, night.Add(time.Hour)
+	s.history.Records[2].End = sema.EndReleased
+	s.history.Records[2].BlockedUntil = night.Add(time.Hour)
 	s.history.Coverage.Gaps[1].RecordedBy = "n3"
 	s.ranking.Names[0].FailedWaits = 5
 	s.expect(t, "", "BLOCKED-UNTIL", "released    2026-12-26 03:10:00 CET\n", "minimum hold time", "!no leader", "node n3 has the records")

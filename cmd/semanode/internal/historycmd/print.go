@@ -278,7 +278,9 @@ func (r report) recordRows(records []sema.HistoryRecord) (rows [][]string) {
 				modes = append(modes, output.Terms(p.Terms()))
 			}
 		}
-		waited, end, blocked := formatDuration(record.Waited), record.End.String(), ""
+		waited := formatDuration(record.Waited)
+		end := record.End.String()
+		blocked := ""
 		if !record.BlockedUntil.IsZero() {
 			blocked = r.formatTime(record.BlockedUntil)
 		}

@@ -56,9 +56,12 @@ func (r *reader) history(q query) (all sema.History, err error) {
 		if err != nil {
 			return all, err
 		}
-		all.Records, all.Summaries = append(all.Records, page.Records...), append(all.Summaries, page.Summaries...)
+		all.Records = append(all.Records, page.Records...)
+		all.Summaries = append(all.Summaries, page.Summaries...)
 		r.mixed = r.mixed || q.After != "" && page.Coverage.Node != all.Coverage.Node
-		all.Coverage.Node, all.Coverage.Rules, all.Next = page.Coverage.Node, page.Coverage.Rules, page.Next
+		all.Coverage.Node = page.Coverage.Node
+		all.Coverage.Rules = page.Coverage.Rules
+		all.Next = page.Next
 		for _, gap := range page.Coverage.Gaps { // a later page may find a damaged file
 			all.Coverage.Gaps = addGap(all.Coverage.Gaps, gap)
 		}

@@ -91,7 +91,8 @@ func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", peer.ID, err)
 		}
-		l.Nodes, l.configs = append(l.Nodes, node), append(l.configs, cfg)
+		l.Nodes = append(l.Nodes, node)
+		l.configs = append(l.configs, cfg)
 		if net.ParseIP(listen).IsUnspecified() {
 			l.Addrs = append(l.Addrs, withPort(Host, cfg.GRPCAddr))
 		} else {

@@ -123,10 +123,13 @@ func (h holds) checkName(ctx context.Context, c *client.Client, name string, ter
 		now, err := c.Line(ctx, req)
 		if errors.Is(err, sema.ErrDenied) { // without read permission, verify the lock by renewing it, as the enclosing command does anyway
 			now.Info, err = c.TouchToken(ctx, name, held.token)
-			now.Info.Token, now.Info.Owner = held.token, held.owner
+			now.Info.Token = held.token
+			now.Info.Owner = held.owner
 		}
 		if err == nil && now.Info.Token == held.token && now.Info.Owner == held.owner && !now.Info.Sharing().Finished {
-			active, line, owner = append(active, now.Info.Sharing().Terms), now.Line, held.owner
+			active = append(active, now.Info.Sharing().Terms)
+			line = now.Line
+			owner = held.owner
 		}
 	}
 	switch {
@@ -147,7 +150,8 @@ func (h holds) checkName(ctx context.Context, c *client.Client, name string, ter
 // compatible reports whether a holder with the terms other can hold concurrently with holds. See
 // [sema.Terms].
 func compatible(holds []sema.Terms, other sema.Terms) bool {
-	weights, permits := 0, sema.MaxPermits*(len(holds)+1)
+	weights := 0
+	permits := sema.MaxPermits * (len(holds) + 1)
 	for _, t := range append(slices.Clip(holds), other) {
 		weights += max(1, t.Weight)
 		if !t.Shared {

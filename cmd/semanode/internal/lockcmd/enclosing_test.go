@@ -10,7 +10,8 @@ import (
 // A request has to wait for the enclosing locks only if it cannot be held concurrently with them.
 func TestCompatibleAppliesSmallestPermitLimit(t *testing.T) {
 	t.Parallel()
-	four, reader := sema.Terms{Permits: 4}, sema.Terms{Shared: true}
+	four := sema.Terms{Permits: 4}
+	reader := sema.Terms{Shared: true}
 	for _, tc := range []struct {
 		name  string
 		holds []sema.Terms
@@ -35,7 +36,8 @@ func TestCompatibleAppliesSmallestPermitLimit(t *testing.T) {
 func TestEnclosingHoldsAreReadFromEnvironment(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{}
-	first, second := enclosingHold{"a b/ä", 3, "me@host:1"}, enclosingHold{"%2F", 4, ""}
+	first := enclosingHold{"a b/ä", 3, "me@host:1"}
+	second := enclosingHold{"%2F", 4, ""}
 	for _, mine := range []enclosingHold{first, second} {
 		for _, entry := range enclosingHolds(func(key string) string { return env[key] }).variables(mine) {
 			key, value, _ := strings.Cut(entry, "=")

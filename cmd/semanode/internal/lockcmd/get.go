@@ -40,7 +40,8 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 	}
 	stale := cmd.Flags().Bool("stale", false, "read one node's local state, which may be out of date")
 	token := cmd.Flags().Uint64("token", 0, "show the holder with this token `number`")
-	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
+	line := addLineFlag(cmd)
+	holders := addHoldersFlag(cmd)
 	after := cmd.Flags().Uint64("holders-after", 0, "list the holders after this `token`")
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -75,7 +76,9 @@ func getHolders(ctx context.Context, get func(context.Context, wire.GetRequest) 
 	all, err := get(ctx, req)
 	want := min(req.Holders, all.Info.Sharing().Holders)
 	for page := all; err == nil && len(page.Holders) > 0 && len(all.Holders) < want; {
-		req.Line, req.Holders, req.HoldersAfter = 0, want-len(all.Holders), page.Holders[len(page.Holders)-1].Token
+		req.Line = 0
+		req.Holders = want - len(all.Holders)
+		req.HoldersAfter = page.Holders[len(page.Holders)-1].Token
 		page, err = get(ctx, req)
 		all.Holders = append(all.Holders, page.Holders...)
 	}

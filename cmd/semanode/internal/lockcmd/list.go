@@ -39,13 +39,15 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 	var req wire.ListRequest
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
 	wide := output.AddWide(cmd)
-	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
+	line := addLineFlag(cmd)
+	holders := addHoldersFlag(cmd)
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
 			req.Prefix = args[0]
 		}
-		req.Line, req.Holders = *line, *holders
+		req.Line = *line
+		req.Holders = *holders
 		c, err := r.Open()
 		if err != nil {
 			return err
@@ -92,7 +94,8 @@ func markDeadlocks(r *connect.Flags, cmd *cobra.Command, c *connect.Conn, prefix
 // describeAll converts a list result for printing. Where an enclosing lock command is among the
 // holders, it comes first.
 func describeAll(list wire.ListResult, holders, detailed bool) []description {
-	all, enclosing := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
+	all := make([]description, len(list.Infos))
+	enclosing := enclosingHolds(os.Getenv)
 	for i, info := range list.Infos {
 		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], detailed: detailed}
 		s.reservations = list.Reservations[info.Name]

@@ -90,7 +90,9 @@ func NewLock() *cobra.Command {
 	line := commandLine{afterName: l.terms.PassName}
 	line.install(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		l.name, l.args, l.stderr = line.name, line.command, cmd.ErrOrStderr()
+		l.name = line.name
+		l.args = line.command
+		l.stderr = cmd.ErrOrStderr()
 		if !cmd.Flags().Changed("owner") {
 			l.owner = defaultOwner()
 		}
@@ -298,7 +300,8 @@ func (l *lockCmd) notAcquired(err error) error {
 // acquire waits in the queue, or tries once. Canceling ctx gives up the lock, even after acquire
 // returns.
 func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
-	terms, once := l.terms.Terms(), l.wait == 0 && !l.waitForever
+	terms := l.terms.Terms()
+	once := l.wait == 0 && !l.waitForever
 	opts := lockOptions(l.owner, l.ttl, l.terms)
 	opts.WindDown = l.windDown
 	if err := l.checkSelfDeadlock(ctx, c, terms, !once); err != nil {

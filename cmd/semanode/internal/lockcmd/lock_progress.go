@@ -17,7 +17,8 @@ const noResponseAfter = 5 * time.Second
 // that instead. With --quiet, it reports only deadlocks. Nothing is reported after stop returns.
 func (l *lockCmd) reportProgress() (notify func(sema.Place), stop func()) {
 	var mu sync.Mutex
-	last, stopped := "", false
+	last := ""
+	stopped := false
 	reportDeadlock := deadlockReporter(l.report)
 	noResponse := time.AfterFunc(noResponseAfter, func() {
 		mu.Lock()

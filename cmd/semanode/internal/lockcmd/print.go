@@ -121,7 +121,8 @@ func (s description) permitUsage() string {
 }
 
 func (s description) toJSON() infoJSON {
-	info, full := s.info, s.full()
+	info := s.info
+	full := s.full()
 	out := infoJSON{
 		Status:    info.Status.String(),
 		Name:      info.Name,
@@ -151,7 +152,8 @@ func (s description) toJSON() infoJSON {
 	switch token := strconv.FormatUint(info.Token, 10); {
 	case info.Status == sema.Acquired:
 		if out.Token = token; full {
-			out.Slots, out.Fence = info.Slots(), info.Fence()
+			out.Slots = info.Slots()
+			out.Fence = info.Fence()
 		}
 	case info.Token != 0:
 		out.HolderToken = token
@@ -186,7 +188,8 @@ func printDescription(p output.Printer, s description) error {
 	if p.JSON {
 		return p.Encode(s.toJSON())
 	}
-	info, full := s.info, s.full() && s.info.Token != 0
+	info := s.info
+	full := s.full() && s.info.Token != 0
 	t := p.Table()
 	t.Row("status:", info.Status.String())
 	t.Row("name:", info.Name)
@@ -366,7 +369,9 @@ func (s description) listRows(p output.Printer) (rows []listRow) {
 	if len(rows) == 0 { // the name is only reserved, and reservations were not requested
 		rows = append(rows, listRow{owner: s.info.Owner, state: reservedFor(s.info.Owner, s.info.WaitingFor())})
 	}
-	rows[0].name, rows[0].waiting, rows[0].used = s.info.Name, strconv.Itoa(s.info.Waiting), s.permitUsage()
+	rows[0].name = s.info.Name
+	rows[0].waiting = strconv.Itoa(s.info.Waiting)
+	rows[0].used = s.permitUsage()
 	if s.deadlocked {
 		rows[0].state = strings.TrimSuffix("suspected deadlock; "+rows[0].state, "; ")
 	}

@@ -20,7 +20,8 @@ func TestWatchDescribesCutoffsAndReservations(t *testing.T) {
 	reserved := func(waitingFor string) sema.Semaphore {
 		return sema.Semaphore{Reservations: []sema.Reservation{{Owner: "ann", Since: at, WaitingFor: waitingFor}}, Reserved: 1}
 	}
-	free, plain := sema.Semaphore{}, held(sema.Cutoff{})
+	free := sema.Semaphore{}
+	plain := held(sema.Cutoff{})
 	queued := sema.Semaphore{Line: []sema.Ticket{{Position: 1, Owner: "ann", Since: at, Names: 3}}, Waiting: 1}
 	graced := held(sema.Cutoff{Reason: sema.Revoked, At: at.Add(time.Hour), In: time.Hour})
 	for _, tc := range []struct {

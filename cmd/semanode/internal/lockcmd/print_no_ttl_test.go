@@ -14,7 +14,8 @@ func TestOutputMarksLockWithoutTTL(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	forever := sema.Info{Status: sema.OwnedBySomeoneElse, Name: "a", Owner: "ann", Token: 1, CreatedAt: at}
 	brief := forever
-	brief.Timeout, brief.ExpiresAt = time.Millisecond, at
+	brief.Timeout = time.Millisecond
+	brief.ExpiresAt = at
 	events := func(before []sema.Info, after sema.Info) string {
 		return strings.Join(holderEvents(output.Printer{}, before, []sema.Info{after}, nil, true), "; ")
 	}

@@ -36,7 +36,8 @@ func TestListShowsGrantTimes(t *testing.T) {
 		must(t, printList(output.Printer{W: &b, JSON: json}, all, wide))
 		return strings.Split(b.String(), "\n")
 	}
-	narrow, wide := list(false, false), list(false, true)
+	narrow := list(false, false)
+	wide := list(false, true)
 	for i, want := range []string{"HELD SINCE", output.Time(granted), output.Time(later), output.Time(granted), "-", "-"} {
 		if added, ok := strings.CutPrefix(wide[i], narrow[i]); !ok || strings.TrimSpace(added) != want {
 			t.Errorf("got %q, want %q followed by %q", wide[i], narrow[i], want)

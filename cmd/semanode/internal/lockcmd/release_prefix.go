@@ -166,9 +166,11 @@ func (p *stallLimit) reset() { p.limit.Reset(p.within) }
 func (p *stallLimit) pause() { p.limit.Stop() }
 
 func describeHolds(h client.Holds) string {
-	verb, noun := "are", "locks"
+	verb := "are"
+	noun := "locks"
 	if h.Count == 1 {
-		verb, noun = "is", "lock"
+		verb = "is"
+		noun = "lock"
 	}
 	if h.Prefix == "" {
 		return fmt.Sprintf("there %s %d %s in the cluster, and an empty prefix matches every name", verb, h.Count, noun)

@@ -66,7 +66,8 @@ func NewRevoke() *cobra.Command {
 	cmd.Flags().BoolVarP(&r.quiet, "quiet", "q", false, "do not report progress")
 	r.conn = connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r.name, r.waitForever = args[0], !cmd.Flags().Changed("wait")
+		r.name = args[0]
+		r.waitForever = !cmd.Flags().Changed("wait")
 		errs := []error{sema.ValidateName(r.name), sema.ValidateGrace(r.grace)}
 		if r.wait < 0 {
 			errs = append(errs, settings.Invalid("wait", r.wait, "0 (do not wait) or more"))
@@ -158,7 +159,8 @@ func (r *revokeCmd) revoke(ctx context.Context, c *client.Client) (info sema.Inf
 
 // awaitEnd waits for the end of the revoked lock, for at most --wait.
 func (r *revokeCmd) awaitEnd(ctx context.Context, c *client.Client, info sema.Info, progress io.Writer) error {
-	waiting, cancel := ctx, func() {}
+	waiting := ctx
+	cancel := func() {}
 	if !r.waitForever {
 		waiting, cancel = context.WithTimeout(ctx, r.wait)
 	}

@@ -137,7 +137,8 @@ func awaitFree(r *connect.Flags, cmd *cobra.Command, name string, wait time.Dura
 func checkFree(r *connect.Flags, cmd *cobra.Command, name string) (holder sema.Info, free bool, err error) {
 	err = r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 		got, err := c.Line(ctx, wire.GetRequest{Name: name, Holders: 1}) // Reclaimable requires Holders > 0
-		holder, free = got.Info, got.Reclaimable()
+		holder = got.Info
+		free = got.Reclaimable()
 		return err
 	})
 	if errors.Is(err, sema.ErrNotFound) {

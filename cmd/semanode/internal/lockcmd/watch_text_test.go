@@ -42,7 +42,9 @@ func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 	held := func(line []sema.Ticket, holders ...sema.Info) sema.Semaphore {
 		return sema.Semaphore{Holders: holders, Holding: len(holders), Line: line, Waiting: len(line)}
 	}
-	a, b, free := hold(1, "a"), hold(2, "b"), sema.Semaphore{}
+	a := hold(1, "a")
+	b := hold(2, "b")
+	free := sema.Semaphore{}
 	for _, tc := range []struct {
 		before, after sema.Semaphore
 		ended         []sema.EndedHold

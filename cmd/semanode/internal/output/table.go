@@ -51,7 +51,8 @@ func (t *Table) Flush() error {
 	widths := t.widths()
 	var b strings.Builder
 	for first := 1; ; {
-		end, used := first, 0
+		end := first
+		used := 0
 		if len(widths) > 0 {
 			used = widths[0]
 		}
@@ -82,7 +83,8 @@ func (t *Table) widths() (widths []int) {
 				row[i] = truncate(row[i], limit)
 			}
 			if !more {
-				widths, more = append(widths, 0), true
+				widths = append(widths, 0)
+				more = true
 			}
 			widths[i] = max(widths[i], displayWidth(row[i]))
 		}
@@ -119,7 +121,8 @@ func (t *Table) maxFirstWidth() int {
 // writePart writes column 0 and the columns in [first, end).
 func (t *Table) writePart(b *strings.Builder, widths []int, first, end int) {
 	for _, row := range t.rows {
-		line, pad := row[0], widths[0]-displayWidth(row[0])
+		line := row[0]
+		pad := widths[0] - displayWidth(row[0])
 		for i := first; i < min(end, len(row)); i++ {
 			line += strings.Repeat(" ", pad) + gap + row[i]
 			pad = widths[i] - displayWidth(row[i])

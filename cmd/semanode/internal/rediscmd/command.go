@@ -76,7 +76,8 @@ func New() *cobra.Command {
 		Example:    example,
 		Args:       cobra.NoArgs,
 	}
-	f, set := &flags{socketMode: ownerOnly}, cmd.Flags()
+	f := &flags{socketMode: ownerOnly}
+	set := cmd.Flags()
 	set.StringVar(&f.listen, "listen", "127.0.0.1:"+defaultPort, "`ADDRESS` to listen on: HOST:PORT, an IP address, or unix:PATH")
 	set.Var(&f.socketMode, "socket-mode", "permissions of the Unix socket, an octal `MODE`; 0660 admits its group")
 	set.StringVar(&f.passwordFile, "password-file", "", "require the password in this `FILE` from the gateway's clients")
@@ -148,7 +149,8 @@ func (f *flags) run(cmd *cobra.Command) error {
 		if identity.CheckNode(files.Leaf()) == nil {
 			log.Warn(`--listen-tls-cert can join a cluster that trusts its CA: replace it with one from "semanode cert gateway"`)
 		}
-		cfg.tls, reloadable = files.Server(), append(reloadable, files)
+		cfg.tls = files.Server()
+		reloadable = append(reloadable, files)
 	}
 	hangups.Reload(reloadable...)
 	f.prepareProcess(cmd, log)
@@ -173,7 +175,8 @@ func (f *flags) prepareProcess(cmd *cobra.Command, log hclog.Logger) {
 
 // serve runs the gateway until the command's context is done or a listener fails.
 func (f *flags) serve(cmd *cobra.Command, cfg Config) (err error) {
-	ctx, log := cmd.Context(), cfg.Logger
+	ctx := cmd.Context()
+	log := cfg.Logger
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)

@@ -32,7 +32,9 @@ func TestRemoteAddressNeedsTLSAndPassword(t *testing.T) {
 			{flags{cert: "c", key: "k", passwordFile: "p"}, true},
 			{flags{insecure: true}, true},
 		} {
-			c.listen, c.debug, c.server.MaxConnections = listen, &daemon.DebugAddrs{}, 1
+			c.listen = listen
+			c.debug = &daemon.DebugAddrs{}
+			c.server.MaxConnections = 1
 			if _, err := c.validate(); (err == nil) != (local || c.enough) || err != nil && exit.Code(err) != exit.Usage {
 				t.Errorf("%+v: error %v", c.flags, err)
 			}

@@ -42,7 +42,8 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 			return ""
 		}
 	}
-	names, flags := hostsOf(leaf), " --host "+hostport.Host(host)
+	names := hostsOf(leaf)
+	flags := " --host " + hostport.Host(host)
 	for _, name := range names {
 		flags += " --host " + shellquote.Quote(name)
 	}

@@ -174,7 +174,8 @@ func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
 
 // narrate prints the progress until ctx is done, and kills the leader halfway through.
 func (d *demo) narrate(ctx context.Context) {
-	second, half := time.Tick(time.Second), time.After(d.duration/2)
+	second := time.Tick(time.Second)
+	half := time.After(d.duration / 2)
 	for {
 		select {
 		case <-ctx.Done():

@@ -64,7 +64,8 @@ func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 	if token <= in.lastToken {
 		l.staleTokens++
 	}
-	in.lastToken, l.lastToken = token, token
+	in.lastToken = token
+	l.lastToken = token
 	return &in.counter
 }
 
@@ -83,7 +84,8 @@ func (l *demoCheck) leave(slot int, done bool) {
 // notePause records the time since the last section if it is the longest so far. The caller holds mu.
 func (l *demoCheck) notePause(now time.Time) {
 	if pause := now.Sub(l.lastEnd); pause > l.pause {
-		l.pause, l.pauseBegan = pause, l.lastEnd
+		l.pause = pause
+		l.pauseBegan = l.lastEnd
 	}
 }
 
@@ -97,7 +99,8 @@ func (l *demoCheck) sections() int {
 func (l *demoCheck) leaderDied() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.died, l.doneBefore = time.Now(), l.done
+	l.died = time.Now()
+	l.doneBefore = l.done
 }
 
 // errDemo is returned if a check failed. The summary has the details.
@@ -109,7 +112,8 @@ func (l *demoCheck) summary(out io.Writer) error {
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.notePause(now)
-	number, after := int64(0), l.done-l.doneBefore
+	number := int64(0)
+	after := l.done - l.doneBefore
 	for i := range l.slots {
 		number += l.slots[i].counter.Load()
 	}
@@ -121,7 +125,8 @@ func (l *demoCheck) summary(out io.Writer) error {
 	check := func(ok bool, format string, args ...any) {
 		result := "ok  "
 		if !ok {
-			result, failed = "FAIL", true
+			result = "FAIL"
+			failed = true
 		}
 		fmt.Fprintf(out, "  %s  %s\n", result, fmt.Sprintf(format, args...))
 	}

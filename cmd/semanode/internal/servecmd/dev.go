@@ -104,7 +104,8 @@ func containerName() string {
 
 // run runs the cluster until ctx is done or a node stops.
 func (d dev) run(ctx context.Context) (err error) {
-	dir, newAddr := d.dataDir, loopback.KeptAddr
+	dir := d.dataDir
+	newAddr := loopback.KeptAddr
 	if dir == "" {
 		newAddr = loopback.FreeAddr
 		if dir, err = os.MkdirTemp("", "semanode-dev-"); err != nil {
@@ -202,7 +203,8 @@ func (d dev) welcomeToContainer(dir, addr string) string {
 	_, port, _ := net.SplitHostPort(addr) // not d.port, which may be 0
 	var portFlag, endpoints string
 	if addr != connect.DefaultEndpoint {
-		portFlag, endpoints = " --port "+port, " --endpoints "+addr
+		portFlag = " --port " + port
+		endpoints = " --endpoints " + addr
 	}
 	var b strings.Builder
 	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")

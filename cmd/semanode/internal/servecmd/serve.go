@@ -95,7 +95,8 @@ func addServeFlags(cmd *cobra.Command) *serveFlags {
 		store: settings.Choice{Words: []string{string(cluster.WAL), string(cluster.BoltDB)}},
 		page:  settings.Choice{Value: pageLocal, Words: []string{pageLocal, "on", "off"}},
 	}
-	cfg, flags := &s.cfg, cmd.Flags()
+	cfg := &s.cfg
+	flags := cmd.Flags()
 	flags.StringVar(&cfg.ID, "id", "", "permanent node `ID`: 1 to 64 of a-z A-Z 0-9 . _ -")
 	flags.StringVar(&cfg.DataDir, "data-dir", "", "`DIR` for the node's log, votes and snapshots")
 	flags.StringVar(&cfg.RaftAddr, "raft-addr", "", "`HOST:PORT` to listen on for other nodes")
@@ -154,7 +155,8 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 	checked.Insecure = cfg.Insecure || files != nil // if the TLS files are invalid, do not also report that TLS is missing
 	access := checkAccess(cfg.AccessFile)
 	if checkOnly { // config check exits with 2 for every error; for serve, an unreadable file is a failure
-		files, access = exit.AsUsage(files), exit.AsUsage(access)
+		files = exit.AsUsage(files)
+		access = exit.AsUsage(access)
 	}
 	return errors.Join(err, unreachable, settings.ValidateProcessors(s.processors), files, s.debug.Validate(), access, checked.Validate())
 }

@@ -55,14 +55,16 @@ func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
 	case t.cert != "" || t.key != "":
 		server := tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.clientCA, Use: tlsfiles.Server, Optional: cfg.AccessFile != ""}
 		if files := open("TLS for clients (--tls-cert, --tls-key, --tls-client-ca)", server); files != nil {
-			cfg.TLS, t.clients = files.Server(), files
+			cfg.TLS = files.Server()
+			t.clients = files
 		}
 	case t.clientCA != "":
 		errs = append(errs, exit.Usagef("--tls-client-ca requires --tls-cert and --tls-key"))
 	}
 	peer := tlsfiles.Config{Cert: t.peerCert, Key: t.peerKey, CA: t.peerCA, Use: tlsfiles.Node}
 	if peer.Cert == "" && peer.Key == "" {
-		peer.Cert, peer.Key = t.cert, t.key
+		peer.Cert = t.cert
+		peer.Key = t.key
 	}
 	switch {
 	case t.peerCA != "":

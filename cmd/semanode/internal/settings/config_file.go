@@ -67,7 +67,8 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 	if root == nil {
 		return nil, err
 	}
-	keys, seen := FileKeys(flags), map[string]int{}
+	keys := FileKeys(flags)
+	seen := map[string]int{}
 	var entries []entry
 	var errs []error
 	addError := func(line int, format string, args ...any) {

@@ -84,7 +84,9 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 		item = Unquote(item)
 		id, text, found := strings.Cut(item, "=")
 		if !ids {
-			id, text, found = "", item, true
+			id = ""
+			text = item
+			found = true
 		}
 		if items[i] = item; item == "" || !found {
 			continue

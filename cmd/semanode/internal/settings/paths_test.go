@@ -10,7 +10,8 @@ import (
 
 // A path has the same meaning as in a shell, or is rejected. In want, "!" precedes the expected error.
 func TestReadPathExpandsOrRejectsShellSyntax(t *testing.T) {
-	home, base := t.TempDir(), t.TempDir()
+	home := t.TempDir()
+	base := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(base, "n1.pem"), nil, 0o600))
 	root, err := user.Lookup("root")
 	must(t, err)

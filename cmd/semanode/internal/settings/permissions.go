@@ -36,12 +36,15 @@ func permissionWarning(path string, isSecret bool) string {
 	if !read && !write || onReadOnlyDisk(path) {
 		return ""
 	}
-	can, fix := "write", "o-w"
+	can := "write"
+	fix := "o-w"
 	switch {
 	case read && write:
-		can, fix = "read and write", "600"
+		can = "read and write"
+		fix = "600"
 	case read:
-		can, fix = "read", "600"
+		can = "read"
+		fix = "600"
 	}
 	return fmt.Sprintf("other users can %s %s: run chmod %s %s", can, path, fix, shellquote.Quote(path))
 }

@@ -59,7 +59,8 @@ func (t *TermsFlags) addModeFlag(name string) {
 // Only a command that parses the flags before and after the name separately has to call it.
 func (t *TermsFlags) PassName() {
 	if !t.passedName {
-		t.passedName, t.current = true, t.first
+		t.passedName = true
+		t.current = t.first
 	}
 }
 
@@ -87,7 +88,9 @@ func (t *TermsFlags) Also() (parts []sema.Part) {
 // Terms returns the values of the flags in canonical form.
 func (t *TermsFlags) Terms() sema.Terms {
 	terms := t.first.part().Terms()
-	terms.AtLeast, terms.AtMost, terms.Also = t.AtLeast, t.atMost, sema.NewParts(t.Also()...)
+	terms.AtLeast = t.AtLeast
+	terms.AtMost = t.atMost
+	terms.Also = sema.NewParts(t.Also()...)
 	return terms
 }
 

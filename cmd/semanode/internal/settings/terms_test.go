@@ -27,7 +27,8 @@ func parseTerms(t *testing.T, line, variable string) (sema.Terms, error) {
 
 func TestModeFlagsBelongToPrecedingName(t *testing.T) {
 	t.Parallel()
-	b, b8 := sema.NewParts(sema.Part{Name: "b"}), sema.NewParts(sema.Part{Name: "b", Permits: 8})
+	b := sema.NewParts(sema.Part{Name: "b"})
+	b8 := sema.NewParts(sema.Part{Name: "b", Permits: 8})
 	for _, tc := range []struct {
 		line, variable string
 		want           sema.Terms

@@ -28,7 +28,8 @@ func mergeTTL(flags *pflag.FlagSet) error {
 	if !flags.Changed(ttlFlag) {
 		return nil
 	}
-	ttl, timeout := flags.Lookup(ttlFlag), flags.Lookup(timeoutFlag)
+	ttl := flags.Lookup(ttlFlag)
+	timeout := flags.Lookup(timeoutFlag)
 	if timeout.Changed && ttl.Value.String() != timeout.Value.String() {
 		return fmt.Errorf("--ttl %s conflicts with --timeout %s: both set the lock's TTL, so use only one", ttl.Value, timeout.Value)
 	}
