@@ -36,7 +36,9 @@ func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 				t.Parallel()
 				Run(t, Options{Tune: func(c *cluster.Config) {
 					if snapshot {
-						c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = time.Second, 10, 10
+						c.SnapshotInterval = time.Second
+						c.SnapshotThreshold = 10
+						c.TrailingLogs = 10
 					}
 				}}, func(t *testing.T, c *Cluster) {
 					svc := c.Client()

@@ -61,9 +61,11 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 	o.Duration = cmp.Or(o.Duration, 10*time.Minute)
 	o.Gap = cmp.Or(o.Gap, 15*time.Second)
 	o.Workload = o.Workload.withDefaults()
-	faults, opInterval := Faults, 5*time.Second
+	faults := Faults
+	opInterval := 5 * time.Second
 	if o.Workload.Idle {
-		faults, opInterval = idleFaults, o.Workload.Timeout
+		faults = idleFaults
+		opInterval = o.Workload.Timeout
 	}
 	if o.Faults == nil {
 		o.Faults = faults()
@@ -81,7 +83,9 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 	}
 	tune := o.Tune
 	o.Tune = func(cfg *cluster.Config) { // snapshot often, so that restarted nodes need one to catch up
-		cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = 20*time.Second, 200, 100
+		cfg.SnapshotInterval = 20 * time.Second
+		cfg.SnapshotThreshold = 200
+		cfg.TrailingLogs = 100
 		if tune != nil {
 			tune(cfg)
 		}

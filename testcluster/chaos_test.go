@@ -41,7 +41,8 @@ var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "
 
 // workloads returns the workloads that a run belongs to.
 func (r chaosRun) workloads() (names []string) {
-	w, far := r.opts.Workload, r.opts.MinLatency >= 10*time.Millisecond
+	w := r.opts.Workload
+	far := r.opts.MinLatency >= 10*time.Millisecond
 	if r.opts.IsMixed() {
 		return []string{"mixed"}
 	}
@@ -96,15 +97,23 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 		Workload: workload{Idle: true, Timeout: 2 * time.Hour}}}
 	long := chaosRun{"long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second}, Workload: slow}}
 	overHTTP := func(w workload) workload {
-		w.Clients, w.Workers, w.HTTPWorkers, w.Semaphores = 3, 1, 2, 3
+		w.Clients = 3
+		w.Workers = 1
+		w.HTTPWorkers = 2
+		w.Semaphores = 3
 		return w
 	}
 	multi := func(w workload) workload {
-		w.MultiLocks, w.Cutoffs, w.Semaphores = true, true, 8
+		w.MultiLocks = true
+		w.Cutoffs = true
+		w.Semaphores = 8
 		return w
 	}
 	mixed := func(name string, length, gap time.Duration, o options, w workload) chaosRun {
-		w.Clients, w.Workers, w.HTTPWorkers, w.Semaphores = 2, 2, 2, 6
+		w.Clients = 2
+		w.Workers = 2
+		w.HTTPWorkers = 2
+		w.Semaphores = 6
 		return chaosRun{name, testcluster.Mixed(chaos{Duration: length, Gap: gap, Options: o, Workload: w, MinOps: max(1, int(length/time.Minute))}, 0)}
 	}
 	mixedFast := mixed("mixed, fast", 5*time.Minute, 10*time.Second, options{}, workload{Think: time.Second})
@@ -213,7 +222,8 @@ func shortRuns(runs []chaosRun) (short []chaosRun, length time.Duration) {
 		}
 		r.opts.MinOps = max(1, int(r.opts.Duration/(20*time.Second))) // a short run may randomly fall below the default
 		if r.opts.Workload.Locks /= 20; r.opts.Workload.Idle {
-			r.opts.Workload.Timeout, r.opts.MinOps = r.opts.Duration/3, 1
+			r.opts.Workload.Timeout = r.opts.Duration / 3
+			r.opts.MinOps = 1
 		}
 		short = append(short, r)
 		length += r.opts.Duration
@@ -255,7 +265,8 @@ func scheduleFromFlag(t *testing.T) testcluster.Schedule {
 func TestChaos(t *testing.T) {
 	testutil.Slow(t)
 	profile := chaosProfileName()
-	runs, faults := withWorkloads(t, chaosRuns(t, profile)), faultsFromFlag(t)
+	runs := withWorkloads(t, chaosRuns(t, profile))
+	faults := faultsFromFlag(t)
 	length := *chaosDuration
 	switch {
 	case length > 0:

@@ -128,7 +128,8 @@ func (c *Cluster) createMachines() {
 			Host:            m.host(c.opts.OnDisk),
 		}
 		if dir != "" {
-			m.cfg.DataDir, m.cfg.LogStore = filepath.Join(dir, p.ID), c.opts.LogStore
+			m.cfg.DataDir = filepath.Join(dir, p.ID)
+			m.cfg.LogStore = c.opts.LogStore
 			m.cfg.LogSegmentSize = 256 << 10 // small, so that a test fills many segments
 		}
 		if c.opts.Tune != nil {
@@ -244,7 +245,8 @@ func (c *Cluster) currentLeader() *cluster.Node {
 			continue
 		}
 		if t := nodeStatus(n).Term; leader == nil || t > term {
-			leader, term = n, t
+			leader = n
+			term = t
 		}
 	}
 	return leader

@@ -67,7 +67,8 @@ func TestQuietClusterKeepsTimeAcrossLeaderChanges(t *testing.T) {
 					var holder sema.Service = c.Client()
 					ttl := duration
 					if minimumHold {
-						holder, ttl = c.Client().WithTerms(sema.Terms{AtLeast: duration}), time.Hour
+						holder = c.Client().WithTerms(sema.Terms{AtLeast: duration})
+						ttl = time.Hour
 					}
 					c.Leader()
 					earliest := time.Now().Add(duration)

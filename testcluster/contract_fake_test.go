@@ -135,7 +135,8 @@ func (u *fakeUser) grant(key, name, owner string, timeout time.Duration) sema.In
 	if u.flaw == "times are not UTC" {
 		h.CreatedAt = h.CreatedAt.In(time.FixedZone("there", 3600))
 	}
-	u.holds[key], u.tokens[name] = h, token
+	u.holds[key] = h
+	u.tokens[name] = token
 	if u.flaw == "acquire is not stored" {
 		delete(u.holds, key)
 	}
@@ -161,7 +162,8 @@ func (u *fakeUser) Touch(ctx context.Context, name string) (sema.Info, error) {
 	case !mine, u.flaw == "late renewal fails" && now.After(h.ExpiresAt):
 		return sema.Info{}, sema.ErrNotHeld
 	}
-	h.UpdatedAt, h.ExpiresAt = now, now.Add(h.Timeout)
+	h.UpdatedAt = now
+	h.ExpiresAt = now.Add(h.Timeout)
 	switch u.flaw {
 	case "renewal shortens the deadline":
 		h.ExpiresAt = now.Add(h.Timeout / 2)

@@ -128,7 +128,8 @@ func TestContractFindsFlaws(t *testing.T) {
 
 // findFlaws runs the named check, or all checks if only is empty, and returns the failures by check name.
 func findFlaws(t *testing.T, only string, open func() func() sema.Service) map[string][]string {
-	root, found := t.Name()+"/", map[string][]string{}
+	root := t.Name() + "/"
+	found := map[string][]string{}
 	var mu sync.Mutex
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
 		name := strings.ReplaceAll(strings.TrimPrefix(t.Name(), root), "_", " ")

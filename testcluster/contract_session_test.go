@@ -38,7 +38,8 @@ type sharedQueue struct {
 
 // flawedSessions returns a function that opens flawed sessions on one in-memory node.
 func flawedSessions(f flaw) func() sema.Service {
-	node, queue := expiringNode{Node: new(fakenode.Node)}, new(sharedQueue)
+	node := expiringNode{Node: new(fakenode.Node)}
+	queue := new(sharedQueue)
 	if f == "waiter is served before the deadline" {
 		node.early = 100 * time.Millisecond
 	}
@@ -161,7 +162,8 @@ func (l flawedSession) Get(ctx context.Context, name string) (sema.Info, error) 
 func (l flawedSession) WithTerms(t sema.Terms) sema.Service {
 	switch l.flaw {
 	case "permits are ignored":
-		t.Permits, t.Weight = 0, 0
+		t.Permits = 0
+		t.Weight = 0
 	case "shared locks are exclusive":
 		t.Shared = false
 	case "minimum hold time is ignored":

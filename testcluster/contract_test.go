@@ -59,7 +59,8 @@ func (c checkTB) Skipf(format string, args ...any) { c.Fatalf(format, args...) }
 
 func TestContractOfTheLeader(t *testing.T) {
 	testContract(t, func(_ *testing.T, c *Cluster) func() sema.Service {
-		leader, users := c.Leader(), 0
+		leader := c.Leader()
+		users := 0
 		return func() sema.Service {
 			if users++; users > 1 {
 				return leader.Fork() // the node itself is a single user
@@ -105,7 +106,9 @@ func TestContractOfAClientInsideAFollower(t *testing.T) {
 // Different kinds of Service share the same semaphores.
 func TestContractOfAllKindsTogether(t *testing.T) {
 	testContract(t, func(t *testing.T, c *Cluster) func() sema.Service {
-		leader, embedded, users := c.Leader(), c.Follower().Client(), 0
+		leader := c.Leader()
+		embedded := c.Follower().Client()
+		users := 0
 		t.Cleanup(func() { _ = embedded.Close() })
 		return func() sema.Service {
 			users++

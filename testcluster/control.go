@@ -71,7 +71,8 @@ func partitioned(groups ...[]string) func(from, to string) bool {
 		return slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, name) })
 	}
 	return func(from, to string) bool {
-		f, t := group(from), group(to)
+		f := group(from)
+		t := group(to)
 		return f >= 0 && t >= 0 && f != t
 	}
 }

@@ -20,7 +20,8 @@ func withThreeNodes(t *testing.T, test func(t *testing.T, c *testcluster.Cluster
 
 func TestLeaderFollowerAndClients(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
-		leader, follower := c.Leader(), c.Follower()
+		leader := c.Leader()
+		follower := c.Follower()
 		if !leader.IsLeader() || follower.IsLeader() || follower.Leader().ID != leader.ID() {
 			t.Errorf("want %s to be the leader and %s its follower", leader.ID(), follower.ID())
 		}
@@ -30,7 +31,8 @@ func TestLeaderFollowerAndClients(t *testing.T) {
 		if c.Node(leader.ID()) != leader {
 			t.Error("Node and Leader returned different nodes")
 		}
-		first, second := c.Client(), c.ClientOf(follower.ID())
+		first := c.Client()
+		second := c.ClientOf(follower.ID())
 		if first.Name != "c1" || second.Name != "c2" {
 			t.Errorf("the clients are on %s and %s", first.Name, second.Name)
 		}
@@ -45,7 +47,8 @@ func TestLeaderFollowerAndClients(t *testing.T) {
 func TestPartitionedLeaderIsReplacedAndRejoins(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		old := c.Leader().ID()
-		with, without := c.ClientOf(old), c.Client()
+		with := c.ClientOf(old)
+		without := c.Client()
 		hold := acquired(t, with, "held before")
 		c.Partition([]string{old, with.Name}, append(others(c, old), without.Name))
 		awaitOtherLeader(c, old)
@@ -90,7 +93,8 @@ func TestIsolatedMachineReachesNoOther(t *testing.T) {
 	testutil.Slow(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
-		cl, isolated := c.Client(), c.Client()
+		cl := c.Client()
+		isolated := c.Client()
 		expectService(t, isolated.Client)
 		c.Isolate(leader)
 		c.Isolate(isolated.Name) // partitions accumulate
@@ -118,7 +122,8 @@ func TestBlockedDirectionDecidesWhetherAcquireTakesEffect(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			testcluster.Run(t, testcluster.Options{Nodes: 1}, func(t *testing.T, cl *testcluster.Cluster) {
-				node, client := cl.Leader(), cl.Client()
+				node := cl.Leader()
+				client := cl.Client()
 				expectService(t, client.Client)
 				c.cut(cl)
 				ctx, cancel := within(time.Second)

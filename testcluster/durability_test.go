@@ -17,7 +17,8 @@ func crashAfterAcknowledgement(t *testing.T, c *Cluster) (acknowledged, known bo
 	cl := c.Client()
 	leader := c.Leader().ID()
 	followers := c.others(leader)
-	writes, away := followers[0], followers[1]
+	writes := followers[0]
+	away := followers[1]
 	c.Isolate(away)
 	c.machine(leader).disk.Stall()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)

@@ -33,7 +33,8 @@ func TestElectionTermsNeverOverlap(t *testing.T) {
 			if previous != nil && (previous.Err() == nil || token <= previousToken) {
 				t.Errorf("at %v, term %d began while term %d had the error %v", c.Elapsed(), token, previousToken, previous.Err())
 			}
-			previous, previousToken = term, token
+			previous = term
+			previousToken = token
 			terms++
 		}
 		count := func(n *int) {

@@ -241,9 +241,11 @@ func (e *exercise) finish(workers *sync.WaitGroup) {
 		workers.Wait()
 		close(finished)
 	}()
-	grace, limit := 3*e.opts.Timeout, patience
+	grace := 3 * e.opts.Timeout
+	limit := patience
 	if e.opts.RealTime {
-		grace, limit = time.Second, 30*time.Second
+		grace = time.Second
+		limit = 30 * time.Second
 	}
 	defer time.AfterFunc(grace, e.endSections).Stop()
 	for range (grace + limit) / time.Second { // in steps, so that a pause of the process counts only once

@@ -104,7 +104,8 @@ func (c *checker) onCancel(s *sectionRun) {
 
 func (c *checker) markLost(s *sectionRun) {
 	if !s.lost {
-		s.lost, s.lostAt = true, c.elapsed()
+		s.lost = true
+		s.lostAt = c.elapsed()
 		c.result.Lost++
 		c.addEvent(s, "has its context canceled: %v", context.Cause(s.ctx))
 	}
@@ -183,9 +184,11 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	c.result.Accepted++
 	now := c.addEvent(s, "does %q", what)
 	if when.newer != nil {
-		kind, about := TwoAtOnce, fmt.Sprintf("%s did %q while %s was in its section", s.label(), what, when.newer.label())
+		kind := TwoAtOnce
+		about := fmt.Sprintf("%s did %q while %s was in its section", s.label(), what, when.newer.label())
 		if limit := maxHolders(c.terms); limit > 1 {
-			kind, about = TooManyAtOnce, fmt.Sprintf("%s; %d sections were running, and the limit is %d", about, when.all, limit)
+			kind = TooManyAtOnce
+			about = fmt.Sprintf("%s; %d sections were running, and the limit is %d", about, when.all, limit)
 		}
 		if !when.cancelled {
 			about += "; its context was not canceled, so the bug is in the cluster, not in the section"
@@ -198,7 +201,8 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	}
 	switch c.kept = kept; {
 	case refused == nil && (c.newest == nil || s.token >= c.newest.token):
-		c.newest, c.newestAt = s, now
+		c.newest = s
+		c.newestAt = now
 	case refused != nil:
 		c.mistake(OldToken, fmt.Sprintf("%s did %q, which was accepted although token %d had been used %v earlier",
 			s.label(), what, c.newest.token, (c.elapsed()-c.events[c.newestAt].at).Round(time.Millisecond)), s, c.newest)

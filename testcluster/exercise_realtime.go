@@ -11,12 +11,15 @@ import (
 )
 
 func (o ExerciseOptions) withRealTimeDefaults() ExerciseOptions {
-	o.Timeout, o.Duration = cmp.Or(o.Timeout, 500*time.Millisecond), cmp.Or(o.Duration, 30*time.Second)
-	o.Gap, o.StallEvery = cmp.Or(o.Gap, 5*time.Second), cmp.Or(o.StallEvery, 3)
+	o.Timeout = cmp.Or(o.Timeout, 500*time.Millisecond)
+	o.Duration = cmp.Or(o.Duration, 30*time.Second)
+	o.Gap = cmp.Or(o.Gap, 5*time.Second)
+	o.StallEvery = cmp.Or(o.StallEvery, 3)
 	if o.Faults == nil {
 		for _, f := range Faults() { // only those that take effect and are undone quickly
 			if slices.Contains([]string{"kill", "power-cut", "isolate", "delay", "lost-answers", "client-isolated", "client-reset"}, f.Name) {
-				f.MinFor, f.MaxFor = min(f.MinFor, o.Timeout), min(f.MaxFor, 4*o.Timeout)
+				f.MinFor = min(f.MinFor, o.Timeout)
+				f.MaxFor = min(f.MaxFor, 4*o.Timeout)
 				o.Faults = append(o.Faults, f)
 			}
 		}

@@ -59,7 +59,8 @@ func examineBriefly(t *testing.T, terms sema.Terms, newSection func() testcluste
 		if len(report.Trouble) == 0 || !strings.HasPrefix(report.Trouble[0].Error(), "inconclusive") || opts.Duration > time.Minute {
 			return report
 		}
-		opts.Duration, opts.Timeout = 2*opts.Duration, opts.Timeout*3/2
+		opts.Duration = 2 * opts.Duration
+		opts.Timeout = opts.Timeout * 3 / 2
 	}
 }
 

@@ -100,9 +100,11 @@ func TestSectionWithContextAndTokenPasses(t *testing.T) {
 // threeAtOnce returns options for a semaphore with three permits. The long tier adds cluster faults.
 func threeAtOnce() testcluster.ExerciseOptions {
 	opts := exerciseOptions()
-	opts.Duration, opts.Terms = 3*time.Minute, sema.Terms{Permits: 3}
+	opts.Duration = 3 * time.Minute
+	opts.Terms = sema.Terms{Permits: 3}
 	if testutil.LongEnabled() {
-		opts.Faults, opts.Options = nil, testcluster.Options{ElectionTimeout: 2 * time.Second}
+		opts.Faults = nil
+		opts.Options = testcluster.Options{ElectionTimeout: 2 * time.Second}
 	}
 	return opts
 }

@@ -15,7 +15,8 @@ func TestExpiredLockPassesToWaiterAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		const timeout, almost = 5 * time.Second, 4 * time.Second
-		holder, next := c.Client(), c.Client()
+		holder := c.Client()
+		next := c.Client()
 		for _, touched := range []bool{false, true} {
 			name := fmt.Sprint("touched ", touched)
 			if _, err := holder.Acquire(t.Context(), name, "dies", timeout); err != nil {

@@ -78,7 +78,8 @@ func measureFailovers(t *testing.T, c *Cluster, inject, undo func(c *Cluster, le
 		c.closeClient(client)
 	}
 	slices.Sort(took)
-	median, longest := took[len(took)/2], took[len(took)-1]
+	median := took[len(took)/2]
+	longest := took[len(took)-1]
 	t.Logf("until the next grant: median %v, longest %v", median, longest)
 	timeout := float64(c.opts.ElectionTimeout)
 	if float64(median) > medianLimit*timeout || float64(longest) > maxLimit*timeout {
@@ -196,7 +197,8 @@ func TestShortPauseCausesNoElection(t *testing.T) {
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		const pauses = 20
 		for _, part := range testutil.Scale([]time.Duration{85}, []time.Duration{50, 70, 85}) {
-			pause, elections := c.opts.ElectionTimeout*part/100, 0
+			pause := c.opts.ElectionTimeout * part / 100
+			elections := 0
 			for i := range pauses {
 				leader := c.Leader()
 				term := nodeStatus(leader).Term
@@ -222,7 +224,8 @@ func TestLeaderRejectsPromptlyWithoutHeartbeatConnections(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		c.Leader()
-		holder, other := c.Client(), c.Client()
+		holder := c.Client()
+		other := c.Client()
 		acquired(t, holder, "held")
 		transfers := 0
 		for range testutil.Scale(8, 15) {

@@ -40,7 +40,8 @@ func TestFailpointsOfTiming(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.opts.Schedule, c.opts.Artifacts = append(Schedule{}, schedule...), t.TempDir() // nil would select a random schedule
+			c.opts.Schedule = append(Schedule{}, schedule...) // nil would select a random schedule
+			c.opts.Artifacts = t.TempDir()
 			if report := chaos(t, c.opts); !report.OK() {
 				t.Errorf("with the failpoint off: %.3000s", report)
 			}

@@ -53,7 +53,8 @@ func diskFaults() []Fault {
 
 // slowDisk makes each sync of a node's disk take the given time.
 func (c *Cluster) slowDisk(id string, sync time.Duration) Injury {
-	disk, before := c.machine(id).disk, c.machine(id).disk.Stats()
+	disk := c.machine(id).disk
+	before := c.machine(id).disk.Stats()
 	disk.SetLatency(time.Millisecond, sync)
 	return Injury{
 		Undo:  undoWith(func() { disk.SetLatency(0, 0) }),
@@ -63,7 +64,8 @@ func (c *Cluster) slowDisk(id string, sync time.Duration) Injury {
 
 // stallDisk makes a node's disk hang.
 func (c *Cluster) stallDisk(id string) Injury {
-	m, before := c.machine(id), c.machine(id).disk.Stats()
+	m := c.machine(id)
+	before := c.machine(id).disk.Stats()
 	m.diskFaults.Add(1)
 	m.disk.Stall()
 	return Injury{

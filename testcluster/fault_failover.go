@@ -123,14 +123,19 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 		return Injury{Undo: undone}
 	}
 	// The leader keeps a disconnected waiter for 5 s, and a new leader for 10 s.
-	silence, limit := 2*c.opts.ElectionTimeout+time.Second, 12*time.Second+20*c.opts.MaxLatency
-	name, ttl := fmt.Sprintf("dead-waiter/%d", chance.Uint64()), 2*(silence+limit)
+	silence := 2*c.opts.ElectionTimeout + time.Second
+	limit := 12*time.Second + 20*c.opts.MaxLatency
+	name := fmt.Sprintf("dead-waiter/%d", chance.Uint64())
+	ttl := 2 * (silence + limit)
 	ctx, cancel := context.WithTimeout(context.Background(), ttl)
-	direct, forwarded := leader.Client(), node.Client()
+	direct := leader.Client()
+	forwarded := node.Client()
 	var waiter sync.WaitGroup
 	defer func() {
 		cancel()
-		_, _ = direct.Close(), forwarded.Close() // their nodes may have stopped
+		// Their nodes may have stopped.
+		_ = direct.Close()
+		_ = forwarded.Close()
 		waiter.Wait()
 	}()
 
@@ -179,7 +184,8 @@ func handoverFaults() []Fault {
 		On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: 60 * time.Second, Applies: allHealthy,
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
 			var done atomic.Int64
-			own, disks := rand.New(rand.NewPCG(chance.Uint64(), 6)), rand.New(rand.NewPCG(chance.Uint64(), 7))
+			own := rand.New(rand.NewPCG(chance.Uint64(), 6))
+			disks := rand.New(rand.NewPCG(chance.Uint64(), 7))
 			stop := background(func(ctx context.Context) { c.stallFollowers(ctx, disks) }, func(ctx context.Context) {
 				for ctx.Err() == nil {
 					if n := c.currentLeader(); n != nil {

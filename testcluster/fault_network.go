@@ -18,10 +18,12 @@ func networkFaults() []Fault {
 			Name: "halves", About: "the nodes are partitioned in two, with the target in the minority; each client reaches one side",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				minority, majority := []string{on}, c.others(on)
+				minority := []string{on}
+				majority := c.others(on)
 				chance.Shuffle(len(majority), func(i, j int) { majority[i], majority[j] = majority[j], majority[i] })
 				for 2*(len(minority)+1) < len(c.machines) {
-					minority, majority = append(minority, majority[0]), majority[1:]
+					minority = append(minority, majority[0])
+					majority = majority[1:]
 				}
 				for _, cl := range c.allClients() {
 					if chance.IntN(2) == 0 {

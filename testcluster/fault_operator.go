@@ -67,12 +67,15 @@ func (c *Cluster) drawMajorities(chance *rand.Rand, leaderIsPivot bool) (m major
 	}
 	order := slices.DeleteFunc(slices.Clone(c.machines), func(other *machine) bool { return other.id == m.leader.ID() })
 	chance.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	half, at := len(order)/2, 0
+	half := len(order) / 2
+	at := 0
 	if leaderIsPivot {
 		at = half
 	}
 	order = slices.Insert(order, at, c.machine(m.leader.ID()))
-	m.current, m.pivot, m.lagging = order[:half], order[half], order[half+1:]
+	m.current = order[:half]
+	m.pivot = order[half]
+	m.lagging = order[half+1:]
 	return m, nil
 }
 
@@ -129,16 +132,21 @@ func (c *Cluster) cloneNode(chance *rand.Rand) (proof string, err error) {
 // cloneConfig copies a machine's disk to another machine, and returns the configuration of the node there. Unless it
 // moves, the copy advertises the original's address.
 func (c *Cluster) cloneConfig(original *machine, moves bool) cluster.Config {
-	name, disk, running := original.id+"-copy", new(memdisk.Disk), new(gate.Gate)
+	name := original.id + "-copy"
+	disk := new(memdisk.Disk)
+	running := new(gate.Gate)
 	disk.Restore(original.disk.Image())
 	original.mu.Lock()
 	cfg := original.cfg
 	original.mu.Unlock()
-	cfg.RaftAdvertise, cfg.RaftAddr, cfg.GRPCAddr = cfg.RaftAddr, name+":"+raftPort, name+":"+grpcPort
+	cfg.RaftAdvertise = cfg.RaftAddr
+	cfg.RaftAddr = name + ":" + raftPort
+	cfg.GRPCAddr = name + ":" + grpcPort
 	if moves {
 		cfg.RaftAdvertise = cfg.RaftAddr
 	}
-	cfg.Logger, cfg.Metrics = c.logger.Named(name), nil
+	cfg.Logger = c.logger.Named(name)
+	cfg.Metrics = nil
 	cfg.Host = host.Host{Network: c.net.Host(name, running), Clock: simclock.New(running), Memory: cfg.Host.Memory, OpenDisk: disk.Open}
 	return cfg
 }
@@ -159,7 +167,8 @@ func (c *Cluster) revertNode(chance *rand.Rand) (proof string, err error) {
 	}
 	defer c.lossReports.expect(m.pivot.id)()
 	killAll(m.lagging)
-	image, failover := m.pivot.disk.Image(), chance.IntN(3) > 0
+	image := m.pivot.disk.Image()
+	failover := chance.IntN(3) > 0
 	if c.commitEntries(m, 1+chance.IntN(20)) != nil {
 		return "", nil // the leader has changed, so the fault has no effect
 	}

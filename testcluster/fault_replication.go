@@ -108,7 +108,8 @@ func (s *senderStall) chooseNodes(ids []string) (err error) {
 	}
 	s.old = s.c.machine(s.leader.ID())
 	followers := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == s.old.id })
-	s.victim, s.rest = s.c.machine(followers[0]), slices.Clip(followers[1:])
+	s.victim = s.c.machine(followers[0])
+	s.rest = slices.Clip(followers[1:])
 	return nil
 }
 

@@ -121,7 +121,8 @@ func runGateways(t *testing.T, seed uint64, random time.Duration, wrap swapperWr
 
 // run performs the part of a run that takes place in virtual time.
 func (r *gatewayRun) run(t *testing.T) {
-	r.c, r.rec = New(t, r.opts.Options), history.NewRecorder()
+	r.c = New(t, r.opts.Options)
+	r.rec = history.NewRecorder()
 	r.history = redisload.NewHistory(func() time.Duration { return r.rec.At(time.Now()) })
 	r.c.Leader()
 	var addrs []string
@@ -131,7 +132,8 @@ func (r *gatewayRun) run(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer g.kill()
-		r.gateways[g.machine.Name], addrs = g, append(addrs, g.addr())
+		r.gateways[g.machine.Name] = g
+		addrs = append(addrs, g.addr())
 	}
 	var tasks []func(context.Context)
 	native := r.c.Client()

@@ -116,7 +116,8 @@ func (h *healthMonitor) sample(now time.Time) {
 
 // sampleLeaderless extends or starts the periods in which a client can reach a node that has no leader.
 func (h *healthMonitor) sampleLeaderless(now time.Time) {
-	previous, at := h.leaderless, h.rec.At(now)
+	previous := h.leaderless
+	at := h.rec.At(now)
 	h.leaderless = nil
 	for _, m := range h.c.machines {
 		if node := m.running(); node == nil || !m.isServing() || node.Leader().ID != "" {
@@ -165,14 +166,16 @@ func (h *healthMonitor) extend(machine string, at time.Duration, reachable, isNo
 func (h *healthMonitor) workingNodes(now time.Time) (term uint64, leader *machine, nodes []*machine) {
 	for _, m := range h.c.machines {
 		if affected := h.nemesis.lastAffected(m.id, now); affected.After(h.disturbed[m.id]) {
-			h.disturbed[m.id], h.faulted[m.id] = affected, affected
+			h.disturbed[m.id] = affected
+			h.faulted[m.id] = affected
 		}
 		if !m.isVoter() {
 			h.disturbed[m.id] = now
 		}
 		newest := h.c.journal.NewestOn(m.id).Term
 		if newest > term {
-			term, leader = newest, nil
+			term = newest
+			leader = nil
 		}
 		if node := m.running(); newest == term && node != nil && node.IsLeader() && (leader == nil || node.Leader().ID == m.id) {
 			leader = m
@@ -183,13 +186,15 @@ func (h *healthMonitor) workingNodes(now time.Time) (term uint64, leader *machin
 	}
 	for _, m := range h.c.machines {
 		if m != leader && !h.c.net.Connected(leader.id, m.id) && m.running() != nil {
-			h.disturbed[m.id], h.faulted[m.id] = now, now
+			h.disturbed[m.id] = now
+			h.faulted[m.id] = now
 		}
 		since := h.disturbed[m.id]
 		if h.disturbed[leader.id].After(since) {
 			since = h.disturbed[leader.id]
 		}
-		newest, quiet := h.c.journal.NewestOn(m.id), now.Sub(since)
+		newest := h.c.journal.NewestOn(m.id)
+		quiet := now.Sub(since)
 		if newest.Term == term && quiet > healthPeriod && (newest.Created.After(since) || quiet > ServesWithin(h.c.opts.ElectionTimeout)) {
 			nodes = append(nodes, m)
 		}

@@ -73,7 +73,9 @@ func TestHTTPResponseAtWaitTimeoutMatchesTheLock(t *testing.T) {
 	t.Parallel()
 	const latency, wait = 10 * time.Millisecond, 300 * time.Millisecond
 	forEachAttemptKind(t, Options{MinLatency: latency, MaxLatency: latency}, func(t *testing.T, c *Cluster, attempt func(int) string) {
-		post, leader, follower := httpPoster(t, c), c.Leader(), c.Follower()
+		post := httpPoster(t, c)
+		leader := c.Leader()
+		follower := c.Follower()
 		var codes []int
 		for permits := 1; permits <= 2; permits++ {
 			for offset := -6 * latency; offset <= 6*latency; offset += testutil.Scale(3*latency/2, latency/2) {
@@ -134,11 +136,13 @@ func TestHTTPWaiterLeavesAnIsolatedNodeAndKeepsItsPosition(t *testing.T) {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
 			forEachAttemptKind(t, Options{}, func(t *testing.T, c *Cluster, attempt func(int) string) {
-				post, isolated := httpPoster(t, c), pick(c)
+				post := httpPoster(t, c)
+				isolated := pick(c)
 				others := c.others(isolated.ID())
 				healthy := c.Node(others[0])
 				holder := post(healthy, "acquire", `{"name": "a", "timeout": "1h"}`)
-				first, second := make(chan httpResult, 2), make(chan httpResult, 1)
+				first := make(chan httpResult, 2)
+				second := make(chan httpResult, 1)
 				go func() {
 					for _, n := range []*cluster.Node{isolated, healthy} {
 						first <- post(n, "acquire", `{"name": "a", "wait": "1m", "timeout": "1h", %s}`, attempt(1))
@@ -174,7 +178,8 @@ func TestHTTPReleaseOfALostLockFailsWhenTheLeaderHangs(t *testing.T) {
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		post := httpPoster(t, c)
 		for _, route := range []string{"release", "force-release"} {
-			leader, follower := c.Leader().ID(), c.Follower()
+			leader := c.Leader().ID()
+			follower := c.Follower()
 			lost := post(follower, "acquire", `{"name": %q, "timeout": "200ms"}`, route)
 			post(follower, "acquire", `{"name": %q, "timeout": "1h", "wait": "1m"}`, route)
 			c.Pause(leader)

@@ -12,7 +12,8 @@ import (
 func TestHTTPProbeDetectsIsolationBeforeALongElectionTimeout(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{ElectionTimeout: 4 * time.Second}, func(t *testing.T, c *Cluster) {
-		machine, follower := c.Client(), c.Follower()
+		machine := c.Client()
+		follower := c.Follower()
 		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return machine.net.Dial(ctx, addr) }}}
 		hasLeader := func() bool {

@@ -24,7 +24,8 @@ func TestLargestStateCanBeRead(t *testing.T) {
 	t.Parallel()
 	const heavyLocks, holders, waiters = 60, sema.MaxPermits, transport.MaxPageSize
 	name := func(i int) string { return fmt.Sprintf("%0*d", sema.MaxNameBytes, i) }
-	pool, owner := name(heavyLocks), strings.Repeat("o", sema.MaxOwnerBytes)
+	pool := name(heavyLocks)
+	owner := strings.Repeat("o", sema.MaxOwnerBytes)
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		var waiting sync.WaitGroup

@@ -17,7 +17,8 @@ func TestNoStaleRejectionAfterTransfer(t *testing.T) {
 	Run(t, Options{ElectionTimeout: 10 * time.Second}, func(t *testing.T, c *Cluster) {
 		old := c.Leader().ID()
 		next := c.others(old)[0]
-		there, holder := c.Node(old).Client(), c.Node(next).Client()
+		there := c.Node(old).Client()
+		holder := c.Node(next).Client()
 		defer there.Close()
 		defer holder.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -42,7 +42,10 @@ func (h *historyFaults) snapshotLoaded(index uint64) {
 func (h *historyFaults) diskLost() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.snapshots, h.applied, h.damagedAt, h.manifest = nil, 0, 0, nil
+	h.snapshots = nil
+	h.applied = 0
+	h.damagedAt = 0
+	h.manifest = nil
 }
 
 // enableDamage makes some power cuts lose unsynced writes to the history files.
@@ -107,12 +110,15 @@ func (m *machine) readHistory(applied uint64) (h lockhistory.Node, err error) {
 		if err != nil {
 			return h, err
 		}
-		h.Records, h.Summaries = append(h.Records, page.Records...), append(h.Summaries, page.Summaries...)
+		h.Records = append(h.Records, page.Records...)
+		h.Summaries = append(h.Summaries, page.Summaries...)
 		h.Coverage.Gaps = append(h.Coverage.Gaps, slices.DeleteFunc(page.Coverage.Gaps, func(g sema.HistoryGap) bool {
 			return slices.Contains(h.Coverage.Gaps, g)
 		})...)
 		if req.After, done = page.Next, page.Next == ""; m.replica().Progress().Index != h.Index {
-			req.After, done = "", false // the node has applied an entry, so the pages may not fit together
+			// The node has applied an entry, so the pages may not fit together.
+			req.After = ""
+			done = false
 		}
 	}
 	if h.Index == 0 { // no entry has followed a snapshot
@@ -120,13 +126,15 @@ func (m *machine) readHistory(applied uint64) (h lockhistory.Node, err error) {
 	}
 	m.history.mu.Lock()
 	defer m.history.mu.Unlock()
-	h.Snapshots, h.DamagedAt = slices.Clone(m.history.snapshots), m.history.damagedAt
+	h.Snapshots = slices.Clone(m.history.snapshots)
+	h.DamagedAt = m.history.damagedAt
 	return h, nil
 }
 
 // checkLockHistories compares the lock history of every node with the committed log.
 func (c *Cluster) checkLockHistories(applied uint64) (total lockhistory.Counts, err error) {
-	nodes, last := map[string]lockhistory.Node{}, applied
+	nodes := map[string]lockhistory.Node{}
+	last := applied
 	for _, m := range c.machines {
 		if m.cfg.NoHistory {
 			continue
@@ -136,7 +144,8 @@ func (c *Cluster) checkLockHistories(applied uint64) (total lockhistory.Counts, 
 			return total, fmt.Errorf("%s: %w", m.id, err)
 		}
 		h.Limited = m.cfg.HistorySize != 0 || m.cfg.HistoryAge != 0 || c.Elapsed() > 24*time.Hour
-		nodes[m.id], last = h, max(last, h.Index)
+		nodes[m.id] = h
+		last = max(last, h.Index)
 	}
 	journal, err := c.journal.Committed(last)
 	if err != nil {

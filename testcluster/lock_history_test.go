@@ -22,7 +22,8 @@ func TestLockHistoryOfBusyName(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		m, cl := c.machines[0], c.Client()
+		m := c.machines[0]
+		cl := c.Client()
 		for i := range 150 {
 			switch i {
 			case 110:
@@ -60,7 +61,8 @@ func TestLockHistoryOfBusyName(t *testing.T) {
 			{"the summaries of", func(h *lockhistory.Node) { h.Summaries = slices.Repeat(h.Summaries, 2) }},
 			{"no fault explains", func(h *lockhistory.Node) { h.Coverage.Gaps = []sema.HistoryGap{{Reason: "snapshot"}} }},
 			{"only in a gap", func(h *lockhistory.Node) {
-				h.Records, h.Coverage.Gaps = nil, []sema.HistoryGap{{To: time.Now(), Reason: "snapshot"}}
+				h.Records = nil
+				h.Coverage.Gaps = []sema.HistoryGap{{To: time.Now(), Reason: "snapshot"}}
 			}},
 		} {
 			h, err := m.readHistory(applied)

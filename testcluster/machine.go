@@ -130,7 +130,8 @@ func (m *machine) beginStart(o *startup) (cluster.Config, error) {
 	}
 	cfg := m.cfg
 	if len(m.joinAddrs) > 0 {
-		cfg.Peers, cfg.Join = nil, m.joinAddrs
+		cfg.Peers = nil
+		cfg.Join = m.joinAddrs
 	}
 	if m.lost && !m.shouldRun {
 		return cfg, fmt.Errorf("node %s was stopped during startup", m.id)

@@ -78,7 +78,8 @@ func TestNoTransferToUnresponsiveNode(t *testing.T) {
 		leader := c.Leader().ID()
 		operator := c.ClientOf(leader)
 		expectService(t, operator.Client)
-		away, there := others(c, leader)[0], others(c, leader)[1]
+		away := others(c, leader)[0]
+		there := others(c, leader)[1]
 		c.Pause(away)
 		transfer := func(to string) (string, error) {
 			ctx, cancel := within(5 * time.Second)
@@ -107,7 +108,8 @@ func TestReelectedLeaderServes(t *testing.T) {
 		leader := c.Leader().ID()
 		operator := c.ClientOf(leader)
 		expectService(t, operator.Client)
-		away, there := others(c, leader)[0], others(c, leader)[1]
+		away := others(c, leader)[0]
+		there := others(c, leader)[1]
 		c.Pause(away)
 		ctx, cancel := within(time.Second)
 		_, _ = operator.TransferLeadership(ctx, away) // fails, because the target is paused

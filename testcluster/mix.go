@@ -117,7 +117,9 @@ cluster: {%s%s}
 
 // newMixedCluster starts the cluster of a run with a mix.
 func (r *chaosRun) newMixedCluster(t *testing.T) *Cluster {
-	m, opts, accessFile := r.opts.mix, r.opts.Options, ""
+	m := r.opts.mix
+	opts := r.opts.Options
+	accessFile := ""
 	if m.features.Has(feature.Quotas) {
 		accessFile = filepath.Join(t.TempDir(), "access.yaml")
 		if err := os.WriteFile(accessFile, m.quotas.accessFile(), 0o600); err != nil {
@@ -126,16 +128,19 @@ func (r *chaosRun) newMixedCluster(t *testing.T) *Cluster {
 	}
 	r.raises = make(chan raise)
 	opts.Tune = func(cfg *cluster.Config) {
-		cfg.AccessFile, cfg.InsecureTokens = accessFile, accessFile != ""
+		cfg.AccessFile = accessFile
+		cfg.InsecureTokens = accessFile != ""
 		if m.features.Has(feature.Upgrade) {
-			cfg.Host.Level, cfg.Host.BeforeRaiseLevel = m.upgrade.levels[0], r.beforeRaise(cfg.ID)
+			cfg.Host.Level = m.upgrade.levels[0]
+			cfg.Host.BeforeRaiseLevel = r.beforeRaise(cfg.ID)
 		}
 		r.opts.Tune(cfg)
 	}
 	c := New(t, opts)
 	c.tuneClient = func(machine string, cfg *client.Config) {
 		cfg.Unary = m.grpcProtocol(machine) == history.OverUnary
-		cfg.Token, cfg.InsecureToken = m.token(machine), accessFile != ""
+		cfg.Token = m.token(machine)
+		cfg.InsecureToken = accessFile != ""
 	}
 	return c
 }

@@ -67,7 +67,8 @@ type poolResult struct {
 // enqueue starts LockOneOf and waits until it reports the given position.
 func (p *rigPool) enqueue(ctx context.Context, cl *Client, opts client.LockOptions, position int) <-chan poolResult {
 	p.t.Helper()
-	done, first := make(chan poolResult, 1), make(chan int, 1)
+	done := make(chan poolResult, 1)
+	first := make(chan int, 1)
 	var once sync.Once
 	opts.Notify = func(place sema.Place) { once.Do(func() { first <- place.Position }) }
 	go func() {
@@ -117,7 +118,8 @@ func TestPoolServesJobsInOrderAcrossFailover(t *testing.T) {
 		clients := []*Client{p.c.Client(), p.c.Client(), p.c.Client(), p.c.Client()}
 		var running sync.Map // the job on each member
 		var wg sync.WaitGroup
-		tokens, third := make([]uint64, jobs), make(chan struct{})
+		tokens := make([]uint64, jobs)
+		third := make(chan struct{})
 		for i := range jobs {
 			done := p.enqueue(t.Context(), clients[i%len(clients)], client.LockOptions{}, i+1)
 			wg.Go(func() {
@@ -184,7 +186,8 @@ func TestPoolHeadQueuesAgainAfterLosingQueueLock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPool(t, 1, func(t *testing.T, p *rigPool) {
-				release, head := p.hold(p.names[0]), p.c.Client()
+				release := p.hold(p.names[0])
+				head := p.c.Client()
 				first := p.enqueue(t.Context(), head, client.LockOptions{Owner: "first"}, 1)
 				second := p.enqueue(t.Context(), p.c.Client(), client.LockOptions{Owner: "second"}, 2)
 				lose(p, head)
@@ -227,7 +230,8 @@ func TestPoolOptionsApplyOnlyToMember(t *testing.T) {
 
 func TestPoolWaitEndsInEitherStageAndLeavesNothing(t *testing.T) {
 	withPool(t, 1, func(t *testing.T, p *rigPool) {
-		release, cl := p.hold(p.names[0]), p.c.Client()
+		release := p.hold(p.names[0])
+		cl := p.c.Client()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		began := time.Now()
@@ -291,8 +295,10 @@ func TestTryLockOneOfDoesNotOvertakeWaiter(t *testing.T) {
 func TestPoolOnUnreachableClusterIsNotBusy(t *testing.T) {
 	withPool(t, 1, func(t *testing.T, p *rigPool) {
 		p.hold(p.names[0])
-		cl, opts := p.c.Client(), client.LockOptions{Wait: 200 * time.Millisecond} // the wait ends between two polls
-		head, queued := p.enqueue(t.Context(), cl, opts, 1), p.enqueue(t.Context(), cl, opts, 2)
+		cl := p.c.Client()
+		opts := client.LockOptions{Wait: 200 * time.Millisecond} // the wait ends between two polls
+		head := p.enqueue(t.Context(), cl, opts, 1)
+		queued := p.enqueue(t.Context(), cl, opts, 2)
 		p.c.Isolate(cl.Name)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()

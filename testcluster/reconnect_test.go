@@ -81,7 +81,8 @@ func forwardToRestartedLeader(t *testing.T, c *Cluster, downtime time.Duration) 
 // forwardAfterRefusals starts a call while the follower cannot connect to the leader. Heartbeats use
 // the leader's connections, so there is no election.
 func forwardAfterRefusals(t *testing.T, c *Cluster, downtime time.Duration) time.Duration {
-	leader, follower := c.Leader().ID(), c.Follower().ID()
+	leader := c.Leader().ID()
+	follower := c.Follower().ID()
 	match := func(from, to string) bool { return from == follower && to == leader }
 	lift := c.net.Impose(&memnet.Rule{Refuse: true, Match: match})
 	c.net.ResetDialled(match)

@@ -53,7 +53,8 @@ func TestOnlyPunctualRenewalsWait(t *testing.T) {
 func TestPunctualRenewalsShareEntries(t *testing.T) {
 	testcluster.Run(t, nearbyNodes, func(t *testing.T, c *testcluster.Cluster) {
 		const holders = 100
-		leader, renewedAt := c.Leader(), make([]int64, holders)
+		leader := c.Leader()
+		renewedAt := make([]int64, holders)
 		var all sync.WaitGroup
 		for i := range holders {
 			time.Sleep(10 * time.Millisecond)

@@ -145,7 +145,8 @@ func TestBulkRenewalsDoNotStarveOtherRequests(t *testing.T) {
 	t.Parallel()
 	const rtt = 20 * time.Millisecond
 	Run(t, withRoundTrip(rtt), func(t *testing.T, c *Cluster) {
-		huge, leader := bulkRenewal(t, c, "a", 20_000), c.Leader().Backend()
+		huge := bulkRenewal(t, c, "a", 20_000)
+		leader := c.Leader().Backend()
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -168,7 +169,8 @@ func TestBulkRenewalsDoNotStarveOtherRequests(t *testing.T) {
 func TestBulkRenewalEndsWithLeadership(t *testing.T) {
 	t.Parallel()
 	Run(t, withRoundTrip(20*time.Millisecond), func(t *testing.T, c *Cluster) {
-		req, leader := bulkRenewal(t, c, "a", 20_000), c.Leader()
+		req := bulkRenewal(t, c, "a", 20_000)
+		leader := c.Leader()
 		c.Isolate(leader.ID())
 		outcomes, err := leader.Backend().TouchAll(t.Context(), req)
 		if err != nil || len(outcomes) != len(req.Holds) {

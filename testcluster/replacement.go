@@ -62,7 +62,9 @@ func memberFaults() []Fault {
 // loseDisk kills a machine's node and erases its disk.
 func (c *Cluster) loseDisk(m *machine) error {
 	m.mu.Lock()
-	m.lost, m.lastErr, m.finalErr = true, nil, nil
+	m.lost = true
+	m.lastErr = nil
+	m.finalErr = nil
 	m.losses++
 	m.joinAddrs = nil
 	for _, id := range c.others(m.id) {

@@ -21,7 +21,8 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	leader := c.Leader().ID()
 	c.Eventually("every node has joined", c.checkBootstrapped)
 	followers := c.others(leader)
-	wrote, away := followers[0], followers[1]
+	wrote := followers[0]
+	away := followers[1]
 	c.Isolate(away)
 	if info, err := cl.Acquire(t.Context(), "a", "holder", time.Hour); err != nil || info.Status != sema.Acquired {
 		t.Fatalf("%+v, error %v", info, err)
@@ -29,7 +30,9 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	c.LoseDisk(wrote)
 	m := c.machine(wrote)
 	m.mu.Lock()
-	m.lost, m.joinAddrs = false, nil // start as the old member instead of joining
+	// Start as the old member instead of joining.
+	m.lost = false
+	m.joinAddrs = nil
 	m.mu.Unlock()
 	c.CutPower(leader)
 	c.Heal()

@@ -17,7 +17,8 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 	draw := func(seed uint64) string {
 		return testcluster.DrawSchedule(seed, time.Hour, 10*time.Second, testcluster.Faults()).String()
 	}
-	first, again := draw(1), draw(1)
+	first := draw(1)
+	again := draw(1)
 	if first != again {
 		t.Error("the same seed gave different schedules")
 	}

@@ -90,7 +90,10 @@ func runForwardedQueue(t *testing.T, withAccess bool, wait waitPath, waiters int
 		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		opts.Tune = func(cfg *cluster.Config) { cfg.AccessFile, cfg.InsecureTokens = file, true }
+		opts.Tune = func(cfg *cluster.Config) {
+			cfg.AccessFile = file
+			cfg.InsecureTokens = true
+		}
 	}
 	Run(t, opts, func(t *testing.T, c *Cluster) {
 		q := forwardedQueue{t: t, leader: c.Leader(), follower: c.Follower().ID(), results: make(chan error, waiters)}

@@ -59,7 +59,8 @@ func servingOrder(t *testing.T, c *Cluster, inject func(c *Cluster, next string)
 	var waiting sync.WaitGroup
 	next := ""
 	for i := range 4 {
-		cl, queued := c.Client(), make(chan struct{}, 1)
+		cl := c.Client()
+		queued := make(chan struct{}, 1)
 		if i == 0 {
 			next = cl.Name
 		}
@@ -92,10 +93,12 @@ func servingOrder(t *testing.T, c *Cluster, inject func(c *Cluster, next string)
 // The leader is alive, so the queue position runs out while the waiter's node waits 3 s for an election.
 func TestWaiterLeavesNodeThatIsCutOffFromItsPeers(t *testing.T) {
 	Run(t, Options{Tune: func(cfg *cluster.Config) { cfg.WaiterLinger = 2 * time.Second }}, func(t *testing.T, c *Cluster) {
-		leader, follower := c.Leader(), c.Follower().ID()
+		leader := c.Leader()
+		follower := c.Follower().ID()
 		_, err := leader.Acquire(t.Context(), "job", "holder", time.Hour)
 		testutil.Must(t, err)
-		cl, queued := c.ClientOf(follower, leader.ID()), make(chan struct{}, 1)
+		cl := c.ClientOf(follower, leader.ID())
+		queued := make(chan struct{}, 1)
 		c.Partition([]string{cl.Name}, []string{leader.ID()})
 		defer background(func(ctx context.Context) {
 			_, _ = cl.Lock(ctx, "job", client.LockOptions{Notify: func(sema.Place) { signalOnce(queued) }}) // ends canceled

@@ -45,13 +45,16 @@ func vanishLeaders(t *testing.T, c *Cluster, times int, endpoints func(leader st
 		if endpoints != nil {
 			known = endpoints(gone)
 		}
-		holder, waiter, caller := c.ClientOf(known...), c.ClientOf(known...), c.ClientOf(known...)
+		holder := c.ClientOf(known...)
+		waiter := c.ClientOf(known...)
+		caller := c.ClientOf(known...)
 		name := fmt.Sprint("line ", i)
 		held, err := holder.Lock(t.Context(), name, client.LockOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		queued, granted := make(chan struct{}, 1), make(chan error, 1)
+		queued := make(chan struct{}, 1)
+		granted := make(chan error, 1)
 		go func() {
 			l, err := waiter.Lock(t.Context(), name, client.LockOptions{Notify: func(sema.Place) { signalOnce(queued) }})
 			if err == nil {
@@ -123,7 +126,8 @@ func TestClientsRecoverWhenLeaderLosesPower(t *testing.T) {
 // cutOffFromLeader partitions a client from the leader for up to a minute, and returns how long each of its
 // calls took.
 func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
-	cl, leader := c.Client(), c.Leader().ID()
+	cl := c.Client()
+	leader := c.Leader().ID()
 	mustCall(t, cl, 0, "before")
 	<-time.After(2 * time.Second)
 	injury := c.blockBetween(cl.Name, leader)

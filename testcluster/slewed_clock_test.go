@@ -30,7 +30,8 @@ func TestHolderLearnsOfLossFirstWithSlewedClocks(t *testing.T) {
 				for _, m := range cluster.machines {
 					m.clock.SetRate(1 + float64(c.timerSlowdown)/1e6)
 				}
-				first, second := cluster.Client(), cluster.Client()
+				first := cluster.Client()
+				second := cluster.Client()
 				held, err := first.Lock(t.Context(), "slewed", client.LockOptions{Timeout: 10 * time.Second})
 				if err != nil {
 					t.Fatal(err)

@@ -31,7 +31,8 @@ func TestLeaderWithSlowDiskDoesNotDelayClients(t *testing.T) {
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
 					degraded := c.Leader().ID()
 					m := c.machine(degraded)
-					everywhere, there := c.Client(), c.ClientOf(degraded)
+					everywhere := c.Client()
+					there := c.ClientOf(degraded)
 					for _, cl := range []*Client{everywhere, there} {
 						acquired(t, cl, "warm "+cl.Name)
 					}
@@ -91,7 +92,8 @@ func TestFollowerWithStalledDiskForwardsToNewLeader(t *testing.T) {
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader().ID()
 		stalled := c.others(leader)[0]
-		healthy, there := c.ClientOf(leader), c.ClientOf(stalled)
+		healthy := c.ClientOf(leader)
+		there := c.ClientOf(stalled)
 		acquired(t, there, "warm")
 		defer c.net.Impose(&memnet.Rule{Refuse: true, Match: func(from, to string) bool { return from == there.Name && to != stalled }})()
 		disk := c.machine(stalled).disk

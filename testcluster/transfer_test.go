@@ -27,7 +27,8 @@ func TestNoTransferToNodeWithStalledDisk(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		stalled := others(c, leader)[0]
-		operator, cl := c.ClientOf(leader), c.ClientOf(leader)
+		operator := c.ClientOf(leader)
+		cl := c.ClientOf(leader)
 		expectService(t, cl.Client)
 		undo := stallDisk(t, c, stalled)
 		before := make(chan struct{})

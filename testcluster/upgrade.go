@@ -150,13 +150,17 @@ func (r *chaosRun) runBursts(work context.Context) {
 
 // burst uses the nodes' in-process clients, which no quota limits.
 func (r *chaosRun) burst(name string, next raise, readers string) {
-	writerNode, readerNode := r.c.Node(next.leader), r.c.Node(readers)
+	writerNode := r.c.Node(next.leader)
+	readerNode := r.c.Node(readers)
 	if writerNode == nil || readerNode == nil {
 		close(next.proceed)
 		return
 	}
 	b := workload.Burst{Name: name, Timeout: 2 * ServesWithin(r.opts.ElectionTimeout),
 		Writer: writerNode.Client(), WriterID: next.leader + "-burst", Readers: readerNode.Client(), ReaderID: readers + "-burst"}
-	defer func() { _, _ = b.Writer.Close(), b.Readers.Close() }() // their nodes may have stopped
+	defer func() {
+		_ = b.Writer.Close()
+		_ = b.Readers.Close()
+	}() // their nodes may have stopped
 	b.Run(r.rec, func() { close(next.proceed) })
 }

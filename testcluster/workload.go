@@ -126,7 +126,8 @@ func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 	w := r.opts.workers()
 	seed := r.opts.Seed
 	if w.Idle {
-		cl, workers := r.c.Client(), make([]*workload.Worker, w.Semaphores)
+		cl := r.c.Client()
+		workers := make([]*workload.Worker, w.Semaphores)
 		for i := range workers {
 			workers[i] = workload.NewWorker(w, fmt.Sprintf("%s-w%d", cl.Name, i+1), cl.Client, r.rec, seed+uint64(i), work)
 		}
@@ -139,9 +140,11 @@ func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 	}
 	for range w.Clients {
 		cl := r.c.Client()
-		protocol, token := history.OverStream, ""
+		protocol := history.OverStream
+		token := ""
 		if m := r.opts.mix; m != nil {
-			protocol, token = m.grpcProtocol(cl.Name), m.token(cl.Name)
+			protocol = m.grpcProtocol(cl.Name)
+			token = m.token(cl.Name)
 		}
 		for range w.Workers {
 			seed++

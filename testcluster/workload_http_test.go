@@ -23,7 +23,8 @@ func TestKillWhileCancelingHTTPWaitsLeavesNoGoroutines(t *testing.T) {
 					testutil.Long(t)
 				}
 				Run(t, Options{}, func(t *testing.T, c *Cluster) {
-					follower, machine := c.Follower().ID(), c.Client()
+					follower := c.Follower().ID()
+					machine := c.Client()
 					if _, err := machine.Acquire(t.Context(), "a", "holder", time.Hour); err != nil {
 						t.Fatal(err)
 					}

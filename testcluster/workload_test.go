@@ -35,7 +35,8 @@ func TestIdleWorkloadWritesNoCommands(t *testing.T) {
 
 func TestExtremeWorkloadIsValidAndAtTheLimits(t *testing.T) {
 	w := ChaosOptions{Workload: Workload{Extreme: true}.withDefaults()}.workers()
-	name, owner := w.Name(0), workload.Padded("c1-w1-1", sema.MaxOwnerBytes)
+	name := w.Name(0)
+	owner := workload.Padded("c1-w1-1", sema.MaxOwnerBytes)
 	if err := sema.Validate(name, owner, w.Timeout); err != nil || len(name) != sema.MaxNameBytes || len(owner) != sema.MaxOwnerBytes {
 		t.Errorf("name of %d bytes, owner of %d bytes: %v", len(name), len(owner), err)
 	}

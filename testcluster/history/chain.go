@@ -50,7 +50,9 @@ func newChain(tokens []*grant) *chain {
 	c := &chain{tokens: tokens, events: make([]holdEvents, len(tokens)), longest: make([]int, len(tokens))}
 	for i := range c.events {
 		e := &c.events[i]
-		e.grant.latest.at, e.finish.latest.at, e.end.latest.at = never, never, never
+		e.grant.latest.at = never
+		e.finish.latest.at = never
+		e.end.latest.at = never
 	}
 	return c
 }
@@ -126,7 +128,8 @@ func (c *chain) tooMany(holds []int, t sema.Terms, why reason) (conflict []reaso
 		if !fit(c.tokens[i].terms(), t) {
 			return []reason{end, why}
 		}
-		all, conflict = append(all, c.tokens[i].terms()), append(conflict, end)
+		all = append(all, c.tokens[i].terms())
+		conflict = append(conflict, end)
 	}
 	if len(holds) == 0 || fit(all...) {
 		return nil

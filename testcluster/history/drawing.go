@@ -67,12 +67,18 @@ func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 		grant := drawn{0, never, "service", fmt.Sprintf("token %d is granted to %s", g.token, g.owner),
 			step{stepGrant, g.token, before, g.terms()}}
 		if by, ok := p.spans[g.by]; ok {
-			grant.from, grant.to, grant.client, grant.text = by.from, by.to, by.Client, by.Op.String()
+			grant.from = by.from
+			grant.to = by.to
+			grant.client = by.Client
+			grant.text = by.Op.String()
 		}
 		ends, _ := p.endsFrom(g)
 		over := drawn{max(ends, grant.from), never, "service", fmt.Sprintf("token %d ends", g.token), step{kind: stepEnd, token: g.token}}
 		if by, ok := p.spans[p.forced[i]]; ok {
-			over.from, over.to, over.client, over.text = by.from, by.to, by.Client, by.Op.String()
+			over.from = by.from
+			over.to = by.to
+			over.client = by.Client
+			over.text = by.Op.String()
 		}
 		steps = append(steps, grant, over)
 		before = g.token

@@ -70,12 +70,14 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 		}
 		return s
 	}
-	multi, calls := findMultiLocks(h.Ops), make([]*Op, 0, len(h.Ops))
+	multi := findMultiLocks(h.Ops)
+	calls := make([]*Op, 0, len(h.Ops))
 	for i := range h.Ops {
 		e.add(&h.Ops[i])
 		for _, op := range multi.split(&h.Ops[i]) {
 			e.indexRequest(op)
-			of(op.Name).ops, calls = append(of(op.Name).ops, op), append(calls, op)
+			of(op.Name).ops = append(of(op.Name).ops, op)
+			calls = append(calls, op)
 		}
 	}
 	for _, op := range calls {
@@ -136,7 +138,8 @@ func (e *evidence) indexResponse(op *Op) {
 		e.seen[token] = op
 	}
 	same := func(other *Op) bool {
-		a, b := e.acquires[requester{op.Name, op.Info.Owner}], e.acquires[requester{other.Name, op.Info.Owner}]
+		a := e.acquires[requester{op.Name, op.Info.Owner}]
+		b := e.acquires[requester{other.Name, op.Info.Owner}]
 		return other.Info.Owner == op.Info.Owner && (other.Name == op.Name || a != nil && b != nil && a.ID == b.ID)
 	}
 	if !slices.ContainsFunc(e.described[token], same) {
@@ -149,7 +152,9 @@ func (e *evidence) findGrants(s *semaphore) {
 	for _, op := range s.ops {
 		if token := op.acquired(); token != 0 {
 			if g := e.grant(s, token, op.Owner); !g.acknowledged {
-				g.owner, g.by, g.acknowledged = op.Owner, op, true
+				g.owner = op.Owner
+				g.by = op
+				g.acknowledged = true
 			}
 		} else if token := cmp.Or(op.shownToken(), op.touched()); token != 0 {
 			e.grant(s, token, op.Info.Owner)
@@ -183,7 +188,8 @@ func (e *evidence) findGrants(s *semaphore) {
 	for _, h := range s.holds {
 		g := s.byToken[h.Token]
 		if h.Deadline > g.expiry {
-			g.expiry, g.extendedBy = h.Deadline, nil
+			g.expiry = h.Deadline
+			g.extendedBy = nil
 		}
 		if !h.Lost && (g.unlockedAt < 0 || h.Until < g.unlockedAt) {
 			g.unlockedAt = h.Until
@@ -213,7 +219,8 @@ func (e *evidence) grant(s *semaphore, token uint64, owner string) *grant {
 		s.byToken[token] = g
 	}
 	if g.owner == "" && owner != "" {
-		g.owner, g.by = owner, e.acquires[requester{s.name, owner}]
+		g.owner = owner
+		g.by = e.acquires[requester{s.name, owner}]
 	}
 	return g
 }
@@ -222,7 +229,8 @@ func (e *evidence) grant(s *semaphore, token uint64, owner string) *grant {
 // TTL from then.
 func (g *grant) extend(start time.Duration, op *Op) {
 	if until := start + g.timeout - sema.DriftMargin(g.timeout); g.extendedBy == nil || until > g.expiry {
-		g.expiry, g.extendedBy = until, op
+		g.expiry = until
+		g.extendedBy = op
 	}
 }
 

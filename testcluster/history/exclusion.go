@@ -70,7 +70,8 @@ func (e *evidence) overlaps(s *semaphore) iter.Seq2[possession, []possession] {
 // atOnce reports holders that must not hold the semaphore concurrently. The last argument is the one
 // that began last.
 func (e *evidence) atOnce(s *semaphore, all ...possession) Violation {
-	from, until := all[len(all)-1].from, all[0].until
+	from := all[len(all)-1].from
+	until := all[0].until
 	var ops []*Op
 	var tokens, texts, log []string
 	for _, p := range all {
@@ -80,7 +81,8 @@ func (e *evidence) atOnce(s *semaphore, all ...possession) Violation {
 		texts = append(texts, p.text)
 		log = append(log, e.log.describe(p.token)...)
 	}
-	many, last := "two", len(tokens)-1
+	many := "two"
+	last := len(tokens) - 1
 	if last > 1 {
 		many = strconv.Itoa(len(all))
 	}

@@ -83,17 +83,23 @@ func notFound(client string, from, to float64) history.Op {
 
 // withError returns the op with an error instead of its response.
 func withError(op history.Op, class history.Class) history.Op {
-	op.Outcome, op.Class, op.Info = history.Failed, class, sema.Info{}
+	op.Outcome = history.Failed
+	op.Class = class
+	op.Info = sema.Info{}
 	return op
 }
 
 func unknown(op history.Op) history.Op {
-	op.Outcome, op.Class, op.Info = history.Unknown, history.Other, sema.Info{}
+	op.Outcome = history.Unknown
+	op.Class = history.Other
+	op.Info = sema.Info{}
 	return op
 }
 
 func pending(op history.Op) history.Op {
-	op.Outcome, op.End, op.Info = history.Pending, 0, sema.Info{}
+	op.Outcome = history.Pending
+	op.End = 0
+	op.Info = sema.Info{}
 	return op
 }
 
@@ -157,7 +163,8 @@ func handle(n int, client string, token uint64, from, until float64) history.Hol
 // lostHandle returns a handle whose context ended because the hold was lost.
 func lostHandle(n int, client string, token uint64, from, until, deadline float64) history.Hold {
 	h := handle(n, client, token, from, until)
-	h.Lost, h.Deadline = true, seconds(deadline)
+	h.Lost = true
+	h.Deadline = seconds(deadline)
 	return h
 }
 
@@ -171,7 +178,8 @@ func newHistory(ops ...history.Op) history.History {
 		op := &ops[i]
 		op.ID = i + 1
 		if op.Kind == history.Acquire || op.Kind == history.Wait {
-			op.Owner, op.Timeout = ownerOf(op.ID), timeout
+			op.Owner = ownerOf(op.ID)
+			op.Timeout = timeout
 			if op.Info.Status == sema.Acquired && op.Outcome == history.OK && op.Info.Owner == "" {
 				op.Info.Owner = op.Owner
 				holder[op.Info.Token] = op.Owner

@@ -97,7 +97,8 @@ func (e *evidence) httpCalls() (calls []*httpCall) {
 			if c.tokens = e.log.grantedTo[requester{c.op.Name, c.op.Owner}]; c.op.Token != 0 {
 				c.tokens = []uint64{c.op.Token}
 			}
-			byOp[r.Op], calls = c, append(calls, c)
+			byOp[r.Op] = c
+			calls = append(calls, c)
 		}
 		c.requests = append(c.requests, r)
 	}

@@ -33,7 +33,8 @@ func TestHTTPChecks(t *testing.T) {
 	freed := newJournal(logAcquire(1), logWait(2), logRelease(1), logRelease(2), logRelease(1))
 	undone := newJournal(logAcquire(1), logWait(2), logRelease(1), logUndo(2))
 	expired := newJournal(logAcquire(2), fsm.Command{Kind: fsm.Expire, Name: "a", Token: 1, Deadline: fsm.Time(timeout)})
-	expired[1].At, expired[1].Batch.Stamp.Clock = timeout, fsm.Time(timeout)
+	expired[1].At = timeout
+	expired[1].Batch.Stamp.Clock = fsm.Time(timeout)
 	noMemory := logAcquire(2)
 	noMemory.Token = fsm.NoHold
 	refused := newJournal(logAcquire(1), noMemory)

@@ -92,14 +92,17 @@ func (p *constraints) finishedFrom(g *grant) (int, reason) {
 	if g.by == nil || !g.acknowledged {
 		return 0, reason{}
 	}
-	at, why := p.timeline.from(g.expiry), because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s",
+	at := p.timeline.from(g.expiry)
+	why := because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s",
 		g.token, clock(g.expiry))
 	if g.unlockedAt >= 0 && p.timeline.from(g.unlockedAt) < at {
-		at, why = p.timeline.from(g.unlockedAt), because([]*Op{g.by}, "token %d was in use until %s", g.token, clock(g.unlockedAt))
+		at = p.timeline.from(g.unlockedAt)
+		why = because([]*Op{g.by}, "token %d was in use until %s", g.token, clock(g.unlockedAt))
 	}
 	for _, ender := range g.releases {
 		if from := p.spans[ender].from; from < at {
-			at, why = from, because([]*Op{g.by, ender}, "token %d was held until call %d, which released it and began at %s",
+			at = from
+			why = because([]*Op{g.by, ender}, "token %d was held until call %d, which released it and began at %s",
 				g.token, ender.ID, clock(ender.Start))
 		}
 	}

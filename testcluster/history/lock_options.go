@@ -12,7 +12,8 @@ import (
 // the smallest of their permit limits. The rule is duplicated here so that no check depends on the
 // service's implementation.
 func fit(holders ...sema.Terms) bool {
-	weights, permits := 0, math.MaxInt
+	weights := 0
+	permits := math.MaxInt
 	for _, t := range holders {
 		weights += max(1, t.Weight)
 		if !t.Shared {

@@ -32,7 +32,8 @@ func genuine(e *evidence) (f finding) {
 
 // invented reports a lock in a response that was never requested, or that is not in the log.
 func (e *evidence) invented(op *Op) (Violation, bool) {
-	token, owner := op.Info.Token, op.Info.Owner
+	token := op.Info.Token
+	owner := op.Info.Owner
 	requested := e.acquires[requester{op.Name, owner}]
 	switch {
 	case op.Info.Name != "" && op.Info.Name != op.Name:

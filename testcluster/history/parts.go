@@ -23,7 +23,9 @@ func partsOf(name string, t sema.Terms) []part {
 	t.Also = sema.Parts{}
 	parts := []part{{name, t}}
 	for p := range also.All() {
-		t.Permits, t.Weight, t.Shared = p.Permits, p.Weight, p.Shared
+		t.Permits = p.Permits
+		t.Weight = p.Weight
+		t.Shared = p.Shared
 		parts = append(parts, part{p.Name, t})
 	}
 	return parts
@@ -65,7 +67,9 @@ func (m multiLocks) split(op *Op) []*Op {
 		parts = partsOf(op.Name, op.Terms)
 	case op.Kind == Get && op.Outcome == OK && op.Info.WaitingFor() != "": // reserved, so there is no holder
 		free := *op
-		free.Outcome, free.Class, free.Info = Failed, NotFound, sema.Info{}
+		free.Outcome = Failed
+		free.Class = NotFound
+		free.Info = sema.Info{}
 		return []*Op{&free}
 	case indexOf(parts, op.Name) < 0:
 		return []*Op{op}
@@ -73,7 +77,9 @@ func (m multiLocks) split(op *Op) []*Op {
 	calls := make([]*Op, len(parts))
 	for i, p := range parts {
 		call := *op
-		call.Name, call.whole, call.Info = p.name, op, sema.Info{}
+		call.Name = p.name
+		call.whole = op
+		call.Info = sema.Info{}
 		switch {
 		case op.acquires():
 			call.Terms = p.terms
@@ -114,7 +120,8 @@ func partInfo(info sema.Info, name string) sema.Info {
 		slots[i] = strconv.Itoa(slot)
 	}
 	terms := p.Terms()
-	terms.AtLeast, terms.AtMost = info.Sharing().AtLeast, info.Sharing().AtMost
+	terms.AtLeast = info.Sharing().AtLeast
+	terms.AtMost = info.Sharing().AtMost
 	info.Name = name
 	info.SetSharing(sema.Sharing{Terms: terms, Slots: strings.Join(slots, ",")})
 	return info

@@ -56,7 +56,10 @@ func TestMultiLocksAndCutoffs(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			for i := range c.ops {
 				op := &c.ops[i]
-				op.ID, op.Start, op.End, op.Outcome = i+1, time.Duration(2*i)*s, time.Duration(2*i+1)*s, history.OK
+				op.ID = i + 1
+				op.Start = time.Duration(2*i) * s
+				op.End = time.Duration(2*i+1) * s
+				op.Outcome = history.OK
 				if op.Class != history.NoError {
 					op.Outcome = history.Failed
 				}

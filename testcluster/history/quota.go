@@ -40,7 +40,8 @@ func (q *quotaCheck) addCommand(c fsm.Command, r fsm.Result) {
 	case fsm.Acquire:
 		requests = append(requests, by)
 		if _, again := q.tickets[r.Ticket]; r.Ticket != 0 && !again {
-			q.tickets[r.Ticket], admitted = by, true
+			q.tickets[r.Ticket] = by
+			admitted = true
 		}
 	case fsm.Swap:
 		for _, step := range c.Swap.Steps {
@@ -53,9 +54,11 @@ func (q *quotaCheck) addCommand(c fsm.Command, r fsm.Result) {
 	for _, by := range requests {
 		switch {
 		case admitted && c.Account != nil:
-			q.accounts[by], q.charged = c.Account, append(q.charged, c.Account)
+			q.accounts[by] = c.Account
+			q.charged = append(q.charged, c.Account)
 		case admitted:
-			q.accounts[by], q.uncharged = nil, true
+			q.accounts[by] = nil
+			q.uncharged = true
 		}
 	}
 }
@@ -64,7 +67,11 @@ func (q *quotaCheck) addCommand(c fsm.Command, r fsm.Result) {
 // quotas because of requests without an identity, but others must not add to that.
 func (l *replayedLog) checkQuotas(e Entry, m *fsm.Machine) {
 	q := &l.quotas
-	defer func() { q.charged, q.uncharged, q.deferred = nil, false, m.Unserved() }()
+	defer func() {
+		q.charged = nil
+		q.uncharged = false
+		q.deferred = m.Unserved()
+	}()
 	if !q.limited && len(q.charged) == 0 {
 		return
 	}
@@ -82,14 +89,17 @@ func (l *replayedLog) checkQuotas(e Entry, m *fsm.Machine) {
 			check("locked or requested names", now.allNames, q.previous.allNames, a.AllNames)
 		}
 	}
-	q.previous, q.limited = now, true
+	q.previous = now
+	q.limited = true
 }
 
 func (l *replayedLog) usage(m *fsm.Machine) usage {
-	u, names := usage{holds: map[string]int{}, tickets: map[string]int{}}, map[string]bool{}
+	u := usage{holds: map[string]int{}, tickets: map[string]int{}}
+	names := map[string]bool{}
 	maps.DeleteFunc(l.active, func(_ string, holds []*loggedHold) bool { return len(holds) == 0 })
 	for name, holds := range l.active {
-		names[name], u.allHolds = true, u.allHolds+len(holds)
+		names[name] = true
+		u.allHolds += len(holds)
 		for _, h := range holds {
 			if a := l.quotas.accounts[l.grants[h.token].requester]; a != nil {
 				u.holds[a.Identity]++

@@ -43,7 +43,10 @@ func (r *Recorder) Begin(op Op) *Call {
 	defer r.mu.Unlock()
 	op.ID = len(r.ops) + 1
 	op.Start, op.StartSeq = r.moment()
-	op.End, op.EndSeq, op.Outcome, op.Places = 0, 0, Pending, nil
+	op.End = 0
+	op.EndSeq = 0
+	op.Outcome = Pending
+	op.Places = nil
 	r.ops = append(r.ops, op)
 	return &Call{recorder: r, index: op.ID - 1}
 }
@@ -77,7 +80,8 @@ func (c *Call) End(outcome Outcome, info sema.Info, err error) {
 		return
 	}
 	op.End, op.EndSeq = c.recorder.moment()
-	op.Outcome, op.Info = outcome, info
+	op.Outcome = outcome
+	op.Info = info
 	if err != nil {
 		_, op.Class = Classify(err)
 		op.Err = err.Error()
@@ -97,7 +101,9 @@ func (r *Recorder) Hold(h Hold) *Held {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h.From, _ = r.moment()
-	h.Until, h.Lost, h.Deadline = 0, false, 0
+	h.Until = 0
+	h.Lost = false
+	h.Deadline = 0
 	r.holds = append(r.holds, h)
 	r.held = append(r.held, true)
 	return &Held{recorder: r, index: len(r.holds) - 1}
@@ -131,7 +137,8 @@ func (h *Held) End(lost bool, deadline time.Duration) {
 	h.recorder.held[h.index] = false
 	hold := &h.recorder.holds[h.index]
 	hold.Until, _ = h.recorder.moment()
-	hold.Lost, hold.Deadline = lost, deadline
+	hold.Lost = lost
+	hold.Deadline = deadline
 }
 
 // History returns a copy of everything recorded so far. Lock handles that have not ended are

@@ -84,7 +84,8 @@ func TestRecorderConcurrentUse(t *testing.T) {
 	all.Wait()
 	seen := map[uint64]bool{}
 	for _, op := range r.History().Ops {
-		seen[op.StartSeq], seen[op.EndSeq] = true, true
+		seen[op.StartSeq] = true
+		seen[op.EndSeq] = true
 	}
 	if len(seen) != 800 {
 		t.Errorf("got %d distinct sequence numbers, want 800", len(seen))

@@ -102,7 +102,8 @@ func (r *reference) decide() bool {
 func (r *reference) addHold(token uint64, owner string) {
 	by := r.h.Ops[slices.IndexFunc(r.h.Ops, func(op history.Op) bool { return op.Owner == owner })]
 	reported := by.Outcome == history.OK && by.Info.Status == sema.Acquired && by.Info.Token == token
-	grantBy, endBy := forever, forever
+	grantBy := forever
+	endBy := forever
 	switch by.Outcome {
 	case history.OK, history.Failed:
 		if grantBy = by.End; !reported {
@@ -111,7 +112,8 @@ func (r *reference) addHold(token uint64, owner string) {
 	}
 	r.terms[token] = by.Terms
 	r.add(by.Start, grantBy, r.grant(token, by.Terms))
-	from, kept := by.Start, by.Start
+	from := by.Start
+	kept := by.Start
 	if reported {
 		from = r.expiry(token, by)
 		for _, op := range r.h.Ops {
@@ -222,10 +224,12 @@ func TestLinearizableAgreesWithPorcupine(t *testing.T) {
 	testutil.SkipRace(t)
 	runs := 2 * *histories
 	faults := []fault{"", earlyExpiry, twoHolders, staleGet, tokenReset, ghost, forgotten, wrongRelease, lostRenewal, noMinHoldTime, overtaking}
-	broken, judged := 0, 0
+	broken := 0
+	judged := 0
 	for seed := range runs {
 		w := newWorld(seed, faults[seed%uint64(len(faults))], 4, 1, 14)
-		w.unknown, w.mixed = 20, seed%2 == 1
+		w.unknown = 20
+		w.mixed = seed%2 == 1
 		h := withoutOrder(w.history())
 		if seed%4 != 0 {
 			h = shuffled(h, seed)
@@ -265,7 +269,9 @@ func shuffled(h history.History, seed uint64) history.History {
 			op.End += ms(200)
 		case 2:
 			if op.Kind == history.Get && op.Outcome == history.OK {
-				op.Outcome, op.Class, op.Info = history.Failed, history.NotFound, sema.Info{}
+				op.Outcome = history.Failed
+				op.Class = history.NotFound
+				op.Info = sema.Info{}
 			}
 		case 3:
 			if op.Kind != history.Acquire && op.Kind != history.Wait && op.Outcome == history.OK {

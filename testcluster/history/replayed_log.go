@@ -101,7 +101,9 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{},
 		grantedTo: map[requester][]uint64{}, cutOff: map[uint64]time.Duration{}, quotas: newQuotaCheck(),
 		logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
-	machine, term, reservations := fsm.New(), uint64(0), 0
+	machine := fsm.New()
+	term := uint64(0)
+	reservations := 0
 	for _, e := range j {
 		if e.Term != term && reservations > 0 {
 			replayed.coverage.Failovers++

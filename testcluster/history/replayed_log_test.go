@@ -140,7 +140,8 @@ func TestFIFOWithJournal(t *testing.T) {
 func TestJournalDetectsLateReclaim(t *testing.T) {
 	at := func(j history.Journal, seconds fsm.Time, c fsm.Command) history.Journal {
 		e := newJournal(c)[0]
-		e.Index, e.At = uint64(10+len(j)), time.Duration(seconds)*time.Second
+		e.Index = uint64(10 + len(j))
+		e.At = time.Duration(seconds) * time.Second
 		e.Batch.Clock = seconds * fsm.Time(time.Second)
 		return append(j, e)
 	}

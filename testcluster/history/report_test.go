@@ -57,7 +57,8 @@ func golden(t *testing.T, name, got string) {
 func TestDrawing(t *testing.T) {
 	h := newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), notFound("z", 6, 7))
 	for i := range h.Ops {
-		h.Ops[i].Name, h.Ops[i].Info.Name = "jobs/night ly", ""
+		h.Ops[i].Name = "jobs/night ly"
+		h.Ops[i].Info.Name = ""
 	}
 	dir := t.TempDir()
 	r := history.Linearizable(h, nil, history.Limits{Drawings: dir})
@@ -81,14 +82,16 @@ func TestDrawing(t *testing.T) {
 func TestDrawingOfALongHistory(t *testing.T) {
 	var ops []history.Op
 	for i := range 400 {
-		at, token := float64(i), uint64(i+1)
+		at := float64(i)
+		token := uint64(i + 1)
 		ops = append(ops, acquired("x", at, at+0.1, token), found("y", at+0.2, at+0.3, token), released("x", at+0.5, at+0.6, token), notFound("y", at+0.7, at+0.8))
 	}
 	ops[4*200+3] = found("y", 200.7, 200.8, 150)
 	name := strings.Repeat("long/", 100)
 	h := newHistory(ops...)
 	for i := range h.Ops {
-		h.Ops[i].Name, h.Ops[i].Info.Name = name, ""
+		h.Ops[i].Name = name
+		h.Ops[i].Info.Name = ""
 	}
 	r := history.Linearizable(h, nil, history.Limits{Drawings: t.TempDir()})
 	expect(t, r, "linearizable")

@@ -16,7 +16,9 @@ func (w *world) begin(client string, kind history.Kind, name string, token uint6
 	w.seq++
 	op := history.Op{ID: len(w.ops) + 1, Client: client, Kind: kind, Name: name, Token: token, Start: w.now, StartSeq: w.seq}
 	if kind == history.Acquire || kind == history.Wait {
-		op.Owner, op.Timeout, op.Terms = fmt.Sprintf("%s-%d", client, op.ID), simTimeout, w.terms()
+		op.Owner = fmt.Sprintf("%s-%d", client, op.ID)
+		op.Timeout = simTimeout
+		op.Terms = w.terms()
 	}
 	w.ops = append(w.ops, op)
 	return op.ID - 1
@@ -29,7 +31,9 @@ func (w *world) end(i int, info sema.Info, err error) bool {
 		return false
 	}
 	w.seq++
-	op.End, op.EndSeq, op.Info = w.now, w.seq, info
+	op.End = w.now
+	op.EndSeq = w.seq
+	op.Info = info
 	op.Outcome, op.Class = history.Classify(err)
 	return true
 }
@@ -37,7 +41,8 @@ func (w *world) end(i int, info sema.Info, err error) bool {
 // send delivers a call and its response. It runs then when the client has the response or has timed
 // out.
 func (w *world) send(i int, decide func() (sema.Info, error), then func()) {
-	travel, back := w.upTo(15), w.upTo(15)
+	travel := w.upTo(15)
+	back := w.upTo(15)
 	if w.chance(w.unknown) { // the response is lost, and perhaps the request too
 		if w.chance(70) {
 			w.at(w.upTo(150), func() { _, _ = decide() })
@@ -190,7 +195,8 @@ func (w *world) use(client string, i int, next func()) {
 }
 
 func (w *world) release(client string, acquired history.Op, next func()) {
-	s, token := w.sems[acquired.Name], acquired.Info.Token
+	s := w.sems[acquired.Name]
+	token := acquired.Info.Token
 	i := w.begin(client, history.Release, acquired.Name, token)
 	if token%4 == 0 { // the client library supplies the token
 		w.ops[i].Token = 0
@@ -205,7 +211,8 @@ func (w *world) release(client string, acquired history.Op, next func()) {
 			return sema.Info{}, sema.ErrNotHeld
 		case h == nil:
 		case h.kept > w.now && w.fault != noMinHoldTime:
-			h.finished, h.deadline = true, h.kept
+			h.finished = true
+			h.deadline = h.kept
 			w.at(h.kept-w.now, func() { w.free(s, h) })
 		default:
 			w.free(s, h)
@@ -238,7 +245,9 @@ func (w *world) keepLocked(client string, op history.Op, sent time.Duration, nex
 	over := false
 	end := func(lost bool) {
 		over = true
-		hold.Until, hold.Lost, hold.Deadline = w.now, lost, deadline
+		hold.Until = w.now
+		hold.Lost = lost
+		hold.Deadline = deadline
 		w.holds = append(w.holds, hold)
 	}
 	var watch, beat func()

@@ -102,7 +102,8 @@ func (s *simulated) first() *simHold {
 
 // simFit reports whether a request with options t fits next to the holders.
 func simFit(t sema.Terms, holders []*simHold) bool {
-	sum, most := max(1, t.Weight), 1<<30
+	sum := max(1, t.Weight)
+	most := 1 << 30
 	if !t.Shared {
 		most = max(1, t.Permits)
 	}
@@ -203,7 +204,8 @@ func (w *world) blockers(s *simulated, t sema.Terms) (out []*simHold) {
 		if i < 0 {
 			return nil
 		}
-		out, rest = append(out, rest[i]), slices.Delete(rest, i, i+1)
+		out = append(out, rest[i])
+		rest = slices.Delete(rest, i, i+1)
 	}
 	return out
 }

@@ -47,7 +47,8 @@ func (g *grant) slots() []int {
 
 // wrongSlots describes an error in a lock's own slots, or returns "".
 func (g *grant) wrongSlots() string {
-	t, slots := g.terms(), g.slots()
+	t := g.terms()
+	slots := g.slots()
 	want := max(1, t.Weight)
 	if t.Shared {
 		want = 0

@@ -59,11 +59,13 @@ func (a *logCheck) checkState(e Entry, m *fsm.Machine) (reservations int) {
 		var queue, reserved []*waiter
 		for _, t := range s.Line {
 			w, p := progressOf(name, t.Owner)
-			queue, p.queued = append(queue, w), append(p.queued, name)
+			queue = append(queue, w)
+			p.queued = append(p.queued, name)
 		}
 		for _, r := range s.Reservations {
 			w, p := progressOf(name, r.Owner)
-			reserved, p.reserved = append(reserved, w), append(p.reserved, name)
+			reserved = append(reserved, w)
+			p.reserved = append(p.reserved, name)
 		}
 		a.checkQueue(name, queue, reserved, m.Unserved(), report)
 	}
@@ -135,7 +137,8 @@ func (a *logCheck) checkQueue(name string, queue, reserved []*waiter, deferred b
 	case !fit(slices.Concat(valid, older)...):
 		head.stuck = ""
 	case head.stuck != name:
-		head.stuck, head.stuckSince = name, a.clock
+		head.stuck = name
+		head.stuckSince = a.clock
 	case a.running(head.stuckSince) > a.maxOverstay:
 		report("only expired locks have blocked %s at %q for %v", head.owner, name, a.running(head.stuckSince))
 	}

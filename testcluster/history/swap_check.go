@@ -24,7 +24,8 @@ func (a *logCheck) checkSwap(c fsm.Command, r fsm.Result, report reporter) {
 		return
 	}
 	for i, step := range c.Swap.Steps {
-		k, ttl := r.Swap.Keys[i], step.TTL
+		k := r.Swap.Keys[i]
+		ttl := step.TTL
 		if !step.Action.SetsTTL() || k.Token == 0 {
 			continue
 		}

@@ -81,7 +81,8 @@ func (t *Timing) countedTime() leaderTime {
 			}
 		}
 		cut := min(loss, p.To-p.From)
-		p.To, loss = p.To-cut, loss-cut
+		p.To -= cut
+		loss -= cut
 	}
 	return counted
 }
@@ -126,7 +127,8 @@ func expiresInTime(e *evidence) (f finding) {
 	reported := map[uint64]bool{}
 	for i := range e.history.Ops {
 		op := &e.history.Ops[i]
-		token, at := op.shownToken(), op.Start // the lock that blocked op, and a time at which it did
+		token := op.shownToken() // the lock that blocked op
+		at := op.Start           // a time at which it did
 		switch {
 		case op.multi(): // another of its names may have blocked it
 			continue
@@ -136,7 +138,8 @@ func expiresInTime(e *evidence) (f finding) {
 			}
 		case op.Kind == Wait && op.acquired() != 0 && len(op.Places) > 0 && e.stayed(op):
 			entry := e.log.grants[token].entry
-			token, at = expired[nameAt{op.Name, entry.Index}], entry.At
+			token = expired[nameAt{op.Name, entry.Index}]
+			at = entry.At
 			if counted.between(op.Places[0].At, at) <= timing.Slack {
 				continue
 			}

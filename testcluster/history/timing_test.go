@@ -32,8 +32,10 @@ func TestExpiresInTime(t *testing.T) {
 		return history.Entry{Index: index, Term: 1, At: at, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: fsm.Time(clock)}, Commands: []fsm.Command{c}}}
 	}
 	acquire := fsm.Command{Kind: fsm.Acquire, Owner: "dead", Timeout: 10 * s, Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1}}
-	kept, shared := acquire, acquire
-	kept.Terms, shared.Terms = &sema.Terms{AtLeast: 20 * s}, &sema.Terms{Shared: true}
+	kept := acquire
+	shared := acquire
+	kept.Terms = &sema.Terms{AtLeast: 20 * s}
+	shared.Terms = &sema.Terms{Shared: true}
 	abandoned := history.Journal{entry(1, 0, 0, acquire)}
 	renewed := history.Journal{abandoned[0], entry(2, 5*s, 5*s, fsm.Command{Kind: fsm.Touch, Token: 1})}
 	released := history.Journal{entry(1, 0, 0, kept), entry(2, s, s, fsm.Command{Kind: fsm.Release, Token: 1})}
@@ -109,7 +111,9 @@ func TestRespondsInTime(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			op := c.op
-			op.Client, op.Kind, op.Outcome = cmp.Or(op.Client, "c1-w1"), cmp.Or(op.Kind, history.Get), cmp.Or(op.Outcome, history.OK)
+			op.Client = cmp.Or(op.Client, "c1-w1")
+			op.Kind = cmp.Or(op.Kind, history.Get)
+			op.Outcome = cmp.Or(op.Outcome, history.OK)
 			expectTimely(t, history.History{Ops: []history.Op{op}}, nil, timing, c.verdict)
 		})
 	}

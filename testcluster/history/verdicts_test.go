@@ -72,7 +72,8 @@ func responseForAnotherName() history.Op {
 // heldBy returns a failed lock whose HeldError describes the hold of op number n.
 func heldBy(n int, token uint64) history.Op {
 	op := showing(n, refused("y", 2, 3, token))
-	op.Outcome, op.Class = history.Failed, history.HeldByOther
+	op.Outcome = history.Failed
+	op.Class = history.HeldByOther
 	return op
 }
 
@@ -227,7 +228,8 @@ func TestFIFOWithoutJournal(t *testing.T) {
 
 func TestRecordingFlaws(t *testing.T) {
 	h := newHistory(acquired("x", 0, 1, 1), unknown(acquired("y", 2, 3, 0)))
-	h.Ops[1].Owner, h.Ops[1].ID = h.Ops[0].Owner, h.Ops[0].ID
+	h.Ops[1].Owner = h.Ops[0].Owner
+	h.Ops[1].ID = h.Ops[0].ID
 	if r := history.Check(h, nil, history.Limits{}); r.OK() || len(r.Undecided) != 2 {
 		t.Errorf("two calls of one owner and one number: %v", r)
 	}

@@ -121,11 +121,14 @@ func findExternalWait(stacks string, id any) (cause, stack string) {
 		switch m := header.FindStringSubmatch(s); {
 		case m == nil, m[2] != id, strings.Contains(m[1], "(durable)"), strings.HasPrefix(m[1], "sync."):
 		case m[1] == "syscall" && strings.Contains(s, "os.(*Process).Wait("):
-			cause, stack = "a subprocess", s
+			cause = "a subprocess"
+			stack = s
 		case m[1] == "IO wait":
-			cause, stack = "a socket or pipe, possibly an idle connection or a listener", s
+			cause = "a socket or pipe, possibly an idle connection or a listener"
+			stack = s
 		case m[1] == "select", strings.HasPrefix(m[1], "chan "):
-			cause, stack = cmp.Or(cause, "a channel that was created outside virtual time"), cmp.Or(stack, s)
+			cause = cmp.Or(cause, "a channel that was created outside virtual time")
+			stack = cmp.Or(stack, s)
 		default:
 			return "", ""
 		}

@@ -140,7 +140,8 @@ func (c *Injector) Unary(ctx context.Context, method string, req, reply any, cc 
 	}
 	if !isRejection(reply) {
 		if delay, yes := c.Draw(Duplicate); yes {
-			copied, response := proto.Clone(req.(proto.Message)), reply.(proto.Message).ProtoReflect().New().Interface()
+			copied := proto.Clone(req.(proto.Message))
+			response := reply.(proto.Message).ProtoReflect().New().Interface()
 			c.sendCopy(ctx, delay, func(ctx context.Context) { _ = invoke(ctx, method, copied, response, cc) }) // the response is discarded
 		}
 	}

@@ -70,7 +70,8 @@ var acquireChecks = []Check{
 }
 
 func concurrentAcquires(s *fixture) {
-	all, last := s.users(6), uint64(0)
+	all := s.users(6)
+	last := uint64(0)
 	for round := range 4 {
 		results := acquireConcurrently(s, all, "a")
 		won := -1
@@ -106,7 +107,8 @@ func concurrentAcquires(s *fixture) {
 // acquireConcurrently makes all users acquire the same semaphore concurrently, and returns their results.
 func acquireConcurrently(s *fixture, all []*user, name string) []hold {
 	s.Helper()
-	results, errs := make([]hold, len(all)), make([]error, len(all))
+	results := make([]hold, len(all))
+	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, u := range all {
 		wg.Go(func() {

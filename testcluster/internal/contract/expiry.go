@@ -73,7 +73,9 @@ func reclaimedOnce(s *fixture) {
 	all := s.users(6)
 	h := s.alice.mustAcquire("a", sema.MinTimeout)
 	s.sleep(h.Timeout + tolerance)
-	forced, acquired, meanwhile := 0, 0, 0
+	forced := 0
+	acquired := 0
+	meanwhile := 0
 	for i, a := range acquireConcurrently(s, all, "a") {
 		switch a.Status {
 		case sema.ForcedReleased:

@@ -22,7 +22,8 @@ var forkChecks = []Check{
 		s.alice.mustRenew("a", h)
 	}},
 	{"other forks cannot use a fork's lock", func(s *fixture) {
-		one, two := s.alice.fork("one"), s.alice.fork("two")
+		one := s.alice.fork("one")
+		two := s.alice.fork("two")
 		h := one.mustAcquire("a", longTTL)
 		for _, u := range []*user{s.alice, two, one.fork("its own fork")} {
 			u.mustBeRejected("a", h)

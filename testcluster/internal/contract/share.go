@@ -12,7 +12,8 @@ import (
 
 var shareChecks = []Check{
 	{"the smallest permit limit applies", func(s *fixture) {
-		two, three := sema.Terms{Permits: 2}, sema.Terms{Permits: 3}
+		two := sema.Terms{Permits: 2}
+		three := sema.Terms{Permits: 3}
 		first := s.userWith(three, "first")
 		h := first.mustAcquire("a", longTTL)
 		second := s.userWith(two, "second")

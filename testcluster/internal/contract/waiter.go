@@ -48,7 +48,9 @@ func (u *user) startWait(ctx context.Context, name string, notify func(sema.Plac
 		defer close(w.done)
 		sent := time.Now()
 		info, err := svc.AcquireWait(ctx, u.s.fullName(name), u.owner, longTTL, notify)
-		w.h, w.err, w.ended = hold{info, sent}, err, time.Now()
+		w.h = hold{info, sent}
+		w.err = err
+		w.ended = time.Now()
 		if err == nil {
 			u.trackGrant(info)
 		}

@@ -135,7 +135,8 @@ func (o *observer) charge(r *request, c *fsm.Command, result *fsm.Result) {
 	if r.identity = c.Account.Identity; !errors.As(result.Err, new(*sema.LimitError)) {
 		return
 	}
-	r.features, r.counts = r.features|Quotas, true
+	r.features = r.features | Quotas
+	r.counts = true
 	for _, lock := range o.live {
 		lock.atQuota = lock.atQuota || lock.identity == r.identity
 	}
@@ -157,7 +158,9 @@ func (o *observer) addEffects(result *fsm.Result, at time.Duration) (granted int
 }
 
 func (o *observer) grant(r *request, token uint64) {
-	r.counts, o.locks[token], o.live[token] = true, r, r
+	r.counts = true
+	o.locks[token] = r
+	o.live[token] = r
 }
 
 func (o *observer) addPairs(r *request) {

@@ -16,7 +16,8 @@ func TestDrawReachesEveryPairAndOmitsEveryFeature(t *testing.T) {
 	var omitted Set
 	for range 50 {
 		s := Draw(chance, 0)
-		drawn, omitted = drawn.Union(Within(s)), omitted|All&^s
+		drawn = drawn.Union(Within(s))
+		omitted = omitted | All&^s
 	}
 	if drawn.Len() != count*(count-1)/2 || omitted != All {
 		t.Errorf("never drawn: %v; never omitted: %v", Within(All).Without(drawn), All&^omitted)
@@ -33,10 +34,12 @@ func TestObserveCountsOnlyWhatTookEffect(t *testing.T) {
 		Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1, LowestOpen: 1}}
 	write := fsm.Command{Kind: fsm.Acquire, Name: "a", Owner: "writer", Timeout: time.Hour}
 	other := write
-	other.Name, other.Owner = "b", "not recorded"
+	other.Name = "b"
+	other.Owner = "not recorded"
 	limited := write
 	limited.Account = &fsm.Account{Identity: "i", AllNames: 1}
-	release, revoke := fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}, fsm.Command{Kind: fsm.Revoke, Name: "a", Token: 1}
+	release := fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}
+	revoke := fsm.Command{Kind: fsm.Revoke, Name: "a", Token: 1}
 	for _, c := range []struct {
 		name     string
 		commands []fsm.Command

@@ -22,7 +22,8 @@ func (j *Journal) CheckClusterTime(log history.Journal) error {
 			continue // an entry stamped in another term does not advance cluster time
 		}
 		if e.Term != term {
-			term, base = e.Term, clock
+			term = e.Term
+			base = clock
 		}
 		clock = max(clock, e.Batch.Clock)
 		led := e.At - terms[term]

@@ -49,7 +49,8 @@ func (j *Journal) CompareReplicas(log history.Journal, replicas map[string]*fsm.
 	if err != nil {
 		return err
 	}
-	replayed, last := fsm.New(), uint64(0)
+	replayed := fsm.New()
+	last := uint64(0)
 	for _, got := range states {
 		if len(log) > 0 && got.index != math.MaxUint64 && got.index > log[len(log)-1].Index { // committed since the log was read
 			if log, err = j.Committed(got.index); err != nil {

@@ -112,10 +112,13 @@ func (c *checker) checkRecords() map[uint64]bool {
 		recorded[got.Token] = true
 		want := l.HistoryRecord
 		if got.WaitUnknown && c.loadedAfter(l.grantIndex) {
-			want.Waited, want.WaitUnknown = 0, true
+			want.Waited = 0
+			want.WaitUnknown = true
 		}
 		if !l.endedBy(c.node.Index) && got.End != sema.EndReleased && got.End != sema.EndForced { // held, or not reclaimed yet
-			want.End, want.Duration, want.BlockedUntil = got.End, got.Duration, got.BlockedUntil
+			want.End = got.End
+			want.Duration = got.Duration
+			want.BlockedUntil = got.BlockedUntil
 		}
 		if late := got.BlockedUntil.Sub(want.BlockedUntil); late > 0 && late <= c.paused { // prolonged without a leader
 			want.BlockedUntil = got.BlockedUntil
@@ -163,7 +166,8 @@ func (c *checker) findGap(l *lock) (found, explained bool) {
 	}
 	damaged := l.endIndex <= c.node.DamagedAt
 	if damaged {
-		previous.Index, next.Index = 0, c.node.Index
+		previous.Index = 0
+		next.Index = c.node.Index
 	}
 	// The node knows only the times at both ends of what it skipped, which need not enclose those of a wrong clock.
 	i, _ := slices.BinarySearch(c.wrongClock, previous.Index-min(previous.Index, 1))
@@ -247,5 +251,7 @@ func (s *summaries) check(errorf func(string, ...any)) {
 }
 
 func addUsage(to *sema.Usage, u sema.Usage) {
-	to.Locks, to.Expired, to.Held = to.Locks+u.Locks, to.Expired+u.Expired, to.Held+u.Held
+	to.Locks += u.Locks
+	to.Expired += u.Expired
+	to.Held += u.Held
 }

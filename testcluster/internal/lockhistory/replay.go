@@ -64,7 +64,9 @@ func Replay(journal history.Journal, began time.Time) (*Log, error) {
 		if log.index != 0 {
 			log.paused += max(0, time.Unix(0, machine.Progress().Wall).Sub(log.wall)-time.Duration(machine.Clock()-log.clock))
 		}
-		log.index, log.clock, log.wall = e.Index, machine.Clock(), time.Unix(0, machine.Progress().Wall).UTC()
+		log.index = e.Index
+		log.clock = machine.Clock()
+		log.wall = time.Unix(0, machine.Progress().Wall).UTC()
 		if log.wall.Sub(began.Add(e.At)).Abs() > maxClockError {
 			log.wrongClock = append(log.wrongClock, e.Index)
 		}
@@ -86,7 +88,8 @@ func (log *Log) addCommand(c fsm.Command, r fsm.Result) {
 		log.requests[sema.Attempt{Client: c.Attempt.Client, Seq: c.Attempt.Seq}] = c
 	case l == nil || l.endIndex != 0:
 	case c.Kind == fsm.Touch:
-		l.deadline, l.expiresAt = r.Deadline, log.wall.Add(l.ttl)
+		l.deadline = r.Deadline
+		l.expiresAt = log.wall.Add(l.ttl)
 	case c.Kind == fsm.Revoke:
 		l.revoked = true
 	case c.Kind == fsm.ForceRelease:
@@ -117,7 +120,9 @@ func (log *Log) swap(args *fsm.SwapArgs, r *fsm.SwapResult) {
 			log.grant(fsm.Command{Name: step.Name, Owner: step.Owner}, fsm.Grant{Info: sema.Info{Token: k.Token}})
 		}
 		if l := log.byToken[k.Token]; l != nil && step.Action.SetsTTL() {
-			l.ttl, l.deadline, l.expiresAt = step.TTL, k.Deadline, log.wall.Add(step.TTL)
+			l.ttl = step.TTL
+			l.deadline = k.Deadline
+			l.expiresAt = log.wall.Add(step.TTL)
 		}
 	}
 }
@@ -135,7 +140,8 @@ func (log *Log) grant(c fsm.Command, g fsm.Grant) {
 		l.cutoff = log.clock.Add(terms.AtMost)
 	}
 	l.atLeast = terms.AtLeast
-	log.locks, log.byToken[l.Token] = append(log.locks, l), l
+	log.locks = append(log.locks, l)
+	log.byToken[l.Token] = l
 }
 
 // end records the first command after which a lock is no longer held.
@@ -144,10 +150,12 @@ func (log *Log) end(token uint64, cause sema.EndCause) {
 	if l == nil || l.endIndex != 0 {
 		return
 	}
-	l.endIndex, l.removedAt = log.index, log.wall
+	l.endIndex = log.index
+	l.removedAt = log.wall
 	held := log.wall.Sub(l.GrantedAt)
 	if l.deadline <= log.clock {
-		cause, held = sema.EndExpired, min(held, max(l.expiresAt.Sub(l.GrantedAt), l.atLeast))
+		cause = sema.EndExpired
+		held = min(held, max(l.expiresAt.Sub(l.GrantedAt), l.atLeast))
 	}
 	switch {
 	case cause == sema.EndForced:
@@ -156,7 +164,8 @@ func (log *Log) end(token uint64, cause sema.EndCause) {
 	case l.cutoff <= min(log.clock, l.deadline):
 		cause = sema.EndMaximum
 	}
-	l.End, l.Duration = cause, max(0, held)
+	l.End = cause
+	l.Duration = max(0, held)
 	if !l.BlockedUntil.After(l.GrantedAt.Add(l.Duration)) { // the wall clock may have been set back
 		l.BlockedUntil = time.Time{}
 	}

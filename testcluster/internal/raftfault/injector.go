@@ -76,7 +76,8 @@ func (h *Injector) maybeRepeat(send func()) {
 		return
 	}
 	h.mu.Lock()
-	duplicate, delay := h.chance.Float64() < copyChance, time.Duration(h.chance.Int64N(maxDelay+1))
+	duplicate := h.chance.Float64() < copyChance
+	delay := time.Duration(h.chance.Int64N(maxDelay + 1))
 	h.mu.Unlock()
 	if !duplicate {
 		return

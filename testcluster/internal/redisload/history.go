@@ -112,7 +112,8 @@ func (h *History) Counts() map[string]int {
 	defer h.mu.Unlock()
 	counts := map[string]int{}
 	for _, o := range h.ops {
-		what, reply := string(o.kind), o.reply
+		what := string(o.kind)
+		reply := o.reply
 		if o.kind == get && reply != replyNil && o.answered() {
 			reply = "value"
 		}

@@ -143,7 +143,8 @@ func (l *Library) receive(o *op) {
 	case v.Kind == resp.KindNull:
 		o.reply = replyNil
 	case v.Kind == resp.KindInt && o.kind == token:
-		o.reply, o.token = replyOK, uint64(v.Int)
+		o.reply = replyOK
+		o.token = uint64(v.Int)
 	case v.Kind == resp.KindInt:
 		o.reply = strconv.FormatInt(v.Int, 10)
 	default:

@@ -52,7 +52,8 @@ func (k *key) free() { *k = key{newest: k.newest} }
 // observe reports whether the lock can have this token: it must be constant, and higher than those of earlier locks.
 func (k *key) observe(token uint64) bool {
 	ok := k.token == token || k.token == 0 && token > k.newest
-	k.token, k.newest = token, token
+	k.token = token
+	k.newest = token
 	return ok
 }
 

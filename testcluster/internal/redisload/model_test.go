@@ -16,7 +16,8 @@ func TestCheckGroup(t *testing.T) {
 		return op{kind: k, value: value, reply: reply, keys: keys, ttl: 10 * time.Second, start: start, end: start + time.Millisecond}
 	}
 	withToken := func(token uint64, o op) op { o.token = token; return o }
-	held, native := at(0, setNX, "a", replyOK), withToken(5, at(0, nativeAcquire, "a", replyOK))
+	held := at(0, setNX, "a", replyOK)
+	native := withToken(5, at(0, nativeAcquire, "a", replyOK))
 	forever := held
 	forever.ttl = 0
 	for _, c := range []struct {

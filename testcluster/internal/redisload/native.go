@@ -60,7 +60,8 @@ func (n *Native) call(o op, token uint64) op {
 		case nativeAcquire:
 			info, err := n.client.Fork().(sema.Waiter).AcquireWait(ctx, name, o.value, o.ttl, nil)
 			if err == nil && info.Status == sema.Acquired {
-				o.reply, o.token = replyOK, info.Token
+				o.reply = replyOK
+				o.token = info.Token
 			}
 		case nativeRenew:
 			if _, err := n.client.TouchToken(ctx, name, token); err == nil {
@@ -81,7 +82,8 @@ func (n *Native) call(o op, token uint64) op {
 				{Action: wire.SwapSetTTL, TTL: sema.MinTimeout},
 				{Action: wire.SwapGrant, TTL: o.ttl, Owner: o.value + "-swap"},
 			}[n.chance.IntN(3)]
-			step.Name, step.Token = name, token
+			step.Name = name
+			step.Token = token
 			result, err := n.client.Backend().(wire.Swapper).Swap(ctx, wire.SwapRequest{Steps: []wire.SwapStep{step}})
 			if err == nil && result.Applied {
 				o.reply = replyOK

@@ -37,7 +37,8 @@ func (l *Library) newPipeline() (ops []op) {
 	for i := range 1 + l.chance.IntN(20) {
 		lock := l.newOp(setNX)
 		if i > 0 {
-			lock.group, lock.ttl = l.newPrivateGroup(), 1000*time.Hour
+			lock.group = l.newPrivateGroup()
+			lock.ttl = 1000 * time.Hour
 		}
 		steps := []op{lock, lock.as(extend), lock.as(unlock)}
 		if !l.oneIn(4) {

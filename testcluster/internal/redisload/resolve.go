@@ -43,7 +43,10 @@ func resolve(all []op, changes map[string][]change) (ops []op) {
 			for _, c := range changes[o.value] {
 				if c.action == fsm.SwapGrant && c.token != o.token {
 					unseen := o
-					unseen.kind, unseen.token, unseen.reply, unseen.start = unseenGrant, c.token, replyUnknown, c.at
+					unseen.kind = unseenGrant
+					unseen.token = c.token
+					unseen.reply = replyUnknown
+					unseen.start = c.at
 					ops = append(ops, unseen)
 				}
 			}
@@ -63,8 +66,10 @@ func resolve(all []op, changes map[string][]change) (ops []op) {
 
 // changesOf replays a log, and returns its changes both by name and by owner. It omits expiries.
 func changesOf(log history.Journal) (map[string][]change, error) {
-	changes, locks := map[string][]change{}, map[uint64]change{}
-	machine, position := fsm.New(), 0
+	changes := map[string][]change{}
+	locks := map[uint64]change{}
+	machine := fsm.New()
+	position := 0
 	for _, e := range log {
 		data, err := fsm.AppendBatch(nil, e.Batch)
 		if err != nil {
@@ -77,7 +82,9 @@ func changesOf(log history.Journal) (map[string][]change, error) {
 		add := func(action fsm.SwapAction, token uint64) {
 			if c, ok := locks[token]; ok {
 				position++
-				c.action, c.at, c.position = action, e.At, position
+				c.action = action
+				c.at = e.At
+				c.position = position
 				changes[c.name], changes[c.owner] = append(changes[c.name], c), append(changes[c.owner], c)
 			}
 		}

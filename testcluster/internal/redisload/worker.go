@@ -45,6 +45,7 @@ func (w *worker) pause(ctx context.Context, mean time.Duration) bool {
 
 // as returns a copy of o with another kind.
 func (o op) as(k kind) op {
-	o.kind, o.token = k, 0
+	o.kind = k
+	o.token = 0
 	return o
 }

@@ -20,7 +20,8 @@ func TestTakingAwayWithLostResponseIsNoViolation(t *testing.T) {
 	for name, takeAway := range map[string]func(*Worker, string){"revoke": (*Worker).revoke, "force": (*Worker).force} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				node, rec := new(fakenode.Node), history.NewRecorder()
+				node := new(fakenode.Node)
+				rec := history.NewRecorder()
 				local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
 				defer local.Stop()
 				c := client.NewLocal(local, nil)

@@ -139,7 +139,10 @@ func (h *httpCaller) exchange(ctx context.Context, req httpRequest) httpResponse
 	} else if _, lost := h.machine.Faults.Draw(callfault.DropResponse); lost {
 		res = httpResponse{}
 	}
-	record.End, record.Status, record.Code, record.Token = h.rec.At(time.Now()), res.Status, res.Code, res.Token
+	record.End = h.rec.At(time.Now())
+	record.Status = res.Status
+	record.Code = res.Code
+	record.Token = res.Token
 	h.rec.Request(record)
 	if call != nil {
 		call.End(res.result(req.op))

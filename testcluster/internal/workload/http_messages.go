@@ -70,13 +70,20 @@ func (r httpRequest) encode() (method, path string, body []byte) {
 	case history.Force:
 		path = "/v1/force-release"
 	case history.Revoke:
-		path, fields.Grace = "/v1/revoke", r.op.Grace.String()
+		path = "/v1/revoke"
+		fields.Grace = r.op.Grace.String()
 	default:
 		path = "/v1/acquire"
 		terms := r.op.Terms
-		fields.Owner, fields.Timeout, fields.Wait, fields.Retry = r.op.Owner, r.op.Timeout.String(), r.wait.String(), r.retry
-		fields.Permits, fields.Weight, fields.Shared = terms.Permits, terms.Weight, terms.Shared
-		fields.AtLeast, fields.AtMost = terms.AtLeast.String(), terms.AtMost.String()
+		fields.Owner = r.op.Owner
+		fields.Timeout = r.op.Timeout.String()
+		fields.Wait = r.wait.String()
+		fields.Retry = r.retry
+		fields.Permits = terms.Permits
+		fields.Weight = terms.Weight
+		fields.Shared = terms.Shared
+		fields.AtLeast = terms.AtLeast.String()
+		fields.AtMost = terms.AtMost.String()
 		for p := range terms.Also.All() {
 			fields.Also = append(fields.Also, partJSON(p))
 		}
@@ -190,14 +197,16 @@ func (r httpResponse) success(op history.Op) (history.Outcome, sema.Info, error)
 		return history.Failed, sema.Info{}, sema.ErrNotFound
 	case op.Kind == history.Get:
 		first := r.body.Holders[0]
-		info.Owner, info.Token = first.Owner, first.HolderToken
+		info.Owner = first.Owner
+		info.Token = first.HolderToken
 		info.SetSharing(sema.Sharing{Finished: first.Finished})
 	case op.Kind == history.Touch:
 		info.SetCutoff(sema.Cutoff{Reason: cutoffReasons[r.body.Cutoff.Reason]})
 	default:
 		var slots, fences []string
 		for _, p := range r.body.Also {
-			slots, fences = append(slots, joinSlots(p.Slots)), append(fences, p.Fence)
+			slots = append(slots, joinSlots(p.Slots))
+			fences = append(fences, p.Fence)
 		}
 		info.SetSharing(sema.Sharing{Terms: op.Terms.Canonical(), // a grant does not repeat the options
 			Slots: joinSlots(r.body.Slots), AlsoSlots: strings.Join(slots, ";"), AlsoFences: strings.Join(fences, ";")})

@@ -65,7 +65,9 @@ func (w *httpWorker) crashAndRestart() {
 	w.private = w.id + "/"
 	defer func() { w.private = "" }()
 	op := w.newAcquire(history.Acquire, w.Name(0), w.Timeout)
-	op.Client, op.Protocol, op.Patience = w.id, history.OverHTTP, w.caller.timeout
+	op.Client = w.id
+	op.Protocol = history.OverHTTP
+	op.Patience = w.caller.timeout
 	if w.acquire(op, history.TextAttempt, 0); wakeup.Sleep(w.stop, max(op.Timeout, op.Terms.AtLeast)+w.upTo(w.Timeout)) {
 		kinds := []history.AttemptKind{history.NoAttempt, history.TextAttempt, history.TextAttempt, history.NumberedAttempt}
 		w.lock(op.Name, kinds[w.chance.IntN(len(kinds))])
@@ -90,9 +92,12 @@ func (w *httpWorker) lock(name string, kind history.AttemptKind) {
 	var wait time.Duration
 	if w.chance.IntN(5) < 3 && w.Features.Has(feature.Wait) {
 		// Short waits often end just as the lock is granted. Long ones outlast the loss of a leader.
-		op.Kind, wait = history.Wait, w.upTo([]time.Duration{w.Timeout / 10, w.Timeout, 5 * w.Timeout}[w.chance.IntN(3)])
+		op.Kind = history.Wait
+		wait = w.upTo([]time.Duration{w.Timeout / 10, w.Timeout, 5 * w.Timeout}[w.chance.IntN(3)])
 	}
-	op.Client, op.Protocol, op.Patience = w.id, history.OverHTTP, wait+w.caller.timeout
+	op.Client = w.id
+	op.Protocol = history.OverHTTP
+	op.Patience = wait + w.caller.timeout
 	switch {
 	case w.chance.IntN(10) == 0: // hangs up early
 		op.Patience = w.upTo(wait + 4*w.caller.roundTrip)
@@ -177,7 +182,8 @@ func (w *httpWorker) numbered(ctx context.Context, req httpRequest) httpResponse
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.caller.timeout)
 	defer cancel()
-	req.kind, req.wait = history.Release, 0
+	req.kind = history.Release
+	req.wait = 0
 	res.canceled = w.retry(ctx, &req).definite()
 	return res
 }
@@ -186,7 +192,8 @@ func (w *httpWorker) numbered(ctx context.Context, req httpRequest) httpResponse
 // releases it. It stops when the lock is lost or its deadline has passed.
 func (w *httpWorker) hold(op history.Op, sent time.Time) {
 	valid := op.Timeout - sema.DriftMargin(op.Timeout)
-	deadline, renewal := sent.Add(valid), sent.Add(op.Timeout/3)
+	deadline := sent.Add(valid)
+	renewal := sent.Add(op.Timeout / 3)
 	done := time.Now().Add(time.Duration(w.chance.ExpFloat64() * float64(op.Timeout/3)))
 	if op.Terms.AtMost > 0 && w.chance.IntN(2) == 0 { // hangs until a renewal is rejected
 		done = done.Add(op.Terms.AtMost + op.Timeout)
@@ -195,7 +202,8 @@ func (w *httpWorker) hold(op history.Op, sent time.Time) {
 		sent = time.Now()
 		switch res := w.call(history.Op{Kind: history.Touch, Name: op.Name, Token: op.Token}); {
 		case res.Status == http.StatusOK:
-			deadline, renewal = sent.Add(valid), sent.Add(op.Timeout/3)
+			deadline = sent.Add(valid)
+			renewal = sent.Add(op.Timeout / 3)
 		case res.body.Error.Reason != "": // past the cutoff, but still held
 			done = time.Now()
 		case res.definite():
@@ -219,7 +227,8 @@ func (w *httpWorker) hold(op history.Op, sent time.Time) {
 
 // call makes any call but an acquire.
 func (w *httpWorker) call(op history.Op) httpResponse {
-	op.Client, op.Protocol = w.id, history.OverHTTP
+	op.Client = w.id
+	op.Protocol = history.OverHTTP
 	timeout := w.caller.timeout
 	if w.chance.IntN(20) == 0 { // hangs up early
 		timeout = w.upTo(4 * w.caller.roundTrip)

@@ -45,7 +45,9 @@ func (w *Worker) nest(timeout time.Duration) {
 	if i == j {
 		return
 	}
-	outer, inner := w.newAcquire(history.Wait, w.Name(min(i, j)), timeout), w.newAcquire(history.Wait, w.Name(max(i, j)), timeout)
-	outer.Terms.Also, inner.Terms.Also = sema.Parts{}, sema.Parts{}
+	outer := w.newAcquire(history.Wait, w.Name(min(i, j)), timeout)
+	inner := w.newAcquire(history.Wait, w.Name(max(i, j)), timeout)
+	outer.Terms.Also = sema.Parts{}
+	inner.Terms.Also = sema.Parts{}
 	w.lock(outer, func() { w.lock(inner, nil) })
 }

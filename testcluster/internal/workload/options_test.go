@@ -22,7 +22,8 @@ func drawAcquires(features feature.Set) (ops []history.Op) {
 
 // A new field of sema.Terms fails this test until chaos runs draw it, count it and send it over HTTP.
 func TestWorkersUseEveryLockOption(t *testing.T) {
-	ops, known := drawAcquires(feature.All), feature.Set(0)
+	ops := drawAcquires(feature.All)
+	known := feature.Set(0)
 	encode := func(terms sema.Terms) []byte {
 		_, _, body := httpRequest{kind: history.Acquire, op: history.Op{Terms: terms}}.encode()
 		return body

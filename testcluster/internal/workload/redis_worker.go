@@ -46,7 +46,9 @@ func RunRedisWorker(stop context.Context, cfg Config, id string, dial func(conte
 }
 
 func (w *redisWorker) begin(op history.Op) *history.Call {
-	op.Client, op.Protocol, op.Patience = w.id, history.OverRedis, redisTimeout
+	op.Client = w.id
+	op.Protocol = history.OverRedis
+	op.Patience = redisTimeout
 	return w.rec.Begin(op)
 }
 

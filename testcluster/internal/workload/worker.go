@@ -103,7 +103,8 @@ func (w *Worker) cycle() {
 
 // begin records the start of a call, and returns a context with a random timeout for it.
 func (w *Worker) begin(op history.Op) (context.Context, context.CancelFunc, *history.Call) {
-	op.Client, op.Protocol = w.id, w.Protocol
+	op.Client = w.id
+	op.Protocol = w.Protocol
 	op.Patience = 2*time.Second + time.Duration(w.chance.Int64N(int64(10*time.Second)))
 	if op.Kind == history.Wait {
 		op.Patience += w.extraWait(op)
@@ -204,7 +205,8 @@ func (w *Worker) release(acquired history.Op, token uint64) {
 // lock acquires a lock handle and keeps it until it is lost or its work has ended. The work is inner or, if
 // that is nil, takes a random time. Under a maximum hold time it hangs.
 func (w *Worker) lock(op history.Op, inner func()) {
-	name, timeout := op.Name, op.Timeout
+	name := op.Name
+	timeout := op.Timeout
 	ctx, cancel, call := w.begin(op)
 	defer cancel()
 	ctx, release := context.WithCancel(context.WithoutCancel(ctx)) // the handle must outlive the call's timeout
@@ -217,7 +219,9 @@ func (w *Worker) lock(op history.Op, inner func()) {
 		Notify: func(p sema.Place) { call.Placed(p.Position) }}
 	acquire := w.client.Lock
 	if w.chance.IntN(4) == 0 || !w.Features.Has(feature.Wait) {
-		acquire, opts.Wait, opts.Notify = w.client.TryLock, 0, nil
+		acquire = w.client.TryLock
+		opts.Wait = 0
+		opts.Notify = nil
 	}
 	lock, err := acquire(ctx, name, opts)
 	if err != nil {
@@ -280,7 +284,8 @@ func (w *Worker) list() {
 					heavy++
 				}
 			}
-			infos, req.After = append(infos, page.Infos...), page.Next
+			infos = append(infos, page.Infos...)
+			req.After = page.Next
 		}
 		if w.Extreme && heavy != heavyLocks {
 			return nil, fmt.Errorf("the list has %d heavy locks, want %d", heavy, heavyLocks)
