@@ -41,12 +41,15 @@ func TestOnlyOwnerReleasesRunAfterClose(t *testing.T) {
 		for _, seen := range []bool{false, true} { // whether the gateway has seen the locks before the close
 			t.Run(test.name, func(t *testing.T) {
 				run(t, Config{}, func(t *testing.T, g *gateway) {
-					holder, writes := g, test.writes
+					holder := g
+					writes := test.writes
 					if !seen {
-						holder, writes = start(t, Config{}, g.cluster), ""
+						holder = start(t, Config{}, g.cluster)
+						writes = ""
 					}
 					holder.dial().play("MSETNX k a j a => :1")
-					release, c := g.cluster.block(), g.dial()
+					release := g.cluster.block()
+					c := g.dial()
 					c.write(encode("GET", "k") + test.commands)
 					synctest.Wait()
 					c.Close()
@@ -69,7 +72,8 @@ func TestDroppedReleaseIsLogged(t *testing.T) {
 				holder = start(t, Config{}, g.cluster)
 			}
 			holder.dial().play("MSETNX k a j a => :1")
-			release, c := g.cluster.block(), g.dial()
+			release := g.cluster.block()
+			c := g.dial()
 			c.write(encode("DELIFEQ", "k", "a") + encode("DELIFEQ", "j", "a"))
 			synctest.Wait()
 			c.Close()
@@ -94,7 +98,8 @@ func TestReleaseAfterCloseSparesLaterAcquire(t *testing.T) {
 		for _, sameGateway := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/same gateway=", sameGateway), func(t *testing.T) {
 				run(t, Config{}, func(t *testing.T, g *gateway) {
-					c, next := g.dial(), g.dial()
+					c := g.dial()
+					next := g.dial()
 					if !sameGateway {
 						next = start(t, Config{}, g.cluster).dial()
 					}
@@ -117,7 +122,8 @@ func TestReleaseAfterCloseSparesLaterAcquire(t *testing.T) {
 
 func TestReleaseAfterCloseIsNotAffectedByPolling(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, other := g.dial(), g.dial()
+		c := g.dial()
+		other := g.dial()
 		c.play("MSETNX j a k a => :1")
 		release := g.cluster.block()
 		c.write(encode("DELIFEQ", "j", "a") + encode("PING") + encode("DELIFEQ", "k", "a"))
@@ -133,7 +139,8 @@ func TestReleaseAfterCloseIsNotAffectedByPolling(t *testing.T) {
 
 func TestInterruptedReleaseDoesNotRunTwice(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, other := g.dial(), g.dial()
+		c := g.dial()
+		other := g.dial()
 		c.play("SETNX k a => :1")
 		lost := make(chan struct{})
 		g.cluster.setIntercept(func(req wire.SwapRequest) error {

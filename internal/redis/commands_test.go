@@ -226,7 +226,8 @@ func TestUncontendedCommandsCostOneSwap(t *testing.T) {
 
 func TestStaleGuessesDoNotAffectReplies(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, other := g.dial(), start(t, Config{}, g.cluster).dial()
+		c := g.dial()
+		other := start(t, Config{}, g.cluster).dial()
 		c.play("SETNX k a => :1")
 		other.play("SET k b => +OK") // the guess "free" would give an error
 		c.eval(releaseScript, ":0", "k", "a")
@@ -249,7 +250,8 @@ func TestWatchDetectsChangesThroughAnotherGateway(t *testing.T) {
 		"GET k => $a": "*1 :1", "SET k b => +OK": "*-1", "EXPIRE k 5 => :1": "*-1", "DEL k => :1\nSETNX k a => :1": "*-1",
 	} {
 		run(t, Config{}, func(t *testing.T, g *gateway) {
-			c, other := g.dial(), start(t, Config{}, g.cluster).dial()
+			c := g.dial()
+			other := start(t, Config{}, g.cluster).dial()
 			c.play("SETNX k a => :1\nWATCH k => +OK\nMULTI => +OK\nDEL k => +QUEUED")
 			other.play(change)
 			c.play("EXEC => " + want)
@@ -259,7 +261,8 @@ func TestWatchDetectsChangesThroughAnotherGateway(t *testing.T) {
 
 func TestTTLComesFromTheCluster(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, other := g.dial(), start(t, Config{}, g.cluster).dial()
+		c := g.dial()
+		other := start(t, Config{}, g.cluster).dial()
 		c.play("SET k a NX PX 10000 => +OK")
 		time.Sleep(time.Second)
 		c.play("PTTL k => :9000")

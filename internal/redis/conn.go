@@ -61,11 +61,14 @@ func newConn(s *Server, socket net.Conn, id int64) *conn {
 		session: s.keyspace.NewSession()}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	connected, disconnect := context.WithCancel(c.ctx)
-	c.connected, c.hangUp = connected, func() {
+	c.connected = connected
+	c.hangUp = func() {
 		c.session.MarkClosed()
 		disconnect()
 	}
-	c.queue.total, c.queue.changed, c.queue.space = &s.queuedBytes, make(signal, 1), make(signal, 1)
+	c.queue.total = &s.queuedBytes
+	c.queue.changed = make(signal, 1)
+	c.queue.space = make(signal, 1)
 	return c
 }
 
@@ -116,7 +119,8 @@ func (c *conn) authenticate(reader *resp.Reader) bool {
 			reply = c.execute(args)
 			c.closing = c.closing || count == maxAuthCommands && !c.authenticated
 		} else if failure := c.protocolFailure(err); failure != "" {
-			reply, c.closing = resp.Error(failure), true
+			reply = resp.Error(failure)
+			c.closing = true
 		} else {
 			return false
 		}
@@ -167,7 +171,8 @@ func (c *conn) readCommands(reader *resp.Reader) {
 // the client's writes block, but it still detects the client's close.
 func (c *conn) pause(args [][]byte) bool {
 	c.server.metrics.limited("pipeline")
-	socket, watched := withoutTLS(c.Conn), make(chan struct{})
+	socket := withoutTLS(c.Conn)
+	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
 		if awaitHangup(socket) {

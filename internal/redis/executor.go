@@ -47,7 +47,8 @@ func (c *conn) runCommands() {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.server.config.CommandTimeout)
 	defer cancel()
-	c.session.ReleasesOnly, c.stalled = true, 0
+	c.session.ReleasesOnly = true
+	c.stalled = 0
 	for ctx.Err() == nil && c.step(ctx) {
 		c.output = c.output[:0]
 	}
@@ -89,7 +90,9 @@ func (c *conn) prepareJobs(waiting [][][]byte) {
 			return
 		}
 		j := command.prepare(c, waiting[n])
-		j.DB, j.name, j.began = c.db, command.name, time.Now()
+		j.DB = c.db
+		j.name = command.name
+		j.began = time.Now()
 		c.jobs = append(c.jobs, j)
 	}
 }

@@ -25,7 +25,8 @@ func TestRepeatedSwapDoesNotReportALostLock(t *testing.T) {
 		} {
 			t.Run(change+"/"+c.command, func(t *testing.T) {
 				run(t, Config{}, func(t *testing.T, g *gateway) {
-					client, want := g.dial(), c.success
+					client := g.dial()
+					want := c.success
 					client.play(c.before)
 					g.cluster.setIntercept(func(req wire.SwapRequest) error {
 						if g.cluster.apply(req); state != nil && req.Steps[0].Action != wire.SwapCheck {

@@ -66,9 +66,11 @@ func (c *conn) hello(args [][]byte) resp.Value {
 	for options := args[min(2, len(args)):]; len(options) > 0; {
 		switch {
 		case keyspace.Is(options[0], "auth") && len(options) >= 3:
-			credentials, options = options[1:3], options[3:]
+			credentials = options[1:3]
+			options = options[3:]
 		case keyspace.Is(options[0], "setname") && len(options) >= 2:
-			name, options = options[1:2], options[2:]
+			name = options[1:2]
+			options = options[2:]
 		default:
 			return resp.Errorf("ERR Syntax error in HELLO option '%.64s'", options[0])
 		}

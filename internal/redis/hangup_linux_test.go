@@ -37,7 +37,8 @@ func TestCloseIsDetectedWhileReadingIsPaused(t *testing.T) {
 				t.Fatal(err)
 			}
 			if secure {
-				near, far = tls.Client(near, &tls.Config{InsecureSkipVerify: true}), tls.Server(far, certificates.TLS)
+				near = tls.Client(near, &tls.Config{InsecureSkipVerify: true})
+				far = tls.Server(far, certificates.TLS)
 			}
 			g.sockets <- far
 			c := &client{near, t, bufio.NewReader(near)}

@@ -34,7 +34,8 @@ type memory struct {
 
 func (m *memory) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResult, error) {
 	m.mu.Lock()
-	hook, intercept := m.hook, m.intercept
+	hook := m.hook
+	intercept := m.intercept
 	m.mu.Unlock()
 	if hook != nil {
 		if err := hook(ctx); err != nil {
@@ -86,10 +87,12 @@ func (m *memory) apply(req wire.SwapRequest) (result wire.SwapResult) {
 			switch step.Action {
 			case wire.SwapGrant:
 				m.token++
-				lock.Token, lock.Owner = m.token, step.Owner
+				lock.Token = m.token
+				lock.Owner = step.Owner
 				fallthrough
 			case wire.SwapSetTTL:
-				lock.Left, lock.Deadline = step.TTL, now+int64(step.TTL)
+				lock.Left = step.TTL
+				lock.Deadline = now + int64(step.TTL)
 			case wire.SwapEnd:
 				lock = wire.KeyState{}
 			}

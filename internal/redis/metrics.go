@@ -63,7 +63,8 @@ func newMetrics(s *Server) *metrics {
 	}
 	m.authFailures = counter("sema_redis_auth_failures_total", "Attempts to authenticate with a wrong password.").WithLabelValues()
 	swaps := counter("sema_redis_swaps_total", "Conditional commands that the gateway sent to the cluster.", "result")
-	m.applied, m.conflicts = swaps.WithLabelValues("applied"), swaps.WithLabelValues("conflict")
+	m.applied = swaps.WithLabelValues("applied")
+	m.conflicts = swaps.WithLabelValues("conflict")
 	m.failedSwaps = swaps.WithLabelValues("error")
 
 	gauge("sema_redis_connections", "Open Redis connections.", func() int {

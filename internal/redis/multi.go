@@ -95,13 +95,15 @@ func (c *conn) exec([][]byte) *job {
 			continue
 		}
 		part := q.prepare(c, q.args)
-		parts, values = append(parts, part), append(values, part.Values...)
+		parts = append(parts, part)
+		values = append(values, part.Values...)
 	}
 	return newJob(values, func(tx *keyspace.Tx) resp.Value {
 		if !tx.Unchanged(t.watched) {
 			return resp.NullArray()
 		}
-		replies, size := make([]resp.Value, len(parts)), 0
+		replies := make([]resp.Value, len(parts))
+		size := 0
 		for i, part := range parts {
 			if replies[i] = part.Run(tx); replies[i].IsError() {
 				return resp.Error("EXECABORT Transaction discarded because of: " + replies[i].Str)

@@ -32,7 +32,8 @@ func (c *client) pipeline(dialog string) {
 	var commands, replies []string
 	for line := range strings.Lines(strings.TrimSpace(dialog)) {
 		command, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
-		commands, replies = append(commands, command), append(replies, want)
+		commands = append(commands, command)
+		replies = append(replies, want)
 		c.send(strings.Fields(command)...)
 	}
 	synctest.Wait()
@@ -85,7 +86,8 @@ func TestFullPipelinePausesReading(t *testing.T) {
 					g.queuedBytes.Add(maxQueuedBytes)
 					defer g.queuedBytes.Add(-maxQueuedBytes)
 				}
-				release, c := g.cluster.block(), g.dial()
+				release := g.cluster.block()
+				c := g.dial()
 				c.send("GET", "k")
 				text := func(i int) string { return strings.Repeat(string(rune('a'+i%26)), test.size) }
 				var sent atomic.Int64
@@ -139,7 +141,8 @@ func TestBatchGivesEachGrantItsOwnTokenInOrder(t *testing.T) {
 
 func TestBatchKeepsOrderAfterFailedComparison(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, other := g.dial(), start(t, Config{}, g.cluster).dial()
+		c := g.dial()
+		other := start(t, Config{}, g.cluster).dial()
 		other.play("SETNX held x => :1\nSET timed x NX PX 5000 => +OK")
 		c.pipeline(`
 			SETNX a 1 => :1
@@ -221,7 +224,8 @@ func TestWriteWithUnknownOutcomeCannotOvertakeLaterCommands(t *testing.T) {
 func TestConnectionRecoversFromOutage(t *testing.T) {
 	const rate, down, up, end = 100, time.Second, 21 * time.Second, 24 * time.Second
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		began, c := time.Now(), g.dial()
+		began := time.Now()
+		c := g.dial()
 		g.cluster.setHook(func(ctx context.Context) error {
 			delay := 5 * time.Millisecond
 			if now := time.Since(began); now >= down {
@@ -238,12 +242,14 @@ func TestConnectionRecoversFromOutage(t *testing.T) {
 		go func() {
 			for i := 0; due(i) < end; i++ {
 				time.Sleep(due(i) - time.Since(began))
-				name, previous := fmt.Sprint(i), fmt.Sprint(i-rate)
+				name := fmt.Sprint(i)
+				previous := fmt.Sprint(i - rate)
 				_, _ = io.WriteString(c, encode("SETNX", name, "a")+encode("DELIFEQ", previous, "a")) // checked by its replies
 			}
 		}()
 		for i := 0; due(i) < end; i++ {
-			acquired, released := c.receive(), c.receive()
+			acquired := c.receive()
+			released := c.receive()
 			now := time.Since(began)
 			if released == "closed" || now > up && acquired != ":1" && due(i) > up-DefaultCommandTimeout ||
 				now > up+2*time.Second && now-due(i) > 50*time.Millisecond {
@@ -255,7 +261,9 @@ func TestConnectionRecoversFromOutage(t *testing.T) {
 
 func TestWaitingCommandsTimeOutTogether(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		release, c, began := g.cluster.block(), g.dial(), time.Now()
+		release := g.cluster.block()
+		c := g.dial()
+		began := time.Now()
 		c.pipeline(lines(200, "GET k%d => -TRYAGAIN..."))
 		if waited := time.Since(began); waited != DefaultCommandTimeout {
 			t.Errorf("the commands waited for %v", waited)

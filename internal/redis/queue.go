@@ -59,7 +59,8 @@ func (q *queue) push(args [][]byte) bool {
 		len(q.commands) > 0 && bytes > smallPipelineBytes && q.total.Load() > maxQueuedBytes {
 		return false
 	}
-	q.commands, q.bytes = append(q.commands, args), bytes
+	q.commands = append(q.commands, args)
+	q.bytes = bytes
 	q.total.Add(int64(size))
 	q.changed.notify()
 	return true
@@ -80,7 +81,8 @@ func (q *queue) remove(n int) {
 	for _, args := range q.commands[:n] {
 		size += sizeOf(args)
 	}
-	q.commands, q.bytes = slices.Delete(q.commands, 0, n), q.bytes-size
+	q.commands = slices.Delete(q.commands, 0, n)
+	q.bytes -= size
 	q.total.Add(-int64(size))
 	if len(q.commands) <= maxPipeline/2 { // so that the reader does not pause again after each command
 		q.space.notify()
@@ -92,7 +94,8 @@ func (q *queue) end(failure string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.ended {
-		q.ended, q.failure = true, failure
+		q.ended = true
+		q.failure = failure
 	}
 	q.changed.notify()
 }

@@ -103,7 +103,8 @@ func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 
 func TestOnlyHoldersBypassWaitingScripts(t *testing.T) {
 	run(t, Config{}, func(t *testing.T, g *gateway) {
-		c, began := g.dial(), time.Now()
+		c := g.dial()
+		began := time.Now()
 		c.eval("return 1", ":1", "k")
 		c.eval(releaseScript, ":0", "k", "a")
 		for range cap(g.scriptSlots.admitted) {
@@ -125,7 +126,8 @@ func TestConcurrentScriptsAreLimited(t *testing.T) {
 		for range cap(g.scriptSlots.running) {
 			g.scriptSlots.running <- struct{}{}
 		}
-		c, other := g.dial(), g.dial()
+		c := g.dial()
+		other := g.dial()
 		c.send("EVAL", `return redis.call("setnx", "k", "a")`, "0")
 		synctest.Wait()
 		other.play("EXISTS k => :0")
@@ -136,7 +138,9 @@ func TestConcurrentScriptsAreLimited(t *testing.T) {
 
 func TestShutdownFinishesCommandsInProgress(t *testing.T) {
 	run(t, Config{Password: "secret"}, func(t *testing.T, g *gateway) {
-		busy, idle, unauthenticated := g.dial(), g.dial(), g.dial()
+		busy := g.dial()
+		idle := g.dial()
+		unauthenticated := g.dial()
 		busy.play("AUTH secret => +OK")
 		idle.play("AUTH secret => +OK")
 		release := g.cluster.block()
@@ -144,7 +148,8 @@ func TestShutdownFinishesCommandsInProgress(t *testing.T) {
 		synctest.Wait()
 		busy.send("SETNX", "b", "1")
 		synctest.Wait()
-		began, done := time.Now(), make(chan error)
+		began := time.Now()
+		done := make(chan error)
 		go func() { done <- g.Shutdown(t.Context()) }()
 		idle.expect("closed")
 		unauthenticated.expect("closed")

@@ -24,7 +24,8 @@ const stepsPerSeed = 250
 // commands as one pipeline in another database, where batching must not change any reply.
 func TestDifferential(t *testing.T) {
 	t.Parallel()
-	redis, c := startRedis(t), startCluster(t, 1)
+	redis := startRedis(t)
+	c := startCluster(t, 1)
 	gateways := []string{c.startGateway(t), c.startGateway(t)}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -39,7 +40,8 @@ func TestDifferential(t *testing.T) {
 				return c
 			}
 			db := seed / 2 % 2
-			reference, conns := open(redis, db), []*conn{open(gateways[0], db), open(gateways[1], db)}
+			reference := open(redis, db)
+			conns := []*conn{open(gateways[0], db), open(gateways[1], db)}
 			var sent [][]string
 			var replies []reply
 			for range stepsPerSeed {
@@ -49,7 +51,8 @@ func TestDifferential(t *testing.T) {
 					commands = append(commands, append([]string{"EVAL", dumpScript}, g.scriptArgs()...))
 				}
 				for _, args := range commands {
-					sent, replies = append(sent, args), append(replies, compare(t, gateway, reference, g.keys, args))
+					sent = append(sent, args)
+					replies = append(replies, compare(t, gateway, reference, g.keys, args))
 				}
 			}
 			comparePipelined(t, open(gateways[0], 2), sent, replies)
@@ -90,11 +93,14 @@ func TestTransactions(t *testing.T) {
 		for _, protocol := range []int{2, 3} {
 			var transcripts [2]string
 			for s, addr := range servers {
-				main, other := connect(t, addr, protocol), connect(t, addr, protocol)
+				main := connect(t, addr, protocol)
+				other := connect(t, addr, protocol)
 				for line := range strings.SplitSeq(dialog, "; ") {
-					c, args := main, strings.Fields(line)
+					c := main
+					args := strings.Fields(line)
 					if args[0] == "other" {
-						c, args = other, args[1:]
+						c = other
+						args = args[1:]
 					}
 					for j, arg := range args {
 						if arg == "k" || arg == "j" {

@@ -60,7 +60,8 @@ func testRedsync(t *testing.T, client *redis.Client) {
 		return func() (bool, error) { err := m.TryLock(); return err == nil, err }
 	}
 
-	first, second := mutex(), mutex()
+	first := mutex()
+	second := mutex()
 	check("lock a free name", true, try(first))
 	check("lock a held name", false, try(second))
 	check("extend", true, mutex(redsync.WithValue(first.Value()), redsync.WithExpiry(5*time.Hour)).Extend)

@@ -72,8 +72,10 @@ func startCluster(t *testing.T, size int) *cluster {
 	c := &cluster{semanode: setting(t, "SEMANODE")}
 	var ids, raft, peers, endpoints []string
 	for i := range size {
-		ids, raft = append(ids, fmt.Sprint("n", i+1)), append(raft, loopback.FreeAddr())
-		peers, endpoints = append(peers, ids[i]+"="+raft[i]), append(endpoints, loopback.FreeAddr())
+		ids = append(ids, fmt.Sprint("n", i+1))
+		raft = append(raft, loopback.FreeAddr())
+		peers = append(peers, ids[i]+"="+raft[i])
+		endpoints = append(endpoints, loopback.FreeAddr())
 	}
 	c.endpoints = strings.Join(endpoints, ",")
 	dir := t.TempDir()

@@ -91,10 +91,12 @@ func TestRedlockRate(t *testing.T) {
 	if *rounds == 0 {
 		t.Skip("pass -rounds")
 	}
-	gateway, redis := startCluster(t, 3).startGateway(t), startRedis(t, "--appendonly", "yes", "--appendfsync", "always")
+	gateway := startCluster(t, 3).startGateway(t)
+	redis := startRedis(t, "--appendonly", "yes", "--appendfsync", "always")
 	var ratios []float64
 	for range *rounds {
-		ours, theirs := runLoad(t, gateway, "loop", "64", "3"), runLoad(t, redis, "loop", "64", "3")
+		ours := runLoad(t, gateway, "loop", "64", "3")
+		theirs := runLoad(t, redis, "loop", "64", "3")
 		if ours.Failures+ours.Disconnects+theirs.Failures+theirs.Disconnects > 0 {
 			t.Fatalf("gateway: %+v, Redis: %+v", ours, theirs)
 		}

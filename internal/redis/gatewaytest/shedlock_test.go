@@ -19,8 +19,10 @@ import (
 
 // Two Java processes compete for locks, each through its own gateway.
 func TestShedLock(t *testing.T) {
-	classPath, c := compileShedLock(t), startCluster(t, 3)
-	a, b := startJVM(t, classPath, c.startGateway(t)), startJVM(t, classPath, c.startGateway(t))
+	classPath := compileShedLock(t)
+	c := startCluster(t, 3)
+	a := startJVM(t, classPath, c.startGateway(t))
+	b := startJVM(t, classPath, c.startGateway(t))
 	s := shedLock{a, b, connect(t, c.startGateway(t), 2)}
 	for _, provider := range []string{"lettuce-safe", "jedis-safe", "lettuce", "jedis", "reactive"} {
 		t.Run(provider, func(t *testing.T) {
@@ -67,7 +69,8 @@ type shedLock struct {
 }
 
 func (s shedLock) testExclusion(t *testing.T) {
-	a, b := s.a, s.b
+	a := s.a
+	b := s.b
 	for range 10 {
 		a.send(t, "lock NAME 1h 0s")
 		b.send(t, "lock NAME 1h 0s")
@@ -165,7 +168,8 @@ func compileShedLock(t *testing.T) string {
 		example = strings.ReplaceAll(example, from, to)
 	}
 	dir := t.TempDir()
-	source, classPath := filepath.Join(dir, "Jobs.java"), dir+":"+jars+"/*"
+	source := filepath.Join(dir, "Jobs.java")
+	classPath := dir + ":" + jars + "/*"
 	testutil.Must(t, os.WriteFile(source, []byte(exampleImports+example), 0o600))
 	if out, code := run(t, "javac", "-Xlint:all", "-Werror", "-cp", classPath, "-d", dir, source, "programs/shedlock/Driver.java"); code != 0 {
 		t.Fatalf("javac: exit code %d:\n%s", code, out)

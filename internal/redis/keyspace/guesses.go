@@ -63,7 +63,8 @@ func (g *guesses) update(steps []wire.SwapStep, states []wire.KeyState, now time
 	defer g.mu.Unlock()
 	update := g.updates.Add(1)
 	for i, state := range states {
-		name, since := steps[i].Name, update
+		name := steps[i].Name
+		since := update
 		if found := g.findLocked(name); found.matches(state) {
 			since = found.since
 		}

@@ -33,7 +33,8 @@ type Job struct {
 // evaluate runs the job and computes its steps. Keys that are not in known are guessed.
 func (j *Job) evaluate(space *Keyspace, known view) {
 	j.tx.reset(space, j.DB, known)
-	j.Reply, j.Err = j.Run(&j.tx), nil
+	j.Reply = j.Run(&j.tx)
+	j.Err = nil
 	// A guess has no reliable TTL: cluster time stands still without a leader, and the gateway's clock may
 	// stop too. A run that used such a TTL only serves to find the keys to fetch.
 	j.steps, j.writes = j.tx.steps(!j.Reply.IsError() && !j.tx.usedGuessedTTL())

@@ -99,7 +99,8 @@ func (s *Session) finishSome(ctx context.Context, jobs []*Job) int {
 		case err == nil:
 			sent = b
 		case b.jobs > 1 && causedByOneStep(err):
-			s.alone, sent = b.jobs, batch{}
+			s.alone = b.jobs
+			sent = batch{}
 		default:
 			for _, job := range jobs[:b.jobs] {
 				job.fail(err)
@@ -148,7 +149,10 @@ func (s *Session) evaluate(job *Job, known view) {
 		return
 	}
 	if len(job.Values) == 0 || !s.mayRunAfterClose(job) {
-		job.tx, job.steps, job.writes, job.Err = Tx{}, nil, false, ErrDropped
+		job.tx = Tx{}
+		job.steps = nil
+		job.writes = false
+		job.Err = ErrDropped
 	}
 	for i := range job.steps { // the cluster must reject the release if the lock is extended in the meantime
 		job.steps[i].Deadline = job.tx.keys[i].before.Deadline
@@ -174,7 +178,8 @@ func (j *Job) fail(err error) {
 	switch unknown := errors.Is(err, sema.ErrOutcomeUnknown); {
 	case len(j.steps) == 0: // its result does not depend on the cluster
 	case unknown && j.writes:
-		j.Err, j.inDoubt = err, j.steps
+		j.Err = err
+		j.inDoubt = j.steps
 	case unknown:
 		j.Err = errLostRead
 	default:
@@ -191,7 +196,8 @@ func (s *Session) commit(ctx context.Context, b batch) (applied bool, err error)
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
-	attempt, now := s.space.attempts.Begin(), time.Now()
+	attempt := s.space.attempts.Begin()
+	now := time.Now()
 	defer attempt.End()
 	result, err := s.space.swapper.Swap(ctx, wire.SwapRequest{Steps: b.steps, Attempt: attempt.Attempt})
 	if err == nil && len(result.Keys) != len(b.steps) {
@@ -204,7 +210,8 @@ func (s *Session) commit(ctx context.Context, b batch) (applied bool, err error)
 	case b.writes && unknown:
 		s.undecided = attempt.Attempt
 	case b.writes && !rejected(err):
-		s.undecided, err = attempt.Attempt, &sema.OutcomeUnknownError{Cause: err}
+		s.undecided = attempt.Attempt
+		err = &sema.OutcomeUnknownError{Cause: err}
 	}
 	return result.Applied, err
 }

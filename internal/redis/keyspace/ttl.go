@@ -105,7 +105,8 @@ func persist(tx *Tx, args [][]byte) (resp.Value, error) {
 	if err := tx.writable(k); err != nil {
 		return resp.Value{}, err
 	}
-	k.ttl, k.newTTL = wire.NoTTL, true
+	k.ttl = wire.NoTTL
+	k.newTTL = true
 	return resp.Int(1), nil
 }
 

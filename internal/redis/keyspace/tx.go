@@ -92,12 +92,16 @@ func (tx *Tx) key(redisKey []byte, optimistic bool) (*key, error) {
 func (tx *Tx) add(name string, optimistic bool) *key {
 	k := &key{name: name, guessed: true}
 	if i := indexOf(tx.known.steps, name); i >= 0 {
-		k.before, k.guessed = tx.known.states[i], !tx.known.confirmed
+		k.before = tx.known.states[i]
+		k.guessed = !tx.known.confirmed
 	} else if !optimistic || tx.known.confirmed {
 		k.before = tx.space.guesses.get(name, tx.now)
 	}
 	if k.before.Token != 0 {
-		k.exists, k.value, k.owner, k.ttl = true, valueOf(k.before), k.before.Owner, k.before.Left
+		k.exists = true
+		k.value = valueOf(k.before)
+		k.owner = k.before.Owner
+		k.ttl = k.before.Left
 		if k.before.Token == wire.ReservedToken && k.ttl == 0 {
 			k.ttl = wire.NoTTL
 		}
@@ -139,7 +143,9 @@ func (tx *Tx) writable(k *key) error {
 
 // expireIn sets the TTL of an existing key, and deletes the key if ms is not positive.
 func (k *key) expireIn(ms int64) {
-	k.exists, k.ttl, k.newTTL = ms > 0, ttlOf(ms), true
+	k.exists = ms > 0
+	k.ttl = ttlOf(ms)
+	k.newTTL = true
 }
 
 // step returns the condition under which the run is valid for this key and, if write is true, its net effect.
@@ -156,9 +162,11 @@ func (k *key) step(write bool) wire.SwapStep {
 		step.Action = wire.SwapEnd
 	case !k.exists:
 	case !existed || k.owner != k.before.Owner:
-		step.Action, step.Owner, step.TTL = wire.SwapGrant, k.owner, k.ttl
+		step.Action = wire.SwapGrant
+		step.Owner, step.TTL = k.owner, k.ttl
 	case k.newTTL:
-		step.Action, step.TTL = wire.SwapSetTTL, k.ttl
+		step.Action = wire.SwapSetTTL
+		step.TTL = k.ttl
 	}
 	return step
 }

@@ -22,7 +22,8 @@ func (tx *Tx) Watch(w Watch, redisKeys [][]byte) (Watch, error) {
 			return Watch{}, err
 		}
 		if !k.watched {
-			k.watched, w.keys = true, append(w.keys, watchedKey{k.name, k.before.Token, k.before.Deadline})
+			k.watched = true
+			w.keys = append(w.keys, watchedKey{k.name, k.before.Token, k.before.Deadline})
 		}
 	}
 	return w, nil
@@ -33,7 +34,8 @@ func (tx *Tx) Unchanged(w Watch) bool {
 	unchanged := true
 	for _, watched := range w.keys {
 		k := tx.add(watched.name, false)
-		k.watched, k.read = true, true
+		k.watched = true
+		k.read = true
 		unchanged = unchanged && k.before.Token == watched.token && k.before.Deadline == watched.deadline
 	}
 	return unchanged

@@ -61,7 +61,8 @@ func parseSetOptions(args [][]byte, now time.Time) (o setOptions, err error) {
 			}
 		} else if e, ok := Lookup(expiries, args[i]); ok && (o.expiry == expiry{} || o.expiry == e) && !o.keepTTL && !last {
 			i++
-			o.expiry, amount = e, args[i]
+			o.expiry = e
+			amount = args[i]
 		} else if Is(args[i], "keepttl") && o.expiry == (expiry{}) {
 			o.keepTTL = true
 		} else if Is(args[i], "get") {
@@ -96,7 +97,11 @@ func (tx *Tx) prepareSet(k *key, value []byte, c condition) (owner string, err e
 }
 
 func (k *key) set(value []byte, owner string, ttl time.Duration) {
-	k.exists, k.value, k.owner, k.ttl, k.newTTL = true, string(value), owner, ttl, true
+	k.exists = true
+	k.value = string(value)
+	k.owner = owner
+	k.ttl = ttl
+	k.newTTL = true
 }
 
 func set(tx *Tx, args [][]byte) (resp.Value, error) {
@@ -156,7 +161,8 @@ func msetNX(tx *Tx, args [][]byte) (resp.Value, error) {
 
 // setAll writes all pairs of keys and values, or none.
 func (tx *Tx) setAll(pairs [][]byte, c condition) (done bool, err error) {
-	keys, owners := make([]*key, len(pairs)/2), make([]string, len(pairs)/2)
+	keys := make([]*key, len(pairs)/2)
+	owners := make([]string, len(pairs)/2)
 	done = true
 	for i := range keys {
 		if keys[i], err = tx.key(pairs[2*i], c == ifAbsent); err != nil {

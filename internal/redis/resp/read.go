@@ -67,7 +67,8 @@ func (r *Reader) ReadCommand() ([][]byte, error) {
 }
 
 func (r *Reader) readArray() ([][]byte, error) {
-	maxArgs, maxBytes := cmp.Or(r.Limits.MaxArgs, DefaultMaxArgs), cmp.Or(r.Limits.MaxBytes, DefaultMaxBytes)
+	maxArgs := cmp.Or(r.Limits.MaxArgs, DefaultMaxArgs)
+	maxBytes := cmp.Or(r.Limits.MaxBytes, DefaultMaxBytes)
 	count, err := r.readLength('*', "multibulk")
 	switch {
 	case err != nil:
@@ -97,7 +98,8 @@ func (r *Reader) readArray() ([][]byte, error) {
 		if free[n] != '\r' || free[n+1] != '\n' {
 			return nil, protocolErrorf("expected CRLF after a bulk string")
 		}
-		args, free = append(args, free[:n:n]), free[n:]
+		args = append(args, free[:n:n])
+		free = free[n:]
 	}
 	return args, nil
 }

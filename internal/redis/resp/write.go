@@ -71,9 +71,11 @@ func FormatFloat(f float64, precision int) string {
 }
 
 func appendAggregate(dst []byte, v Value, p Protocol) []byte {
-	prefix, n := byte('*'), len(v.Elems)
+	prefix := byte('*')
+	n := len(v.Elems)
 	if p == RESP3 && v.Kind == KindMap {
-		prefix, n = '%', n/2
+		prefix = '%'
+		n = n / 2
 	} else if p == RESP3 && v.Kind == KindSet {
 		prefix = '~'
 	}

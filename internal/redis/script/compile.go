@@ -15,7 +15,8 @@ const chunkName = "user_script"
 func compile(source []byte) (s *Script, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			s, err = nil, compileError(source, fmt.Errorf("%s: %v", chunkName, p))
+			s = nil
+			err = compileError(source, fmt.Errorf("%s: %v", chunkName, p))
 		}
 	}()
 	if err := checkTokens(source); err != nil {
@@ -42,7 +43,8 @@ func compile(source []byte) (s *Script, err error) {
 
 // checkTokens bounds the parser's stack and the size of the tree before either exists.
 func checkTokens(source []byte) error {
-	scanner, lexer := parse.NewScanner(bytes.NewReader(source), chunkName), &parse.Lexer{}
+	scanner := parse.NewScanner(bytes.NewReader(source), chunkName)
+	lexer := &parse.Lexer{}
 	for range maxTokens + 1 {
 		token, err := scanner.Scan(lexer)
 		if err != nil {
@@ -84,9 +86,11 @@ func compileError(source []byte, err error) error {
 	var semantic *lua.CompileError
 	switch {
 	case errors.As(err, &syntax):
-		line, token := syntax.Pos.Line, syntax.Token
+		line := syntax.Pos.Line
+		token := syntax.Token
 		if line == parse.EOF {
-			line, token = 1+bytes.Count(source, []byte("\n")), "<eof>"
+			line = 1 + bytes.Count(source, []byte("\n"))
+			token = "<eof>"
 		}
 		return fmt.Errorf("%s%s:%d: %s near '%.80s'", prefix, chunkName, line, syntax.Message, token)
 	case errors.As(err, &semantic):

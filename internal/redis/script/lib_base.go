@@ -27,7 +27,8 @@ var baseLibrary = library{
 		return 0
 	},
 	"error": func(m *machine, l *lua.LState) int {
-		thrown, level := l.Get(1), m.optionalInt(l, 2, 1)
+		thrown := l.Get(1)
+		level := m.optionalInt(l, 2, 1)
 		if message, ok := toString(thrown); ok && level > 0 {
 			thrown = m.locate(l, level, message)
 		}

@@ -86,7 +86,8 @@ func (m *machine) command(l *lua.LState) resp.Value {
 	if l.GetTop() == 0 {
 		return resp.Error("ERR Please specify at least one argument for this redis lib call")
 	}
-	m.args, m.buf = m.args[:0], m.buf[:0]
+	m.args = m.args[:0]
+	m.buf = m.buf[:0]
 	for i := 1; i <= l.GetTop(); i++ {
 		var arg string
 		switch v := l.Get(i).(type) {

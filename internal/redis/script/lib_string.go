@@ -13,7 +13,8 @@ import (
 
 var stringLibrary = library{
 	"byte": func(m *machine, l *lua.LState) int {
-		s, first := m.stringArg(l, 1), m.optionalInt(l, 2, 1)
+		s := m.stringArg(l, 1)
+		first := m.optionalInt(l, 2, 1)
 		s = substring(s, first, m.optionalInt(l, 3, first))
 		m.step(len(s))
 		for i := range len(s) {
@@ -44,7 +45,8 @@ var stringLibrary = library{
 	"reverse": transform(slices.Reverse[[]byte]),
 	"upper":   transform(func(s []byte) { mapBytes(s, toUpper) }),
 	"rep": func(m *machine, l *lua.LState) int {
-		s, n := m.stringArg(l, 1), max(m.intArg(l, 2), 0)
+		s := m.stringArg(l, 1)
+		n := max(m.intArg(l, 2), 0)
 		m.allocString(int(min(int64(len(s))*int64(n), maxMemory)))
 		return push(l, lua.LString(strings.Repeat(s, n)))
 	},
@@ -99,7 +101,8 @@ type directive struct {
 }
 
 func (m *machine) format(l *lua.LState) int {
-	rest, b := m.stringArg(l, 1), builder{m: m}
+	rest := m.stringArg(l, 1)
+	b := builder{m: m}
 	for arg := 2; ; {
 		text, after, found := strings.Cut(rest, "%")
 		if b.add(text); !found {
@@ -129,11 +132,13 @@ func (m *machine) parseDirective(l *lua.LState, s string) (d directive, rest str
 			if digits == 2 {
 				m.fail(l, "invalid format (width or precision too long)")
 			}
-			n, rest = n*10+int(rest[0]-'0'), rest[1:]
+			n = n*10 + int(rest[0]-'0')
+			rest = rest[1:]
 		}
 		return n
 	}
-	d.width, d.precision = number(), -1
+	d.width = number()
+	d.precision = -1
 	if strings.HasPrefix(rest, ".") {
 		rest = rest[1:]
 		d.precision = number()
@@ -194,7 +199,8 @@ func (d directive) sprint(verb byte, number any) string {
 
 // pad adds s with the directive's width, which counts bytes and not runes.
 func (d directive) pad(b *builder, s string) {
-	first, second := strings.Repeat(" ", max(d.width-len(s), 0)), s
+	first := strings.Repeat(" ", max(d.width-len(s), 0))
+	second := s
 	if strings.Contains(d.flags, "-") {
 		first, second = second, first
 	}
@@ -227,7 +233,8 @@ func (m *machine) find(l *lua.LState, withPosition bool) int {
 
 func (m *machine) gmatch(l *lua.LState) int {
 	m.alloc(1024)
-	p, from := m.newMatcher(l), 0
+	p := m.newMatcher(l)
+	from := 0
 	return push(l, l.NewFunction(func(l *lua.LState) int {
 		p.l = l
 		if !p.search(from) {
@@ -239,7 +246,8 @@ func (m *machine) gmatch(l *lua.LState) int {
 }
 
 func (m *machine) gsub(l *lua.LState) int {
-	p, replacement := m.newMatcher(l), l.Get(3)
+	p := m.newMatcher(l)
+	replacement := l.Get(3)
 	p.pattern, p.anchored = strings.CutPrefix(p.pattern, "^")
 	if replacement == lua.LNil || replacement.Type() == lua.LTBool {
 		m.badArgument(l, 3, "string/function/table expected")
@@ -248,7 +256,9 @@ func (m *machine) gsub(l *lua.LState) int {
 	if p.anchored {
 		limit = min(limit, 1)
 	}
-	b, copied, count := builder{m: m}, 0, 0
+	b := builder{m: m}
+	copied := 0
+	count := 0
 	for from := 0; count < limit && p.search(from); from = max(p.end, p.start+1) {
 		b.add(p.subject[copied:p.start])
 		p.replace(&b, replacement)

@@ -8,7 +8,8 @@ import (
 
 var tableLibrary = library{
 	"concat": func(m *machine, l *lua.LState) int {
-		t, separator := m.tableArg(l, 1), ""
+		t := m.tableArg(l, 1)
+		separator := ""
 		if l.Get(2) != lua.LNil {
 			separator = m.stringArg(l, 2)
 		}
@@ -66,7 +67,8 @@ func (m *machine) setElement(l *lua.LState, t *lua.LTable, i int, v lua.LValue) 
 }
 
 func (m *machine) sort(l *lua.LState) int {
-	t, less := m.tableArg(l, 1), l.Get(2)
+	t := m.tableArg(l, 1)
+	less := l.Get(2)
 	if less != lua.LNil && less.Type() != lua.LTFunction {
 		m.badType(l, 2, "function")
 	}

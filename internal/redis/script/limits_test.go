@@ -206,7 +206,8 @@ func generate(rng *rand.Rand, form string, depth int) string {
 func TestRandomScriptsStayWithinLimits(t *testing.T) {
 	testutil.Slow(t)
 	t.Logf("-seed %d", *seed)
-	rng, limited := rand.New(rand.NewPCG(*seed, 0)), 0
+	rng := rand.New(rand.NewPCG(*seed, 0))
+	limited := 0
 	count := *scripts
 	if testutil.LongEnabled() {
 		count *= 10

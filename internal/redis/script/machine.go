@@ -86,7 +86,9 @@ type library map[string]func(*machine, *lua.LState) int
 
 func newMachine() *machine {
 	root := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 1, RegistrySize: 128})
-	root.Options.CallStackSize, root.Options.RegistrySize = maxCallDepth, maxStackSlots // threads inherit these
+	// Threads inherit these.
+	root.Options.CallStackSize = maxCallDepth
+	root.Options.RegistrySize = maxStackSlots
 	m := &machine{Context: context.Background(), root: root, readOnly: root.CreateTable(0, 0)}
 	m.main = root.NewFunction(m.runScript)
 	onError := m.onError
@@ -166,7 +168,8 @@ func (m *machine) reset() {
 	m.globals.RawSetString("KEYS", lua.LFalse)
 	m.globals.RawSetString("ARGV", lua.LFalse)
 	if cap(m.buf) > 4096 {
-		m.args, m.buf = nil, nil
+		m.args = nil
+		m.buf = nil
 	}
 }
 

@@ -48,14 +48,16 @@ var operators = library{
 }
 
 func (m *machine) concat(l *lua.LState) int {
-	parts, size := make([]string, 0, 8), 0
+	parts := make([]string, 0, 8)
+	size := 0
 	m.alloc(l.GetTop() * elementSize)
 	for i := 1; i <= l.GetTop(); i++ {
 		s, ok := toString(l.Get(i))
 		if !ok {
 			m.fail(l, "attempt to concatenate a %s value", l.Get(i).Type())
 		}
-		parts, size = append(parts, s), size+len(s)
+		parts = append(parts, s)
+		size += len(s)
 	}
 	m.allocString(size)
 	return push(l, lua.LString(strings.Join(parts, "")))

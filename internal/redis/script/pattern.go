@@ -76,7 +76,8 @@ func (p *matcher) match(i int, pattern string, depth int) int {
 			if len(pattern) < 4 {
 				p.m.fail(p.l, "unbalanced pattern")
 			}
-			i, pattern = p.balanced(i, pattern[2], pattern[3]), pattern[4:]
+			i = p.balanced(i, pattern[2], pattern[3])
+			pattern = pattern[4:]
 		case strings.HasPrefix(pattern, "%f"):
 			if !strings.HasPrefix(pattern, "%f[") {
 				p.m.fail(p.l, "missing '[' after '%%f' in pattern")
@@ -87,7 +88,8 @@ func (p *matcher) match(i int, pattern string, depth int) int {
 				return noMatch
 			}
 		case len(pattern) > 1 && pattern[0] == '%' && isDigit(pattern[1]):
-			i, pattern = p.backReference(i, int(pattern[1])-'1'), pattern[2:]
+			i = p.backReference(i, int(pattern[1])-'1')
+			pattern = pattern[2:]
 		default:
 			var class string
 			class, pattern = p.cutClass(pattern)
@@ -133,7 +135,8 @@ func (p *matcher) open(i int, rest string, depth int) int {
 	}
 	capture := span{i, openCapture}
 	if strings.HasPrefix(rest, ")") {
-		capture.end, rest = positionCapture, rest[1:]
+		capture.end = positionCapture
+		rest = rest[1:]
 	}
 	p.captures[p.count] = capture
 	p.count++
@@ -276,11 +279,14 @@ func inSet(c byte, set string) bool {
 	for found := false; set != ""; {
 		switch {
 		case len(set) > 1 && set[0] == '%':
-			found, set = inEscape(c, set[1]), set[2:]
+			found = inEscape(c, set[1])
+			set = set[2:]
 		case len(set) > 2 && set[1] == '-':
-			found, set = set[0] <= c && c <= set[2], set[3:]
+			found = set[0] <= c && c <= set[2]
+			set = set[3:]
 		default:
-			found, set = c == set[0], set[1:]
+			found = c == set[0]
+			set = set[1:]
 		}
 		if found {
 			return true

@@ -95,20 +95,26 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 			Condition: at(s, &ast.UnaryNotOpExpr{Expr: s.Condition}),
 			Then:      []ast.Stmt{at(s, &ast.BreakStmt{})},
 		})
-		s.Condition, s.Stmts = at(s, &ast.TrueExpr{}), r.loopBody(s, slices.Insert(s.Stmts, 0, ast.Stmt(exit)))
+		s.Condition = at(s, &ast.TrueExpr{})
+		s.Stmts = r.loopBody(s, slices.Insert(s.Stmts, 0, ast.Stmt(exit)))
 	case *ast.RepeatStmt:
 		s.Condition = r.expr(s.Condition)
 		s.Stmts = append(r.alloc(s), r.loopBody(s, s.Stmts)...) // each iteration evaluates the condition
 	case *ast.IfStmt:
-		s.Condition, s.Then, s.Else = r.expr(s.Condition), r.block(s.Then), r.block(s.Else)
+		s.Condition = r.expr(s.Condition)
+		s.Then = r.block(s.Then)
+		s.Else = r.block(s.Else)
 	case *ast.NumberForStmt:
-		s.Init, s.Limit, s.Step = r.bound(s.Init, "initial value"), r.bound(s.Limit, "limit"), r.bound(s.Step, "step")
+		s.Init = r.bound(s.Init, "initial value")
+		s.Limit = r.bound(s.Limit, "limit")
+		s.Step = r.bound(s.Step, "step")
 		s.Stmts = r.loopBody(s, s.Stmts)
 	case *ast.GenericForStmt:
 		// gopher-lua leaves the control variable uninitialized in "for k, v in next, t".
 		r.exprs(s.Exprs)
 		local := at(s, &ast.LocalAssignStmt{Exprs: s.Exprs})
-		s.Exprs, s.Stmts = []ast.Expr{declare(local), declare(local), declare(local)}, r.loopBody(s, s.Stmts)
+		s.Exprs = []ast.Expr{declare(local), declare(local), declare(local)}
+		s.Stmts = r.loopBody(s, s.Stmts)
 		return at(s, &ast.DoBlockStmt{Stmts: []ast.Stmt{local, s}})
 	case *ast.FuncDefStmt:
 		target := s.Name.Func
@@ -127,7 +133,8 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 // for a backward jump that lands on another jump, as in "for k in pairs(t) do break end".
 func (r *rewriter) loopBody(loop ast.Stmt, stmts []ast.Stmt) []ast.Stmt {
 	local := at(loop, &ast.LocalAssignStmt{Exprs: []ast.Expr{at(loop, &ast.TrueExpr{})}})
-	variable, before := declare(local), r.functions
+	variable := declare(local)
+	before := r.functions
 	stmts = r.block(stmts)
 	if r.functions > before {
 		// A break closes upvalues only if a function refers to a variable of the loop's own block. Add one that never runs.
@@ -174,7 +181,8 @@ func assign(s *ast.AssignStmt) ast.Stmt {
 	for _, target := range s.Lhs {
 		if field, ok := target.(*ast.AttrGetExpr); ok {
 			local.Exprs = append(local.Exprs, field.Object, field.Key)
-			field.Object, field.Key = declare(local), declare(local)
+			field.Object = declare(local)
+			field.Key = declare(local)
 		}
 	}
 	local.Exprs = append(local.Exprs, s.Rhs...)
@@ -216,18 +224,23 @@ func (r *rewriter) expr(expr ast.Expr) ast.Expr {
 		}
 		e.Value = strconv.FormatFloat(n, 'e', -1, 64) // gopher-lua would read 0010 as octal
 	case *ast.AttrGetExpr:
-		e.Object, e.Key = r.expr(e.Object), r.expr(e.Key)
+		e.Object = r.expr(e.Object)
+		e.Key = r.expr(e.Key)
 	case *ast.TableExpr:
 		r.table(e)
 	case *ast.FuncCallExpr:
-		e.Func, e.Receiver = r.expr(e.Func), r.expr(e.Receiver)
+		e.Func = r.expr(e.Func)
+		e.Receiver = r.expr(e.Receiver)
 		r.exprs(e.Args)
 	case *ast.LogicalOpExpr:
-		e.Lhs, e.Rhs = r.expr(e.Lhs), r.expr(e.Rhs)
+		e.Lhs = r.expr(e.Lhs)
+		e.Rhs = r.expr(e.Rhs)
 	case *ast.RelationalOpExpr:
-		e.Lhs, e.Rhs = r.expr(e.Lhs), r.expr(e.Rhs)
+		e.Lhs = r.expr(e.Lhs)
+		e.Rhs = r.expr(e.Rhs)
 	case *ast.ArithmeticOpExpr:
-		e.Lhs, e.Rhs = r.expr(e.Lhs), r.expr(e.Rhs)
+		e.Lhs = r.expr(e.Lhs)
+		e.Rhs = r.expr(e.Rhs)
 	case *ast.StringConcatOpExpr:
 		return r.concat(e)
 	case *ast.UnaryMinusOpExpr:
@@ -252,7 +265,8 @@ func (r *rewriter) concat(e *ast.StringConcatOpExpr) ast.Expr {
 		if !ok {
 			break
 		}
-		e, operands = next, append(operands, next.Lhs)
+		e = next
+		operands = append(operands, next.Lhs)
 	}
 	operands = append(operands, single(e.Rhs))
 	r.exprs(operands)

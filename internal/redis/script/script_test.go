@@ -105,7 +105,8 @@ func TestRunsShareNoState(t *testing.T) {
 	if err != nil || want.IsError() {
 		t.Fatal(want, err)
 	}
-	steps, memory := m.steps, m.memory
+	steps := m.steps
+	memory := m.memory
 	for _, source := range []string{
 		`x = 1`, `KEYS = 1`, `string.x = 1`, `function string.x() end`, `local a a, math.pi = 1, nil`, `table.sort = nil`,
 		`rawset(string, "x", 1)`, `table.insert(redis, 1)`, `KEYS[2], ARGV[1] = 1, 1`, `redis.setresp(3)`, `tostring({})`,
@@ -186,7 +187,8 @@ func TestUnlockAllocatesLittle(t *testing.T) {
 	if got := eval(unlock); got != ":1" {
 		t.Fatalf("got %s", got)
 	}
-	s, m := mustCompile(t, unlock), newMachine()
+	s := mustCompile(t, unlock)
+	m := newMachine()
 	allocs := testing.AllocsPerRun(100, func() {
 		if _, err := m.execute(s, testKeys, testArgv, fakeRedis); err != nil {
 			t.Fatal(err)
