@@ -35,15 +35,20 @@ func Compare(nodes map[string]string) (a Difference) {
 		case Certificate:
 			certificate = append(certificate, id)
 		default:
-			file, files[known] = append(file, id), true
+			file = append(file, id)
+			files[known] = true
 		}
 	}
 	a.Files = len(files)
 	switch {
 	case len(file) > 0:
-		a.More, a.Less, a.Lacks = file, slices.Sorted(slices.Values(append(open, certificate...))), "--access-file"
+		a.More = file
+		a.Less = slices.Sorted(slices.Values(append(open, certificate...)))
+		a.Lacks = "--access-file"
 	case len(certificate) > 0:
-		a.More, a.Less, a.Lacks = certificate, open, "--tls-client-ca"
+		a.More = certificate
+		a.Less = open
+		a.Lacks = "--tls-client-ca"
 	default:
 		a.More = open
 	}

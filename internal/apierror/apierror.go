@@ -27,7 +27,8 @@ func Documented(err error) bool {
 // FromContext returns the reason why ctx is done. The error matches both ctx.Err() and the cancellation
 // cause, if any.
 func FromContext(ctx context.Context) error {
-	err, cause := ctx.Err(), context.Cause(ctx)
+	err := ctx.Err()
+	cause := context.Cause(ctx)
 	if errors.Is(cause, err) {
 		return cause
 	}

@@ -70,7 +70,9 @@ func (s *solver) cycleFrom(start *waiter) []*waiter {
 	visit = func(w *waiter) (low int) {
 		*s.budget -= setupSteps
 		own := len(stack)
-		index[w], stack, low = own, append(stack, w), own
+		index[w] = own
+		stack = append(stack, w)
+		low = own
 		for _, b := range s.blockers(w) {
 			reached, seen := index[b]
 			if !seen {

@@ -21,7 +21,8 @@ func chain(n int, closed bool) (v View) {
 
 // A solver that is interrupted still considers waiters stuck that are not.
 func TestFindReportsNothingFalseWithoutBudget(t *testing.T) {
-	open, closed := chain(5, false), chain(5, true)
+	open := chain(5, false)
+	closed := chain(5, true)
 	for budget := 0; budget < 10_000; budget += 7 {
 		if found := find(open, budget); len(found) > 0 {
 			t.Fatalf("budget %d: found %v in an open chain", budget, found)

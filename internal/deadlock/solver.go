@@ -53,7 +53,8 @@ type waiterClaim struct {
 // solve returns a solver for the given waiters, which are in the order of their tickets.
 func solve(waiters []*Waiter, holds []Hold, budget *int) *solver {
 	s := &solver{budget: budget}
-	names, lasting := map[string]*name{}, map[int]*hold{}
+	names := map[string]*name{}
+	lasting := map[int]*hold{}
 	nameOf := func(c *Claim) *name {
 		*budget -= setupSteps
 		n := names[c.Name]
@@ -71,7 +72,8 @@ func solve(waiters []*Waiter, holds []Hold, budget *int) *solver {
 		}
 		for i := range in.Claims {
 			n := nameOf(&in.Claims[i])
-			w.names, n.waiters = append(w.names, n), append(n.waiters, waiterClaim{w, i})
+			w.names = append(w.names, n)
+			n.waiters = append(n.waiters, waiterClaim{w, i})
 		}
 		for _, i := range in.Under {
 			if holds[i].Ends {
@@ -84,10 +86,12 @@ func solve(waiters []*Waiter, holds []Hold, budget *int) *solver {
 				for j := range holds[i].Claims {
 					c := &holds[i].Claims[j]
 					n := nameOf(c)
-					h.names, n.holds = append(h.names, n), append(n.holds, holdClaim{h, c})
+					h.names = append(h.names, n)
+					n.holds = append(n.holds, holdClaim{h, c})
 				}
 			}
-			w.under, h.nested = append(w.under, h), append(h.nested, w)
+			w.under = append(w.under, h)
+			h.nested = append(h.nested, w)
 			h.stuck++
 		}
 		if s.waiters = append(s.waiters, w); in.Leaving {
@@ -102,7 +106,8 @@ func solve(waiters []*Waiter, holds []Hold, budget *int) *solver {
 func (s *solver) touch(names ...*name) {
 	for _, n := range names {
 		if !n.dirty {
-			n.dirty, s.dirty = true, append(s.dirty, n)
+			n.dirty = true
+			s.dirty = append(s.dirty, n)
 		}
 	}
 }
@@ -122,7 +127,8 @@ func (s *solver) free(w *waiter) {
 func (s *solver) settle() {
 	for len(s.dirty) > 0 && *s.budget >= 0 {
 		n := s.dirty[0]
-		s.dirty, n.dirty = s.dirty[1:], false
+		s.dirty = s.dirty[1:]
+		n.dirty = false
 		s.evaluate(n)
 	}
 }
@@ -141,7 +147,8 @@ func (s *solver) evaluate(n *name) {
 	}
 	var arrival, closed bool // an older waiter can arrive in the queue, or stays in it
 	for _, c := range n.waiters {
-		w, i := c.waiter, c.index
+		w := c.waiter
+		i := c.index
 		if i < w.safe && arrival {
 			w.safe = i
 			s.touch(w.names...)
@@ -161,14 +168,17 @@ func (s *solver) evaluate(n *name) {
 			w.barrier++
 			s.touch(w.names[i+1])
 		}
-		arrival, closed = true, closed || w.staysAt(i)
+		arrival = true
+		closed = closed || w.staysAt(i)
 	}
 }
 
 // blockers returns stuck waiters that together suffice to block w, which must be stuck. It prefers w itself and then
 // old waiters, so that the result rarely changes when others join a queue.
 func (s *solver) blockers(w *waiter) (blockers []*waiter) {
-	n, claim, taken := w.names[w.barrier], &w.Claims[w.barrier], noLoad
+	n := w.names[w.barrier]
+	claim := &w.Claims[w.barrier]
+	taken := noLoad
 	*s.budget -= len(n.holds) + len(n.waiters)
 	for _, own := range []bool{true, false} {
 		for _, h := range n.holds {

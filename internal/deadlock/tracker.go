@@ -31,7 +31,8 @@ func (t *Tracker) Update(cycles []Cycle, now time.Time) (all, added []*Report) {
 		t.last = make(map[uint64]tracked, len(cycles))
 	}
 	for _, c := range cycles {
-		key, next := c.Members[0].Ticket, tracked{members: c.Members}
+		key := c.Members[0].Ticket
+		next := tracked{members: c.Members}
 		if before := last[key]; slices.Equal(before.members, c.Members) {
 			if next.report = before.report; next.report == nil {
 				next.report = &Report{sema.Deadlock{Since: now.UTC(), Waiters: c.Waiters}, c.Members}

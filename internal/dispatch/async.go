@@ -84,7 +84,9 @@ func (a *Async) Throttle() {
 
 // Start is like [Caller.Do], but does not block. received is when the call arrived.
 func (a *Async) Start(call *Call, received time.Time, to Receiver) {
-	call.async, call.to, call.By = a, to, call
+	call.async = a
+	call.to = to
+	call.By = call
 	r := &call.request
 	r.begin(wire.WithTrace(context.Background(), call.Trace), a.caller, commandOf(call.Method), received)
 	call.Span = r.span
@@ -106,7 +108,8 @@ func (a *Async) Start(call *Call, received time.Time, to Receiver) {
 func (a *Async) Cancel(call *Call) {
 	call.mu.Lock()
 	call.canceled = true
-	cancel, completed := call.cancel, call.completed
+	cancel := call.cancel
+	completed := call.completed
 	call.mu.Unlock()
 	switch {
 	case completed:

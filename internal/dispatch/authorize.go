@@ -48,7 +48,8 @@ func (r *request) authorize(t target) error {
 	err := r.charge(1+t.items/itemsPerCost, essential || repeated)
 	if err == nil && t.attempt != nil {
 		if err = c.d.cfg.Access.Client(r.auth.id, t.attempt.Client); err != nil && t.byToken {
-			*t.attempt, err = sema.Attempt{}, nil
+			*t.attempt = sema.Attempt{}
+			err = nil
 		} else if repeated { // another node has counted its client
 			err = nil
 		}
@@ -75,7 +76,9 @@ func (r *request) checkPermission(t target) error {
 		}
 		return err
 	}
-	r.auth, r.account, r.within = auth, auth.account, within
+	r.auth = auth
+	r.account = auth.account
+	r.within = within
 	return nil
 }
 

@@ -59,7 +59,8 @@ var _ interface {
 // Caller returns the Caller for a sender.
 func (d *Dispatcher) Caller(origin Origin) *Caller {
 	if !d.cfg.FromNodes {
-		origin.Forwarder, origin.Account = "", nil
+		origin.Forwarder = ""
+		origin.Account = nil
 	}
 	return &Caller{d: d, origin: origin}
 }
@@ -107,7 +108,8 @@ func (c *Caller) authenticate() *authentication {
 	}
 	a := &authentication{policy: policy}
 	if a.id, a.err = c.identify(policy); a.id != nil {
-		own, cluster := a.id.Limits(), a.id.Cluster()
+		own := a.id.Limits()
+		cluster := a.id.Cluster()
 		a.account = &wire.Account{Identity: a.id.Name(), Holds: own.Holds, Tickets: own.Tickets,
 			AllHolds: cluster.Holds, AllNames: cluster.Names}
 		if c.origin.Conn != nil {

@@ -38,7 +38,8 @@ func (discard) Completed()        {}
 
 // authenticated returns a caller that may acquire any name, on a node that counts calls and clients.
 func authenticated(tb testing.TB) *Caller {
-	token, file := access.NewToken(), filepath.Join(tb.TempDir(), "access.yaml")
+	token := access.NewToken()
+	file := filepath.Join(tb.TempDir(), "access.yaml")
 	rules := `{identities: [{name: jobs, tokens: ["` + token.Hash().String() + `"], limits: {clients: 2}}],
 		rules: [{who: [jobs], names: [""], rights: [acquire]}]}
 `
@@ -56,7 +57,9 @@ func authenticated(tb testing.TB) *Caller {
 
 // acquirer returns a function that dispatches an asynchronous acquire. It reuses one Call.
 func acquirer(tb testing.TB, c *Caller) func() {
-	async, call, now := c.Async(tb.Context()), new(Call), time.Now()
+	async := c.Async(tb.Context())
+	call := new(Call)
+	now := time.Now()
 	tb.Cleanup(async.Close)
 	return func() {
 		call.Started.Call = wire.Call{Method: wire.MethodAcquire, Name: "job", Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1}}

@@ -55,7 +55,8 @@ func (r *request) route(ctx context.Context, execute func(context.Context, node)
 		return err
 	}
 	deadline := time.Now().Add(rpcclient.MaxLeaderWait(ctx))
-	leader, known := notLeader.Leader, notLeader.Leader.RaftAddr != ""
+	leader := notLeader.Leader
+	known := notLeader.Leader.RaftAddr != ""
 	if !known {
 		leader, known = d.nextLeader(ctx, deadline, sema.Leader{}, nil)
 	}

@@ -76,7 +76,8 @@ func (c *Caller) redactHistory(page *sema.History) {
 	}
 	for i := range page.Summaries {
 		if s := &page.Summaries[i]; !c.mayRead(s.Name) {
-			s.Owners, s.MoreOwners = nil, true
+			s.Owners = nil
+			s.MoreOwners = true
 		}
 	}
 }

@@ -48,7 +48,8 @@ func (b *revealingBackend) Deadlocks(_ context.Context, req wire.DeadlocksReques
 
 // readerOfMine returns a caller that may read "mine/", and acquire any name.
 func readerOfMine(t *testing.T, backend wire.Backend) *Caller {
-	token, file := access.NewToken(), filepath.Join(t.TempDir(), "access.yaml")
+	token := access.NewToken()
+	file := filepath.Join(t.TempDir(), "access.yaml")
 	rules := `{identities: [{name: jobs, tokens: ["` + token.Hash().String() + `"]}],
 		rules: [{who: [jobs], names: ["mine/"], rights: [read]}, {who: [jobs], names: [""], rights: [acquire]}]}
 `

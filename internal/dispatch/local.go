@@ -89,7 +89,8 @@ func (l local) Do(ctx context.Context, c *wire.Call, onPosition func(sema.Place)
 		if err = req.Validate(); err == nil {
 			var got wire.GetResult
 			got, err = l.Get(ctx, req)
-			c.Info, c.Tickets = got.Info, got.Line
+			c.Info = got.Info
+			c.Tickets = got.Line
 		}
 	case wire.MethodSwap:
 		err = l.swap(ctx, c)

@@ -40,7 +40,8 @@ func (c *Caller) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire
 			if denied(h) {
 				outcomes[i].Err = sema.ErrDenied
 			} else {
-				outcomes[i], renewed = renewed[0], renewed[1:]
+				outcomes[i] = renewed[0]
+				renewed = renewed[1:]
 			}
 		}
 		return outcomes, nil

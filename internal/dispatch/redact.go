@@ -30,7 +30,8 @@ func (c *Caller) redact(info *sema.Info) {
 	case c.mayRead(info.Name):
 		c.hideNames(info)
 	default:
-		info.Owner, info.Token = SomebodyElse, 0
+		info.Owner = SomebodyElse
+		info.Token = 0
 		info.SetSharing(sema.Sharing{}) // the fence contains tokens
 		info.SetPermitUsage(0, 0)
 		info.SetCutoff(sema.Cutoff{})
@@ -73,14 +74,18 @@ func (c *Caller) hideNames(info *sema.Info) {
 		info.SetWaitingFor(sema.HiddenName)
 	}
 	s := info.Sharing()
-	parts, hidden := slices.Collect(s.Also.All()), false
+	parts := slices.Collect(s.Also.All())
+	hidden := false
 	for i := range parts {
 		if !c.mayRead(parts[i].Name) {
-			parts[i].Name, hidden = sema.HiddenName, true
+			parts[i].Name = sema.HiddenName
+			hidden = true
 		}
 	}
 	if hidden {
-		s.Also, s.AlsoSlots, s.AlsoFences = sema.NewParts(parts...), "", ""
+		s.Also = sema.NewParts(parts...)
+		s.AlsoSlots = ""
+		s.AlsoFences = ""
 		info.SetSharing(s)
 	}
 }

@@ -67,7 +67,9 @@ func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 		defer n.d.leaderWatches.watch(n.d.cfg.Leaders, n.leader, cancel)()
 	}
 	out := *call
-	out.Answer, out.Forwarder, out.Trace = wire.Answer{}, n.d.cfg.NodeID, nil
+	out.Answer = wire.Answer{}
+	out.Forwarder = n.d.cfg.NodeID
+	out.Trace = nil
 	if n.d.traces(ctx) {
 		out.Trace = wire.TraceOf(ctx)
 	}

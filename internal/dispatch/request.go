@@ -56,7 +56,8 @@ func (r *request) admit(call *wire.Call) bool {
 		t.steps = call.SwapRequest().Steps
 	}
 	err := r.authorize(t)
-	call.Account, call.Forwarder = r.account, c.origin.Forwarder
+	call.Account = r.account
+	call.Forwarder = c.origin.Forwarder
 	switch {
 	case err != nil:
 		call.Err = err

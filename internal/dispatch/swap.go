@@ -27,7 +27,8 @@ func createsLock(steps []wire.SwapStep) bool {
 func (c *Caller) redactKeys(steps []wire.SwapStep, keys []wire.KeyState) {
 	for i := range keys {
 		if k := &keys[i]; k.Native && (i >= len(steps) || !c.mayRead(steps[i].Name)) {
-			k.Owner, k.Token = SomebodyElse, wire.ReservedToken
+			k.Owner = SomebodyElse
+			k.Token = wire.ReservedToken
 		}
 	}
 }

@@ -30,7 +30,8 @@ func (b *cannedSwapper) Swap(_ context.Context, req wire.SwapRequest) (wire.Swap
 
 // limitedToMine returns a caller that may acquire "mine/", with a burst of 3 requests.
 func limitedToMine(t *testing.T, backend wire.Backend) *Caller {
-	token, file := access.NewToken(), filepath.Join(t.TempDir(), "access.yaml")
+	token := access.NewToken()
+	file := filepath.Join(t.TempDir(), "access.yaml")
 	rules := `{identities: [{name: jobs, tokens: ["` + token.Hash().String() + `"], limits: {requests-per-second: 1, burst: 3}}],
 		rules: [{who: [jobs], names: ["mine/"], rights: [acquire]}]}
 `
@@ -50,7 +51,9 @@ func swapOf(steps ...wire.SwapStep) wire.SwapRequest { return wire.SwapRequest{S
 
 func TestSwapNeedsAcquirePermissionOnEveryName(t *testing.T) {
 	backend := new(cannedSwapper)
-	c, mine, other := limitedToMine(t, backend), wire.SwapStep{Name: "mine/a"}, wire.SwapStep{Name: "other"}
+	c := limitedToMine(t, backend)
+	mine := wire.SwapStep{Name: "mine/a"}
+	other := wire.SwapStep{Name: "other"}
 	for _, req := range []wire.SwapRequest{swapOf(mine, other), swapOf(other, mine), swapOf()} {
 		if _, err := c.Swap(t.Context(), req); !errors.Is(err, sema.ErrDenied) {
 			t.Errorf("%v: got %v, want ErrDenied", req.Steps, err)
@@ -75,7 +78,8 @@ func TestSwapHidesOnlyUnreadableNativeLocks(t *testing.T) {
 	native := swapped
 	native.Native = true
 	hidden := native
-	hidden.Token, hidden.Owner = wire.ReservedToken, SomebodyElse
+	hidden.Token = wire.ReservedToken
+	hidden.Owner = SomebodyElse
 	c := readerOfMine(t, &cannedSwapper{keys: []wire.KeyState{native, native, swapped, {}}})
 	got, err := c.Swap(t.Context(), swapOf([]wire.SwapStep{{Name: "mine/a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}...))
 	if want := []wire.KeyState{native, hidden, swapped, {}}; err != nil || !slices.Equal(got.Keys, want) {

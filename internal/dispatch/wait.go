@@ -11,7 +11,8 @@ import (
 // wait runs a blocking Wait. It ends when the node stops, so that the client can resume on another
 // node, and when the caller loses its permission, so that it is not granted the lock afterwards.
 func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) error {
-	c, d := r.caller, r.caller.d
+	c := r.caller
+	d := r.caller.d
 	bytes := uint64(WaitBytes)
 	if c.origin.Exclusive {
 		bytes = ExclusiveWaitBytes

@@ -83,7 +83,8 @@ func (w *Waits) Read() (now, limit uint64) {
 // so such a call may exceed the limit by a quarter. Beyond that its outcome is unknown, which makes clients of all
 // versions try another node. A further eighth lets a full leader accept the call from that node.
 func (d *Dispatcher) reserveWait(call *wire.Call, bytes uint64, forwarding bool) error {
-	calls, spareEighths := uint64(1), uint64(2)
+	calls := uint64(1)
+	spareEighths := uint64(2)
 	if forwarding {
 		calls = 0
 	}

@@ -117,9 +117,12 @@ func (n *Node) serveCommand(ctx context.Context, req any, c fsm.Command) (info s
 // state returns the state machine, creating it on first use. n.mu must be held.
 func (n *Node) state() *fsm.Machine {
 	if n.machine == nil {
-		n.machine, n.began = fsm.New(), time.Now()
-		n.waiters, n.renewed = map[sema.Attempt]*waiter{}, map[uint64]*autorenew.Mark{}
-		n.changes, n.watchers = n.machine.Watch(), map[*watcher]struct{}{}
+		n.machine = fsm.New()
+		n.began = time.Now()
+		n.waiters = map[sema.Attempt]*waiter{}
+		n.renewed = map[uint64]*autorenew.Mark{}
+		n.changes = n.machine.Watch()
+		n.watchers = map[*watcher]struct{}{}
 		n.machine.Observe(func(_ fsm.Progress, ended []fsm.Lock) { n.ended = append(n.ended, ended...) })
 		n.command(fsm.Mark(fsm.Level)) // as the leader of a new cluster does
 	}
@@ -128,7 +131,8 @@ func (n *Node) state() *fsm.Machine {
 
 // command applies c as a separate log entry, and notifies waiters and watchers. n.mu must be held.
 func (n *Node) command(c fsm.Command) fsm.Result {
-	machine, now := n.state(), n.now()
+	machine := n.state()
+	now := n.now()
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: now, Wall: n.began.Add(time.Duration(now)).UnixNano()}, Commands: []fsm.Command{c}}
 	data, err := fsm.AppendBatch(nil, batch)
 	if err != nil {
@@ -166,11 +170,13 @@ func (n *Node) Acquire(ctx context.Context, req wire.AcquireRequest) (info sema.
 		}
 		c := acquireCommand(req)
 		if v := n.state().LookAs(req.Name, req.Terms, n.now()); n.ReclaimExpired && v.Held && v.Deadline <= n.now() {
-			c.Token, c.Deadline = v.Token, v.Deadline
+			c.Token = v.Token
+			c.Deadline = v.Deadline
 		}
 		r := n.command(c)
 		n.trackRenewal(r, autorenew.FromContext(ctx))
-		info, err = r.Info, r.Err
+		info = r.Info
+		err = r.Err
 		return err
 	})
 	return info, err

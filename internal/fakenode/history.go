@@ -25,7 +25,8 @@ func (n *Node) History(ctx context.Context, req wire.HistoryRequest) (page sema.
 		records, err := n.records(ctx, req)
 		page = sema.History{Records: records[min(start, len(records)):], Coverage: sema.HistoryCoverage{Node: "fake"}}
 		if limit := cmp.Or(req.Limit, wire.DefaultPageSize); len(page.Records) > limit {
-			page.Records, page.Next = page.Records[:limit], strconv.Itoa(start+limit)
+			page.Records = page.Records[:limit]
+			page.Next = strconv.Itoa(start + limit)
 		}
 		return err
 	})
@@ -44,10 +45,13 @@ func (n *Node) Rank(ctx context.Context, req wire.RankRequest) (ranking sema.Ran
 				}
 				i := slices.IndexFunc(names, func(u sema.Usage) bool { return u.Name == p.Name })
 				if i < 0 {
-					i, names = len(names), append(names, sema.Usage{Name: p.Name})
+					i = len(names)
+					names = append(names, sema.Usage{Name: p.Name})
 				}
 				u := &names[i]
-				u.Locks, u.Waited, u.Held = u.Locks+1, u.Waited+r.Waited, u.Held+r.Duration
+				u.Locks++
+				u.Waited += r.Waited
+				u.Held += r.Duration
 				if r.End == sema.EndExpired {
 					u.Expired++
 				}

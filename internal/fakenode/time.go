@@ -51,7 +51,8 @@ func (n *Node) expireBlockers(req wire.AcquireRequest) <-chan time.Time {
 	defer n.mu.Unlock()
 	name := n.queueOf(req)
 	n.expire(name) // wakes the waiter again if that moves it to another queue
-	next, now := time.Duration(0), n.began.Add(time.Duration(n.now()))
+	next := time.Duration(0)
+	now := n.began.Add(time.Duration(n.now()))
 	d, _ := n.machine.Describe(name, fsm.Wanted{Holders: 1000})
 	for _, h := range d.Holders {
 		if left := h.ExpiresAt.Sub(now); left > 0 && (next == 0 || left < next) && (n.ReclaimExpired || h.Sharing().Finished) {

@@ -32,7 +32,8 @@ func (n *Node) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.
 	started := false
 	err := n.serve(ctx, req, func() error {
 		n.state()
-		n.watchers[w], started = struct{}{}, true
+		n.watchers[w] = struct{}{}
+		started = true
 		return nil
 	})
 	if err != nil || !started {
@@ -88,7 +89,9 @@ func (n *Node) takeChange(w *watcher) sema.Change {
 		}
 		change.Ended = w.ended
 	}
-	w.restart, w.changed, w.ended = false, nil, nil
+	w.restart = false
+	w.changed = nil
+	w.ended = nil
 	return change
 }
 
@@ -108,7 +111,8 @@ func (n *Node) semaphore(name string) sema.Semaphore {
 	}
 	s := sema.Semaphore{Name: name, Line: d.Line, Waiting: d.Info.Waiting, Reservations: d.Reservations, Reserved: d.Reserved}
 	if d.Info.Token != 0 {
-		s.Holders, s.Holding = d.Holders, max(1, d.Info.Sharing().Holders)
+		s.Holders = d.Holders
+		s.Holding = max(1, d.Info.Sharing().Holders)
 	}
 	return s
 }

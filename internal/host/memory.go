@@ -26,7 +26,8 @@ func (m *systemMemory) read() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now := time.Now(); !now.Before(m.nextQuery) {
-		m.nextQuery, m.bytes = now.Add(memoryPeriod), available(memlimit.FromCgroup, memlimit.FromSystem, debug.SetMemoryLimit(-1))
+		m.nextQuery = now.Add(memoryPeriod)
+		m.bytes = available(memlimit.FromCgroup, memlimit.FromSystem, debug.SetMemoryLimit(-1))
 	}
 	return m.bytes
 }

@@ -76,7 +76,9 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (response, error) {
 	if in.Under, err = parseUnder(r); err != nil {
 		return response{}, err
 	}
-	ctx, op, wait := r.Context(), a.newOperation(backend), time.Duration(req.Wait)
+	ctx := r.Context()
+	op := a.newOperation(backend)
+	wait := time.Duration(req.Wait)
 	if req.Attempt == nil {
 		info, attempt, err := op.acquireUnkeyed(ctx, a.allocators.get(caller), in, wait)
 		if err != nil {

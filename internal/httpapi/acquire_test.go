@@ -339,12 +339,14 @@ func TestWaitUntilQueuedReturnsAfterOneRequest(t *testing.T) {
 			body := fmt.Sprintf(`{"name": "a", "wait": "1s", "client": "c", "attempt": "%d", "lowestOpen": 1}`, waiting+1)
 			req := httptest.NewRequestWithContext(h.t.Context(), "POST", "http://127.0.0.1/v1/acquire", strings.NewReader(body))
 			req.Header.Set("Sema-Wait-Until", "queued")
-			w, began := httptest.NewRecorder(), time.Now()
+			w := httptest.NewRecorder()
+			began := time.Now()
 			h.handler.ServeHTTP(w, req)
 			if w.Code != status || status == 409 && !strings.Contains(w.Body.String(), `"holderToken":"1"`) {
 				h.t.Errorf("got %d %s, want %d", w.Code, w.Body, status)
 			}
-			queued, requests := len(h.node.Line("a")), len(h.node.Requests())
+			queued := len(h.node.Line("a"))
+			requests := len(h.node.Requests())
 			if took := time.Since(began); took != 0 || queued != waiting || requests != waiting+1 {
 				h.t.Errorf("%d are queued after %d requests and %v of virtual time, want %d at once", queued, requests, took, waiting)
 			}

@@ -52,14 +52,17 @@ func (n *allocatorsByIdentity) get(identity string) allocators {
 func (op *operation) acquireUnkeyed(ctx context.Context, from allocators, req wire.AcquireRequest,
 	wait time.Duration) (info sema.Info, used sema.Attempt, err error) {
 
-	until, waiting := time.Now().Add(wait), wait > 0
+	until := time.Now().Add(wait)
+	waiting := wait > 0
 	for range maxRounds {
 		allocator := from.tries
 		if waiting {
 			allocator = from.waits
 		}
-		attempt, over := allocator.Begin(), false
-		req.Attempt, op.submitted = attempt.Attempt, false
+		attempt := allocator.Begin()
+		over := false
+		req.Attempt = attempt.Attempt
+		op.submitted = false
 		if waiting {
 			info, over, err = op.waitAndRenew(ctx, req, until)
 		} else {

@@ -44,7 +44,9 @@ func (h *harness) batch(calls ...string) (replies []reply) {
 
 func TestBatchedCallGetsTheResponseOfItsRoute(t *testing.T) {
 	inBubble(t, Config{}, func(h *harness) {
-		twin, random, token := newHarness(h.t, Config{}), rand.New(rand.NewPCG(1, 1)), "1"
+		twin := newHarness(h.t, Config{})
+		random := rand.New(rand.NewPCG(1, 1))
+		token := "1"
 		seen := map[int]bool{}
 		for i := range 500 {
 			hold := `{"name": "a", "token": "` + token + `"}`
@@ -117,7 +119,8 @@ func TestBatchedCallsFailIndependently(t *testing.T) {
 
 func TestRejectedBatchHasNoEffect(t *testing.T) {
 	t.Parallel()
-	h, valid := newHarness(t, Config{}), callOf("acquire", `{"name": "a"}`)
+	h := newHarness(t, Config{})
+	valid := callOf("acquire", `{"name": "a"}`)
 	for _, body := range []string{`{}`, `{"calls": null}`, `{"calls": ` + valid + `}`, batchOf(), batchOf(valid, "1"),
 		batchOf(valid, callOf("touch", `{}`)), batchOf(valid, callOf("force-release", `{}`)), batchOf(valid, callOf("release", `[]`)),
 		batchOf(valid, `{"method": "release"}`), batchOf(valid, `{"method": "release", "request": {}, "id": 1}`)} {

@@ -17,7 +17,8 @@ type duration time.Duration
 func (d duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
 func (d *duration) UnmarshalText(data []byte) error {
-	text, parse := string(data), days.ParseDuration
+	text := string(data)
+	parse := days.ParseDuration
 	if unsigned := strings.TrimLeft(text, "+-"); strings.HasPrefix(unsigned, "P") || strings.HasPrefix(unsigned, "p") {
 		parse = parseISODuration
 	}

@@ -67,13 +67,17 @@ func errorResponse(err error) response {
 	var unknown *unknownFieldError
 	switch {
 	case errors.As(err, &own):
-		reply.status, details.Code = own.status, own.code
+		reply.status = own.status
+		details.Code = own.code
 	case errors.As(err, &unknown):
-		reply.status, details.Code, details.Field = http.StatusBadRequest, "INVALID", unknown.name
+		reply.status = http.StatusBadRequest
+		details.Code = "INVALID"
+		details.Field = unknown.name
 	default:
 		for _, row := range errorCodes {
 			if errors.Is(err, row.sentinel) {
-				reply.status, details.Code = row.status, row.code
+				reply.status = row.status
+				details.Code = row.code
 				details.Message = cmp.Or(row.message, details.Message)
 				break
 			}
@@ -87,9 +91,11 @@ func errorResponse(err error) response {
 	var grant grantCutOffError
 	switch {
 	case details.Code == "NOT_HELD" && errors.As(err, &renewal):
-		details.Reason, details.Message = renewal.Reason.String(), renewal.Error()+": stop the work, then release the lock"
+		details.Reason = renewal.Reason.String()
+		details.Message = renewal.Error() + ": stop the work, then release the lock"
 	case details.Code == "ATTEMPT_FINISHED" && errors.As(err, &grant):
-		details.Reason, details.Message = grant.reason.String(), err.Error()
+		details.Reason = grant.reason.String()
+		details.Message = err.Error()
 	}
 	var limit *sema.LimitError
 	switch {

@@ -29,9 +29,11 @@ func (a *api) list(r *http.Request, req *listRequest) (response, error) {
 	if err := in.Validate(); err != nil {
 		return response{}, err
 	}
-	search, reads := strings.ToLower(req.Search), 1
+	search := strings.ToLower(req.Search)
+	reads := 1
 	if search != "" {
-		in.Limit, reads = wire.MaxPageSize, maxSearchPages
+		in.Limit = wire.MaxPageSize
+		reads = maxSearchPages
 	}
 	op := a.newOperation(a.Backend(r))
 	page := pageJSON{Semaphores: []semaphoreJSON{}}

@@ -26,7 +26,9 @@ func run(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	name, owner, timeout := "generated", "host-a", "1m"
+	name := "generated"
+	owner := "host-a"
+	timeout := "1m"
 	mine, err := c.AcquireWithResponse(ctx, AcquireRequest{Name: name, Owner: &owner, Timeout: &timeout})
 	if err != nil {
 		return err

@@ -16,7 +16,8 @@ func (a *api) renew(ctx context.Context, backend Backend, req wire.TouchRequest)
 	defer cancel()
 	op := a.newOperation(backend)
 	op.budget = nil
-	second, secondDone := op, make(chan struct{})
+	second := op
+	secondDone := make(chan struct{})
 	var secondInfo sema.Info
 	var secondErr error
 	timer := time.AfterFunc(tryTime, func() {

@@ -124,7 +124,8 @@ func (op *operation) tryLimit() time.Duration {
 func (op *operation) retry(ctx context.Context, lastTry time.Time, try func() error) error {
 	backoff := retry.Backoff{Base: minPause, Max: maxPause}
 	for retried := false; ; retried = true {
-		began, budget := time.Now(), op.budget
+		began := time.Now()
+		budget := op.budget
 		err := try()
 		switch {
 		case nodeFull(err) && !op.leaderSeen.IsZero(): // the caller must reach another node to keep its queue position
@@ -210,7 +211,8 @@ func (op *operation) wait(ctx context.Context, req wire.AcquireRequest, until ti
 		}
 	}
 	err = op.retry(ctx, time.Time{}, func() (err error) {
-		req.Retry, deadlock = req.Retry || op.submitted, nil // a new leader would not report the end of a deadlock
+		req.Retry = req.Retry || op.submitted
+		deadlock = nil // a new leader would not report the end of a deadlock
 		info, err = checkStatus(op.backend.Wait(ctx, req, report))
 		return err
 	})

@@ -72,7 +72,8 @@ func TestListIsPaginated(t *testing.T) {
 		h.want(200, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "job/%03d"}`, i))
 	}
 	h.want(200, "POST", "/v1/acquire", `{"name": "other"}`)
-	found, after := 0, ""
+	found := 0
+	after := ""
 	for pages := 1; ; pages++ {
 		page := h.want(200, "GET", "/v1/list?prefix=job/"+after, "")
 		found += len(page.body["semaphores"].([]any))
@@ -151,7 +152,8 @@ func TestGetAndListReportExpiryAndPermits(t *testing.T) {
 	h.want(200, "POST", "/v1/acquire", `{"name": "pool", "timeout": "1h", "permits": 4, "weight": 2}`)
 	h.want(200, "POST", "/v1/acquire", `{"name": "pool", "timeout": "3h", "permits": 5}`)
 	for expired, wantFree := range []string{`"free":false,"expiresIn":"`, `"free":false,"expiresIn":"`, `"free":true,"expiresIn":"0s"`} {
-		get, list := h.want(200, "GET", "/v1/get?name=pool", "").text, h.want(200, "GET", "/v1/list", "").text
+		get := h.want(200, "GET", "/v1/get?name=pool", "").text
+		list := h.want(200, "GET", "/v1/list", "").text
 		for _, text := range []string{get, list} {
 			if strings.Count(text, `"expired":true`) != expired || !strings.Contains(text, `"permitsInUse":3,"permitLimit":4`) {
 				t.Errorf("want %d expired holders and 3 of 4 permits: %s", expired, text)

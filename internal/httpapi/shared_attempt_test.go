@@ -32,7 +32,8 @@ func TestGrantRepeatedToAnotherAddressHasWarning(t *testing.T) {
 				})
 				return h.want(200, "POST", "/v1/acquire", `{"name":"job","timeout":"1h","attempt":"1"`+test.fields+`}`)
 			}
-			first, second := acquire("127.0.0.1:1"), acquire(test.from)
+			first := acquire("127.0.0.1:1")
+			second := acquire(test.from)
 			if first.str("warning") != "" || second.str("token") != first.str("token") ||
 				(second.str("warning") != "") != test.warns || strings.Contains(log.String(), test.from) != test.warns {
 				t.Errorf("got %s and then %s with the log %q", first.text, second.text, log.String())

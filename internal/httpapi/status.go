@@ -59,7 +59,8 @@ func StatusToJSON(st wire.ClusterStatus) StatusJSON {
 	out := StatusJSON{ClusterID: st.ClusterID, Nodes: []nodeJSON{}, Warnings: st.Warnings(), FeatureLevel: st.FeatureLevel()}
 	for _, n := range st.Nodes {
 		if n.Leader && n.Term >= out.Term { // a deposed node may still believe that it leads, in an earlier term
-			out.Term, out.CommitIndex = n.Term, n.CommitIndex
+			out.Term = n.Term
+			out.CommitIndex = n.CommitIndex
 		}
 		out.Nodes = append(out.Nodes, nodeJSON{
 			ID: n.ID, RaftAddr: n.RaftAddr, GRPCAddr: n.GRPCAddr, Leader: n.Leader, State: n.State, Term: n.Term,

@@ -67,7 +67,8 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request, req *watchRequest) {
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer context.AfterFunc(a.Stopping, cancel)()
-	op, changes := a.newOperation(a.Backend(r)), make(chan change)
+	op := a.newOperation(a.Backend(r))
+	changes := make(chan change)
 	go func() {
 		defer close(changes)
 		if err := op.watch(ctx, in, changes); ctx.Err() == nil {
@@ -100,7 +101,8 @@ func (op *operation) watch(ctx context.Context, req wire.WatchRequest, changes c
 				return err
 			}
 			c := wire.ChangeFromWire(&m)
-			c.Restart, first = c.Restart || first, false
+			c.Restart = c.Restart || first
+			first = false
 			changes <- change{Change: c}
 			return nil
 		})

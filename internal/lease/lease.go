@@ -208,7 +208,8 @@ func (l *Lease) end(lost bool) {
 	if l.ended {
 		return
 	}
-	l.ended, l.lost = true, lost
+	l.ended = true
+	l.lost = lost
 	l.timer.Stop()
 	if lost {
 		l.cancel(l.cause)

@@ -194,7 +194,8 @@ func TestNewWithExpiredDeadline(t *testing.T) {
 
 func TestInterruptedLeaseStaysValid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		errEarly, errLate := errors.New("early"), errors.New("late")
+		errEarly := errors.New("early")
+		errLate := errors.New("late")
 		began := time.Now()
 		l := lease.NewWatched(t.Context(), boottime.Now(), time.Minute, errLost)
 		l.Interrupt(30*time.Second, errLate)

@@ -86,7 +86,8 @@ func (l *ClientLocker) LockAll(ctx context.Context, name string, also ...sema.Pa
 		cancelLock(nil)
 		return err
 	}
-	l.lock, l.cancelLock = lock, cancelLock
+	l.lock = lock
+	l.cancelLock = cancelLock
 	return nil
 }
 

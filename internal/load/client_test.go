@@ -19,7 +19,8 @@ func TestClientLockerKeepsLockerContract(t *testing.T) {
 	c := client.NewLocal(local, nil)
 	defer c.Close()
 	ctx := t.Context()
-	one, two := NewClientLocker(c, "one", sema.DefaultTimeout, sema.Terms{}), NewClientLocker(c, "two", sema.DefaultTimeout, sema.Terms{})
+	one := NewClientLocker(c, "one", sema.DefaultTimeout, sema.Terms{})
+	two := NewClientLocker(c, "two", sema.DefaultTimeout, sema.Terms{})
 	try := func(l *ClientLocker, want bool) {
 		t.Helper()
 		if ok, err := l.TryAcquire(ctx, "a"); err != nil || ok != want {

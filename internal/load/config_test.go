@@ -24,10 +24,19 @@ func TestValidate(t *testing.T) {
 		}, nil},
 		{"nothing", func(c *load.Config) { *c = load.Config{} }, []string{`invalid mode "": want cycle or handoff`, `invalid workers "0"`, `invalid duration "0s"`}},
 		{"mode", func(c *load.Config) { c.Mode = "spin" }, []string{`invalid mode "spin"`}},
-		{"negative", func(c *load.Config) { c.Workers, c.Duration, c.Warmup, c.Rate, c.Patience = -1, -1, -1, -1, -1 },
+		{"negative", func(c *load.Config) {
+			c.Workers = -1
+			c.Duration = -1
+			c.Warmup = -1
+			c.Rate = -1
+			c.Patience = -1
+		},
 			[]string{`invalid workers "-1": want 1 to 100000`, `invalid duration "-1ns"`, `invalid warmup "-1ns"`, `invalid rate "-1"`, `invalid patience "-1ns"`}},
 		{"too much", func(c *load.Config) {
-			c.Workers, c.Duration, c.Warmup, c.Rate = 100_001, 25*time.Hour, 25*time.Hour, 1e6+1
+			c.Workers = 100_001
+			c.Duration = 25 * time.Hour
+			c.Warmup = 25 * time.Hour
+			c.Rate = 1e6 + 1
 		},
 			[]string{"invalid workers", "invalid duration", "invalid warmup", "invalid rate"}},
 		{"NaN rate", func(c *load.Config) { c.Rate = math.NaN() }, []string{`invalid rate "NaN"`}},

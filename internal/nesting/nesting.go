@@ -36,7 +36,8 @@ func (l *List) Append(lock Lock) *List {
 	if l == nil {
 		l = new(List)
 	}
-	l.locks, l.bytes = append(l.locks, lock), bytes
+	l.locks = append(l.locks, lock)
+	l.bytes = bytes
 	return l
 }
 

@@ -68,7 +68,8 @@ func TestLinks(t *testing.T) {
 	testutil.Slow(t)
 	for _, page := range documentation(t) {
 		for _, l := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
-			path, id := page, l[2]
+			path := page
+			id := l[2]
 			if strings.Contains(l[1], "://") {
 				continue
 			}

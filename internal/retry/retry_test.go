@@ -73,7 +73,8 @@ func TestBudgetDelaysExcessRetriesWithinTheLimit(t *testing.T) {
 
 func TestBudgetDoublesWithEachSuccessfulRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, began := NewBudget(), time.Now()
+		b := NewBudget()
+		began := time.Now()
 		sleepAll(t.Context(), b, 1000, func() {
 			time.Sleep(time.Millisecond)
 			b.Succeeded()

@@ -39,10 +39,12 @@ func (s *SlowCalls) Observe(took time.Duration) {
 	case gap < 0: // concurrent calls count as one
 		s.took = max(took, s.took)
 	case gap < slowCallValidFor*s.took: // acquires are slower than the releases between them
-		s.took, s.lastEnded = max(took, s.took*7/8), now
+		s.took = max(took, s.took*7/8)
+		s.lastEnded = now
 		s.sustained.Store(true)
 	default:
-		s.took, s.lastEnded = took, now
+		s.took = took
+		s.lastEnded = now
 		s.sustained.Store(false)
 	}
 }

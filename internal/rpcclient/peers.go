@@ -135,7 +135,8 @@ func PeerConn(p *Peers, addr string) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.conns[addr], p.dialers[addr] = &Conn{conn}, dialer
+	p.conns[addr] = &Conn{conn}
+	p.dialers[addr] = dialer
 	return p.conns[addr], nil
 }
 
@@ -159,7 +160,8 @@ func (p *Peers) HangUp(addr string) { p.with(addr, (*Conn).HangUp) }
 // elected. If earlier attempts to connect to it failed or are still pending, a new one starts now.
 func (p *Peers) Reconnect(addr string) {
 	p.mu.Lock()
-	conn, dialer := p.conns[addr], p.dialers[addr]
+	conn := p.conns[addr]
+	dialer := p.dialers[addr]
 	p.mu.Unlock()
 	if conn != nil {
 		dialer.Restart()
@@ -197,8 +199,11 @@ func (p *Peers) with(addr string, do func(*Conn)) {
 // Close closes all connections. It is idempotent.
 func (p *Peers) Close() error {
 	p.mu.Lock()
-	conns, streams := p.conns, p.streams
-	p.conns, p.streams, p.closed = nil, nil, true
+	conns := p.conns
+	streams := p.streams
+	p.conns = nil
+	p.streams = nil
+	p.closed = true
 	p.mu.Unlock()
 	var errs []error
 	for _, conn := range conns {

@@ -70,7 +70,8 @@ func (s *Stream) pending() (calls int, started uint64) {
 	defer s.mu.Unlock()
 	for _, cs := range [...]*clientStream{s.current, s.express} {
 		if cs != nil {
-			calls, started = calls+len(cs.open), started+cs.lastID
+			calls += len(cs.open)
+			started += cs.lastID
 		}
 	}
 	return calls, started
@@ -144,7 +145,8 @@ func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, 
 		return false
 	}
 	p := s.idle.Get().(*pendingCall)
-	p.call, p.deadline = c, deadline
+	p.call = c
+	p.deadline = deadline
 	if d, ok := ctx.Deadline(); ok && (deadline.IsZero() || d.Before(deadline)) {
 		p.deadline = d
 	}
@@ -247,7 +249,8 @@ func (cs *clientStream) abandon(p *pendingCall) (sent, done bool) {
 // remove ends a call without a response. If the call was sent, it queues a cancellation for the node.
 // The Stream's mu must be held.
 func (cs *clientStream) remove(p *pendingCall) {
-	p.abandoned, p.done = true, true
+	p.abandoned = true
+	p.done = true
 	delete(cs.open, p.id)
 	if p.sent {
 		cs.canceled = append(cs.canceled, p.id)
@@ -266,7 +269,8 @@ func (cs *clientStream) remove(p *pendingCall) {
 func (cs *clientStream) progress(p *pendingCall) (place *sema.Place, done bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
-	place, p.place = p.place, nil
+	place = p.place
+	p.place = nil
 	return place, p.done
 }
 

@@ -137,7 +137,8 @@ func (cs *clientStream) nextMessage(message []byte) (_ []byte, more, last bool) 
 		message = wire.AppendCall(message, p.id, p.call, remaining(now, p.deadline))
 	}
 	if len(message) > 0 {
-		cs.loneID, cs.flushed = 0, false
+		cs.loneID = 0
+		cs.flushed = false
 		if n == 1 {
 			cs.loneID = cs.queue[0].id
 		}
@@ -201,7 +202,8 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 				m.Err = status.Errorf(codes.Internal, "response is for a different method (number %d)", m.Method)
 			}
 			delete(cs.open, m.ID)
-			p.call.Answer, p.done = m.Answer, true
+			p.call.Answer = m.Answer
+			p.done = true
 			fillName(&p.call.Info, p.call.Name)
 		}
 		woken = append(woken, p)
@@ -249,8 +251,10 @@ func (cs *clientStream) fail(err error) {
 	}
 	for id, p := range cs.open {
 		delete(cs.open, id)
-		p.call.Err, p.done = err, true
+		p.call.Err = err
+		p.done = true
 		wakeup.Signal(p.changed)
 	}
-	cs.queue, cs.canceled = nil, nil
+	cs.queue = nil
+	cs.canceled = nil
 }

@@ -64,7 +64,8 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 // TTL counts from this call. If the lock is gone by then, try returns [sema.ErrAttemptFinished].
 func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, error) {
 	req := a.request
-	req.Attempt, req.Retry = a.toRequest(), resumed
+	req.Attempt = a.toRequest()
+	req.Retry = resumed
 	info, err := s.backend.Acquire(ctx, req)
 	if err == nil {
 		err = checkResponse(info, false)
@@ -112,7 +113,8 @@ func (s *Session) resume(ctx context.Context, name string, same *wire.AcquireReq
 	_, open := s.takeUnknown(name)
 	for i, old := range open {
 		if !found && same != nil && old.request == *same {
-			a, found = old, true
+			a = old
+			found = true
 			continue
 		}
 		if err := s.UndoAttempt(ctx, name, old.Attempt); err != nil {

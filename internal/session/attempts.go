@@ -61,7 +61,8 @@ func (as *attempts) begin() Attempt {
 	id := as.current
 	if id.next-id.lowestOpen >= sema.MaxOpenAttempts {
 		if last := len(as.idle) - 1; last >= 0 {
-			id, as.idle = as.idle[last], as.idle[:last]
+			id = as.idle[last]
+			as.idle = as.idle[:last]
 		} else {
 			id = as.newSequence(NewClientID())
 		}
@@ -99,7 +100,8 @@ func (a Attempt) end() {
 // an undo.
 func (a Attempt) toRequest() sema.Attempt {
 	ack := a.from.owner.ack(a.from)
-	ack.Seq, ack.LowestOpen = a.seq, min(ack.LowestOpen, a.seq)
+	ack.Seq = a.seq
+	ack.LowestOpen = min(ack.LowestOpen, a.seq)
 	return ack
 }
 

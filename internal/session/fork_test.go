@@ -30,7 +30,8 @@ func TestForksShareAttemptsButNotLocks(t *testing.T) {
 func TestIsolateDoesNotReleaseSuccessorsLock(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	secondAtWork, firstDone := make(chan sema.Info), make(chan struct{})
+	secondAtWork := make(chan sema.Info)
+	firstDone := make(chan struct{})
 	second := make(chan error, 1)
 	_, err := sema.Isolate(t.Context(), s, "a", "first", func(context.Context, sema.Info) (int, error) {
 		node.End("a")

@@ -16,7 +16,8 @@ func TestAnyNameRefersToMultiLock(t *testing.T) {
 	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		mustAcquire(t, s.WithTerms(sema.Terms{Permits: 4}), "pool")
 		svc := s.WithTerms(withPool)
-		older, newer := mustAcquire(t, svc, "a"), mustAcquire(t, svc, "b")
+		older := mustAcquire(t, svc, "a")
+		newer := mustAcquire(t, svc, "b")
 		for _, want := range []sema.Info{newer, older} {
 			if info, err := svc.Touch(t.Context(), "pool"); err != nil || info.Token != want.Token {
 				t.Errorf("Touch = %+v, %v; want token %d", info, err, want.Token)

@@ -77,7 +77,8 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 		if err != nil {
 			return granted, err
 		}
-		slow, stop := granted.Sent.Elapsed() >= req.Timeout/3, func() {}
+		slow := granted.Sent.Elapsed() >= req.Timeout/3
+		stop := func() {}
 		if slow {
 			granted.Sent = boottime.Now()
 		}
@@ -204,12 +205,14 @@ func undoFailed(err, undo error) error {
 // the holder where possible; otherwise it is cause. last is the last known queue position, or zero.
 func (s *Session) giveUpError(ctx, lookupCtx context.Context, req wire.AcquireRequest, last sema.Place, cause error) error {
 	late := errors.Is(ctx.Err(), context.DeadlineExceeded)
-	holder, known := last.Holder, last.Position != 0
+	holder := last.Holder
+	known := last.Position != 0
 	// Without Positions, only the initial position was reported, so the holder may have changed. A
 	// holder without a token means that this caller may not read the name, so a Get would not help.
 	if late && (!known || !req.Positions && (holder.Token != 0 || holder.WaitingFor() != "")) {
 		if now, found := s.findHolder(lookupCtx, req); found {
-			holder, known = now, true
+			holder = now
+			known = true
 		}
 	}
 	if ctx.Err() == nil || !known {

@@ -112,7 +112,8 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 					time.AfterFunc(time.Second, cancel)
 				}
 				want := waitRequest
-				want.Wait, want.Positions = tc.wait, tc.positions
+				want.Wait = tc.wait
+				want.Positions = tc.positions
 				err := (<-obtain(ctx, s, want)).err
 				var held *sema.HeldError
 				switch named := errors.As(err, &held); {
@@ -284,7 +285,8 @@ func TestStatusesThatAreRetried(t *testing.T) {
 			for range 20 { // there is no limit on these retries
 				n.statuses = append(n.statuses, sema.ReleasedInTheMeanTime, sema.ForcedReleased)
 			}
-			s, began := session.New(n, id), time.Now()
+			s := session.New(n, id)
+			began := time.Now()
 			want := waitRequest
 			want.Wait = wait
 			if got := <-obtain(t.Context(), s, want); got.err != nil || got.Info.Token != 1 {

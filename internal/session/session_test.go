@@ -118,7 +118,8 @@ func TestLockIsTrackedUntilReleased(t *testing.T) {
 
 func TestOtherClientsLocksAreNotAffected(t *testing.T) {
 	node := new(fakenode.Node)
-	mine, other := session.New(node, id), session.New(node, sema.ClientID{})
+	mine := session.New(node, id)
+	other := session.New(node, sema.ClientID{})
 	mustAcquire(t, other, "a")
 	if info, err := mine.Acquire(t.Context(), "a", "me", timeout); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Owner != "me" {
 		t.Errorf("acquire: %+v, %v", info, err)
@@ -395,7 +396,8 @@ func TestFinishedAttemptIsReplaced(t *testing.T) {
 func TestRepeatedReleaseSucceeds(t *testing.T) {
 	t.Run("not held is success", func(t *testing.T) {
 		node := new(fakenode.Node)
-		s, other := session.New(node, id), session.New(node, sema.ClientID{})
+		s := session.New(node, id)
+		other := session.New(node, sema.ClientID{})
 		mustAcquire(t, s, "a")
 		loseResponses(node, 1)
 		if err := s.Release(t.Context(), "a"); !errors.Is(err, sema.ErrOutcomeUnknown) {
@@ -411,7 +413,8 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 	})
 	t.Run("not after a renewal found the lock lost", func(t *testing.T) {
 		node := new(fakenode.Node)
-		s, other := session.New(node, id), session.New(node, sema.ClientID{})
+		s := session.New(node, id)
+		other := session.New(node, sema.ClientID{})
 		mustAcquire(t, s, "a")
 		failNext(node, fakenode.ErrLost)
 		_ = s.Release(t.Context(), "a")
@@ -426,7 +429,8 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 	})
 	t.Run("not after a definite failure", func(t *testing.T) {
 		node := new(fakenode.Node)
-		s, other := session.New(node, id), session.New(node, sema.ClientID{})
+		s := session.New(node, id)
+		other := session.New(node, sema.ClientID{})
 		mustAcquire(t, s, "a")
 		failNext(node, sema.ErrNoLeader)
 		_ = s.Release(t.Context(), "a")

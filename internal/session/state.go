@@ -32,10 +32,12 @@ func (s *Session) firstName(name string) string {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	first, best := name, hold{}
+	first := name
+	best := hold{}
 	for candidate, m := range s.names {
 		if first == name || m.held.supersedes(best) {
-			first, best = candidate, m.held
+			first = candidate
+			best = m.held
 		}
 	}
 	return first

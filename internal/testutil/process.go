@@ -23,7 +23,8 @@ type Process struct {
 func Start(t *testing.T, cmd *exec.Cmd) *Process {
 	t.Helper()
 	p := &Process{Cmd: cmd, t: t, stdout: signalingBuffer{written: make(chan struct{})}, exited: make(chan struct{})}
-	cmd.Stdout, cmd.Stderr = &p.stdout, &p.Stderr
+	cmd.Stdout = &p.stdout
+	cmd.Stderr = &p.Stderr
 	Must(t, cmd.Start())
 	go func() {
 		_ = cmd.Wait() // callers check Cmd.ProcessState or the output

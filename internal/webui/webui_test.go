@@ -20,7 +20,8 @@ func get(t *testing.T, path, etag string) *httptest.ResponseRecorder {
 // Every referenced file is served, with an ETag and a strict Content Security Policy.
 func TestFiles(t *testing.T) {
 	named := regexp.MustCompile(`(?:src|href)="([^"?]+)"|from '\./([^']+)'`)
-	todo, seen := []string{"/"}, map[string]bool{}
+	todo := []string{"/"}
+	seen := map[string]bool{}
 	for len(todo) > 0 {
 		path := todo[0]
 		if todo = todo[1:]; seen[path] {

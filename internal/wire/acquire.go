@@ -102,7 +102,8 @@ func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 		Retry: m.GetAttempt().GetRetry()}
 	if t := m.GetTerms(); t != nil {
 		terms := termsFromWire(t)
-		req.Timeout, req.Terms = t.GetTimeout().AsDuration(), &terms
+		req.Timeout = t.GetTimeout().AsDuration()
+		req.Terms = &terms
 		if extra := t.GetExtra(); extra != nil {
 			req.Timeout = extra.GetTimeout().AsDuration()
 		}
@@ -138,7 +139,8 @@ func (m *CallMessage) readAcquire(f *fields) {
 		case f.is(2, bytesType):
 			m.Owner = f.text()
 		case f.is(3, bytesType):
-			m.Timeout, outside = f.duration(), true
+			m.Timeout = f.duration()
+			outside = true
 		case f.is(4, bytesType):
 			m.readAttempt(f)
 		case f.is(5, varintType) && m.Method == MethodWait:
@@ -151,6 +153,8 @@ func (m *CallMessage) readAcquire(f *fields) {
 	}
 	if terms.present {
 		t := terms.terms()
-		m.Terms, m.Timeout, m.Err = &t, terms.ttl(), cmp.Or(m.Err, terms.check(outside))
+		m.Terms = &t
+		m.Timeout = terms.ttl()
+		m.Err = cmp.Or(m.Err, terms.check(outside))
 	}
 }

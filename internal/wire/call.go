@@ -97,22 +97,28 @@ func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(
 	switch c.Method {
 	case MethodAcquire:
 		m, err := to.Acquire(ctx, acquireToWire(c), opts...)
-		a.Info, a.Err = InfoFromWire(m.GetInfo()), err
+		a.Info = InfoFromWire(m.GetInfo())
+		a.Err = err
 	case MethodWait:
 		m, err := ReceiveWait(to, ctx, waitToWire(c), func(m *semav1.WaitResponse) error {
 			onPosition(placeFromWire(m))
 			return nil
 		}, opts...)
-		a.Info, a.Err = InfoFromWire(m.GetInfo()), err
+		a.Info = InfoFromWire(m.GetInfo())
+		a.Err = err
 	case MethodTouch:
 		m, err := to.Touch(ctx, &semav1.TouchRequest{Name: c.Name, Token: c.Token, Attempt: AttemptToWire(c.Attempt, false)}, opts...)
-		a.Info, a.Err = InfoFromWire(m.GetInfo()), err
+		a.Info = InfoFromWire(m.GetInfo())
+		a.Err = err
 	case MethodRelease:
 		m, err := to.Release(ctx, &semav1.ReleaseRequest{Name: c.Name, Token: c.Token, Attempt: AttemptToWire(c.Attempt, false)}, opts...)
-		a.Released, a.Err = m.GetReleased(), err
+		a.Released = m.GetReleased()
+		a.Err = err
 	case MethodGet:
 		m, err := to.Get(ctx, &semav1.GetRequest{Name: c.Name, Stale: c.Stale, Line: uint32(c.Line), Token: c.Token}, opts...)
-		a.Info, a.Tickets, a.Err = InfoFromWire(m.GetInfo()), LineFromWire(m.GetLine()), err
+		a.Info = InfoFromWire(m.GetInfo())
+		a.Tickets = LineFromWire(m.GetLine())
+		a.Err = err
 	default:
 		a.Err = errors.ErrUnsupported
 	}

@@ -29,7 +29,8 @@ func InfoToWire(info sema.Info) *semav1.Info {
 		Expired:   info.Expired,
 	}
 	if info.HasDetails() {
-		m.Cutoff, m.WaitingFor = cutoffToWire(info.Cutoff()), info.WaitingFor()
+		m.Cutoff = cutoffToWire(info.Cutoff())
+		m.WaitingFor = info.WaitingFor()
 	}
 	return m
 }

@@ -58,7 +58,8 @@ func (m *CallMessage) read(f *fields) {
 		case f.is(2, varintType):
 			m.Within = time.Duration(min(f.bits, uint64(MaxTimeout/time.Microsecond))) * time.Microsecond
 		case f.is(cancelField, bytesType):
-			m.Call, m.Cancel = Call{}, true
+			m.Call = Call{}
+			m.Cancel = true
 		case f.is(chargedField, bytesType):
 			in := f.embedded()
 			m.readCharged(&in)
@@ -84,7 +85,8 @@ func (m *CallMessage) readMethod(f *fields) {
 	} else if f.typ != bytesType || method < 1 || method > protowire.Number(MethodGet) {
 		return
 	}
-	m.Call, m.Cancel = Call{Method: Method(method)}, false
+	m.Call = Call{Method: Method(method)}
+	m.Cancel = false
 	in := f.embedded()
 	switch m.Method {
 	case MethodAcquire, MethodWait:
@@ -99,7 +101,8 @@ func (m *CallMessage) readMethod(f *fields) {
 
 // readCharged decodes a sema.v1.ChargedCall.
 func (m *CallMessage) readCharged(f *fields) {
-	m.Call, m.Cancel = Call{}, false
+	m.Call = Call{}
+	m.Cancel = false
 	var account []byte
 	for f.next() {
 		if f.is(1, bytesType) {
@@ -186,14 +189,21 @@ func (m *AnswerMessage) read(f *fields) {
 		case f.is(2, bytesType):
 			m.Leader = f.text()
 		case f.is(errorField, bytesType):
-			m.Err, m.Method, m.Queued = readError(f.data), 0, false
+			m.Err = readError(f.data)
+			m.Method = 0
+			m.Queued = false
 		case f.typ == bytesType && method >= 1 && method <= protowire.Number(MethodGet):
-			m.Err, m.Method, m.Queued = nil, Method(method), Method(method) == MethodWait
+			m.Err = nil
+			m.Method = Method(method)
+			m.Queued = Method(method) == MethodWait
 			in := f.embedded()
 			m.readResponse(&in)
 			f.leave(&in)
 		case f.is(swapField, bytesType):
-			m.Err, m.Method, m.Queued, m.Swapped = nil, MethodSwap, false, readSwapResult(f)
+			m.Err = nil
+			m.Method = MethodSwap
+			m.Queued = false
+			m.Swapped = readSwapResult(f)
 		}
 	}
 }
@@ -323,7 +333,8 @@ func (f *fields) next() bool {
 			return false
 		}
 		f.rest = f.rest[n:]
-		f.bits, f.data = 0, nil
+		f.bits = 0
+		f.data = nil
 		switch f.typ {
 		case varintType:
 			f.bits, n = consumeVarint(f.rest)

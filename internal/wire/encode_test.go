@@ -41,7 +41,8 @@ func BenchmarkWire(b *testing.B) {
 	c := Call{Method: MethodAcquire, Name: "jobs/nightly", Owner: "host-12345", Timeout: 30 * time.Second,
 		Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 123_456, LowestOpen: 123_450}}
 	c.Info = sema.Info{Status: sema.OwnedBySomeoneElse, Name: c.Name, Owner: "host-2", Timeout: c.Timeout, Token: 77_777, ExpiresAt: now, CreatedAt: now, UpdatedAt: now}
-	call, answer := AppendCall(nil, 99_999, &c, time.Second), AppendAnswer(nil, 99_999, &c)
+	call := AppendCall(nil, 99_999, &c, time.Second)
+	answer := AppendAnswer(nil, 99_999, &c)
 	var buf []byte
 	b.Run("write call", func(b *testing.B) {
 		for b.Loop() {

@@ -104,7 +104,8 @@ func (e *extraTerms) read(outer *fields) {
 		case f.is(3, bytesType):
 			if e.count++; e.count <= maxAlso {
 				p, unknown := readPart(&f)
-				e.also, e.unknownInPart = append(e.also, p), cmp.Or(e.unknownInPart, unknown)
+				e.also = append(e.also, p)
+				e.unknownInPart = cmp.Or(e.unknownInPart, unknown)
 			}
 		default:
 			f.skip()

@@ -125,7 +125,8 @@ func TestFitListCountsReservations(t *testing.T) {
 	page := ListResult{Reservations: map[string][]sema.Reservation{}}
 	for i := range 20 {
 		name := fmt.Sprintf("%02d", i)
-		page.Infos, page.Reservations[name] = append(page.Infos, sema.Info{Name: name}), reservations
+		page.Infos = append(page.Infos, sema.Info{Name: name})
+		page.Reservations[name] = reservations
 	}
 	m := ListResultToWire(page)
 	FitList(m)

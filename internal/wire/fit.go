@@ -50,10 +50,15 @@ func FitGet(m *semav1.GetResponse) {
 // not fit by itself, it keeps fewer of its holders.
 func FitList(m *semav1.ListResponse) {
 	space := pageBytes
-	lines, holders, reserved := 0, 0, 0 // the elements of m.Lines, m.Holders and m.Reservations that belong to the infos so far
+	// The elements of m.Lines, m.Holders and m.Reservations that belong to the infos so far.
+	lines := 0
+	holders := 0
+	reserved := 0
 	for i, info := range m.GetInfos() {
 		space -= itemBytes(info)
-		nextLines, nextHolders, nextReserved := lines, holders, reserved
+		nextLines := lines
+		nextHolders := holders
+		nextReserved := reserved
 		if lines < len(m.GetLines()) && m.Lines[lines].GetName() == info.GetName() {
 			space -= itemBytes(m.Lines[lines])
 			nextLines++
@@ -70,11 +75,16 @@ func FitList(m *semav1.ListResponse) {
 			nextHolders++
 		}
 		if space < 0 && i > 0 {
-			m.Infos, m.Lines, m.Holders, m.Reservations = m.Infos[:i], m.Lines[:lines], m.Holders[:holders], m.Reservations[:reserved]
+			m.Infos = m.Infos[:i]
+			m.Lines = m.Lines[:lines]
+			m.Holders = m.Holders[:holders]
+			m.Reservations = m.Reservations[:reserved]
 			m.NextPageToken = m.Infos[i-1].GetName()
 			return
 		}
-		lines, holders, reserved = nextLines, nextHolders, nextReserved
+		lines = nextLines
+		holders = nextHolders
+		reserved = nextReserved
 	}
 }
 

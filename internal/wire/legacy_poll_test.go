@@ -14,9 +14,11 @@ func TestLegacyPollsVaryOnlyNamesThatCannotExpire(t *testing.T) {
 	granted := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	withoutTTL := sema.Info{Name: "a", Token: 1, CreatedAt: granted, UpdatedAt: granted}
 	withTTL := withoutTTL
-	withTTL.Timeout, withTTL.ExpiresAt = time.Minute, granted.Add(time.Minute)
+	withTTL.Timeout = time.Minute
+	withTTL.ExpiresAt = granted.Add(time.Minute)
 	renewed := withTTL
-	renewed.Token, renewed.UpdatedAt = 2, granted.Add(time.Second)
+	renewed.Token = 2
+	renewed.UpdatedAt = granted.Add(time.Second)
 	waiter := sema.Info{Name: "a", Timeout: time.Minute, CreatedAt: granted}
 	waiter.SetWaitingFor("b")
 

@@ -51,7 +51,8 @@ func termsFromWire(m *semav1.Terms) sema.Terms {
 	t := sema.Terms{Permits: countFromWire(uint64(m.GetPermits())), Weight: countFromWire(uint64(m.GetWeight())),
 		Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
 	if extra := m.GetExtra(); extra != nil {
-		t.AtMost, t.Also = extra.GetAtMost().AsDuration(), partsFromWire(extra.GetAlso())
+		t.AtMost = extra.GetAtMost().AsDuration()
+		t.Also = partsFromWire(extra.GetAlso())
 	}
 	return t
 }
@@ -110,7 +111,8 @@ func (d *decodedTerms) read(outer *fields) {
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):
-			d.timeout, d.hasTimeout = f.duration(), true
+			d.timeout = f.duration()
+			d.hasTimeout = true
 		case f.is(2, varintType):
 			d.basic.Permits = countFromWire(f.bits)
 		case f.is(3, varintType):
@@ -132,7 +134,8 @@ func (d *decodedTerms) read(outer *fields) {
 func (d *decodedTerms) terms() sema.Terms {
 	t := d.basic
 	if d.extra.present {
-		t.AtMost, t.Also = d.extra.atMost, sema.NewParts(d.extra.also...)
+		t.AtMost = d.extra.atMost
+		t.Also = sema.NewParts(d.extra.also...)
 	}
 	return t
 }

@@ -26,7 +26,8 @@ func TraceOf(ctx context.Context) []byte {
 	if !sc.IsSampled() || !sc.IsValid() {
 		return nil
 	}
-	traceID, spanID := sc.TraceID(), sc.SpanID()
+	traceID := sc.TraceID()
+	spanID := sc.SpanID()
 	b := make([]byte, 0, TraceBytes)
 	b = append(b, traceID[:]...)
 	b = append(b, spanID[:]...)

@@ -83,7 +83,8 @@ func TestSlewedClock(t *testing.T) {
 	SlewSlow(100_000)
 	defer SlewSlow(0)
 	synctest.Test(t, func(t *testing.T) {
-		start, raw := Now(), Raw()
+		start := Now()
+		raw := Raw()
 		time.Sleep(10 * time.Second)
 		if d := start.Elapsed(); d != 11*time.Second || Raw()-raw != d {
 			t.Fatalf("after 10 s slewed by 10%%: Elapsed = %v, Raw advanced by %v, want 11s", d, Raw()-raw)

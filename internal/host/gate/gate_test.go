@@ -64,7 +64,8 @@ func TestPassEndsWithDone(t *testing.T) {
 		var g gate.Gate
 		g.Shut()
 		done := make(chan struct{})
-		hurried, patient := passing(&g, done), passing(&g, nil)
+		hurried := passing(&g, done)
+		patient := passing(&g, nil)
 		if isClosed(hurried) {
 			t.Fatal("passed a gate that is shut")
 		}

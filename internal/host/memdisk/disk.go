@@ -115,7 +115,8 @@ func (d *Disk) Wipe() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cutOff(false)
-	d.mem, d.files = memory{}, nil
+	d.mem = memory{}
+	d.files = nil
 }
 
 // Files returns the directory for the node's history. It survives a cut, and faults do not affect it.

@@ -31,7 +31,8 @@ func (d *Disk) Stats() Stats {
 func (d *Disk) SetLatency(write, sync time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.writeLatency, d.syncLatency = write, sync
+	d.writeLatency = write
+	d.syncLatency = sync
 }
 
 // Stall blocks every operation until Unstall or the end of its handle. A write that has begun

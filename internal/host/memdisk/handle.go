@@ -30,7 +30,8 @@ var (
 // passGate is the start of every operation.
 func (h *handle) passGate() {
 	h.disk.mu.Lock()
-	ended, gate := h.ended, h.disk.gate
+	ended := h.ended
+	gate := h.disk.gate
 	h.disk.mu.Unlock()
 	if ended == nil && gate != nil {
 		gate(h.cut)

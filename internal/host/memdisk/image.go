@@ -27,7 +27,8 @@ func (d *Disk) Restore(image Image) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cutOff(false)
-	d.mem, d.files = image.mem.clone(), cloneFiles(image.files)
+	d.mem = image.mem.clone()
+	d.files = cloneFiles(image.files)
 }
 
 func cloneFiles(from *files.Memory) *files.Memory {
@@ -39,7 +40,8 @@ func cloneFiles(from *files.Memory) *files.Memory {
 	for name := range sizes {
 		if r, err := from.Open(name); err == nil {
 			data, _ := io.ReadAll(io.NewSectionReader(r, 0, math.MaxInt64))
-			_, _ = to.Replace(name, data), r.Close()
+			_ = to.Replace(name, data)
+			_ = r.Close()
 		}
 	}
 	return to

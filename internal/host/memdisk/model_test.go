@@ -66,7 +66,8 @@ func (m *model) store(t *rapid.T) {
 }
 
 func (m *model) delete(t *rapid.T) {
-	from, to := rapid.Uint64Range(0, 22).Draw(t, "from"), rapid.Uint64Range(0, 22).Draw(t, "to")
+	from := rapid.Uint64Range(0, 22).Draw(t, "from")
+	to := rapid.Uint64Range(0, 22).Draw(t, "to")
 	maps.DeleteFunc(m.volatile.log, func(index uint64, _ string) bool { return from <= index && index <= to })
 	m.record(t, m.handle.DeleteRange(from, to))
 }

@@ -86,8 +86,11 @@ func startNode(t *testing.T, disk *memdisk.Disk) *node {
 	var addr raft.ServerAddress
 	addr, n.trans = raft.NewInmemTransport("n1")
 	cfg := raft.DefaultConfig()
-	cfg.LocalID, cfg.Logger = "n1", hclog.NewNullLogger()
-	cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = time.Second, 20, 10
+	cfg.LocalID = "n1"
+	cfg.Logger = hclog.NewNullLogger()
+	cfg.SnapshotInterval = time.Second
+	cfg.SnapshotThreshold = 20
+	cfg.TrailingLogs = 10
 	existing, err := raft.HasExistingState(n.disk, n.disk, n.disk)
 	noError(t, err)
 	if !existing {

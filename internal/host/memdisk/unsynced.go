@@ -39,7 +39,8 @@ func (m *memory) writeBackDue() {
 	if len(m.unsynced) == 0 {
 		return
 	}
-	now, n := time.Now(), 0
+	now := time.Now()
+	n := 0
 	for n < len(m.unsynced) && !m.unsynced[n].durableAt.IsZero() && !now.Before(m.unsynced[n].durableAt) {
 		n++
 	}

@@ -32,8 +32,10 @@ func newConn(from, to *Host, addr net.Addr) *conn {
 		return &conn{host: h, local: local, in: newStream(other, h), closed: make(chan struct{}),
 			readMu: make(abortableMutex, 1), writeMu: make(abortableMutex, 1)}
 	}
-	a, b := end(from, to, from.freeAddr()), end(to, from, Addr(addr.String()))
-	a.peer, b.peer = b, a
+	a := end(from, to, from.freeAddr())
+	b := end(to, from, Addr(addr.String()))
+	a.peer = b
+	b.peer = a
 	return a
 }
 

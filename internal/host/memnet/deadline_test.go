@@ -104,7 +104,8 @@ func TestReadAfterATimeout(t *testing.T) {
 func TestDeadlineEndsAllReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		first, second := start(readOne(w.atA)), start(readOne(w.atA))
+		first := start(readOne(w.atA))
+		second := start(readOne(w.atA))
 		synctest.Wait()
 		noError(t, w.atA.SetReadDeadline(time.Now()))
 		wantErr(t, <-first, os.ErrDeadlineExceeded)

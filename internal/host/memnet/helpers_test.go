@@ -28,7 +28,8 @@ type testConn struct {
 func newTestConn(t *testing.T) *testConn {
 	t.Helper()
 	w := &testConn{net: memnet.New(memnet.Latency{Min: latency, Max: latency}, 1)}
-	w.a, w.b = w.net.Host("a", &w.gateA), w.net.Host("b", &w.gateB)
+	w.a = w.net.Host("a", &w.gateA)
+	w.b = w.net.Host("b", &w.gateB)
 	w.atA, w.atB = connect(t, w.a, w.b, "b:1")
 	t.Cleanup(func() {
 		noError(t, w.atA.Close())

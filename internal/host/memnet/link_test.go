@@ -44,7 +44,8 @@ func TestOneDirectionIsBlockedAlone(t *testing.T) {
 func TestBlocksAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		first, second := w.impose(&memnet.Rule{Block: true}), w.impose(&memnet.Rule{Block: true})
+		first := w.impose(&memnet.Rule{Block: true})
+		second := w.impose(&memnet.Rule{Block: true})
 		write(t, w.atA, "x")
 		first()
 		expectSilence(t, w.atB)

@@ -67,7 +67,9 @@ func (s *stream) put(p []byte) (n int, due time.Time, err error) {
 
 // connected reports whether data passes in both directions.
 func (s *stream) connected() bool {
-	n, from, to := s.from.net, s.from.name, s.to.name
+	n := s.from.net
+	from := s.from.name
+	to := s.to.name
 	return !s.from.down.Load() && !s.to.down.Load() && n.blocked(from, to) == nil && n.blocked(to, from) == nil
 }
 
@@ -146,8 +148,10 @@ func (s *stream) finish() (at time.Time) {
 // reads and writes fail at the same time.
 func (s *stream) abandon(closeArrives time.Time) {
 	s.mu.Lock()
-	s.abandoned, s.closeArrives = true, closeArrives
-	s.packets, s.size = nil, 0
+	s.abandoned = true
+	s.closeArrives = closeArrives
+	s.packets = nil
+	s.size = 0
 	s.mu.Unlock()
 	s.wake()
 }
@@ -157,7 +161,8 @@ func (s *stream) abandon(closeArrives time.Time) {
 func (s *stream) reset() {
 	s.mu.Lock()
 	s.senderReset = true
-	s.packets, s.size = nil, 0
+	s.packets = nil
+	s.size = 0
 	s.mu.Unlock()
 	s.wake()
 }
@@ -167,7 +172,8 @@ func (s *stream) fail(err error) {
 	if s.broken == nil {
 		s.broken = err
 	}
-	s.packets, s.size = nil, 0
+	s.packets = nil
+	s.size = 0
 	s.mu.Unlock()
 	s.wake()
 }

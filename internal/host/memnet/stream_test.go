@@ -187,7 +187,8 @@ func TestCloseEndsReadsAndWrites(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newTestConn(t)
 				fill(t, w.atA)
-				reader, another := start(readOne(w.atA)), start(readOne(w.atA))
+				reader := start(readOne(w.atA))
+				another := start(readOne(w.atA))
 				writer := start(func() error { return writeUntilError(w.atA) })
 				synctest.Wait()
 				noError(t, c.closes(w).Close())

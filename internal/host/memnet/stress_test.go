@@ -76,7 +76,9 @@ func (c *stressTest) injectFaults(times int, rng *rand.Rand) {
 		wg.Go(func() { <-time.After(d); undo() })
 	}
 	for range times {
-		i, from, to := pick(), fmt.Sprintf("h%d", pick()), fmt.Sprintf("h%d", pick())
+		i := pick()
+		from := fmt.Sprintf("h%d", pick())
+		to := fmt.Sprintf("h%d", pick())
 		switch rng.IntN(6) {
 		case 0:
 			during(c.net.Impose(&memnet.Rule{Block: true, Match: oneWay(from, to)}))

@@ -33,7 +33,8 @@ func TestMain(m *testing.M) {
 	}
 	printSlack("itself")
 	cmd := exec.Command("/bin/sh", "-c", "cat /proc/self/timerslack_ns; echo env; env | grep -c "+restartedEnv)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := WithDefaultTimerSlack(cmd.Start); err != nil {
 		fmt.Println(err)
 	}

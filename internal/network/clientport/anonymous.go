@@ -27,7 +27,8 @@ func (p *Port) LimitAnonymousCalls(identify func(context.Context) bool) tap.Serv
 		if conn == nil || conn.identified.Load() || identify(ctx) {
 			return ctx, nil
 		}
-		all, own := p.anonymousCalls.Add(1), conn.anonymousCalls.Add(1)
+		all := p.anonymousCalls.Add(1)
+		own := conn.anonymousCalls.Add(1)
 		context.AfterFunc(ctx, func() {
 			p.anonymousCalls.Add(-1)
 			conn.anonymousCalls.Add(-1)

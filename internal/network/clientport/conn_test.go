@@ -179,7 +179,9 @@ func TestFramesAreCounted(t *testing.T) {
 		for len(rest) > 0 {
 			n := min(1+rand.IntN(40), len(rest))
 			o, u := f.scan(rest[:n])
-			opened, useless, rest = opened+o, useless+u, rest[n:]
+			opened += o
+			useless += u
+			rest = rest[n:]
 		}
 		if opened != 100 || useless != 25+1 {
 			t.Fatalf("%d calls and %d useless frames, want 100 and 26", opened, useless)
@@ -280,7 +282,8 @@ func TestConnClosesWhenCertificateExpires(t *testing.T) {
 		go func() {
 			defer close(served)
 			config := ca.Config(nil)
-			config.ClientCAs, config.ClientAuth = config.RootCAs, tls.VerifyClientCertIfGiven
+			config.ClientCAs = config.RootCAs
+			config.ClientAuth = tls.VerifyClientCertIfGiven
 			creds := New(Config{MaxConns: 1}).Credentials(config)
 			conn, _, err := creds.ServerHandshake(far)
 			if err != nil {
@@ -291,7 +294,8 @@ func TestConnClosesWhenCertificateExpires(t *testing.T) {
 			_, _ = io.Copy(io.Discard, conn)
 		}()
 		config := ca.Config(pkitest.AsClient)
-		config.ServerName, config.NextProtos = "127.0.0.1", []string{"h2"}
+		config.ServerName = "127.0.0.1"
+		config.NextProtos = []string{"h2"}
 		_, _ = io.Copy(io.Discard, tls.Client(near, config))
 		if ends := config.Certificates[0].Leaf.NotAfter; time.Since(ends).Abs() > time.Second {
 			t.Errorf("the connection closed at %v, want the certificate's expiry %v", time.Now(), ends)

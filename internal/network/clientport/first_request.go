@@ -36,7 +36,8 @@ func (f *firstRequest) scan(b []byte) (stream uint32) {
 	f.received = append(f.received, b[:min(len(b), maxFirstBytes-len(f.received))]...)
 	frames := http2.NewFramer(nil, bytes.NewReader(bytes.TrimPrefix(f.received, []byte(http2.ClientPreface))))
 	frames.SetMaxReadFrameSize(maxFirstBytes)
-	frames.ReadMetaHeaders, frames.MaxHeaderListSize = hpack.NewDecoder(4096, nil), maxFirstBytes
+	frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
+	frames.MaxHeaderListSize = maxFirstBytes
 	isGRPC := func(h hpack.HeaderField) bool {
 		return h.Name == "content-type" && strings.HasPrefix(h.Value, "application/grpc")
 	}

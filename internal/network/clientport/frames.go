@@ -46,7 +46,8 @@ func (f *frameScanner) scan(b []byte) (opened, useless int) {
 		case f.padding:
 			f.padding = false
 			padding := min(uint32(b[0]), f.data-1)
-			f.data, f.skip = f.data-1-padding, padding
+			f.data = f.data - 1 - padding
+			f.skip = padding
 			b = b[1:]
 			f.endOfData()
 		case f.data > 0:
@@ -66,7 +67,8 @@ func (f *frameScanner) scan(b []byte) (opened, useless int) {
 			if f.have == len(f.header) {
 				f.have = 0
 				o, u := f.frame()
-				opened, useless = opened+o, useless+u
+				opened += o
+				useless += u
 			}
 		}
 	}

@@ -45,7 +45,8 @@ func connect(t *testing.T, port *Port, config *tls.Config) (client net.Conn, grp
 	if err != nil {
 		t.Fatal(err)
 	}
-	toGRPC, toHTTP := make(chan net.Conn, 1), make(chan net.Conn, 1)
+	toGRPC := make(chan net.Conn, 1)
+	toHTTP := make(chan net.Conn, 1)
 	go func() {
 		defer close(toHTTP)
 		if conn, err := port.HTTP().Accept(); err == nil {
@@ -158,13 +159,15 @@ func TestHTTPConnClosesWhenCertificateExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)
 		server := ca.Config(nil)
-		server.ClientCAs, server.ClientAuth = server.RootCAs, tls.VerifyClientCertIfGiven
+		server.ClientCAs = server.RootCAs
+		server.ClientAuth = tls.VerifyClientCertIfGiven
 		raw, _, accepted := connect(t, New(Config{MaxConns: 1, HTTP: true}), server)
 		config := ca.Config(func(r *pki.Request) {
 			pkitest.AsClient(r)
 			r.To = time.Now().Add(time.Hour)
 		})
-		config.ServerName, config.NextProtos = "127.0.0.1", []string{"http/1.1"}
+		config.ServerName = "127.0.0.1"
+		config.NextProtos = []string{"http/1.1"}
 		client := tls.Client(raw, config)
 		if err := client.Handshake(); err != nil {
 			t.Fatal(err)

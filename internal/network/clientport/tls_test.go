@@ -42,8 +42,10 @@ func connectUntrusted(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-cha
 		t.Fatal(err)
 	}
 	config := pkitest.New(t).Config(nil)
-	config.ClientCAs, config.ClientAuth = config.RootCAs, tls.RequireAndVerifyClientCert
-	log, result := make(logged), make(chan error, 1)
+	config.ClientCAs = config.RootCAs
+	config.ClientAuth = tls.RequireAndVerifyClientCert
+	log := make(logged)
+	result := make(chan error, 1)
 	creds := New(Config{MaxConns: 1, Logger: hclog.New(&hclog.LoggerOptions{Output: log})}).Credentials(config)
 	go func() {
 		_, _, err := creds.ServerHandshake(accepted)
@@ -51,7 +53,8 @@ func connectUntrusted(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-cha
 	}()
 	t.Cleanup(func() { _ = raw.Close() })
 	other := pkitest.New(t).Config(pkitest.AsClient)
-	other.InsecureSkipVerify, other.NextProtos = true, []string{"h2"}
+	other.InsecureSkipVerify = true
+	other.NextProtos = []string{"h2"}
 	conn = tls.Client(raw, other)
 	if err := errors.Join(raw.SetDeadline(time.Now().Add(testutil.Timeout)), conn.Handshake()); err != nil {
 		t.Fatalf("TLS 1.3: the client's handshake should succeed: %v", err)

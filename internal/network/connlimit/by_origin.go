@@ -93,7 +93,9 @@ func (l *ByOrigin) Add(e *Entry, conn net.Conn) (evicted net.Conn) {
 		l.origins[from] = o
 		heap.Push(&l.largest, o)
 	}
-	e.conn, e.origin, e.element = conn, o, o.conns.PushBack(e)
+	e.conn = conn
+	e.origin = o
+	e.element = o.conns.PushBack(e)
 	heap.Fix(&l.largest, o.index)
 	l.size++
 	return evicted
@@ -127,7 +129,8 @@ func (h byConns) Len() int           { return len(h) }
 func (h byConns) Less(i, j int) bool { return h[i].conns.Len() > h[j].conns.Len() }
 func (h byConns) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].index = i
+	h[j].index = j
 }
 
 func (h *byConns) Push(x any) {

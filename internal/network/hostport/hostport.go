@@ -22,7 +22,8 @@ func Dial(text string) (string, error) {
 	case err != nil:
 		return "", err
 	case a.host == "":
-		a.host, a.text = defaultHost, ""
+		a.host = defaultHost
+		a.text = ""
 	}
 	return a.remote()
 }
@@ -47,7 +48,8 @@ func Listen(text string) (string, error) {
 		return "", err
 	}
 	if a.host == "*" {
-		a.host, a.text = "", ""
+		a.host = ""
+		a.text = ""
 	}
 	return a.String(), nil
 }
@@ -126,7 +128,8 @@ func parse(text string) (a address, err error) {
 		}
 	}
 	if strings.EqualFold(a.host, "localhost.") { // it is not in /etc/hosts, and DNS could return any address
-		a.host, a.text = "localhost", ""
+		a.host = "localhost"
+		a.text = ""
 	}
 	if strings.Contains(a.host, "@") { // it may follow a password, which must not be shown
 		return a, errors.New("a host cannot contain @")

@@ -38,7 +38,8 @@ func FreeAddr() string {
 	for {
 		if reserved.next == reserved.end {
 			first := reserveBlock()
-			reserved.next, reserved.end = first+1, first+blockPorts
+			reserved.next = first + 1
+			reserved.end = first + blockPorts
 		}
 		addr := at(reserved.next)
 		reserved.next++

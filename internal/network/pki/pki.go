@@ -128,9 +128,11 @@ func createCertificate(template *x509.Certificate, by *Authority) (*x509.Certifi
 		return nil, Pair{}, nil, err
 	}
 	template.SerialNumber.Add(template.SerialNumber, big.NewInt(1)) // not zero
-	parent, signer := template, crypto.Signer(key)
+	parent := template
+	signer := crypto.Signer(key)
 	if by != nil {
-		parent, signer = by.Cert, by.key
+		parent = by.Cert
+		signer = by.key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
 	if err != nil {

@@ -24,7 +24,9 @@ func isValidHello(data []byte) bool {
 	if len(data) < len(hello) || string(data[:5]) != "SEMA\x02" {
 		return false
 	}
-	kind, cluster, n := raftport.StreamKind(data[5]), data[6:22], int(data[22])
+	kind := raftport.StreamKind(data[5])
+	cluster := data[6:22]
+	n := int(data[22])
 	if n > 128 || len(data) < len(hello)+n {
 		return false
 	}

@@ -18,7 +18,8 @@ import (
 )
 
 func TestMuxSeparatesStreamKinds(t *testing.T) {
-	a, b := newMux(t, 1), newMux(t, 1)
+	a := newMux(t, 1)
+	b := newMux(t, 1)
 	for _, kind := range []raftport.StreamKind{raftport.RaftStream, raftport.GRPCStream, raftport.GuestStream} {
 		lis := b.Listener(kind)
 		go func() {
@@ -78,7 +79,8 @@ func TestMuxRejectsInvalidHello(t *testing.T) {
 }
 
 func TestMuxCloseBreaksConnections(t *testing.T) {
-	a, b := newMux(t, 1), newMux(t, 1)
+	a := newMux(t, 1)
+	b := newMux(t, 1)
 	accepted := make(chan net.Conn, 1)
 	lis := b.Listener(raftport.RaftStream)
 	go func() {

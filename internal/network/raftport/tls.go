@@ -51,10 +51,13 @@ func mutualTLS(current func() *tls.Config) (*tls.Config, error) {
 	c = c.Clone()
 	c.MinVersion = tls.VersionTLS13
 	c.NextProtos = []string{nodeProtocol}
-	c.SessionTicketsDisabled, c.ClientSessionCache = true, nil // every connection must present its certificate
+	// Every connection must present its certificate.
+	c.SessionTicketsDisabled = true
+	c.ClientSessionCache = nil
 	c.InsecureSkipVerify = false
 	c.GetConfigForClient = nil
-	c.ClientCAs, c.ClientAuth = c.RootCAs, tls.RequireAndVerifyClientCert
+	c.ClientCAs = c.RootCAs
+	c.ClientAuth = tls.RequireAndVerifyClientCert
 	c.ServerName = identity.NodeName
 	more := c.VerifyConnection
 	c.VerifyConnection = func(cs tls.ConnectionState) error {

@@ -52,7 +52,8 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 	})
 	tryHandshake := func(t *testing.T, change func(*tls.Config)) error {
 		c := ca.Config(nil)
-		c.ServerName, c.NextProtos = identity.NodeName, []string{"sema-node"}
+		c.ServerName = identity.NodeName
+		c.NextProtos = []string{"sema-node"}
 		change(c)
 		conn, err := tls.Dial("tcp", m.Addr().String(), c)
 		if err != nil {
@@ -85,7 +86,10 @@ func TestMuxRequiresNodeCertificates(t *testing.T) {
 		t.Run("to a node that is "+name, func(t *testing.T) { expectServerRejected(t, ca, s.cert) })
 	}
 	refused("no certificate", "didn't provide a certificate", func(c *tls.Config) { c.Certificates = nil })
-	refused("an older TLS", "unsupported versions", func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 })
+	refused("an older TLS", "unsupported versions", func(c *tls.Config) {
+		c.MinVersion = tls.VersionTLS12
+		c.MaxVersion = tls.VersionTLS12
+	})
 	refused("another protocol", "unsupported application protocols", func(c *tls.Config) { c.NextProtos = []string{"h2"} })
 	refused("no protocol", "did not negotiate Sema's peer protocol", func(c *tls.Config) { c.NextProtos = nil })
 }
@@ -156,7 +160,8 @@ func TestTLSMismatchIsReported(t *testing.T) {
 
 // The certificate and the CA can be replaced while the mux is in use.
 func TestRenewedPeerTLS(t *testing.T) {
-	before, after := pkitest.New(t), pkitest.New(t)
+	before := pkitest.New(t)
+	after := pkitest.New(t)
 	var mu sync.Mutex
 	current := before.Config(nil)
 	m := raftport.NewMux(raftport.MuxConfig{Listener: listen(t), TLS: func() *tls.Config {
@@ -196,7 +201,8 @@ func TestDisconnectIsNotLogged(t *testing.T) {
 		}
 		return conn
 	}
-	closed, reset := dial(), dial()
+	closed := dial()
+	reset := dial()
 	if err := errors.Join(closed.Close(), reset.SetLinger(0), reset.Close()); err != nil {
 		t.Fatal(err)
 	}

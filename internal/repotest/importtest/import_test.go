@@ -51,7 +51,8 @@ func TestImportsKeepDefaultLoggers(t *testing.T) {
 			var stdout, stderr strings.Builder
 			cmd := exec.CommandContext(t.Context(), os.Args[0])
 			cmd.Env = append(os.Environ(), "SEMA_TEST_LOG_SETUP="+tc.mode)
-			cmd.Stdout, cmd.Stderr = &stdout, &stderr
+			cmd.Stdout = &stdout
+			cmd.Stderr = &stderr
 			if err := cmd.Run(); err != nil {
 				t.Fatalf("%v: %s", err, &stderr)
 			}

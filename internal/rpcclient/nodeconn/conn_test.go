@@ -61,7 +61,9 @@ func (w cutConn) Write(b []byte) (int, error) {
 // A call to a live node may take arbitrarily long. A call to a partitioned node fails quickly.
 func TestUnresponsiveNodeIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, lis, server := &slowNode{proceed: make(chan struct{})}, bufconn.Listen(1<<16), grpc.NewServer()
+		node := &slowNode{proceed: make(chan struct{})}
+		lis := bufconn.Listen(1 << 16)
+		server := grpc.NewServer()
 		healthv1.RegisterHealthServer(server, node)
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(lis) }()
@@ -146,7 +148,8 @@ func TestProbeTimeoutGrowsWithDistance(t *testing.T) {
 
 func probeTimeoutAfterSlowHandshake(t *testing.T, delay time.Duration) (probeTimeout time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		lis, server := bufconn.Listen(1<<16), grpc.NewServer()
+		lis := bufconn.Listen(1 << 16)
+		server := grpc.NewServer()
 		healthv1.RegisterHealthServer(server, new(slowNode))
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(lis) }()

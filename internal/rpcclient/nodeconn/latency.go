@@ -44,7 +44,8 @@ func (l *latency) atLeast(waited time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.recent, l.last = max(waited, l.current()), l.lastProbe()
-	l.measuredAt, l.dueAt = time.Now(), time.Time{}
+	l.measuredAt = time.Now()
+	l.dueAt = time.Time{}
 }
 
 // limitBase lowers the base timeout after a fast response. That takes one round trip, and a handshake at least two.
@@ -59,8 +60,12 @@ func (l *latency) observe(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limitBase(took)
-	before, now := l.current(), time.Now()
-	l.recent, l.last, l.measuredAt, l.dueAt = took, took, now, now.Add(loadValidFor/3+rand.N(loadValidFor/3))
+	before := l.current()
+	now := time.Now()
+	l.recent = took
+	l.last = took
+	l.measuredAt = now
+	l.dueAt = now.Add(loadValidFor/3 + rand.N(loadValidFor/3))
 	if took > idleLatency && took < before/2 { // response times vary widely under load
 		l.recent = before / 2
 	}

@@ -55,10 +55,12 @@ func Responded(c *Conn, took time.Duration) { c.latency.limitBase(took) }
 
 // pending is the [PendingFunc] for all calls on the connection.
 func (c *Conn) pending() (calls int, started uint64) {
-	calls, started = int(c.calls.Load()), c.started.Load()
+	calls = int(c.calls.Load())
+	started = c.started.Load()
 	if multiplexed := c.multiplexed.Load(); multiplexed != nil {
 		open, last := (*multiplexed)()
-		calls, started = calls+open, started+last
+		calls += open
+		started += last
 	}
 	return calls, started
 }
@@ -69,8 +71,11 @@ func (c *Conn) run() {
 	ticker := time.NewTicker(retry.CheckInterval)
 	defer ticker.Stop()
 	c.doubted.Store(false)
-	received, probedAt := c.received.Load(), uint64(0)  // probedAt is the value of started at the last probe
-	silence, sinceProbe, stride := 0, checksPerProbe, 1 // in checks
+	received := c.received.Load()
+	probedAt := uint64(0)        // probedAt is the value of started at the last probe
+	silence := 0                 // in checks
+	sinceProbe := checksPerProbe // in checks
+	stride := 1                  // in checks
 	for {
 		if conn := c.current.Load(); conn != nil && c.latency.isDue() {
 			c.probe(conn, false)
@@ -98,17 +103,21 @@ func (c *Conn) run() {
 				return
 			}
 		}
-		silence, sinceProbe = silence+stride, sinceProbe+stride
-		now, conn := c.received.Load(), c.current.Load()
+		silence += stride
+		sinceProbe += stride
+		now := c.received.Load()
+		conn := c.current.Load()
 		if now != received || calls == 0 || conn == nil {
-			received, silence = now, 0
+			received = now
+			silence = 0
 			continue
 		}
 		doubted := c.doubted.Swap(false)
 		if !doubted && (sinceProbe < checksPerProbe && started == probedAt || !c.isOverdue(silence, received)) {
 			continue
 		}
-		probedAt, sinceProbe = started, 0
+		probedAt = started
+		sinceProbe = 0
 		c.probe(conn, doubted)
 	}
 }
@@ -136,7 +145,8 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 		}
 		return c.latency.probeTimeout()
 	}
-	began, received := time.Now(), c.received.Load()
+	began := time.Now()
+	received := c.received.Load()
 	ctx, cancel := context.WithCancel(c.life)
 	defer cancel()
 	done := make(chan error, 1)
@@ -167,7 +177,9 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 				cancel()
 			}
 			c.latency.atLeast(time.Since(began))
-			received, silentSince, gaveUp = now, time.Now(), false
+			received = now
+			silentSince = time.Now()
+			gaveUp = false
 		case time.Now().Before(deadline):
 		case time.Since(deadline) > timeout()/4: // this process was paused, and a response may be waiting to be read
 			silentSince = time.Now()
@@ -178,7 +190,8 @@ func (c *Conn) probe(conn *watchedConn, doubted bool) {
 		case time.Since(silentSince) >= timeout():
 			c.latency.atLeast(time.Since(began))
 			c.giveUpCalls(conn)
-			silentSince, gaveUp = time.Now(), true
+			silentSince = time.Now()
+			gaveUp = true
 		}
 	}
 }

@@ -142,7 +142,8 @@ func TestArgumentsAreFormattedWhenLogged(t *testing.T) {
 			r, read := newStoppedReader()
 			log, flush := loggers(r)[name]()
 			made := time.Now().UTC()
-			members, err := []string{"n1"}, error(errors.New("refused"))
+			members := []string{"n1"}
+			err := error(errors.New("refused"))
 			log.Info("first", "members", members, "error", err, "by", hclog.Fmt("%s", members), "nothing", nil)
 			members[0] = "n2"
 			time.Sleep(time.Hour)
@@ -184,7 +185,8 @@ func TestOutputsShareAQueue(t *testing.T) {
 	t.Parallel()
 	r := new(reader)
 	errs := asynclog.NewWriter(r)
-	out, broken := errs.WithOutput(r), errs.WithOutput(failing{})
+	out := errs.WithOutput(r)
+	broken := errs.WithOutput(failing{})
 	for _, w := range []io.Writer{errs, out, broken, errs} {
 		if _, err := fmt.Fprintf(w, "a line\n"); err != nil {
 			t.Error(err)

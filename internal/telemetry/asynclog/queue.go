@@ -78,7 +78,8 @@ func (q *queue) next(written line) (line, bool) {
 		q.reportLost()
 	}
 	if len(q.waiting) == 0 {
-		q.waiting, q.idle = nil, nil
+		q.waiting = nil
+		q.idle = nil
 		return line{}, false
 	}
 	l := q.waiting[0]

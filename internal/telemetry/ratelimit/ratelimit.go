@@ -40,6 +40,7 @@ func (l *Limiter) Allow() (suppressed int, ok bool) {
 		return 0, false
 	}
 	l.tokens--
-	suppressed, l.suppressed = l.suppressed, 0
+	suppressed = l.suppressed
+	l.suppressed = 0
 	return suppressed, true
 }

@@ -38,7 +38,9 @@ func overHTTP(tb testing.TB, to Target) Client {
 func (c *httpClient) do(ctx context.Context, call *wire.Call) {
 	body := map[string]any{"name": call.Name}
 	if a := call.Attempt; a.Seq != 0 {
-		body["client"], body["attempt"], body["lowestOpen"] = hex.EncodeToString(a.Client[:]), strconv.FormatUint(a.Seq, 10), a.LowestOpen
+		body["client"] = hex.EncodeToString(a.Client[:])
+		body["attempt"] = strconv.FormatUint(a.Seq, 10)
+		body["lowestOpen"] = a.LowestOpen
 	} else { // HTTP requires a token, so a caller without one sends a token that was never granted
 		body["token"] = strconv.FormatUint(cmp.Or(call.Token, math.MaxUint64), 10)
 	}
@@ -47,10 +49,14 @@ func (c *httpClient) do(ctx context.Context, call *wire.Call) {
 		body["wait"] = "1h"
 		fallthrough
 	case wire.MethodAcquire:
-		body["owner"], body["timeout"] = call.Owner, call.Timeout.String()
+		body["owner"] = call.Owner
+		body["timeout"] = call.Timeout.String()
 		if t := call.Terms; t != nil {
-			body["permits"], body["weight"], body["shared"] = t.Permits, t.Weight, t.Shared
-			body["atLeast"], body["atMost"] = t.AtLeast.String(), t.AtMost.String()
+			body["permits"] = t.Permits
+			body["weight"] = t.Weight
+			body["shared"] = t.Shared
+			body["atLeast"] = t.AtLeast.String()
+			body["atMost"] = t.AtMost.String()
 			var also []map[string]any
 			for p := range t.Also.All() {
 				also = append(also, map[string]any{"name": p.Name, "permits": p.Permits, "weight": p.Weight, "shared": p.Shared})
@@ -108,7 +114,8 @@ var errorsByCode = map[string]error{"INVALID": sema.ErrInvalid, "NOT_HELD": sema
 
 // send makes a POST request, or a GET request if body is nil.
 func (c *httpClient) send(ctx context.Context, path string, body map[string]any) (sema.Info, error) {
-	method, text := http.MethodGet, new(bytes.Buffer)
+	method := http.MethodGet
+	text := new(bytes.Buffer)
 	if body != nil {
 		method = http.MethodPost
 		if err := json.NewEncoder(text).Encode(body); err != nil {
@@ -143,7 +150,9 @@ func (c *httpClient) send(ctx context.Context, path string, body map[string]any)
 func (r response) info() (sema.Info, error) {
 	if all := slices.Concat(r.Holders, r.Reservations); len(all) > 0 {
 		holder := all[0]
-		holder.Status, holder.Name, holder.Waiting = sema.OwnedBySomeoneElse, r.Name, r.Waiting
+		holder.Status = sema.OwnedBySomeoneElse
+		holder.Name = r.Name
+		holder.Waiting = r.Waiting
 		return holder.info()
 	}
 	timeout, err := time.ParseDuration(cmp.Or(r.Timeout, r.HolderTimeout, "0s"))
@@ -166,9 +175,13 @@ func (r response) sharing() (s sema.Sharing) {
 	var also []sema.Part
 	var slots, fences []string
 	for _, p := range r.Also {
-		also, slots, fences = append(also, p.Part), append(slots, formatSlots(p.Slots)), append(fences, p.Fence)
+		also = append(also, p.Part)
+		slots = append(slots, formatSlots(p.Slots))
+		fences = append(fences, p.Fence)
 	}
-	s.Also, s.AlsoSlots, s.AlsoFences = sema.NewParts(also...), strings.Join(slots, ";"), strings.Join(fences, ";")
+	s.Also = sema.NewParts(also...)
+	s.AlsoSlots = strings.Join(slots, ";")
+	s.AlsoFences = strings.Join(fences, ";")
 	if s.Shared = len(r.Slots) == 0; !slices.Equal(r.Slots, []int{0}) {
 		s.Slots = formatSlots(r.Slots)
 	}

@@ -65,7 +65,9 @@ const flushTime = 300 * time.Microsecond
 func (m *media) load(image Image) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.content, m.flushed, m.pending = image.clone(), image.clone(), nil
+	m.content = image.clone()
+	m.flushed = image.clone()
+	m.pending = nil
 }
 
 // State is the content of a disk at one moment, with the writes that a power cut could lose.

@@ -101,7 +101,8 @@ func (d *Disk) serve() {
 		case err != nil || n < inHeader: // ENODEV: unmounted
 			return
 		}
-		op, unique := le.Uint32(buf[4:]), le.Uint64(buf[8:])
+		op := le.Uint32(buf[4:])
+		unique := le.Uint64(buf[8:])
 		switch op {
 		case opForget, opBatchForget, opInterrupt: // these have no reply
 		case opFsync:
@@ -168,10 +169,12 @@ func (d *Disk) handle(op uint32, node uint64, in []byte) (out []byte, errno unix
 func (d *Disk) attributes(node uint64) []byte {
 	out := make([]byte, 88)
 	le.PutUint64(out, node)
-	mode, size := uint32(unix.S_IFDIR|0o700), 0
+	mode := uint32(unix.S_IFDIR | 0o700)
+	size := 0
 	if node != rootNode {
 		d.mu.Lock()
-		mode, size = unix.S_IFREG|0o600, d.content.size
+		mode = unix.S_IFREG | 0o600
+		size = d.content.size
 		d.mu.Unlock()
 	}
 	le.PutUint64(out[8:], uint64(size))

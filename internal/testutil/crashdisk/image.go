@@ -26,7 +26,8 @@ func emptyImage(size int) Image {
 func (i Image) clone() Image { return Image{i.size, slices.Clone(i.blocks)} }
 
 func readImage(f *os.File, size int) (Image, error) {
-	i, buf := emptyImage(size), make([]byte, 256*blockSize)
+	i := emptyImage(size)
+	buf := make([]byte, 256*blockSize)
 	for at := 0; at < size; at += len(buf) {
 		clear(buf)
 		if _, err := f.ReadAt(buf, int64(at)); err != nil && !errors.Is(err, io.EOF) {
@@ -43,21 +44,24 @@ func readImage(f *os.File, size int) (Image, error) {
 
 func (i Image) write(at int, data []byte) {
 	for len(data) > 0 && at < i.size {
-		number, from := at/blockSize, at%blockSize
+		number := at / blockSize
+		from := at % blockSize
 		block := new([blockSize]byte)
 		if old := i.blocks[number]; old != nil {
 			*block = *old
 		}
 		n := copy(block[from:], data)
 		i.blocks[number] = block
-		at, data = at+n, data[n:]
+		at += n
+		data = data[n:]
 	}
 }
 
 func (i Image) read(at, n int) []byte {
 	var out bytes.Buffer
 	for end := min(at+n, i.size); at < end; {
-		number, from := at/blockSize, at%blockSize
+		number := at / blockSize
+		from := at % blockSize
 		upto := min(blockSize, from+end-at)
 		if block := i.blocks[number]; block != nil {
 			out.Write(block[from:upto])

@@ -68,7 +68,8 @@ func (m mutator) mutateMessage(b, other []byte) []byte {
 	}
 	i := m.IntN(len(fields))
 	_, typ, n := protowire.ConsumeTag(fields[i])
-	tag, value := slices.Clip(fields[i][:n]), fields[i][n:]
+	tag := slices.Clip(fields[i][:n])
+	value := fields[i][n:]
 	switch choice := m.IntN(12); {
 	case choice == 0:
 		fields[i] = nil
@@ -93,7 +94,8 @@ func splitFields(b []byte) (fields [][]byte) {
 		if n < 0 {
 			return nil
 		}
-		fields, b = append(fields, b[:n]), b[n:]
+		fields = append(fields, b[:n])
+		b = b[n:]
 	}
 	return fields
 }

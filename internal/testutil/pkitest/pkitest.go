@@ -85,14 +85,16 @@ func Chain(t testing.TB, leaf, intermediate, root time.Duration) (pair pki.Pair,
 			BasicConstraintsValid: true, IsCA: name != "leaf"}
 		cert.NotBefore, cert.NotAfter = pki.Valid(validity)
 		if parent == nil {
-			parent, signer = cert, key
+			parent = cert
+			signer = key
 		}
 		der, certErr := x509.CreateCertificate(rand.Reader, cert, parent, public, signer)
 		secret, err := x509.MarshalPKCS8PrivateKey(key)
 		if err := errors.Join(keyErr, certErr, err); err != nil {
 			t.Fatal(err)
 		}
-		parent, signer = cert, key
+		parent = cert
+		signer = key
 		pair.Key = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})
 		return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	}
@@ -103,7 +105,11 @@ func Chain(t testing.TB, leaf, intermediate, root time.Duration) (pair pki.Pair,
 }
 
 // AsClient changes a request into one for a client's certificate.
-func AsClient(r *pki.Request) { r.Name, r.Hosts, r.Server = "a client", nil, false }
+func AsClient(r *pki.Request) {
+	r.Name = "a client"
+	r.Hosts = nil
+	r.Server = false
+}
 
 // Write replaces a file atomically.
 func Write(t testing.TB, path string, data []byte) {

@@ -34,7 +34,8 @@ func FuzzTextKeepsJSONValue(tf *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		escaped, decoded := escape.Text(string(encoded)), ""
+		escaped := escape.Text(string(encoded))
+		decoded := ""
 		if err := json.Unmarshal([]byte(escaped), &decoded); err != nil || decoded != s || strings.ContainsFunc(escaped, escape.Invisible) {
 			t.Errorf("%+q became %+q, which decodes to %+q, %v", s, escaped, decoded, err)
 		}

@@ -140,7 +140,8 @@ func parseCalendar(text string, now, start time.Time) (period, error) {
 	}
 	p := periodOf(from, unit)
 	layout := map[time.Duration]string{time.Hour: "3pm ", time.Minute: "15:04", time.Second: "15:04:05"}[unit]
-	p.note, p.pinned = note, from.Format("2006-01-02 "+cmp.Or(layout, "15:04:05."+strings.Repeat("0", len(m[5])))+"-07:00")
+	p.note = note
+	p.pinned = from.Format("2006-01-02 " + cmp.Or(layout, "15:04:05."+strings.Repeat("0", len(m[5]))) + "-07:00")
 	return p, err
 }
 
@@ -173,7 +174,9 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 
 // parseClock returns the time since midnight, and the smallest unit that was given.
 func parseClock(hours, minutes, seconds, fraction, half string) (clock, unit time.Duration, err error) {
-	h, m, s := number(hours), number(minutes), number(seconds)
+	h := number(hours)
+	m := number(minutes)
+	s := number(seconds)
 	switch {
 	case minutes == "" && half == "":
 		return 0, 0, errSyntax

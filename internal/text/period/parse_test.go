@@ -103,7 +103,8 @@ func TestResolveAt(t *testing.T) {
 			continue
 		}
 		note := strings.Join(p.Notes, "")
-		from, length := p.From.UTC().Format(time.RFC3339Nano), p.To.Sub(p.From)+1
+		from := p.From.UTC().Format(time.RFC3339Nano)
+		length := p.To.Sub(p.From) + 1
 		if err != nil || from != tt.from || length != tt.length || !strings.Contains(note, tt.note) || tt.note == "" && note != "" {
 			t.Errorf("%q at %s: got %s for %v, %q, %v; want %s for %v, %q",
 				tt.text, tt.now, from, length, note, err, tt.from, tt.length, tt.note)

@@ -50,7 +50,8 @@ const pemMark = "PRIVATE KEY-----"
 func hideKeys(text string) string {
 	before, after, found := strings.Cut(text, pemMark)
 	if body := findKeyBody(before); body >= 0 { // a key without its first line
-		before, after = text[:body], text[body:]
+		before = text[:body]
+		after = text[body:]
 	} else if !found {
 		return text
 	} else if at := max(strings.LastIndex(before, "-----BEGIN"), strings.LastIndex(before, "-----END")); at >= 0 {
@@ -105,9 +106,11 @@ func hideLogins(text string, inURLs bool) string {
 		if at < 0 {
 			return word
 		}
-		first, inURL := 0, false
+		first := 0
+		inURL := false
 		if scheme := strings.Index(word, "://"); scheme >= 0 && scheme < at {
-			first, inURL = scheme+len("://"), true
+			first = scheme + len("://")
+			inURL = true
 		} else if user, _, found := strings.Cut(word[:at], ":"); found { // a path may precede the user
 			first = strings.LastIndexByte(user, '/') + 1
 		}

@@ -11,10 +11,12 @@ func Nearest(word string, names []string, maxChanges int) int {
 	if len(word) > maxWord {
 		return -1
 	}
-	nearest, least := -1, maxChanges+1
+	nearest := -1
+	least := maxChanges + 1
 	for i, name := range names {
 		if d := distance(word, name); d < least {
-			nearest, least = i, d
+			nearest = i
+			least = d
 		}
 	}
 	return nearest

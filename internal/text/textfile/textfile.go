@@ -90,7 +90,8 @@ func Explain(text []byte, err error) *Fault {
 	f := &Fault{1, strings.TrimPrefix(err.Error(), "yaml: ")}
 	if number, why, found := strings.Cut(strings.TrimPrefix(f.Why, "line "), ": "); found {
 		if n, err := strconv.Atoi(number); err == nil {
-			f.Line, f.Why = max(n, 1), why
+			f.Line = max(n, 1)
+			f.Why = why
 		}
 	}
 	lines := strings.Split(string(text), "\n")

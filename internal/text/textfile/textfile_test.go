@@ -16,7 +16,8 @@ func TestPlain(t *testing.T) {
 		var b strings.Builder
 		for _, c := range []byte(text) {
 			pair := [2]byte{}
-			pair[first], pair[second] = c, 0
+			pair[first] = c
+			pair[second] = 0
 			b.Write(pair[:])
 		}
 		return b.String()

@@ -16,7 +16,8 @@ import (
 func TestEndingLockRequiresPermission(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	operator, reader := access.NewToken(), access.NewToken()
+	operator := access.NewToken()
+	reader := access.NewToken()
 	file := filepath.Join(dir, "access.yaml")
 	if err := os.WriteFile(file, []byte(`
 identities:

@@ -288,7 +288,9 @@ func (c nodes) deadlock(a, b *client.Client) (end func()) {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
 	var waiting sync.WaitGroup
-	clients, owners, names := []*client.Client{a, b}, []string{"job-a", "job-b"}, []string{"accounts", "<b>orders"}
+	clients := []*client.Client{a, b}
+	owners := []string{"job-a", "job-b"}
+	names := []string{"accounts", "<b>orders"}
 	var locks []*client.Lock
 	for i, by := range clients {
 		lock, err := by.Lock(ctx, names[i], client.LockOptions{Owner: owners[i], Timeout: time.Hour})

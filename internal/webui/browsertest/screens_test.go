@@ -164,14 +164,18 @@ func TestScreens(t *testing.T) {
 	deploy := hold("env/prod", "ci-runner-17", 4*time.Minute, 52*time.Second)
 	deploy["holders"].([]object)[0]["also"] = []object{{"name": "runners", "permits": 8}, {"name": "schema", "shared": true}}
 	deploy["holders"].([]object)[0]["cutoff"] = object{"reason": "revoked", "at": ago(-time.Minute), "renewableFor": "1m0s"}
-	deploy["waiting"], deploy["line"] = 1, []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 2}}
+	deploy["waiting"] = 1
+	deploy["line"] = []object{{"position": 1, "owner": "migration", "since": ago(time.Minute), "names": 2}}
 	multi := []object{deploy, {"name": "db/main", "holders": []object{}, "holding": 0, "waiting": 0, "reserved": 1,
 		"reservations": []object{{"owner": "migration", "since": ago(time.Minute), "waitingFor": "env/prod"}}}}
 	long := strings.Repeat("a-very-long-name-without-any-blanks/", 7)
 	gone := node("n3", "unreachable", 0)
 	gone["error"] = "rpc error: code = Unavailable desc = connection error: dial tcp 10.0.0.3:7373: connect: connection refused"
-	history, contention := incident(), incident()
-	history.query, history.height, history.deadlocks = "?view=history&since=3h", 1700, nil
+	history := incident()
+	contention := incident()
+	history.query = "?view=history&since=3h"
+	history.height = 1700
+	history.deadlocks = nil
 	contention.query = "?view=contention"
 	for name, s := range map[string]scene{
 		"history":    history,
