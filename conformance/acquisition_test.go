@@ -64,7 +64,8 @@ func (a *acquisition) record(event protocol.Event) {
 		case event.Type == protocol.EventStopping && !closed(a.stopping):
 			close(a.stopping)
 		case event.Type == protocol.EventEnded && !closed(a.ended):
-			o.ended, o.finished = event, protocol.Now()
+			o.ended = event
+			o.finished = protocol.Now()
 			close(a.ended)
 		default:
 			a.scene.fail(fmt.Errorf("unexpected event from the driver: %+v", event))

@@ -66,7 +66,8 @@ func (s *scene) history(name string) history.History {
 		if i < 0 {
 			continue
 		}
-		part, o := parts[i], a.observations()
+		part := parts[i]
+		o := a.observations()
 		op := history.Op{
 			ID:      len(h.Ops) + 1,
 			Client:  a.Client,
@@ -82,7 +83,8 @@ func (s *scene) history(name string) history.History {
 		}
 		token := o.acquired.Token
 		if token != 0 {
-			op.Outcome, op.End = history.OK, s.offset(o.acquired.At)
+			op.Outcome = history.OK
+			op.End = s.offset(o.acquired.At)
 			op.Info = sema.Info{Status: sema.Acquired, Name: part.Name, Owner: a.ID, Token: token}
 			h.Holds = append(h.Holds, history.Hold{
 				Op: op.ID, Client: a.Client, Name: part.Name, Owner: a.ID, Token: token,

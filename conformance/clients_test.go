@@ -76,7 +76,8 @@ func (c *client) copy() *client {
 
 // acquire starts an acquisition and returns without waiting for it.
 func (c *client) acquire(name string, opts options) *acquisition {
-	s, id := c.scene, c.scene.uniqueID("acquire")
+	s := c.scene
+	id := c.scene.uniqueID("acquire")
 	cmd := protocol.Command{
 		Op:      protocol.OpAcquire,
 		ID:      id,
@@ -116,10 +117,12 @@ func (c *client) burstSize() int {
 // rival starts an exclusive acquisition by the suite itself, over HTTP at the observer node. No fault applies to it.
 // It produces the same events as a driver, so the checks treat both alike.
 func (s *scene) rival(name string) *acquisition {
-	node, id := s.cluster.Observer(), s.uniqueID("rival")
+	node := s.cluster.Observer()
+	id := s.uniqueID("rival")
 	a := s.newAcquisition(protocol.Command{ID: id, Client: id, Owner: id, Name: name, TTL: protocol.ToMicros(longTTL)})
 	a.send = func(protocol.Op) {
-		token, left := a.awaitAcquired().token(), protocol.Now()
+		token := a.awaitAcquired().token()
+		left := protocol.Now()
 		s.must(node.Release(s.ctx, name, token))
 		a.record(protocol.Event{Type: protocol.EventEnded, Outcome: protocol.Released, At: left})
 	}

@@ -26,7 +26,8 @@ func (r *seedRun) selectBatching() {
 	next := r.seed%2 == 1
 	for _, s := range r.subjects {
 		if s.driver.Supports(protocol.FeatureBatch) {
-			s.batching, next = next, !next
+			s.batching = next
+			next = !next
 		}
 	}
 }

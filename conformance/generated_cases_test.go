@@ -175,7 +175,8 @@ func (s *subject) checkKept(a *acquisition, lease judge.Lease, until time.Durati
 	case <-a.lost:
 	case <-a.ended:
 	}
-	lost, left := closed(a.lost) || closed(a.ended), s.run.meter.now()
+	lost := closed(a.lost) || closed(a.ended)
+	left := s.run.meter.now()
 	a.leave()
 	<-s.run.healed
 	o := a.awaitEnded().observations()

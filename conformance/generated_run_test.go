@@ -37,7 +37,8 @@ type seedRun struct {
 
 // run adds its results to those of each driver. It returns an error if the suite itself has failed.
 func (r *seedRun) run(t *testing.T, semanode string, drivers []driver.Config, all map[string]*results) (err error) {
-	ctx, dir := t.Context(), t.TempDir()
+	ctx := t.Context()
+	dir := t.TempDir()
 	defer os.RemoveAll(dir) // before the next seed needs the space
 	r.cluster, err = nodes.Start(ctx, nodes.Config{Semanode: semanode, Dir: dir, Size: schedule.Nodes, MaxMemory: "512MB"})
 	if err != nil {
@@ -92,7 +93,8 @@ func (r *seedRun) runFaults(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.meter.stop()
-	r.begun, r.healed = make(chan struct{}), make(chan struct{})
+	r.begun = make(chan struct{})
+	r.healed = make(chan struct{})
 	var acquisitions, faults sync.WaitGroup
 	defer acquisitions.Wait()
 	defer close(r.healed)
@@ -131,7 +133,8 @@ func (r *seedRun) at(t time.Duration) <-chan time.Time {
 
 // inject starts a fault. The caller must call heal, even after an error.
 func (r *seedRun) inject(ctx context.Context, f schedule.Fault) (heal func() error, err error) {
-	node, action := r.cluster.Nodes()[f.Node], proxy.Stall
+	node := r.cluster.Nodes()[f.Node]
+	action := proxy.Stall
 	switch f.Kind {
 	case schedule.Freeze:
 		return node.Freeze(ctx)
@@ -186,7 +189,8 @@ func (s *subject) start() (err error) {
 				return err
 			}
 			p.RejectHTTP2()
-			s.http1, addr = append(s.http1, p), p.Addr()
+			s.http1 = append(s.http1, p)
+			addr = p.Addr()
 		}
 		s.endpoints = append(s.endpoints, addr)
 	}

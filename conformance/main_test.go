@@ -84,7 +84,8 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			if *clients != "" {
 				semanode = build(t, "./cmd/semanode", "-C", *clients)
 			}
-			d.Args, d.WindsDown = []string{build(t, "./drivers/cli"), semanode}, true
+			d.Args = []string{build(t, "./drivers/cli"), semanode}
+			d.WindsDown = true
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
 			d.Env = env()
@@ -93,7 +94,8 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			if _, err := os.Stat(index); err != nil {
 				t.Fatalf(`the TypeScript client is not built: %v; run "npm ci && npm run build" in its directory`, err)
 			}
-			d.Args, d.DriftMargin = []string{"node", "drivers/typescript/main.mjs", index}, slewMargin
+			d.Args = []string{"node", "drivers/typescript/main.mjs", index}
+			d.DriftMargin = slewMargin
 			d.RejectHTTP2 = name == "typescript-http1"
 			d.RequireHTTP2 = !d.RejectHTTP2
 		default:

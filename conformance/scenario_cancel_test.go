@@ -16,7 +16,8 @@ const cancelRounds = 12
 // cancelAtRandom cancels acquires at random moments around their grant, both for a free lock and in the queue.
 func cancelAtRandom(atLeast time.Duration) func(*scene) {
 	return func(s *scene) {
-		c, interrupted := s.newClient(), 0
+		c := s.newClient()
+		interrupted := 0
 		settle := func(a *acquisition) {
 			a.awaitOutcome(protocol.Canceled, protocol.Aborted, protocol.Released)
 			switch aborted := a.observations().ended.Outcome == protocol.Aborted; {
@@ -41,7 +42,8 @@ func cancelAtRandom(atLeast time.Duration) func(*scene) {
 
 			blocker := s.rival(s.uniqueID(job)).awaitAcquired()
 			queued := c.acquire(blocker.Name, options{atLeast: atLeast}).awaitQueued()
-			releaseDelay, cancelDelay := s.random(window), s.random(window)
+			releaseDelay := s.random(window)
+			cancelDelay := s.random(window)
 			s.concurrently(
 				func() { s.sleep(releaseDelay); blocker.release() },
 				func() { s.sleep(cancelDelay); queued.cancel() },

@@ -52,7 +52,8 @@ func contentionAcrossFailover(s *scene) {
 
 // fifo: waiters of the same client, of different clients and over HTTP get the lock in the order of their arrival.
 func fifo(s *scene) {
-	one, other := s.newClient(), s.newClient()
+	one := s.newClient()
+	other := s.newClient()
 	queue := []*acquisition{
 		one.acquire(job, options{}).awaitAcquired(),
 		one.acquire(job, options{}).awaitQueued(),
@@ -89,7 +90,8 @@ func semaphoreFIFO(s *scene) {
 	const permits, waiters = 3, 5
 	c := s.newClient()
 	for _, holder := range []*client{c, s.newClientIn(s.startDriver())} {
-		name, opts := s.uniqueID(job), options{permits: permits}
+		name := s.uniqueID(job)
+		opts := options{permits: permits}
 		var holders []*acquisition
 		for range permits {
 			holders = append(holders, holder.acquire(name, opts).awaitAcquired())
@@ -133,7 +135,8 @@ func minimumHold(s *scene) {
 func copiedClient(s *scene) {
 	original := s.newClient()
 	original.acquire(job, options{tryOnce: true}).release()
-	one, other := original.copy(), original.copy()
+	one := original.copy()
+	other := original.copy()
 
 	opts := options{owner: "worker", wait: time.Second}
 	holder := one.acquire(job, options{owner: opts.owner}).awaitAcquired()

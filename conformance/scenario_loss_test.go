@@ -51,7 +51,8 @@ func pausedHolder(s *scene) {
 // pausedHolderSignal: the same holds for blocks that look only at the state of their signal. There are two, so that a
 // driver can cover two ways to read that state.
 func pausedHolderSignal(s *scene) {
-	c, opts := s.newClient(), options{ttl: shortTTL, block: protocol.BlockSignal}
+	c := s.newClient()
+	opts := options{ttl: shortTTL, block: protocol.BlockSignal}
 	s.pauseUntilLost(c.acquire("a", opts), c.acquire("b", opts))
 }
 

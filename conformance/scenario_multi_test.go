@@ -27,7 +27,8 @@ func multiLockOppositeOrders(s *scene) {
 
 // multiLockAllOrNothing: a multi-lock that gives up leaves nothing behind, and each name has its own mode.
 func multiLockAllOrNothing(s *scene) {
-	c, pool := s.newClient(), []protocol.Part{{Name: "pool", Permits: 2}}
+	c := s.newClient()
+	pool := []protocol.Part{{Name: "pool", Permits: 2}}
 	first := c.acquire("a", options{also: pool}).awaitAcquired()
 	second := c.acquire("b", options{also: pool}).awaitAcquired()
 
@@ -46,7 +47,8 @@ func multiLockLostReclaim(s *scene) {
 	s.must(s.cluster.Observer().Abandon(s.ctx, "b", abandoned))
 	s.awaitLock("b", "it expired", func(l nodes.Lock) bool { return len(l.Holders) == 1 && l.Holders[0].Expired })
 	opts := also("b")
-	opts.tryOnce, opts.owner = true, marked
+	opts.tryOnce = true
+	opts.owner = marked
 	// The fault selects by request. The one response that names the expired lock never reaches the proxy if the client
 	// has already given up on that try.
 	fault := s.network().Inject(proxy.Fault{Responses: proxy.Stall, AfterRequest: marked})

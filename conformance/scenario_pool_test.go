@@ -61,8 +61,11 @@ func poolAcrossFailover(s *scene) {
 
 // poolBusy: a try reports that a full pool is busy, and waits that end together leave nothing behind.
 func poolBusy(s *scene) {
-	c, try, wait := s.newClient(), anyRig(), anyRig()
-	try.tryOnce, wait.wait = true, 2*time.Second
+	c := s.newClient()
+	try := anyRig()
+	wait := anyRig()
+	try.tryOnce = true
+	wait.wait = 2 * time.Second
 	holders := c.fillPool()
 	c.acquire(rigs, try).awaitOutcome(protocol.Busy)
 	// On a busy machine, the last response can miss a client's time limit. Tests in virtual time check the outcome.

@@ -144,7 +144,8 @@ func (l *loop) start(cmd Command) controls {
 	leave := make(chan struct{})
 	l.runs.Go(func() {
 		ended := client.Run(ctx, &Acquisition{Command: cmd, Leave: leave, emit: l.emit})
-		ended.Type, ended.ID = EventEnded, cmd.ID
+		ended.Type = EventEnded
+		ended.ID = cmd.ID
 		l.emit(ended)
 	})
 	return controls{cancel: cancel, leave: sync.OnceFunc(func() { close(leave) })}

@@ -150,7 +150,8 @@ func (b *block) ended(err error) protocol.Event {
 	b.background.Wait()
 	event := protocol.Event{Outcome: outcome(err), Confirmed: max(b.confirmed, b.backgroundConfirmed), At: b.left}
 	if err != nil {
-		event.Reason, event.Error = reason(err), err.Error()
+		event.Reason = reason(err)
+		event.Error = err.Error()
 	}
 	return event
 }

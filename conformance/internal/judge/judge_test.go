@@ -148,12 +148,14 @@ func TestSlowestRenewalBoundsACorrectClient(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := measure()
 		for range 1 + r.IntN(6) {
-			from, nodes := 10+10*r.Float64(), r.Perm(3)[r.IntN(3):]
+			from := 10 + 10*r.Float64()
+			nodes := r.Perm(3)[r.IntN(3):]
 			s := span(from, from+10*r.Float64())
 			[]condition{slow(s, 6*r.Float64(), nodes...), outage(s, nodes...)}[r.IntN(2)](&m)
 		}
 		for start := 10 * time.Second; start < 25*time.Second; start += 3 * Interval {
-			needed, order := lease.Budget(), r.Perm(3)
+			needed := lease.Budget()
+			order := r.Perm(3)
 			for try := range 7 {
 				n := m.Nodes[order[try%3]]
 				if p := n.Probes[(start+time.Duration(try)*lease.switchTime())/Interval]; !p.overlapsAny(n.Outages) {

@@ -104,7 +104,8 @@ func (m Measurements) String() string {
 	for i, n := range m.Nodes {
 		fmt.Fprintf(&b, "node %d: outages %v, slowest response by second:", i, n.Outages)
 		for probes := n.Probes; len(probes) > 0; {
-			second, longest := probes[0].From.Truncate(time.Second), time.Duration(0)
+			second := probes[0].From.Truncate(time.Second)
+			longest := time.Duration(0)
 			for ; len(probes) > 0 && probes[0].From < second+time.Second; probes = probes[1:] {
 				longest = max(longest, probes[0].responseTime())
 			}

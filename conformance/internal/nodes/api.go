@@ -141,7 +141,8 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 			status.Leader = node.ID
 		}
 		if node.ID == n.ID {
-			status.Waiting, status.WaitingLimit = node.Room.Waiting, node.Room.WaitingLimit
+			status.Waiting = node.Room.Waiting
+			status.WaitingLimit = node.Room.WaitingLimit
 		}
 	}
 	return status, err
@@ -155,7 +156,8 @@ func (n *Node) call(ctx context.Context, path string, request fields, response a
 }
 
 func (n *Node) callAt(ctx context.Context, addr, path string, request fields, response any) error {
-	method, body := http.MethodGet, []byte(nil)
+	method := http.MethodGet
+	body := []byte(nil)
 	if request != nil {
 		method = http.MethodPost
 		body, _ = json.Marshal(request) // only strings, numbers and booleans

@@ -85,7 +85,8 @@ func (g *generator) delay(roundTrip time.Duration, dir Direction, from, to time.
 // its node. Twice the peak exceeds both a small budget and the time for which the cluster keeps a queue position.
 func (g *generator) slowDown(steps []int, nodes ...int) {
 	const step = 3500 * time.Millisecond
-	peak, dir := g.seconds(3.3, 3.5), oneOf(g, Requests, Responses, Both)
+	peak := g.seconds(3.3, 3.5)
+	dir := oneOf(g, Requests, Responses, Both)
 	end := Calm + time.Duration(len(steps))*step + peak + time.Second
 	for i, percent := range steps {
 		g.delay(peak*time.Duration(percent)/100, dir, Calm+time.Duration(i)*step, end, nodes...)
@@ -129,11 +130,14 @@ func (g *generator) anyFaults() {
 		g.add(kind, g.rand.IntN(Nodes), Calm+g.seconds(0, 18), g.seconds(0.1, 6))
 	}
 	for range 1 + g.rand.IntN(3) {
-		from, nodes := Calm+g.seconds(0, 18), g.rand.Perm(Nodes)[g.rand.IntN(Nodes):]
+		from := Calm + g.seconds(0, 18)
+		nodes := g.rand.Perm(Nodes)[g.rand.IntN(Nodes):]
 		g.delay(g.seconds(0.1, 3), oneOf(g, Requests, Responses, Both), from, from+g.seconds(2, 9), nodes...)
 	}
 	if oneOf(g, false, true) { // the clients reach no node
-		kind, from, length := oneOf(g, Stall, Drop), Calm+g.seconds(0, 14), g.seconds(1, 13)
+		kind := oneOf(g, Stall, Drop)
+		from := Calm + g.seconds(0, 14)
+		length := g.seconds(1, 13)
 		for node := range Nodes {
 			g.add(kind, node, from, length)
 		}
@@ -169,7 +173,8 @@ func (g *generator) acquisitions(minBudget, maxBudget float64) {
 	outages := slices.DeleteFunc(slices.Clone(g.Faults), func(f Fault) bool { return f.Kind == Delay })
 	addWaiter(g.rand.IntN(Nodes), g.between(Calm, end))
 	if len(outages) > 0 {
-		first, other := oneOf(g, outages...), oneOf(g, outages...)
+		first := oneOf(g, outages...)
+		other := oneOf(g, outages...)
 		addWaiter(first.Node, min(end, first.From+g.seconds(0.8, 1)))
 		addWaiter(other.Node, other.To)
 	}

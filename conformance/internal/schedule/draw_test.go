@@ -38,7 +38,8 @@ func TestDefaultSeedsCoverEveryFault(t *testing.T) {
 	seen := map[any]bool{}
 	for seed := range uint64(DefaultSeeds) {
 		for _, f := range Draw(1 + seed).Faults {
-			seen[f.Kind], seen[f.Direction] = true, true
+			seen[f.Kind] = true
+			seen[f.Direction] = true
 		}
 	}
 	for _, want := range []any{Delay, Stall, Drop, Hang, Freeze, Kill, CutOff, Requests, Responses, Both} {
