@@ -107,9 +107,11 @@ func (c *logCounter) observe(p load.Progress) {
 		c.err = fmt.Errorf("read the log length: %w", err)
 		return
 	}
-	c.last.index, c.last.units = index, p.Cycles
+	c.last.index = index
+	c.last.units = p.Cycles
 	if !c.seen {
-		c.first, c.seen = c.last, true
+		c.first = c.last
+		c.seen = true
 	}
 }
 

@@ -60,7 +60,9 @@ func (t measurement) measureExternal(ctx context.Context, variant peer.Variant) 
 		return run, err
 	}
 	model, python := strings.CutPrefix(string(t.Clients), "python-")
-	workers, seconds, warmup := fmt.Sprint(t.Workers), fmt.Sprint(t.duration.Seconds()), t.data.Settings.JITWarmup()
+	workers := fmt.Sprint(t.Workers)
+	seconds := fmt.Sprint(t.duration.Seconds())
+	warmup := t.data.Settings.JITWarmup()
 	args := []string{target.System, target.Endpoints[0], workers, seconds, fmt.Sprint(warmup.Seconds())}
 	if python {
 		args = []string{target.System, target.Endpoints[0], model, workers, seconds}
@@ -78,6 +80,7 @@ func (t measurement) measureExternal(ctx context.Context, variant peer.Variant) 
 	if err := json.Unmarshal([]byte(text[strings.LastIndexByte(text, '\n')+1:]), &sample); err != nil {
 		return run, fmt.Errorf("%w in the output %q", err, text)
 	}
-	run.CyclesPerSecond, run.Cores.Load = sample.Rate, sample.Rate*sample.CPU
+	run.CyclesPerSecond = sample.Rate
+	run.Cores.Load = sample.Rate * sample.CPU
 	return run, nil
 }

@@ -139,7 +139,8 @@ func (f leaderLoss) stop(ctx context.Context, node *peer.Node) (longest time.Dur
 			return 0, err
 		}
 		now := time.Now()
-		longest, last = max(longest, now.Sub(last)), now
+		longest = max(longest, now.Sub(last))
+		last = now
 	}
 	return longest, nil
 }

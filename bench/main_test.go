@@ -57,7 +57,8 @@ func briefly(t *testing.T, dir, more string) []string {
 
 // TestMeasureAndWrite takes each kind of measurement briefly, and writes the document.
 func TestMeasureAndWrite(t *testing.T) {
-	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "figures.md")
+	dir := t.TempDir()
+	out := filepath.Join(t.TempDir(), "figures.md")
 	o, err := parse(briefly(t, dir, "-only sema -cases cycle/shared/1,handoff/each/2,transfers/shared/2,idle,failover,rolling "+
 		"-idle 20 -idle-for 100ms -failover 1 -rolling 1"), io.Discard)
 	if err != nil {

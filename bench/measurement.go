@@ -99,8 +99,12 @@ func (t measurement) measure(ctx context.Context, running peer.Running, variant 
 	if run.CyclesPerSecond == 0 {
 		return fmt.Errorf("no cycle completed in %v: %v", t.duration, run.ErrorTexts)
 	}
-	run.Column, run.Setup, run.Round = variant.Column, variant.Note, t.round
-	run.Mode, run.Clients, run.Workers = t.Mode, t.Clients, t.Workers
+	run.Column = variant.Column
+	run.Setup = variant.Note
+	run.Round = t.round
+	run.Mode = t.Mode
+	run.Clients = t.Clients
+	run.Workers = t.Workers
 	t.data.Runs = append(t.data.Runs, run)
 	t.logf("%s: %.0f/s, %d errors", t.describe(variant), run.CyclesPerSecond, run.Errors)
 	return nil
@@ -160,7 +164,8 @@ func (t measurement) measureInProcess(ctx context.Context, running peer.Running,
 		if log.err != nil {
 			return run, log.err
 		}
-		run.Entries, run.EntriesUnits = log.entries(), log.cyclesDone()
+		run.Entries = log.entries()
+		run.EntriesUnits = log.cyclesDone()
 	}
 	return run, nil
 }

@@ -75,10 +75,13 @@ func parse(args []string, usage io.Writer) (options, error) {
 	if flags.NArg() > 0 {
 		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
-	o.only, o.semaFlags, o.baselineFlags = splitList(*only), strings.Fields(*semaFlags), strings.Fields(*baselineFlags)
+	o.only = splitList(*only)
+	o.semaFlags = strings.Fields(*semaFlags)
+	o.baselineFlags = strings.Fields(*baselineFlags)
 	names := splitList(*cases)
 	if o.allColumns = len(names) > 0; !o.allColumns {
-		o.cases, names = report.Cases(), []string{"idle", "failover"}
+		o.cases = report.Cases()
+		names = []string{"idle", "failover"}
 	}
 	if o.allColumns || len(o.only) > 0 || o.baseline != "" || len(o.semaFlags) > 0 {
 		o.out = ""
@@ -88,7 +91,8 @@ func parse(args []string, usage io.Writer) (options, error) {
 	for _, name := range names {
 		if counts[name] == nil {
 			c, err := workload.ParseCase(name)
-			o.cases, errs = append(o.cases, c), append(errs, err)
+			o.cases = append(o.cases, c)
+			errs = append(errs, err)
 		}
 	}
 	for name, count := range counts {

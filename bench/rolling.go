@@ -66,7 +66,8 @@ func (b *bench) rollingKills(ctx context.Context) error {
 func killAndRestart(ctx context.Context, cluster peer.Cluster, leader int, name string) (took time.Duration, next int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	node, endpoints := cluster.Node(leader), cluster.Endpoints()
+	node := cluster.Node(leader)
+	endpoints := cluster.Endpoints()
 	began := time.Now()
 	if err := node.Kill(); err != nil {
 		return 0, 0, err

@@ -107,7 +107,8 @@ func pinLeader(servers []int) (unpin func() error, err error) {
 		return nil, errors.New("-pin needs at least two CPUs and a server with one process per node")
 	}
 	unpin = func() error { return proc.Pin(os.Getpid(), cpus) }
-	own, rest := cpus[:len(cpus)/2], cpus[len(cpus)/2:]
+	own := cpus[:len(cpus)/2]
+	rest := cpus[len(cpus)/2:]
 	errs := []error{proc.Pin(servers[0], own), proc.Pin(os.Getpid(), rest)}
 	for _, pid := range servers[1:] {
 		errs = append(errs, proc.Pin(pid, rest))

@@ -56,7 +56,8 @@ func (s sweep) goals(set settings) (all []goal) {
 	if s.Losses == nil {
 		return []goal{unfinished(title)}
 	}
-	last, best := s.Points[len(s.Points)-1], s.bestRate()
+	last := s.Points[len(s.Points)-1]
+	best := s.bestRate()
 	if len(s.Points) > 1 {
 		all = append(all, goal{
 			fmt.Sprintf("%s: at least %.0f%% of the best rate with %s clients", title, 100*rateShare, count(last.Clients)),

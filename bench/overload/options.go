@@ -88,7 +88,8 @@ func parse(args []string, usage io.Writer) (options, error) {
 	if changed && !outSet {
 		o.out = ""
 	}
-	o.Cases, o.Systems = strings.Split(*cases, ","), strings.Split(*systems, ",")
+	o.Cases = strings.Split(*cases, ",")
+	o.Systems = strings.Split(*systems, ",")
 	for text := range strings.SplitSeq(*clients, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil {

@@ -139,7 +139,8 @@ func testGrantFollowsRestart(t *testing.T, b *bench) {
 
 // The command writes its page, and -render reproduces it.
 func testCommand(t *testing.T, semanode string) {
-	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "page.md")
+	dir := t.TempDir()
+	out := filepath.Join(t.TempDir(), "page.md")
 	args := append(strings.Fields("-cases sweep,kill -systems grpc -clients 1,3 -recovery-clients 3 -holders 2 -ttl 1h -processes 1 "+
 		"-settle 0s -warmup 0s -duration 100ms -observe 100ms"), "-semanode", semanode, "-dir", dir, "-out", out)
 	if err := run(t.Context(), args, io.Discard, t.Output()); err != nil {
@@ -208,11 +209,14 @@ func TestGoals(t *testing.T) {
 		"unreported loss":     {func(s *sweep, _ *recovery) { s.Losses.Gone++ }, "lose no lock"},
 		"unchecked lock":      {func(s *sweep, _ *recovery) { s.Losses.Unchecked++ }, "lose no lock"},
 		"large follower":      {func(s *sweep, _ *recovery) { s.Points[1].PeakRSS[2]++ }, "GiB"},
-		"unfinished sweep":    {func(s *sweep, _ *recovery) { s.Points, s.Losses = nil, nil }, "gRPC"},
-		"slow recovery":       {func(_ *sweep, r *recovery) { *r.Recovered++ }, "SIGKILL"},
-		"no recovery":         {func(_ *sweep, r *recovery) { r.Recovered = nil }, "SIGKILL"},
-		"stalled before":      {func(_ *sweep, r *recovery) { r.Before.Stalled++ }, "SIGKILL"},
-		"slow before":         {func(_ *sweep, r *recovery) { r.Before.Rate-- }, "SIGKILL"},
+		"unfinished sweep": {func(s *sweep, _ *recovery) {
+			s.Points = nil
+			s.Losses = nil
+		}, "gRPC"},
+		"slow recovery":  {func(_ *sweep, r *recovery) { *r.Recovered++ }, "SIGKILL"},
+		"no recovery":    {func(_ *sweep, r *recovery) { r.Recovered = nil }, "SIGKILL"},
+		"stalled before": {func(_ *sweep, r *recovery) { r.Before.Stalled++ }, "SIGKILL"},
+		"slow before":    {func(_ *sweep, r *recovery) { r.Before.Rate-- }, "SIGKILL"},
 	} {
 		s := sweep{System: busy.GRPC, Losses: new(busy.Losses), Points: []point{{Rate: 1000}, {Rate: 600, PeakRSS: []int64{1, 1, 2 << 30}}}}
 		r := recovery{Fault: killCase, Finished: true, Before: point{Clients: 100, Stalled: 10, Rate: 300}, Recovered: new(10 * time.Second)}

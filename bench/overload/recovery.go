@@ -70,7 +70,8 @@ func (b *bench) recovery(ctx context.Context, fault string) (r recovery, err err
 			}
 		}
 	}
-	r.Errors, r.PerSecond = tl.errors, tl.perSecond(injected)
+	r.Errors = tl.errors
+	r.PerSecond = tl.perSecond(injected)
 	b.logf("%s: first new grant: %s; recovery after it: %s", fault, seconds(r.FirstGrant), seconds(r.Recovered))
 	b.logDetails(r.PerSecond, r.Errors)
 	if r.PeakRSS, err = t.peakRSS(); err == nil && holders > 0 {

@@ -21,7 +21,8 @@ type timeline struct {
 
 // add appends the next record.
 func (tl *timeline) add(r busy.Record) {
-	tl.until, tl.unfinished = r.Until, r.Unfinished
+	tl.until = r.Until
+	tl.unfinished = r.Unfinished
 	tl.completed = append(tl.completed, r.Completed...)
 	tl.grants = append(tl.grants, r.Grants...)
 	if tl.errors == nil {
@@ -88,7 +89,8 @@ func (tl *timeline) allServed(from busy.Time) *time.Duration {
 func (tl *timeline) firstGrant(after busy.Time) (first busy.Time, ok bool) {
 	for _, g := range tl.grants {
 		if g.Created > after && (!ok || g.Received < first) {
-			first, ok = g.Received, true
+			first = g.Received
+			ok = true
 		}
 	}
 	return first, ok

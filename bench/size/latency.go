@@ -21,7 +21,9 @@ func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 	}
 	t := b.table("Latency by number of locks", append(header, "last / first")...)
 	for _, workers := range []int{1, 64} {
-		p50, p99, rate := make([][]float64, len(fleets)), make([][]float64, len(fleets)), make([][]float64, len(fleets))
+		p50 := make([][]float64, len(fleets))
+		p99 := make([][]float64, len(fleets))
+		rate := make([][]float64, len(fleets))
 		for round := range b.rounds {
 			for i := range fleets {
 				i = (i + round) % len(fleets) // rotate the order in each round
@@ -29,7 +31,9 @@ func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 				if err != nil {
 					return err
 				}
-				p50[i], p99[i], rate[i] = append(p50[i], r.P50Ms), append(p99[i], r.P99Ms), append(rate[i], r.CyclesPerSecond)
+				p50[i] = append(p50[i], r.P50Ms)
+				p99[i] = append(p99[i], r.P99Ms)
+				rate[i] = append(rate[i], r.CyclesPerSecond)
 				b.logf("%d workers with %s locks held: %.0f/s, p50 %.3g ms, p99 %.3g ms", workers, count(fleets[i].holds),
 					r.CyclesPerSecond, r.P50Ms, r.P99Ms)
 			}

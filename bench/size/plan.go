@@ -93,7 +93,8 @@ func (b *bench) idleLocks(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	few, many := fleets[0], fleets[2]
+	few := fleets[0]
+	many := fleets[2]
 	host.Settle()
 	for _, part := range []struct {
 		name string

@@ -112,7 +112,9 @@ func (b *bench) measureRenewals(ctx context.Context, k renewalLoad) (err error) 
 	if err != nil {
 		return err
 	}
-	lost, soonest, watched := countLost(held), leastLeft(), time.Since(began)
+	lost := countLost(held)
+	soonest := leastLeft()
+	watched := time.Since(began)
 	t := b.table(k.title, "", "")
 	t.add("acquired", fmt.Sprintf("%s/s, total %s", count(int(float64(k.locks)/filled.Seconds())), seconds(filled)))
 	t.add("locks lost in "+seconds(watched), count(lost))
@@ -158,7 +160,8 @@ func countLost(held []*client.Lock) (lost int) {
 // sampleLeases reads the deadlines of some of the locks ten times per second. The returned function
 // stops that and returns the least time that any of them had left. It may be called more than once.
 func sampleLeases(held []*client.Lock) (stop func() time.Duration) {
-	done, result := make(chan struct{}), make(chan time.Duration)
+	done := make(chan struct{})
+	result := make(chan time.Duration)
 	go func() {
 		least := sema.MaxTimeout
 		for tick := time.Tick(100 * time.Millisecond); ; {
@@ -189,13 +192,15 @@ func (b *bench) use(ctx context.Context, f *fleet) (u use, err error) {
 	if err != nil {
 		return u, err
 	}
-	own, began := ownCPUTime(), time.Now()
+	own := ownCPUTime()
+	began := time.Now()
 	select {
 	case <-time.After(b.window):
 	case <-ctx.Done():
 		return u, ctx.Err()
 	}
-	u.wall, u.client = time.Since(began), ownCPUTime()-own
+	u.wall = time.Since(began)
+	u.client = ownCPUTime() - own
 	after, err := f.cpuTime(ctx)
 	if err != nil {
 		return u, err
@@ -242,7 +247,9 @@ func probe(ctx context.Context, f *fleet, d time.Duration) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("semanode bench: %w", err)
 		}
-		p50, p99, most = append(p50, r.P50Ms), append(p99, r.P99Ms), append(most, r.MaxMs, r.UnfinishedOldestMs)
+		p50 = append(p50, r.P50Ms)
+		p99 = append(p99, r.P99Ms)
+		most = append(most, r.MaxMs, r.UnfinishedOldestMs)
 	}
 	return fmt.Sprintf("%s ms, %s, %s ms", stat.Figure(stat.Of(p50).Median), stat.Of(p99).Text(" ms"), stat.Figure(slices.Max(most))), nil
 }

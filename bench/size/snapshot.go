@@ -111,7 +111,8 @@ func watchSnapshots(ctx context.Context, f *fleet) ([]takenSnapshot, error) {
 					name, writing := strings.CutSuffix(name, unfinished)
 					began, seen := known[i][name]
 					if !seen {
-						known[i][name], began = now, now
+						known[i][name] = now
+						began = now
 					}
 					if writing || began.IsZero() || taken[i].size > 0 {
 						continue
@@ -166,7 +167,8 @@ func cycle(ctx context.Context, f *fleet) (all []span) {
 	var wg sync.WaitGroup
 	for w := range writers {
 		wg.Go(func() {
-			service, name := f.client.Fork(), fmt.Sprintf("cycle/%d", w)
+			service := f.client.Fork()
+			name := fmt.Sprintf("cycle/%d", w)
 			var own []span
 			for ctx.Err() == nil {
 				began := time.Now()

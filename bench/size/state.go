@@ -45,7 +45,8 @@ func (b *bench) state(ctx context.Context) error {
 			}
 			stalls.add(row...)
 		}
-		m, restore := all["BenchmarkStall/clients="+of.clients+"/touch"], all["BenchmarkRestore/clients="+of.clients]
+		m := all["BenchmarkStall/clients="+of.clients+"/touch"]
+		restore := all["BenchmarkRestore/clients="+of.clients]
 		sizes.add(of.title, stat.Figure(m["bytes/hold"])+" bytes", stat.Figure(m["snapshot-s"])+" s", stat.Figure(m["snapshot-MB"])+" MB",
 			stat.Figure(restore["ns/op"]/1e9)+" s")
 	}

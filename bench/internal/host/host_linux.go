@@ -60,7 +60,8 @@ func fileSystem(mounts, dir string) (kind string) {
 		}
 		above := strings.TrimSuffix(mount[1], "/") + "/"
 		if strings.HasPrefix(dir+"/", above) && len(above) >= deepest { // a later mount hides an earlier one
-			deepest, kind = len(above), mount[2]
+			deepest = len(above)
+			kind = mount[2]
 		}
 	}
 	return kind

@@ -50,14 +50,17 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 	}
 	ids := opts.nodeIDs()
 	r := &etcdRunning{endpoints: freeAddrs(len(ids))}
-	peers, scheme := freeAddrs(len(ids)), "http://"
+	peers := freeAddrs(len(ids))
+	scheme := "http://"
 	var flags []string
 	if opts.TLS {
 		certs, err := newCertificates(dir)
 		if err != nil {
 			return nil, err
 		}
-		r.tls, scheme, flags = certs.client, "https://", []string{"-ca", certs.ca, "-cert", certs.cert, "-key", certs.key}
+		r.tls = certs.client
+		scheme = "https://"
+		flags = []string{"-ca", certs.ca, "-cert", certs.cert, "-key", certs.key}
 	}
 	var specs []proc.Spec
 	for i, id := range ids {

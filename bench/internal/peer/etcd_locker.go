@@ -134,7 +134,8 @@ func etcdTransfers(accounts int) etcdLockerFunc {
 }
 
 func (l *etcdMutex) TryAcquire(ctx context.Context, name string) (bool, error) {
-	l.name, l.mutex = name, concurrency.NewMutex(l.session, name)
+	l.name = name
+	l.mutex = concurrency.NewMutex(l.session, name)
 	err := l.mutex.TryLock(ctx)
 	if errors.Is(err, concurrency.ErrLocked) {
 		return false, nil
@@ -143,7 +144,8 @@ func (l *etcdMutex) TryAcquire(ctx context.Context, name string) (bool, error) {
 }
 
 func (l *etcdMutex) Lock(ctx context.Context, name string) error {
-	l.name, l.mutex = name, concurrency.NewMutex(l.session, name)
+	l.name = name
+	l.mutex = concurrency.NewMutex(l.session, name)
 	return l.mutex.Lock(ctx)
 }
 

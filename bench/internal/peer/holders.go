@@ -71,8 +71,10 @@ type holdFunc func(ctx context.Context, endpoints []string, name string) (contex
 // clients open, because the process exits afterwards.
 func serveHolders(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("holders", flag.ContinueOnError)
-	system, endpoints := flags.String("system", "", ""), flags.String("endpoints", "", "")
-	first, count := flags.Int("first", 0, ""), flags.Int("count", 0, "")
+	system := flags.String("system", "", "")
+	endpoints := flags.String("endpoints", "", "")
+	first := flags.Int("first", 0, "")
+	count := flags.Int("count", 0, "")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -83,7 +85,8 @@ func serveHolders(ctx context.Context, args []string, out io.Writer) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	// Independent clients do not renew in bursts, so these start over one renewal interval. A few clients start sooner.
-	began, gap := time.Now(), HolderTTL/3/time.Duration(max(*count, 1000))
+	began := time.Now()
+	gap := HolderTTL / 3 / time.Duration(max(*count, 1000))
 	err := concurrently(ctx, *count, func(ctx context.Context, i int) error {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * gap)))
 		name := fmt.Sprint("idle/", *first+i)

@@ -56,7 +56,8 @@ func TestEveryVariantProvidesMutualExclusion(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(about.Name, func(t *testing.T) {
-			plain, secure := start(t, p, peer.Options{}), peer.Running(nil)
+			plain := start(t, p, peer.Options{})
+			secure := peer.Running(nil)
 			if tls := (workload.Case{Mode: load.Cycle, Clients: workload.TLS}); len(p.Columns(tls)) > 0 {
 				secure = start(t, p, peer.Options{TLS: true})
 			}
@@ -160,7 +161,9 @@ func TestTransfersHoldTwoNames(t *testing.T) {
 		plain := running.Variants(workload.Case{Mode: load.Handoff, Clients: workload.Shared})[0]
 		for _, variant := range running.Variants(c) {
 			t.Run(variant.Column, func(t *testing.T) {
-				transfer, observer, prefix := openOne(t, variant), openOne(t, plain), load.NewPrefix()
+				transfer := openOne(t, variant)
+				observer := openOne(t, plain)
+				prefix := load.NewPrefix()
 				for range 3 {
 					err := transfer.Lock(t.Context(), prefix)
 					if held := countHeld(t, observer, prefix, c.Accounts()); err != nil || held != 2 {
@@ -276,7 +279,8 @@ func checkExclusion(t *testing.T, mode load.Mode, variant peer.Variant) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, two := dial(t, access, 0), dial(t, access, 1)
+	one := dial(t, access, 0)
+	two := dial(t, access, 1)
 	if name := load.NewPrefix() + "/lock"; mode == load.Handoff || variant.Column == "etcd, lock" { // these block instead of rejecting
 		checkHandsOff(t, ctx, one, two, name)
 	} else {

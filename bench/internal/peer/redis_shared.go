@@ -168,7 +168,8 @@ func (n *redisWakeups) subscribe(ctx context.Context, name string) error {
 		_ = sub.Close()
 		return fmt.Errorf("subscribe: %w", err)
 	}
-	n.sub, n.closed = sub, make(chan struct{})
+	n.sub = sub
+	n.closed = make(chan struct{})
 	go n.listen(sub.Channel(redis.WithChannelSize(10_000)))
 	return nil
 }

@@ -85,7 +85,8 @@ func binaryRevision(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	commit, modified := "unknown revision", ""
+	commit := "unknown revision"
+	modified := ""
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":

@@ -55,7 +55,8 @@ type Process struct {
 // Start starts a process. The caller must call Kill or Stop.
 func Start(spec Spec) (*Process, error) {
 	cmd := exec.Command(spec.Path, spec.Args...)
-	cmd.Dir, cmd.Stdin = spec.Dir, spec.Stdin
+	cmd.Dir = spec.Dir
+	cmd.Stdin = spec.Stdin
 	cmd.Env = append(os.Environ(), spec.Env...)
 	cmd.SysProcAttr = attributes(spec)
 	cmd.WaitDelay = outputDelay
@@ -75,7 +76,8 @@ func Start(spec Spec) (*Process, error) {
 // Run runs a program to completion and returns its combined output.
 func Run(ctx context.Context, spec Spec) (string, error) {
 	cmd := exec.CommandContext(ctx, spec.Path, spec.Args...)
-	cmd.Dir, cmd.Env = spec.Dir, append(os.Environ(), spec.Env...)
+	cmd.Dir = spec.Dir
+	cmd.Env = append(os.Environ(), spec.Env...)
 	cmd.SysProcAttr = attributes(spec)
 	cmd.Cancel = func() error { return killGroup(cmd.Process.Pid) }
 	cmd.WaitDelay = outputDelay

@@ -180,7 +180,8 @@ func byRound(a, b cell) (above, below []float64) {
 	for _, x := range a.runs {
 		for _, y := range b.runs {
 			if x.Round == y.Round {
-				above, below = append(above, x.CyclesPerSecond), append(below, y.CyclesPerSecond)
+				above = append(above, x.CyclesPerSecond)
+				below = append(below, y.CyclesPerSecond)
 			}
 		}
 	}

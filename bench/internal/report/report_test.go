@@ -25,7 +25,8 @@ func run(text, column, setup string, round int, rate float64) report.Run {
 // 64 workers.
 func data() report.Data {
 	poll := run("poll/shared/64", "Sema", "one", 1, 50_000)
-	poll.Entries, poll.EntriesUnits = 2, 200_000
+	poll.Entries = 2
+	poll.EntriesUnits = 200_000
 	handoff := run("handoff/each/64", "Sema", "one", 1, 1000)
 	handoff.Passed = 1
 	readers := run("readers/each/64", "Sema", "one", 1, 900)
@@ -130,7 +131,8 @@ func TestWarnings(t *testing.T) {
 	d.Machine.FileSystem = "tmpfs"
 	d.Absent = []string{"redis-server: not installed"}
 	d.Failures = []string{"poll of etcd: it\nended"}
-	d.Runs[0].Errors, d.Runs[0].ErrorTexts = 7, []string{"too late"}
+	d.Runs[0].Errors = 7
+	d.Runs[0].ErrorTexts = []string{"too late"}
 	for _, line := range []string{
 		"- The data was in memory (tmpfs), so writes were not durable and the results are invalid.",
 		"- Skipped: redis-server: not installed.",

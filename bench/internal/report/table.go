@@ -169,7 +169,8 @@ func entries(c cell) string {
 	var written uint64
 	var units int64
 	for _, r := range c.runs {
-		written, units = written+r.Entries, units+r.EntriesUnits
+		written += r.Entries
+		units += r.EntriesUnits
 	}
 	if units == 0 {
 		return none

@@ -72,7 +72,8 @@ func Figure(f float64) string {
 func commas(digits string) string {
 	sign := ""
 	if rest, negative := strings.CutPrefix(digits, "-"); negative {
-		sign, digits = "-", rest
+		sign = "-"
+		digits = rest
 	}
 	var groups []string
 	for len(digits) > 3 {

@@ -66,7 +66,8 @@ func TestCycleRetriesAndCountsErrors(t *testing.T) {
 
 func TestTakeBeginsEachCycleAtTheEndOfThePrevious(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, burst := startEmptyLoad(t), Now()
+		l := startEmptyLoad(t)
+		burst := Now()
 		l.GrowTo(2)
 		l.shared.cycles.append(completion{1, burst + 5})
 		l.shared.cycles.append(completion{1, burst + 7})
@@ -79,7 +80,8 @@ func TestTakeBeginsEachCycleAtTheEndOfThePrevious(t *testing.T) {
 }
 
 func TestJournalReadsAroundSlowWriter(t *testing.T) {
-	j, c := &startEmptyLoad(t).shared.grants, new(cursor)
+	j := &startEmptyLoad(t).shared.grants
+	c := new(cursor)
 	expect := func(want ...Grant) {
 		t.Helper()
 		if got, err := j.read(c); err != nil || !slices.Equal(got, want) {

@@ -69,7 +69,8 @@ func (s *shared) cycle(ctx context.Context, l locker) bool {
 	if err != nil {
 		return false
 	}
-	retried, lost := false, false
+	retried := false
+	lost := false
 	err = retry(ctx, func() error {
 		switch err := l.release(ctx); {
 		case err == nil:

@@ -103,7 +103,8 @@ func (all holders) reported() (l Losses) {
 
 // check also reads each lock from the cluster, and retries until ctx ends.
 func (all holders) check(ctx context.Context) Losses {
-	held, errs := make([]bool, len(all)), make([]error, len(all))
+	held := make([]bool, len(all))
+	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, h := range all {
 		wg.Go(func() {

@@ -105,7 +105,8 @@ func (l *Load) Take() (Record, error) {
 	for _, m := range failures {
 		r.Errors[string(numbers.ReplaceAll(bytes.TrimRight(m[:], "\x00"), []byte("N")))]++
 	}
-	r.Unfinished, r.Grants = slices.Clone(l.current), grants
+	r.Unfinished = slices.Clone(l.current)
+	r.Grants = grants
 	return r, errors.Join(errCycles, errGrants, errFailures)
 }
 
@@ -116,7 +117,8 @@ func (l *Load) Stop() (err error) {
 	}
 	if l.unmap != nil {
 		err = errors.Join(err, l.unmap())
-		l.shared, l.unmap = nil, nil
+		l.shared = nil
+		l.unmap = nil
 	}
 	return err
 }
