@@ -76,7 +76,8 @@ func (st ClusterStatus) Warnings() []string {
 
 // upgradeWarnings names the nodes that keep the feature level down, or else those whose versions differ.
 func (st ClusterStatus) upgradeWarnings() []string {
-	target, versions := 0, map[string][]string{}
+	target := 0
+	versions := map[string][]string{}
 	for _, n := range st.Nodes {
 		if target = max(target, n.MaxLevel); n.Err == "" {
 			version := cmp.Or(n.Version, "an older version")

@@ -33,7 +33,8 @@ func TestCutoffErrorMatches(t *testing.T) {
 }
 
 func TestInfoDetailsAreIndependent(t *testing.T) {
-	cutoff, sharing := sema.Cutoff{Reason: sema.Revoked, In: time.Second}, sema.Sharing{Holders: 2}
+	cutoff := sema.Cutoff{Reason: sema.Revoked, In: time.Second}
+	sharing := sema.Sharing{Holders: 2}
 	var info sema.Info
 	if info.SetCutoff(cutoff); info.HasTerms() || !info.HasDetails() {
 		t.Error("a cutoff must count as a detail, but not as a lock option")

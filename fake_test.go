@@ -53,7 +53,9 @@ func (s *script) Acquire(_ context.Context, name, owner string, timeout time.Dur
 	if s.acquire != nil {
 		info, err = s.acquire(nth)
 	}
-	info.Name, info.Timeout, info.Token = name, timeout, uint64(nth)
+	info.Name = name
+	info.Timeout = timeout
+	info.Token = uint64(nth)
 	s.mu.Lock()
 	s.token = info.Token
 	s.mu.Unlock()

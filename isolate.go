@@ -116,9 +116,11 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		}
 		svc = s.WithTerms(*terms)
 	}
-	acquire, next := acquirePolling, "retrying now"
+	acquire := acquirePolling
+	next := "retrying now"
 	if _, ok := svc.(Waiter); ok {
-		acquire, next = acquireQueued, "waiting again"
+		acquire = acquireQueued
+		next = "waiting again"
 	}
 	marked, mark := autorenew.WithMark(ctx)
 	var hold Info
@@ -183,7 +185,8 @@ func waitInQueue(ctx context.Context, w Waiter, name, owner string, opts Isolate
 		info Info
 		err  error
 	}
-	responses, places := make(chan response, 1), make(chan Place, 1)
+	responses := make(chan response, 1)
+	places := make(chan Place, 1)
 	outer := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	responded := false

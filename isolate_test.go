@@ -223,7 +223,8 @@ func TestIsolateRenewsAfterSlowAcquire(t *testing.T) {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				svc := newScript()
-				svc.acquire, svc.touch = slow, tc.touch
+				svc.acquire = slow
+				svc.touch = tc.touch
 				_, _ = sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 25*time.Second), sema.IsolateOptions{})
 				svc.expect(t, tc.want...)
 			})

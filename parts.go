@@ -45,7 +45,8 @@ func NewParts(parts ...Part) Parts {
 	}
 	b := binary.AppendVarint(make([]byte, 0, 128), int64(len(parts)))
 	for _, p := range parts {
-		mode, shared := p.Terms(), 0
+		mode := p.Terms()
+		shared := 0
 		if p.Shared {
 			shared = 1
 		}
@@ -75,7 +76,8 @@ func (ps Parts) All() iter.Seq[Part] {
 		for range rest.number() {
 			length := rest.number()
 			p := Part{Permits: rest.number(), Weight: rest.number(), Shared: rest.number() == 1}
-			p.Name, rest.encoded = rest.encoded[:length], rest.encoded[length:]
+			p.Name = rest.encoded[:length]
+			rest.encoded = rest.encoded[length:]
 			if !yield(p) {
 				return
 			}
@@ -117,7 +119,9 @@ func (t Terms) validateAlso(errs []error, first string) []error {
 		return append(errs, &InvalidError{Field: "also", Value: fmt.Sprintf("%d names", n), Limit: "at most 32 names in one request"})
 	}
 	var buf [MaxParts]string
-	names, bytes, slots := append(buf[:0], first), len(first), t.slots()
+	names := append(buf[:0], first)
+	bytes := len(first)
+	slots := t.slots()
 	for p := range t.Also.All() {
 		if err := validateText("also", p.Name, MaxNameBytes); err != nil {
 			errs = append(errs, err)
@@ -130,7 +134,9 @@ func (t Terms) validateAlso(errs []error, first string) []error {
 			}
 		}
 		errs = p.Terms().validateMode(errs, p.Name)
-		names, bytes, slots = append(names, p.Name), bytes+len(p.Name), slots+p.Terms().slots()
+		names = append(names, p.Name)
+		bytes += len(p.Name)
+		slots += p.Terms().slots()
 	}
 	if bytes > MaxPartsBytes {
 		errs = append(errs, &InvalidError{Field: "also", Value: fmt.Sprintf("%d bytes", bytes),
@@ -164,7 +170,8 @@ type HeldPart struct {
 func (i Info) Parts() []HeldPart {
 	s := i.Sharing()
 	parts := []HeldPart{{Part{i.Name, s.Permits, s.Weight, s.Shared}, i.Slots(), i.Fence()}}
-	slots, fences := s.AlsoSlots, s.AlsoFences
+	slots := s.AlsoSlots
+	fences := s.AlsoFences
 	for p := range s.Also.All() {
 		held := HeldPart{Part: p}
 		switch {
@@ -174,7 +181,8 @@ func (i Info) Parts() []HeldPart {
 			held.Slots = parseSlots(own)
 			held.Fence, fences, _ = strings.Cut(fences, ";")
 		case i.Token != 0 && p.Terms().Exclusive():
-			held.Slots, held.Fence = []int{0}, strconv.FormatUint(i.Token, 10)
+			held.Slots = []int{0}
+			held.Fence = strconv.FormatUint(i.Token, 10)
 		}
 		parts = append(parts, held)
 	}

@@ -34,7 +34,8 @@ func TestPartsRoundTrip(t *testing.T) {
 }
 
 func TestPartsCompareByValue(t *testing.T) {
-	a, b := sema.Part{Name: "a"}, sema.Part{Name: "b"}
+	a := sema.Part{Name: "a"}
+	b := sema.Part{Name: "b"}
 	if sema.NewParts(a, b) != sema.NewParts(sema.Part{Name: "a", Permits: 1, Weight: 1}, b) {
 		t.Error("equivalent lists differ")
 	}
@@ -85,7 +86,8 @@ func TestTermsValidateFor(t *testing.T) {
 }
 
 func TestInfoParts(t *testing.T) {
-	pool, config := sema.Part{Name: "pool", Permits: 8, Weight: 2}, sema.Part{Name: "config", Shared: true}
+	pool := sema.Part{Name: "pool", Permits: 8, Weight: 2}
+	config := sema.Part{Name: "config", Shared: true}
 	info := sema.Info{Name: "env", Token: 9}
 	first := sema.HeldPart{Part: sema.Part{Name: "env"}, Slots: []int{0}, Fence: "9"}
 	check := func(what string, want ...sema.HeldPart) {

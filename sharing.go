@@ -79,9 +79,12 @@ func (i Info) Sharing() Sharing {
 // Infos with the same contents still compare equal.
 func (i *Info) SetSharing(s Sharing) {
 	d := i.loadDetails()
-	d.hasTerms, d.sharing, d.longFence = s != (Sharing{}), s, unique.Handle[string]{}
+	d.hasTerms = s != (Sharing{})
+	d.sharing = s
+	d.longFence = unique.Handle[string]{}
 	if len(s.Fence) > maxInlineFence {
-		d.sharing.Fence, d.longFence = "", unique.Make(s.Fence)
+		d.sharing.Fence = ""
+		d.longFence = unique.Make(s.Fence)
 	}
 	i.storeDetails(d)
 }
@@ -96,7 +99,8 @@ func (i Info) PermitUsage() (inUse, limit int) { return int(i.permitsInUse), int
 // SetPermitUsage sets the values that PermitUsage returns. It is intended for transport
 // implementations. It clamps inUse to [0, math.MaxInt32] and limit to [0, MaxPermits].
 func (i *Info) SetPermitUsage(inUse, limit int) {
-	i.permitsInUse, i.permitLimit = uint32(min(max(inUse, 0), math.MaxInt32)), uint16(min(max(limit, 0), MaxPermits))
+	i.permitsInUse = uint32(min(max(inUse, 0), math.MaxInt32))
+	i.permitLimit = uint16(min(max(limit, 0), MaxPermits))
 }
 
 // Fence returns the value to send with every write under the lock, so that the resource can reject

@@ -67,7 +67,8 @@ func TestInfosShareLongFence(t *testing.T) {
 		return info
 	}
 	fence := strings.Repeat("1000,", 100) + "1"
-	a, b := with(200, fence), with(201, strings.Clone(fence))
+	a := with(200, fence)
+	b := with(201, strings.Clone(fence))
 	if a.Fence() != fence || a.Sharing().Holders != 200 {
 		t.Errorf("got %+v, want 200 holders and fence %s", a.Sharing(), fence)
 	}

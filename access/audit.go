@@ -86,7 +86,8 @@ func (a *audit) logDenial(now time.Time, identity, from, method string, err erro
 	if d.suppressed > 0 {
 		args = append(args, "suppressed", d.suppressed)
 	}
-	d.since, d.suppressed = now, 0
+	d.since = now
+	d.suppressed = 0
 	a.log.Warn("denied", args...)
 }
 
@@ -108,6 +109,7 @@ func (a *audit) flush(now time.Time, all bool) {
 			args = []any{"suppressed", d.suppressed, "of", "many identities and addresses"}
 		}
 		a.log.Warn("further requests denied", args...)
-		d.since, d.suppressed = now, 0
+		d.since = now
+		d.suppressed = 0
 	}
 }

@@ -70,7 +70,8 @@ func (set *clientSet) rotate(now time.Time) {
 	if late < 0 {
 		return
 	}
-	set.previous, set.current = set.current, map[sema.ClientID]struct{}{}
+	set.previous = set.current
+	set.current = map[sema.ClientID]struct{}{}
 	if late >= ClientRetention { // long enough for two rotations
 		set.previous = nil
 	}

@@ -226,7 +226,8 @@ func (c *Control) readSettled() ([]byte, error) {
 		closed := !hasWriter(c.cfg.File) // check first, because a writer may finish after the read
 		var data []byte
 		if data, err = read(c.cfg.File); err != nil || !bytes.Equal(data, before) {
-			before, same = data, 0
+			before = data
+			same = 0
 			changes++
 		} else if same++; isOld(c.cfg.File) || closed && (same >= unfinishedTries || endsWithNewline(data)) {
 			return data, nil

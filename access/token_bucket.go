@@ -24,7 +24,8 @@ func (c *Control) Spend(id *Identity, cost int) (pause time.Duration, err error)
 	if id.limits.Requests == 0 {
 		return 0, nil
 	}
-	b, now := c.buckets.get(id.name, newTokenBucket), time.Now()
+	b := c.buckets.get(id.name, newTokenBucket)
+	now := time.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if rate := b.refill(id, now); b.tokens < 1 {
@@ -43,7 +44,8 @@ func (c *Control) Charge(id *Identity, cost int) (pause time.Duration) {
 	if id.limits.Requests == 0 {
 		return 0
 	}
-	b, now := c.buckets.get(id.name, newTokenBucket), time.Now()
+	b := c.buckets.get(id.name, newTokenBucket)
+	now := time.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	rate := b.refill(id, now)
@@ -67,7 +69,8 @@ func newTokenBucket() *tokenBucket { return new(tokenBucket) }
 // refill adds the tokens that have accrued since the last call, and returns the rate. The caller holds
 // mu.
 func (b *tokenBucket) refill(id *Identity, now time.Time) (rate float64) {
-	rate, burst := float64(id.limits.Requests), float64(id.limits.Burst)
+	rate = float64(id.limits.Requests)
+	burst := float64(id.limits.Burst)
 	if b.filledAt.IsZero() {
 		b.tokens = burst
 	} else if since := now.Sub(b.filledAt); since > 0 {

@@ -76,7 +76,9 @@ func FuzzParseToken(tf *testing.F) {
 // While both hashes are in the file, both tokens are accepted. No other token is, even if its hash has
 // the same prefix.
 func TestTokenRotation(t *testing.T) {
-	old, renewed, revoked := access.NewToken(), access.NewToken(), access.NewToken()
+	old := access.NewToken()
+	renewed := access.NewToken()
+	revoked := access.NewToken()
 	near := revoked.Hash()
 	near[len(near)-1] ^= 1 // in the same hash bucket, and different in the last bit only
 	p := parse(t, `

@@ -78,12 +78,15 @@ func (c callers) list(of release) *semav1.ListResponse {
 // clearDerivedFields clears the fields that depend on the time, and the totals that older releases
 // do not report.
 func clearDerivedFields(info *semav1.Info) {
-	info.ExpiresAt, info.Expired = nil, false
+	info.ExpiresAt = nil
+	info.Expired = false
 	if cutoff := info.GetCutoff(); cutoff != nil {
-		cutoff.At, cutoff.RenewableFor = nil, nil
+		cutoff.At = nil
+		cutoff.RenewableFor = nil
 	}
 	if sharing := info.GetSharing(); sharing != nil {
-		sharing.PermitsInUse, sharing.PermitLimit = 0, 0
+		sharing.PermitsInUse = 0
+		sharing.PermitLimit = 0
 	}
 }
 
@@ -91,7 +94,8 @@ func clearDerivedFields(info *semav1.Info) {
 // the locks that the other version reported.
 func (c callers) check(was *semav1.ListResponse, identities bool) {
 	c.t.Helper()
-	tokens, last := map[string]uint64{}, uint64(0)
+	tokens := map[string]uint64{}
+	last := uint64(0)
 	for _, info := range was.GetInfos() {
 		tokens[info.GetName()] = info.GetToken()
 		last = max(last, info.GetToken())

@@ -64,7 +64,8 @@ func TestCLIOutput(t *testing.T) {
 		if r.pools {
 			scenario = slices.Concat(scenario, poolScenario)
 		}
-		want, got := runCLIScenario(t, r, scenario), runCLIScenario(t, current, scenario)
+		want := runCLIScenario(t, r, scenario)
+		got := runCLIScenario(t, current, scenario)
 		for i, c := range scenario {
 			for _, difference := range compareJSON("output", "", want[i], got[i]) {
 				t.Errorf("%s: %s", c.line, difference)
@@ -75,7 +76,8 @@ func TestCLIOutput(t *testing.T) {
 
 func runCLIScenario(t *testing.T, r release, scenario []cliCall) []any {
 	t.Helper()
-	addr, backup := startOpenNode(t, r), filepath.Join(t.TempDir(), "backup")
+	addr := startOpenNode(t, r)
+	backup := filepath.Join(t.TempDir(), "backup")
 	startGateway(t, r, addr).expect("SET forever value NX", "+OK")
 	outputs := make([]any, len(scenario))
 	for i, c := range scenario {

@@ -19,7 +19,9 @@ import (
 func TestRevocationStopsReleasedClients(t *testing.T) {
 	t.Parallel()
 	const ttl = 12 * time.Second
-	program, raft, addr := currentProgram(t), loopback.FreeAddr(), loopback.FreeAddr()
+	program := currentProgram(t)
+	raft := loopback.FreeAddr()
+	addr := loopback.FreeAddr()
 	start(t, program, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", raft, "--grpc-addr", addr, "--peers", "n1="+raft)
 
 	type holder struct {
@@ -91,7 +93,8 @@ func TestMixedClusterRejectsNewRequests(t *testing.T) {
 		}
 		t.Run(from.commit, func(t *testing.T) {
 			t.Parallel()
-			program, c := currentProgram(t), startMixed(t, from, nil, nil)
+			program := currentProgram(t)
+			c := startMixed(t, from, nil, nil)
 			c.run(program, "acquire", "held", "--ttl", "1h")
 			token := c.get("held").HolderToken
 			send := func(request, addr string) ([]byte, error) {

@@ -48,7 +48,9 @@ func (via route) start(t *testing.T, secure bool) string {
 	if secure {
 		nodeFlags = secureNodeFlags
 	}
-	leaderRaft, followerRaft, followerAddr := loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()
+	leaderRaft := loopback.FreeAddr()
+	followerRaft := loopback.FreeAddr()
+	followerAddr := loopback.FreeAddr()
 	_, port, _ := net.SplitHostPort(followerAddr)
 	endpoint := net.JoinHostPort("localhost", port) // a name in the recorded certificate
 

@@ -112,7 +112,8 @@ func recordHistory(t *testing.T, r release) {
 // restoreEmptyBackup creates the node's data directory from a backup, so that its history begins with a gap.
 func (n *oldNode) restoreEmptyBackup() {
 	n.t.Helper()
-	program, backup := n.release.program(n.t), filepath.Join(n.t.TempDir(), "backup")
+	program := n.release.program(n.t)
+	backup := filepath.Join(n.t.TempDir(), "backup")
 	command(n.t, program, "snapshot", "save", backup, "--endpoints", startOpenNode(n.t, n.release))
 	command(n.t, program, "snapshot", "restore", backup, "--id", n.id, "--data-dir", n.dir, "--peers", n.id+"="+n.raft, "--log-store", "boltdb")
 }

@@ -148,7 +148,8 @@ func (r release) scenario() []httpCall {
 func TestHTTPResponses(t *testing.T) {
 	t.Parallel()
 	forHTTPReleases(t, func(t *testing.T, r release) {
-		oldNode, newNode := "http://"+startNode(t, r.program(t)), "http://"+startNode(t, currentProgram(t))
+		oldNode := "http://" + startNode(t, r.program(t))
+		newNode := "http://" + startNode(t, currentProgram(t))
 		for _, node := range []string{oldNode, newNode} {
 			testutil.Until(t, "the leader has enabled feature level 3", func() bool {
 				// This attempt was canceled in advance, so it does not use up a token.
@@ -158,7 +159,8 @@ func TestHTTPResponses(t *testing.T) {
 			})
 		}
 		for _, call := range r.scenario() {
-			want, got := send(t, oldNode, call), send(t, newNode, call)
+			want := send(t, oldNode, call)
+			got := send(t, newNode, call)
 			if want.status != call.status {
 				t.Fatalf("%.120s: the released node returned %v, but the scenario expects status %d", call.request, want, call.status)
 			}
@@ -211,7 +213,8 @@ func TestForwardingHTTP(t *testing.T) {
 // startNode starts a single-node cluster with the recorded access file and returns its client address.
 func startNode(t *testing.T, program string, flags ...string) string {
 	t.Helper()
-	raft, addr := loopback.FreeAddr(), loopback.FreeAddr()
+	raft := loopback.FreeAddr()
+	addr := loopback.FreeAddr()
 	start(t, program, append([]string{"serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", raft, "--grpc-addr", addr,
 		"--peers", "n1=" + raft, "--access-file", "testdata/access.yaml"}, flags...)...)
 	return addr

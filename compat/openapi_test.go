@@ -75,7 +75,8 @@ type openAPIDiff struct {
 // compare compares the same element of both documents. It is part of a request if inRequest is set, and otherwise part
 // of a response.
 func (d openAPIDiff) compare(path string, was, now any, inRequest bool) {
-	was, now = resolve(d.released, was), resolve(d.current, now)
+	was = resolve(d.released, was)
+	now = resolve(d.current, now)
 	switch {
 	case now == nil:
 		d.t.Errorf("%s was removed", path)
@@ -100,7 +101,9 @@ func (d openAPIDiff) compareKeywords(path string, was, now object, inRequest boo
 	keywords := maps.Clone(was)
 	maps.Copy(keywords, now)
 	for _, key := range slices.Sorted(maps.Keys(keywords)) {
-		path, was, now := path+" "+key, was[key], now[key]
+		path := path + " " + key
+		was := was[key]
+		now := now[key]
 		switch key {
 		case "description", "summary", "title", "example", "examples", "tags":
 		case "parameters":
@@ -111,7 +114,8 @@ func (d openAPIDiff) compareKeywords(path string, was, now object, inRequest boo
 			before, wasLimited := was.(float64)
 			after, isLimited := now.(float64)
 			if strings.HasPrefix(key, "min") {
-				before, after = -before, -after
+				before = -before
+				after = -after
 			}
 			if inRequest && isLimited && (!wasLimited || after < before) {
 				d.t.Errorf("%s is %v, which is stricter than %v", path, now, was)
@@ -128,9 +132,13 @@ func (d openAPIDiff) compareKeywords(path string, was, now object, inRequest boo
 
 // compareRequired checks that a request requires nothing new, and that a response still has all that it guaranteed.
 func (d openAPIDiff) compareRequired(path string, was, now any, inRequest bool) {
-	all, subset, problem := was, now, "is now required"
+	all := was
+	subset := now
+	problem := "is now required"
 	if !inRequest {
-		all, subset, problem = now, was, "is no longer guaranteed"
+		all = now
+		subset = was
+		problem = "is no longer guaranteed"
 	}
 	if subset == true && all != true {
 		d.t.Errorf("%s: it %s", path, problem)
@@ -151,7 +159,8 @@ func (d openAPIDiff) compareParameters(path string, was, now []any) {
 		}
 		return named
 	}
-	before, after := byName(d.released, was), byName(d.current, now)
+	before := byName(d.released, was)
+	after := byName(d.current, now)
 	for name, parameter := range before {
 		d.compare(path+" "+name, parameter, after[name], true)
 	}

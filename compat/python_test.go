@@ -40,7 +40,8 @@ func TestPythonProgram(t *testing.T) {
 		for _, p := range r.pairs() {
 			t.Run(p.String(), func(t *testing.T) {
 				t.Parallel()
-				node, certs := p.node.program(t), t.TempDir()
+				node := p.node.program(t)
+				certs := t.TempDir()
 				command(t, node, "cert", "ca", "--dir", certs)
 				command(t, node, "cert", "node", "n1", "--dir", certs, "--host", "127.0.0.1")
 				addr := startNode(t, node, "--tls-cert", filepath.Join(certs, "n1.pem"), "--tls-key", filepath.Join(certs, "n1-key.pem"))

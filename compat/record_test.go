@@ -31,7 +31,8 @@ func TestRecord(t *testing.T) {
 	if i < 0 {
 		t.Skip("needs -record with the commit of a release")
 	}
-	r, oldProgram := releases[i], releases[i].program(t)
+	r := releases[i]
+	oldProgram := releases[i].program(t)
 	if i == 0 { // All releases use the tokens and certificates of the first one.
 		t.Run("files", func(t *testing.T) { recordFiles(t, oldProgram) }) // a subtest, because it changes the working directory
 	}
@@ -44,7 +45,8 @@ func TestRecord(t *testing.T) {
 		founded.pack("founded-" + store)
 	}
 
-	first, joined := newOldNode(t, r, "n1"), newOldNode(t, r, "n2")
+	first := newOldNode(t, r, "n1")
+	joined := newOldNode(t, r, "n2")
 	first.serve("--peers", "n1="+first.raft)
 	joined.serve("--join", first.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
 	testutil.Until(t, "n2 is a voter", func() bool {

@@ -110,7 +110,9 @@ func openNode(t *testing.T, cfg cluster.Config) (*cluster.Node, *grpc.ClientConn
 	network := memnet.New(memnet.Latency{}, 1)
 	t.Cleanup(func() { network.Close() })
 	machine := network.Host("127.0.0.1", new(gate.Gate))
-	cfg.RaftAddr, cfg.GRPCAddr, cfg.Host = "127.0.0.1:0", "127.0.0.1:0", host.Host{Network: machine}
+	cfg.RaftAddr = "127.0.0.1:0"
+	cfg.GRPCAddr = "127.0.0.1:0"
+	cfg.Host = host.Host{Network: machine}
 	n, err := cluster.Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -74,7 +74,8 @@ func replay(t *testing.T, p pair, transcript []string) (lines []string) {
 // client address. The next token is 2.
 func startOpenNode(t *testing.T, r release) string {
 	t.Helper()
-	raft, addr := loopback.FreeAddr(), loopback.FreeAddr()
+	raft := loopback.FreeAddr()
+	addr := loopback.FreeAddr()
 	start(t, r.program(t), "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", raft, "--grpc-addr", addr, "--peers", "n1="+raft)
 	awaitMultiLocks(t, r, addr)
 	return addr

@@ -14,7 +14,8 @@ import (
 // This version has written all of the data.
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	oldProgram, program := latest.program(t), currentProgram(t)
+	oldProgram := latest.program(t)
+	program := currentProgram(t)
 	c := startMixed(t, current, nil, nil)
 	awaitMultiLocks(t, current, c.grpc[0])
 	queue := []*testutil.Process{c.lock(program, "turn", "--also", "pool", "--permits", "2", "--at-most", "1h")}
@@ -27,7 +28,8 @@ func TestRollback(t *testing.T) {
 		queue = append(queue, c.queue(by, "turn"))
 		testutil.Until(t, "the new waiter is queued", func() bool { return c.get("turn").Waiting == i+1 })
 	}
-	locks, history := [2]hold{c.get("turn"), c.get("pool")}, c.history("past")
+	locks := [2]hold{c.get("turn"), c.get("pool")}
+	history := c.history("past")
 	if len(history.Records) != 1 || !history.Complete {
 		t.Fatalf("the history is %+v, want a complete one with one record", history)
 	}

@@ -12,7 +12,8 @@ import (
 // as returns a caller with the operator's identity and another client ID. Its acquires use the given options.
 func (c callers) as(name string, options *semav1.Terms) caller {
 	other := c.alice
-	other.name, other.options = name, options
+	other.name = name
+	other.options = options
 	return other
 }
 

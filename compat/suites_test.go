@@ -158,7 +158,8 @@ exec '%s' "$@"
 
 func runSuite(t *testing.T, cmd *exec.Cmd, dir string, env ...string) {
 	t.Helper()
-	cmd.Dir, cmd.Env = dir, slices.Concat(os.Environ(), env)
+	cmd.Dir = dir
+	cmd.Env = slices.Concat(os.Environ(), env)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

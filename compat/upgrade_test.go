@@ -34,7 +34,8 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 func rollingUpgrade(t *testing.T, from release, node, client []string) {
-	oldProgram, program := from.program(t), currentProgram(t)
+	oldProgram := from.program(t)
+	program := currentProgram(t)
 	c := startMixed(t, from, node, client)
 
 	// The lock commands renew their locks, and exit if they lose them.
@@ -55,7 +56,8 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	if from.http && client == nil { // The recorded certificate is not valid for the nodes' IP address.
 		holder := c.queuePython("python")
 		holder.AwaitOutput()
-		locks, held = append(locks, holder), append(held, "python")
+		locks = append(locks, holder)
+		held = append(held, "python")
 		waiters = append(waiters, c.queuePython("turn"))
 		testutil.Until(t, "the Python client is queued", func() bool { return c.get("turn").Waiting == len(waiters)-1 })
 	}
@@ -121,7 +123,8 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 func TestRollingUpgradeKeepsMultiLocks(t *testing.T) {
 	t.Parallel()
 	forMultiReleases(t, func(t *testing.T, from release) {
-		oldProgram, c := from.program(t), startMixed(t, from, nil, nil)
+		oldProgram := from.program(t)
+		c := startMixed(t, from, nil, nil)
 		endpoints := strings.Join(c.grpc[:], ",")
 		awaitMultiLocks(t, from, endpoints)
 		holder := c.lock(oldProgram, "env", "--also", "pool", "--permits", "2", "--at-most", "1h")
@@ -180,7 +183,9 @@ func startMixed(t *testing.T, from release, node, client []string) *mixed {
 	t.Helper()
 	c := &mixed{t: t, from: from, node: node, client: client}
 	for i := range c.programs {
-		c.dirs[i], c.raft[i], c.grpc[i] = t.TempDir(), loopback.FreeAddr(), loopback.FreeAddr()
+		c.dirs[i] = t.TempDir()
+		c.raft[i] = loopback.FreeAddr()
+		c.grpc[i] = loopback.FreeAddr()
 	}
 	for i := range c.programs {
 		c.launch(i, from.program(t))

@@ -50,7 +50,8 @@ func TestTLSProgramAcquiresAndReleasesLock(t *testing.T) {
 
 func TestTokenProgramAcquiresAndReleasesLock(t *testing.T) {
 	testutil.Long(t)
-	dir, token := t.TempDir(), access.NewToken()
+	dir := t.TempDir()
+	token := access.NewToken()
 	accessFile := filepath.Join(dir, "access.yaml")
 	pkitest.Write(t, filepath.Join(dir, "nightly.token"), []byte(string(token)+"\n"))
 	pkitest.Write(t, accessFile, fmt.Appendf(nil, `identities:
@@ -82,7 +83,8 @@ func runProgram(t *testing.T, name, dir, literal, addr, want string) {
 		}
 		source = []byte(before + strconv.Quote(addr) + after)
 	}
-	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, name+".exe") // Windows needs the suffix
+	file := filepath.Join(dir, "main.go")
+	program := filepath.Join(dir, name+".exe") // Windows needs the suffix
 	if err := os.WriteFile(file, source, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +96,8 @@ func runProgram(t *testing.T, name, dir, literal, addr, want string) {
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, program)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir = dir
+	cmd.Stderr = &stderr
 	cmd.Env = append(cmd.Environ(), "SEMANODE_ENDPOINTS="+addr)
 	if out, err := cmd.Output(); err != nil || !strings.HasPrefix(string(out), want) {
 		t.Fatalf("%s printed %q with error %v, want %q\n%s", name, out, err, want, &stderr)
@@ -112,7 +115,8 @@ func runWithTLS(t *testing.T, name, dir string, control *access.Control) {
 	}
 	config := ca.Config(nil)
 	if control == nil {
-		config.ClientAuth, config.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
+		config.ClientAuth = tls.RequireAndVerifyClientCert
+		config.ClientCAs = ca.Pool()
 	}
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -68,7 +68,8 @@ func TestGateRejectsInvalidResource(t *testing.T) {
 // All handlers of a gate share its tokens. A handler may be wrapped twice by the same gate.
 func TestWrapSharesAndNests(t *testing.T) {
 	var gate fence.Gate
-	put, del := gate.Wrap(gate.Wrap(echoToken)), gate.Wrap(echoToken)
+	put := gate.Wrap(gate.Wrap(echoToken))
+	del := gate.Wrap(echoToken)
 	wantCode(t, "a put with 5", send(put, "/", "5"), 200)
 	wantCode(t, "a delete with 4", send(del, "/", "4"), 412)
 }
@@ -113,7 +114,8 @@ func newTestHandler(gate *fence.Gate) *testHandler {
 	req := &testHandler{entered: map[string]bool{}, ctx: map[string]context.Context{}, done: map[string]chan struct{}{}}
 	req.h = gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who := r.Header.Get("Who")
-		req.entered[who], req.ctx[who] = true, r.Context()
+		req.entered[who] = true
+		req.ctx[who] = r.Context()
 		<-req.done[who]
 	}))
 	return req

@@ -191,7 +191,8 @@ func FuzzHeader(tf *testing.F) {
 	}))
 	f.Fuzz(func(t *testing.T, text string) {
 		w := send(h, "/", text)
-		good, before := strings.Count(text, ",") <= 100, uint64(math.MaxUint64)
+		good := strings.Count(text, ",") <= 100
+		before := uint64(math.MaxUint64)
 		for i, part := range strings.Split(text, ",") {
 			number, err := strconv.ParseUint(part, 10, 64)
 			good = good && err == nil && number > 0 && strconv.FormatUint(number, 10) == part && (i == 0 || number < before)

@@ -82,7 +82,8 @@ func TestStalledUploadBehindTimeoutMiddleware(t *testing.T) {
 	}{
 		"context": {func(next http.Handler) http.Handler { return within(time.Minute, next) }, http.StatusOK},
 		"http.TimeoutHandler": {func(next http.Handler) http.Handler {
-			long, short := http.TimeoutHandler(next, time.Hour, ""), http.TimeoutHandler(next, testutil.Scale(50*time.Millisecond, time.Second), "")
+			long := http.TimeoutHandler(next, time.Hour, "")
+			short := http.TimeoutHandler(next, testutil.Scale(50*time.Millisecond, time.Second), "")
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.ContentLength < 0 { // the old request, which only the gate may end
 					long.ServeHTTP(w, r)

@@ -54,7 +54,8 @@ func TestFullMemoryReturns503(t *testing.T) {
 func TestOnlyDurableStoreSurvivesRestart(t *testing.T) {
 	t.Run("durable store", func(t *testing.T) {
 		disk := new(fence.Memory) // simulates a durable store
-		before, after := fence.Gate{Store: disk}, fence.Gate{Store: disk}
+		before := fence.Gate{Store: disk}
+		after := fence.Gate{Store: disk}
 		wantCode(t, "token 5", send(before.Wrap(echoToken), "/", "5"), 200)
 		wantCode(t, "token 4 after the restart", send(after.Wrap(echoToken), "/", "4"), 412)
 	})

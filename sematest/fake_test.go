@@ -58,7 +58,9 @@ var holders = map[string]func(t *testing.T, c *client.Client) context.Context{
 		return l.Context()
 	},
 	"isolate": func(t *testing.T, c *client.Client) context.Context {
-		began, end, ended := make(chan context.Context), make(chan struct{}), make(chan struct{})
+		began := make(chan context.Context)
+		end := make(chan struct{})
+		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
 			_, _ = sema.Isolate(context.Background(), c, "a", "holder", func(ctx context.Context, _ sema.Info) (int, error) {

@@ -23,7 +23,8 @@ func TestCountingSemaphore(t *testing.T) {
 		}
 		return l
 	}
-	first, second := lock(two), lock(two)
+	first := lock(two)
+	second := lock(two)
 	if _, err := f.TryLock(t.Context(), "exports", two); !errors.Is(err, sema.ErrHeld) {
 		t.Errorf("third TryLock with two permits = %v, want ErrHeld", err)
 	}

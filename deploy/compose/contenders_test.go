@@ -73,7 +73,8 @@ func (cs *contenders) enter(token uint64) {
 	}
 	now := time.Now()
 	cs.gap = max(cs.gap, now.Sub(cs.last))
-	cs.token, cs.last = token, now
+	cs.token = token
+	cs.last = now
 	cs.grants++
 }
 
@@ -87,7 +88,9 @@ func (cs *contenders) leave() {
 func (cs *contenders) reset() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.grants, cs.gap, cs.last = 0, 0, time.Now()
+	cs.grants = 0
+	cs.gap = 0
+	cs.last = time.Now()
 }
 
 // awaitProgress waits for ten more grants.

@@ -125,7 +125,9 @@ func (sh shell) run(commands string) string {
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, "sh", "-ec", commands)
-	cmd.Dir, cmd.Stderr, cmd.WaitDelay = sh.dir, &stderr, time.Second
+	cmd.Dir = sh.dir
+	cmd.Stderr = &stderr
+	cmd.WaitDelay = time.Second
 	cmd.Env = append(sh.env(), "PATH="+sh.dir+":"+os.Getenv("PATH"))
 	out, err := cmd.Output()
 	if err != nil {

@@ -39,7 +39,8 @@ func TestGrafanaProvisioning(t *testing.T) {
 	if len(sources.Datasources) != 1 || len(dashboards.Providers) != 1 || len(files) != 1 {
 		t.Fatalf("got data sources %+v, providers %+v and dashboards %v, want one of each", sources, dashboards, files)
 	}
-	source, provider := sources.Datasources[0], dashboards.Providers[0]
+	source := sources.Datasources[0]
+	provider := dashboards.Providers[0]
 	if _, port, _ := strings.Cut(source.URL, "http://prometheus:"); source.Type != "prometheus" || port == "" || !strings.HasSuffix(compose.Services["prometheus"].Ports[0], ":"+port) {
 		t.Errorf("data source %+v does not point to the Prometheus service", source)
 	}

@@ -95,7 +95,8 @@ func (p *project) killAndMove() {
 		}
 		return addr
 	}
-	nodes, before := []string{"n1", "n2", "n3"}, map[string]netip.Addr{}
+	nodes := []string{"n1", "n2", "n3"}
+	before := map[string]netip.Addr{}
 	for _, node := range nodes {
 		before[node] = address(node)
 	}

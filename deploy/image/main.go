@@ -136,7 +136,8 @@ func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 		return nil, nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture = "linux", settings["GOARCH"]
+	config.OS = "linux"
+	config.Architecture = settings["GOARCH"]
 	config.Created = v1.Time{Time: built}
 	config.Config = v1.Config{
 		User:       fmt.Sprint(user),

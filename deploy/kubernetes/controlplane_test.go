@@ -36,7 +36,9 @@ func startControlPlane(t *testing.T) *controlPlane {
 	}
 	c := &controlPlane{t: t, dir: t.TempDir()}
 	ports := freePorts(t, 3)
-	store, peer, api := "http://127.0.0.1:"+ports[0], "http://127.0.0.1:"+ports[1], "https://127.0.0.1:"+ports[2]
+	store := "http://127.0.0.1:" + ports[0]
+	peer := "http://127.0.0.1:" + ports[1]
+	api := "https://127.0.0.1:" + ports[2]
 
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -82,7 +84,8 @@ func (c *controlPlane) kubectl(stdin []byte, args ...string) ([]byte, error) {
 	var stderr bytes.Buffer
 	flags := []string{"--kubeconfig", c.path("kubeconfig"), "--cache-dir", c.path("cache"), "--request-timeout", "1m"}
 	cmd := exec.CommandContext(c.t.Context(), "kubectl", append(flags, args...)...)
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(stdin), &stderr
+	cmd.Stdin = bytes.NewReader(stdin)
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("kubectl %s: %w\n%s", strings.Join(args, " "), err, &stderr)

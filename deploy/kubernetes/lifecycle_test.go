@@ -43,7 +43,8 @@ func TestLifecycle(t *testing.T) {
 	h.run(h.docCommands("Upgrade the StatefulSet")[0])
 	step("upgraded")
 
-	more, fewer := h.docCommands("Scale the StatefulSet")[0], h.docCommands("Scale the StatefulSet")[1]
+	more := h.docCommands("Scale the StatefulSet")[0]
+	fewer := h.docCommands("Scale the StatefulSet")[1]
 	h.run(more)
 	h.awaitVoters(5)
 	step("scaled up")
@@ -51,7 +52,8 @@ func TestLifecycle(t *testing.T) {
 	h.awaitVoters(3)
 	step("scaled down")
 
-	lose, remove := h.docCommands("Replace a lost persistent volume")[0], h.docCommands("Replace a lost persistent volume")[1]
+	lose := h.docCommands("Replace a lost persistent volume")[0]
+	remove := h.docCommands("Replace a lost persistent volume")[1]
 	h.run(lose)
 	h.await(`kubectl -n sema logs semanode-1 | grep -q "waiting to join the cluster"`)
 	h.run(remove)

@@ -106,7 +106,8 @@ func TestSpreadAcrossTopologies(t *testing.T) {
 
 	for i, c := range cases {
 		t.Run(c.kustomization+"/"+c.name, func(t *testing.T) {
-			perMachine, perZone := map[string]int{}, map[string]int{}
+			perMachine := map[string]int{}
+			perZone := map[string]int{}
 			for j, m := range c.machines {
 				if name := machineName(namespace(i), j); placed[name] > 0 {
 					perMachine[name] = placed[name]
@@ -181,7 +182,9 @@ func (c topology) objects(namespace string, template corev1.PodTemplateSpec) []a
 
 	for i := range c.replicas {
 		pod := corev1.Pod{TypeMeta: kind("Pod"), Spec: *template.Spec.DeepCopy()}
-		pod.Name, pod.Namespace, pod.Labels = fmt.Sprintf("semanode-%d", i), namespace, template.Labels
+		pod.Name = fmt.Sprintf("semanode-%d", i)
+		pod.Namespace = namespace
+		pod.Labels = template.Labels
 		pod.Spec.NodeSelector = map[string]string{label: namespace}
 		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "data"}) // an emptyDir, which fits any machine
 		if i < len(running) {

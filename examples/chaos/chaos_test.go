@@ -71,7 +71,8 @@ func TestDetectionRate(t *testing.T) {
 	for language := range strings.SplitSeq(*languages, ",") {
 		e := prepare(t, language, semanode)
 		for variant, fenced := range variants {
-			name, counts := language+"/"+variant, make(map[int]int)
+			name := language + "/" + variant
+			counts := make(map[int]int)
 			exitCodes[name] = counts
 			for i := range *runs {
 				t.Run(fmt.Sprintf("%s/%d", name, i+1), func(t *testing.T) {
@@ -117,13 +118,15 @@ func pythonExample(t *testing.T, script string) example {
 
 // test runs "semanode chaos" once with flags on new data, verifies the result, and returns the exit code.
 func (e example) test(t *testing.T, semanode string, fenced bool, flags ...string) int {
-	dir, env := t.TempDir(), os.Environ()
+	dir := t.TempDir()
+	env := os.Environ()
 	if e.postgres != nil {
 		env = append(env, "DATABASE_URL="+e.postgres.createDatabase(t))
 	}
 	run := func(args []string) (string, int) {
 		cmd := exec.Command(args[0], args[1:]...)
-		cmd.Dir, cmd.Env = dir, env
+		cmd.Dir = dir
+		cmd.Env = env
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
@@ -135,7 +138,8 @@ func (e example) test(t *testing.T, semanode string, fenced bool, flags ...strin
 	args := slices.Concat([]string{semanode, "chaos", "--workers", "3", "--check", quote(e.check)}, flags, []string{"--"}, e.worker)
 	want := checkFailed
 	if fenced {
-		args, want = append(args, "--fence"), passed
+		args = append(args, "--fence")
+		want = passed
 	}
 	out, code := run(args)
 	if code != want {

@@ -61,7 +61,8 @@ func campaign(ctx context.Context, c *client.Client, me string, lead func(ctx co
 // there is no leader.
 func followLeader(ctx context.Context, c *client.Client, notify func(leader string)) error {
 	var view client.View
-	last, known := "", false
+	last := ""
+	known := false
 	for change, err := range c.Watch(ctx, "billing/leader") {
 		if err != nil {
 			return err
@@ -76,7 +77,8 @@ func followLeader(ctx context.Context, c *client.Client, notify func(leader stri
 		if leader != last || !known {
 			notify(leader)
 		}
-		last, known = leader, true
+		last = leader
+		known = true
 	}
 	return nil // not reached: a watch always ends with an error
 }

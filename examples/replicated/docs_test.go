@@ -67,9 +67,11 @@ func TestLockerRunsEachJobOncePerPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		periods := []time.Duration{6 * time.Hour, day, day, 7 * day, 28 * day, 365 * day}
-		locks, runs := sematest.New(t), make([]atomic.Int64, len(periods))
+		locks := sematest.New(t)
+		runs := make([]atomic.Int64, len(periods))
 		for range 3 {
-			c, scheduler := locks.NewClient(), startScheduler(t)
+			c := locks.NewClient()
+			scheduler := startScheduler(t)
 			for i, period := range periods {
 				countRuns(t, scheduler, period, &runs[i], onOneReplica(c, strconv.Itoa(i), period)...)
 			}
@@ -86,7 +88,8 @@ func TestLockerRunsEachJobOncePerPeriod(t *testing.T) {
 
 func TestElectorRunsImmediateJobOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks, runs := sematest.New(t), make([]atomic.Int64, 20)
+		locks := sematest.New(t)
+		runs := make([]atomic.Int64, 20)
 		for i := range 3 * len(runs) { // three replicas of each application
 			election, err := locks.NewClient().Campaign(t.Context(), strconv.Itoa(i/3), client.LockOptions{})
 			if err != nil {

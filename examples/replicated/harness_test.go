@@ -166,13 +166,16 @@ func (r *replica) must(err error) {
 
 func (r *replica) start() {
 	args := append([]string{"-id", r.id, "-data", r.dir, "-http", r.http, "-grpc", r.grpc}, r.args...)
-	process, exited := exec.Command(r.program, args...), make(chan struct{})
+	process := exec.Command(r.program, args...)
+	exited := make(chan struct{})
 	process.Env = append(os.Environ(), clockVariable+"="+r.clock)
 	process.Stderr = &r.log
 	commands, err := process.StdinPipe()
 	r.must(err)
 	r.must(process.Start())
-	r.process, r.commands, r.exited = process, commands, exited
+	r.process = process
+	r.commands = commands
+	r.exited = exited
 	go func() {
 		_ = process.Wait() // stop checks the exit status
 		close(exited)
@@ -280,7 +283,8 @@ func (r *replica) runs() (runs []jobRun) {
 
 // countRuns returns the number of runs of each job, and fails the test if a period ran twice.
 func (all replicas) countRuns() map[string]int {
-	counts, ranOn := map[string]int{}, map[[2]string]string{}
+	counts := map[string]int{}
+	ranOn := map[[2]string]string{}
 	for _, r := range all {
 		for _, run := range r.runs() {
 			key := [2]string{run.job, run.period}

@@ -162,7 +162,8 @@ func TestEmptyReplicaIsNotReadyUntilReplaced(t *testing.T) {
 // The cluster grows to five replicas and shrinks to three. In the end, only the added replicas are running.
 func TestLocksSurviveGrowingAndShrinking(t *testing.T) {
 	initial := startReplicas(t, longTTL, realClock, realClock, realClock)
-	all, running := slices.Clone(initial), slices.Clone(initial)
+	all := slices.Clone(initial)
+	running := slices.Clone(initial)
 	var held sema.Info
 	testutil.Must(t, all.admin(func(ctx context.Context, c *client.Client) (err error) {
 		held, err = c.Acquire(ctx, "held", "holder", time.Hour)
@@ -193,7 +194,8 @@ func TestLocksSurviveGrowingAndShrinking(t *testing.T) {
 		if !r.status().Voter {
 			t.Fatalf("%s is ready but not a voter", r.id)
 		}
-		all, running = append(all, r), append(running, r)
+		all = append(all, r)
+		running = append(running, r)
 	}
 	check()
 

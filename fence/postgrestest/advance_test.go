@@ -212,13 +212,15 @@ func TestSelectForUpdate(t *testing.T) {
 		err = tx.QueryRow(selectForUpdate, "report").Scan(&token)
 		return token, err
 	}
-	old, newer := db.begin(nil), db.begin(nil)
+	old := db.begin(nil)
+	newer := db.begin(nil)
 	_, errOld := lockRow(old)
 	_, errNew := lockRow(newer)
 	if errOld != sql.ErrNoRows || errNew != sql.ErrNoRows {
 		t.Errorf("selecting a missing row: got %v and %v, want ErrNoRows", errOld, errNew)
 	}
-	_, _ = old.Rollback(), newer.Rollback()
+	_ = old.Rollback()
+	_ = newer.Rollback()
 
 	db.holderWrites("first", 3)
 	newer = db.begin(nil)

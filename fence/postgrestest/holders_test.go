@@ -78,7 +78,8 @@ func TestConcurrentHoldersDoNotWait(t *testing.T) {
 // in the meantime, even if they always keep one open.
 func TestNewHolderWaitsForFormerHolders(t *testing.T) {
 	db := openForHolders(t)
-	former, concurrent := db.enters("5"), db.enters("6,5")
+	former := db.enters("5")
+	concurrent := db.enters("6,5")
 	done := make(chan error, 1)
 	go func() {
 		done <- fence.Postgres{DB: db.DB}.AdvanceFence(context.WithoutCancel(t.Context()), "report", "7,6")
@@ -122,7 +123,8 @@ func TestEnterAfterAStaleRead(t *testing.T) {
 func TestAdvanceActsAsExclusiveHolder(t *testing.T) {
 	db := openForHolders(t)
 	db.holderWrites("a token alone", 4)
-	first, second := db.enters("5"), db.enters("6,5")
+	first := db.enters("5")
+	second := db.enters("6,5")
 	exclusiveDone := startHolder(t, db, 8)
 	db.untilBlocked("the exclusive holder")
 	db.commit(first)

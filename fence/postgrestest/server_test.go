@@ -83,13 +83,15 @@ func start(bin string) (_ *server, err error) {
 	}
 	data := filepath.Join(dir, "data")
 	initdb := exec.Command(filepath.Join(bin, "initdb"), "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
-	initdb.SysProcAttr, initdb.Dir = as, dir
+	initdb.SysProcAttr = as
+	initdb.Dir = dir
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("initdb: %w\n%s", err, out)
 	}
 	s.cmd = exec.Command("/bin/sh", "-c", `dir=$0; "$@" & read -r _; kill -QUIT $!; wait $!; rm -rf "$dir"`, dir,
 		filepath.Join(bin, "postgres"), "-D", data, "-k", dir, "-F", "-c", "listen_addresses=", "-c", "logging_collector=off")
-	s.cmd.SysProcAttr, s.cmd.Dir = as, dir
+	s.cmd.SysProcAttr = as
+	s.cmd.Dir = dir
 	if s.in, err = s.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}

@@ -23,7 +23,8 @@ func Commands(t testing.TB, file, heading string) (blocks []string) {
 	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	for _, match := range block.FindAllStringSubmatch(section, -1) {
-		language, commands := match[1], match[2]
+		language := match[1]
+		commands := match[2]
 		if language == "console" {
 			commands = output.ReplaceAllString(commands, "")
 		}

@@ -41,9 +41,11 @@ func Histories(t *testing.T, n int, newResource func() func(Writer) bool, allowe
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range 2 * n {
-		listed, allowed := maxConcurrent, allowed
+		listed := maxConcurrent
+		allowed := allowed
 		if i%2 == 1 {
-			listed, allowed = 2, append([]string{LateAfterLater, LateTooMany}, allowed...)
+			listed = 2
+			allowed = append([]string{LateAfterLater, LateTooMany}, allowed...)
 		}
 		for violation, trace := range History(random, listed, newResource()) {
 			if !slices.Contains(allowed, violation) {
@@ -163,10 +165,12 @@ func (h *holder) weightAndPermits() (weight, permits int) {
 
 // fits reports whether the holders can hold the semaphore concurrently.
 func fits(holders ...*holder) bool {
-	sum, limit := 0, 1<<30
+	sum := 0
+	limit := 1 << 30
 	for _, h := range holders {
 		weight, permits := h.weightAndPermits()
-		sum, limit = sum+weight, min(limit, permits)
+		sum += weight
+		limit = min(limit, permits)
 	}
 	return sum <= limit
 }
