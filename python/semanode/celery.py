@@ -7,7 +7,8 @@ import logging
 import os
 import re
 import socket
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -15,7 +16,10 @@ from semanode._client import Client
 from semanode._errors import Denied, LockHeld
 from semanode._model import Hold
 
-_MAX_HOLD, _MAX_NAME_BYTES = timedelta(days=7), 512  # the cluster's limits
+_MAX_HOLD = timedelta(days=7)  # the cluster's limit
+_MAX_NAME_BYTES = 512  # the cluster's limit
+_DIGEST_LENGTH = 16
+_HELD_SHARE = 0.9  # of a period
 _MAX_SKEW = timedelta(minutes=1)
 _ROUNDING = timedelta(milliseconds=10)  # exceeds the rounding error of a hold time that the cluster reports
 _OWNER_TAG = " schedule="
@@ -27,7 +31,8 @@ class BeatMixin:
     """A mixin for a beat scheduler: `class Scheduler(BeatMixin, PersistentScheduler)`.
 
     A crontab entry has one lock for each period. Other entries have one lock, which is held for 90% of the period.
-    If that lock is still held under another schedule, a second lock, named after the new schedule, takes its place.
+    If that lock is still held under another schedule and would suppress a run, a second lock, named after the new
+    schedule, takes its place. Replicas with different intervals send at least 90% of the shortest interval apart.
     If the cluster is unreachable, beat logs an error after about 10 seconds, drops that run and continues.
 
     No lock lasts more than 7 days. With a longer period, a replica that is due over 7 days after another repeats the
@@ -50,22 +55,12 @@ class BeatMixin:
     def apply_entry(self, entry: Any, producer: Any = None) -> None:
         """Send a due task, unless another replica has sent it in this period."""
         try:
-            client = self.sema_client = self.sema_client or Client()
+            client = self.sema_client or Client()
+            self.sema_client = client
             run = _Run(entry)
             if run.hold > _MAX_HOLD + _MAX_SKEW and not hasattr(entry.schedule, "clocked_time"):
                 _logger.warning("the period of %s exceeds 7 days, so a late replica can repeat it", entry.name)
-            # Replicas of earlier versions take only the lock with this name, so it must not change.
-            name, hold = f"{self.sema_prefix}{entry.name}{run.suffix}", min(run.hold, _MAX_HOLD)
-            owner = f"{socket.gethostname()}:{os.getpid()}{_OWNER_TAG}{run.version}"
-            schedule_lock = client.lock(_valid_name(f"{name}/{run.version}"), wait=0, at_least=hold)
-            with schedule_lock, ExitStack() as stack:
-                schedule_lock._entry().unused = True  # no minimum hold time unless it replaces the other lock
-                try:
-                    stack.enter_context(client.lock(_valid_name(name), wait=0, at_least=hold, owner=owner))
-                except LockHeld as held:
-                    if not _was_rescheduled(client, _valid_name(name), run, held.holder):
-                        raise
-                    schedule_lock._entry().unused = False
+            with _lock_run(client, f"{self.sema_prefix}{entry.name}{run.suffix}", run):
                 super().apply_entry(entry, producer=producer)  # type: ignore[misc]
         except LockHeld as held:
             sender = held.holder.owner if held.holder else "another replica"
@@ -74,40 +69,101 @@ class BeatMixin:
             _logger.exception("could not get or keep the lock for %s, so the task may not have been sent", entry.name)
 
 
-def _was_rescheduled(client: Client, name: str, run: _Run, holder: Hold | None) -> bool:
-    """Report whether the entry's lock is held for another schedule. A refusal omits the holder's minimum hold time."""
-    if holder and holder.owner.endswith(_OWNER_TAG + run.version):
+@contextmanager
+def _lock_run(client: Client, name: str, run: _Run) -> Iterator[None]:
+    """Hold the locks for sending a run, or raise LockHeld if another replica has sent it or is about to.
+
+    The entry lock is `name`, and a schedule lock is `name/VERSION`. Both names must stay: 94fc6ebe takes only the
+    entry lock, and 2e654401 takes both. After a send, one of the two stays held as its record.
+    """
+    entry_name = _valid_name(name)
+    hold = min(run.hold, _MAX_HOLD)
+    owner = f"{socket.gethostname()}:{os.getpid()}{_OWNER_TAG}{run.version}"
+    schedule_lock = client.lock(_valid_name(f"{name}/{run.version}"), wait=0, at_least=hold, owner=owner)
+    with schedule_lock, ExitStack() as stack:
+        schedule_lock._entry().unused = True  # no minimum hold time unless it replaces the entry lock
+        own = schedule_lock.hold
+        for holder, version in _earlier_schedule_locks(client, name, own):
+            if not run.is_new_since(holder, version, own):
+                raise LockHeld("another schedule has this run", name=holder.name, holder=holder)
+        try:
+            stack.enter_context(client.lock(entry_name, wait=0, at_least=hold, owner=owner))
+        except LockHeld as held:
+            if not _was_rescheduled(client, entry_name, run, held.holder, own):
+                raise
+            schedule_lock._entry().unused = False
+        yield
+
+
+def _earlier_schedule_locks(client: Client, name: str, own: Hold) -> list[tuple[Hold, str]]:
+    """Return the entry's schedule locks that were granted before `own`, each with the version of its schedule.
+
+    Each replica acquires its schedule lock before it lists the others. Of two replicas that are due together, the one
+    with the higher token therefore sees the other's lock, unless the other has finished.
+    """
+    try:
+        states = list(client.list(_stem(f"{name}/")))
+    except Denied:  # without the read permission, a replica sends only under the entry lock
+        return []
+    found = []
+    for state in states:
+        for holder in state.holders:
+            version = _version_in(holder.owner) or holder.name[-_DIGEST_LENGTH:]  # 2e654401 does not tag this owner
+            same_entry = holder.name == _valid_name(f"{name}/{version}")
+            if same_entry and holder.token < own.token and not holder.expired:
+                found.append((holder, version))
+    return found
+
+
+def _was_rescheduled(client: Client, name: str, run: _Run, holder: Hold | None, own: Hold) -> bool:
+    """Report whether the entry lock is held for another run. A refusal omits the holder's minimum hold time."""
+    if holder and _version_in(holder.owner) == run.version:
         return False
     try:
-        return any(map(run.was_rescheduled_since, client.get(name).result().holders))
+        holders = client.get(name).result().holders
     except Denied:
         _logger.warning("cannot detect a changed schedule without the read permission for %s", name)
         return False
+    return any(run.is_new_since(holder, _version_in(holder.owner), own) for holder in holders)
+
+
+def _version_in(owner: str) -> str:
+    """Return the version of the schedule in a lock's owner. It is empty for a replica of 94fc6ebe."""
+    return owner.partition(_OWNER_TAG)[2]
 
 
 class _Run:
     """A due run of an entry: the suffix of its lock name, its minimum hold time, and the version of its schedule."""
 
     def __init__(self, entry: Any) -> None:
-        self._schedule = schedule = entry.schedule
+        schedule = entry.schedule
+        self._schedule = schedule
+        model = getattr(entry, "model", None)  # of django-celery-beat
+        self._start_time = getattr(model, "start_time", None)
         fields = [getattr(schedule, field, None) for field in _SCHEDULE_FIELDS]
-        fields.append(getattr(getattr(entry, "model", None), "start_time", None))  # of django-celery-beat
+        fields.append(self._start_time)
         self.version = _digest(repr([_canonical(field) for field in fields]))
         if hasattr(schedule, "remaining_delta"):
             # A restarted beat sends a missed crontab entry at any time in the period, so the lock must cover all of it
             # without blocking the next. It is named after the end of the period, on which all replicas agree.
             self._now, delta, _ = schedule.remaining_delta(schedule.now())
             self._end = (self._now + delta).astimezone(UTC)
-            self.suffix, self.hold = f"/until-{self._end:%Y-%m-%dT%H:%MZ}", self._end - self._now + _MAX_SKEW
+            self.suffix = f"/until-{self._end:%Y-%m-%dT%H:%MZ}"
+            self.hold: timedelta = self._end - self._now + _MAX_SKEW
         else:
             _, period = schedule.is_due(entry.last_run_at)  # a one-off entry may have none
-            self.suffix, self.hold = "", timedelta(seconds=0.9 * period) if period else _MAX_SKEW
+            self.suffix = ""
+            self.hold = timedelta(seconds=_HELD_SHARE * period) if period else _MAX_SKEW
 
-    def was_rescheduled_since(self, holder: Hold) -> bool:
-        """Report whether the holder of the entry's lock sent a different run, under another schedule."""
-        schedule, hold = self._schedule, holder.terms.at_least
-        version = holder.owner.partition(_OWNER_TAG)[2]
-        if version == self.version or not hold or not holder.created_at:
+    def is_new_since(self, holder: Hold, version: str, own: Hold) -> bool:
+        """Report whether this run differs from the one that `holder` sent under the schedule `version`.
+
+        Another version does not prove that, because each process may add its own jitter to a schedule.
+        `own` was granted for this run, and gives the time on the cluster's clock.
+        """
+        schedule = self._schedule
+        hold = holder.terms.at_least
+        if version == self.version or not hold or not holder.created_at or not own.created_at:
             return False
         sent = holder.created_at + (_MAX_SKEW / 2 if version else _MAX_SKEW)  # at the latest
         if self.suffix:  # two crontabs can have a run in common, so look for a due time after the holder's
@@ -115,14 +171,19 @@ class _Run:
                 sent = self._end + _MAX_SKEW - hold + _ROUNDING
             start, delta, _ = schedule.remaining_delta(sent.astimezone(self._now.tzinfo))
             return bool(start + delta <= self._now)
-        if version:
+        if hasattr(schedule, "clocked_time"):  # it is due only once, so a skipped run would never be made up for
+            return bool(version) or bool(schedule.clocked_time.timestamp() > sent.timestamp())
+        if self._start_time and self._start_time.timestamp() > sent.timestamp():
             return True
-        # A replica of an earlier version does not record its schedule.
-        if hasattr(schedule, "clocked_time"):
-            return bool(schedule.clocked_time > sent)
-        # A subclass may have periods longer than run_every.
-        plain = type(schedule).__module__ == "celery.schedules" and hasattr(schedule, "run_every")
-        return plain and bool(hold > 0.9 * schedule.run_every + _ROUNDING)
+        if hasattr(schedule, "event"):  # look for a solar event after the holder's
+            return bool(schedule.remaining_estimate(sent) <= timedelta())
+        # The periods of a subclass may vary, so only a version shows that its schedule has changed.
+        plain = type(schedule).__module__ == "celery.schedules"
+        if not version and not plain:
+            return False
+        suppresses_a_run = hold > self.hold / _HELD_SHARE
+        own_lock_would_have_ended = own.created_at - holder.created_at >= self.hold
+        return suppresses_a_run and own_lock_would_have_ended
 
 
 def _canonical(field: object) -> object:
@@ -132,12 +193,20 @@ def _canonical(field: object) -> object:
 
 def _valid_name(name: str) -> str:
     """Return a valid lock name unchanged. Shorten and clean any other, and append a digest that keeps it unique."""
-    clean = re.sub(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", "?", name).encode()
-    if len(clean) <= _MAX_NAME_BYTES and clean.decode() == name:
+    clean = _clean(name)
+    if len(clean.encode()) <= _MAX_NAME_BYTES and clean == name:
         return name
-    suffix = f"/{_digest(name)}"
-    return clean[: _MAX_NAME_BYTES - len(suffix)].decode(errors="ignore") + suffix
+    return f"{_stem(name)}/{_digest(name)}"
+
+
+def _stem(name: str) -> str:
+    """Return a prefix of `_valid_name(name + rest)` for any rest. It leaves space for a slash and a digest."""
+    return _clean(name).encode()[: _MAX_NAME_BYTES - 1 - _DIGEST_LENGTH].decode(errors="ignore")
+
+
+def _clean(name: str) -> str:
+    return re.sub(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", "?", name)
 
 
 def _digest(text: str) -> str:
-    return hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()[:16]
+    return hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()[:_DIGEST_LENGTH]

@@ -3,20 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import contextvars
+import dataclasses
 import functools
+import hashlib
 import inspect
+import itertools
 import logging
 import random
+import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from nodes import Nodes
-from servers.harness import require
+from servers.harness import require, wait_until
 from support import Network, cut, output_of
 
-from semanode import Client, Denied, InvalidRequest, LockHeld, SelfDeadlock, Unavailable, current_lock
+from semanode import Client, Denied, InvalidRequest, LockHeld, SelfDeadlock, Semaphore, Unavailable, current_lock
 from semanode.celery import BeatMixin
 from semanode.testing import FakeCluster, redirect
 
@@ -126,7 +134,10 @@ class Beat:
 
     def __init__(self) -> None:
         self.fake, self.now, self.sent = FakeCluster(), datetime(2030, 1, 1, tzinfo=UTC), 0
-        self.fake._memory._epoch += self.now - self.fake._memory.now()
+        memory = self.fake._memory
+        start = memory._offset
+        memory.clock = lambda: memory._offset - start  # moves only in advance
+        memory._epoch = self.now
 
     def advance(self, **duration: float) -> None:
         self.now += timedelta(**duration)
@@ -190,6 +201,26 @@ class ReleasedMixin:
         self.sema_client.once(lambda _: name, at_least=min(hold, timedelta(days=7)))(super().apply_entry)(entry)
 
 
+class DigestMixin:
+    """Takes the locks that the BeatMixin of 2e654401 takes for an interval, unless the holder is of 94fc6ebe."""
+
+    def apply_entry(self: Any, entry: Any, producer: Any = None) -> None:
+        interval = entry.schedule.run_every
+        version = hashlib.sha256(repr([interval] + [None] * 10).encode()).hexdigest()[:16]
+        name = f"beat/{entry.name}"
+        tag = f" schedule={version}"
+        schedule_lock = self.sema_client.lock(f"{name}/{version}", wait=0, at_least=0.9 * interval)
+        with contextlib.suppress(LockHeld), schedule_lock, contextlib.ExitStack() as stack:
+            schedule_lock._entry().unused = True
+            try:
+                stack.enter_context(self.sema_client.lock(name, wait=0, at_least=0.9 * interval, owner="host:1" + tag))
+            except LockHeld as held:
+                if held.holder.owner.endswith(tag):
+                    raise
+                schedule_lock._entry().unused = False
+            super().apply_entry(entry)
+
+
 def schedule_of(text: str) -> Any:
     """Parse "every MINUTES", "at MINUTES" after the start of the test, or the arguments of a crontab."""
     from celery.schedules import crontab
@@ -239,7 +270,7 @@ def test_beat_sends_an_unchanged_task_once_during_an_upgrade(
 
 @pytest.mark.parametrize(
     ("first", "schedules"),
-    [(ReleasedMixin, ("every 1440", "every 60")), (ReleasedMixin, ("0 0", "0 0,1")), (BeatMixin, ("at 1", "at 2"))],
+    [(ReleasedMixin, ("0 0", "0 0,1")), (BeatMixin, ("at 1", "at 2"))],
 )
 def test_beat_detects_rescheduling_on_real_nodes(
     beat: Beat, cluster: Nodes, name: str, first: type, schedules: tuple[str, str]
@@ -251,6 +282,236 @@ def test_beat_detects_rescheduling_on_real_nodes(
         for replica in replicas:
             replica.sema_client = client
             assert (replica.tick(), beat.sent) == (0, sent)
+
+
+@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin, DigestMixin])
+def test_beat_distinguishes_jitter_from_a_shorter_interval_on_real_nodes(
+    beat: Beat, cluster: Nodes, name: str, first: type
+) -> None:
+    client = Client(cluster.endpoints)
+
+    def send(seconds: float, mixin: type = BeatMixin) -> int:
+        replica = beat.scheduler(seconds, name, mixin)
+        replica.sema_client = client
+        return apply(beat, replica)
+
+    assert [send(86400, first), send(86407), send(86393), send(43200)] == [1, 0, 0, 0]
+    wait_until("the shorter interval has passed on the cluster's clock", lambda: send(0.01))
+
+
+def apply(beat: Beat, scheduler: Any) -> int:
+    """Treat the scheduler's entry as due, and return the number of tasks that it sent."""
+    (entry,) = scheduler.schedule.values()
+    entry.last_run_at = beat.now - timedelta(days=400)
+    before = beat.sent
+    scheduler.apply_entry(entry)
+    return beat.sent - before
+
+
+def simulate(beat: Beat, replicas: list[tuple[float, type]], duration: float, draw: random.Random) -> list[float]:
+    """Run replicas with the given intervals, which start together or apart. Return the times of their sends."""
+    due: list[tuple[float, int]] = []
+    for index, (interval, _) in enumerate(replicas):
+        start = draw.choice([0, draw.uniform(0, interval)])
+        due += [(start + run * interval, index) for run in range(1, int(duration / interval))]
+    schedulers = [beat.scheduler(interval, mixin=mixin) for interval, mixin in replicas]
+    origin = beat.now
+    sends = []
+    for offset, index in sorted(due):
+        beat.advance(seconds=max(0, offset - (beat.now - origin).total_seconds()))
+        if apply(beat, schedulers[index]):
+            sends.append(beat.now.timestamp())
+    return sends
+
+
+def gaps(sends: list[float]) -> list[float]:
+    return [later - earlier for earlier, later in itertools.pairwise(sends)]
+
+
+@pytest.mark.usefixtures("beat")
+@pytest.mark.parametrize("seed", range(12))
+def test_beat_with_small_jitter_sends_the_runs_that_94fc6ebe_sends(seed: int) -> None:
+    draw = random.Random(seed)
+    period = draw.choice([10, 300, 3600, 86400])
+    intervals = [period * draw.uniform(0.95, 1.05) for _ in range(4)]
+    released = [(interval, ReleasedMixin) for interval in intervals]
+    mixed = [(interval, draw.choice([BeatMixin, BeatMixin, ReleasedMixin])) for interval in intervals]
+    want = simulate(Beat(), released, 12 * period, random.Random(seed))
+    assert simulate(Beat(), mixed, 12 * period, random.Random(seed)) == want
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_beat_with_jitter_follows_each_new_interval_and_sends_once_per_period(beat: Beat, seed: int) -> None:
+    draw = random.Random(seed)
+    jitter = draw.choice([0, 0.002, 0.05, 0.4])
+    # The lock of the first send outlasts the test, as the lock of one shorter interval may outlast the next.
+    assert apply(beat, beat.scheduler(7 * 86400, mixin=draw.choice([BeatMixin, ReleasedMixin, DigestMixin]))) == 1
+    last_send = beat.now.timestamp()
+    earlier_intervals: list[float] = []
+    for period in draw.sample([10, 300, 3600, 21600], 3):
+        intervals = [period * draw.uniform(1 - jitter, 1 + jitter) for _ in range(3)]
+        changed = beat.now.timestamp()
+        sends = simulate(beat, [(interval, BeatMixin) for interval in intervals], 10 * period, draw)
+        assert len(sends) >= 3
+        assert sends[0] - last_send >= 0.899 * min(intervals + earlier_intervals)
+        assert min(gaps(sends)) >= 0.899 * min(intervals)
+        assert max(gaps([changed, *sends])) <= 2 * max(intervals)
+        last_send = sends[-1]
+        earlier_intervals = intervals
+
+
+@pytest.mark.parametrize("name", ["job", "x" * 490, "x" * 600, "a\n"], ids=len)
+@pytest.mark.parametrize("intervals", list(itertools.permutations([300, 303, 200])))
+def test_beat_sends_a_rescheduled_task_with_jitter_once(beat: Beat, name: str, intervals: tuple[int, ...]) -> None:
+    for entry in name, name + "/other":  # the locks of the second entry have the same prefix
+        assert apply(beat, beat.scheduler(86400, entry)) == 1
+    beat.advance(seconds=310)
+    for entry in name + "/other", name:
+        assert [apply(beat, beat.scheduler(interval, entry)) for interval in intervals] == [1, 0, 0]
+
+
+def test_beat_does_not_repeat_a_rescheduled_task_when_the_old_lock_ends(beat: Beat) -> None:
+    assert apply(beat, beat.scheduler(3600)) == 1
+    beat.advance(seconds=3235)
+    assert apply(beat, beat.scheduler(300)) == 1
+    beat.advance(seconds=10)
+    assert apply(beat, beat.scheduler(303)) == 0
+
+
+def test_beat_with_small_jitter_waits_for_the_lock_that_94fc6ebe_respects(beat: Beat) -> None:
+    sent = []
+    for pause, interval, mixin in (0, 3700, BeatMixin), (3300, 3600, BeatMixin), (60, 3650, ReleasedMixin):
+        beat.advance(seconds=pause)
+        sent.append(apply(beat, beat.scheduler(interval, mixin=mixin)))
+    assert sent == [1, 0, 1]
+
+
+def test_beat_ignores_the_expired_schedule_lock_of_a_crashed_replica(
+    beat: Beat, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with beat.fake.client().lock("beat/job/0123456789abcdef", at_least=270) as lock:
+        expired = dataclasses.replace(lock.hold, expired=True)
+    monkeypatch.setattr(Client, "list", lambda *_: [Semaphore(expired.name, (expired,))])
+    beat.advance(seconds=600)
+    assert apply(beat, beat.scheduler(303, "job")) == 1
+
+
+@pytest.mark.parametrize("rescheduled", [False, True])
+def test_beat_sends_once_if_replicas_with_jitter_see_each_others_locks(
+    beat: Beat, monkeypatch: pytest.MonkeyPatch, rescheduled: bool
+) -> None:
+    if rescheduled:
+        apply(beat, beat.scheduler(86400))
+        beat.advance(seconds=310)
+    replicas = [beat.scheduler(interval) for interval in (300, 303, 297)]
+    barrier = threading.Barrier(len(replicas), timeout=60)
+    original = Client.list
+
+    def list_together(client: Client, prefix: str) -> list[Semaphore]:
+        barrier.wait()
+        states = list(original(client, prefix))
+        barrier.wait()
+        return states
+
+    monkeypatch.setattr(Client, "list", list_together)
+    before = beat.sent
+    with ThreadPoolExecutor(len(replicas)) as pool:
+        list(pool.map(functools.partial(apply, beat), replicas))
+    assert beat.sent == before + 1
+
+
+@pytest.mark.parametrize("rescheduled", [False, True])
+@pytest.mark.parametrize("step", ["list", "lock"])
+def test_beat_sends_once_if_replicas_with_jitter_are_due_together(
+    beat: Beat, monkeypatch: pytest.MonkeyPatch, rescheduled: bool, step: str
+) -> None:
+    """The second replica runs while the first is about to list the schedule locks, or to take the entry lock."""
+    if rescheduled:
+        apply(beat, beat.scheduler(86400, "job"))
+        beat.advance(seconds=310)
+    first = beat.scheduler(300, "job")
+    waiting = [beat.scheduler(303, "job")]
+    original = getattr(Client, step)
+
+    def interleave(client: Client, name: str, **options: Any) -> Any:
+        if name in ("beat/job", "beat/job/") and waiting:
+            contextvars.Context().run(apply, beat, waiting.pop())
+        return original(client, name, **options)
+
+    monkeypatch.setattr(Client, step, interleave)
+    assert apply(beat, first) == 1  # includes the sends of the second replica
+    assert not waiting
+
+
+@pytest.mark.parametrize("rescheduled", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second", "interval"),
+    [
+        (BeatMixin, DigestMixin, 300),  # with jitter, the released replica would repeat the task
+        (DigestMixin, BeatMixin, 300),
+        (DigestMixin, BeatMixin, 303),
+        (DigestMixin, BeatMixin, 200),
+    ],
+)
+def test_beat_sends_once_with_a_replica_of_2e654401(
+    beat: Beat, rescheduled: bool, first: type, second: type, interval: int
+) -> None:
+    if rescheduled:
+        apply(beat, beat.scheduler(86400))
+        beat.advance(seconds=310)
+    assert apply(beat, beat.scheduler(300, mixin=first)) == 1
+    assert apply(beat, beat.scheduler(interval, mixin=second)) == 0
+
+
+@pytest.mark.parametrize("first", [BeatMixin, ReleasedMixin])
+@pytest.mark.parametrize(
+    ("interval", "start", "sent"),
+    [(86400, 600, 1), (86407, 600, 1), (86407, 0, 0), (86393, 0, 0), (86400, 7, 0), (86400, -7, 0), (86400, -9000, 0)],
+)
+def test_beat_sends_again_only_for_a_later_start_time(
+    beat: Beat, first: type, interval: int, start: int, sent: int
+) -> None:
+    origin = beat.now
+
+    def send(interval: int, start: int, mixin: type = BeatMixin) -> int:
+        replica = beat.scheduler(interval, "job", mixin)
+        replica.schedule["job"].model = SimpleNamespace(start_time=origin + timedelta(seconds=start))
+        return apply(beat, replica)
+
+    assert send(86400, 0, first) == 1
+    beat.advance(seconds=610)
+    assert [send(interval, start), send(interval + 3, start + 3)] == [sent, 0]
+
+
+def test_beat_sends_again_only_for_a_later_solar_event(beat: Beat) -> None:
+    from celery.schedules import BaseSchedule
+
+    class Solar(BaseSchedule):
+        """Has one event a day, like Celery's class, which needs the package ephem."""
+
+        def __init__(self, delay: float) -> None:
+            super().__init__()
+            self.event = datetime(2030, 1, 1, tzinfo=UTC) + timedelta(seconds=delay)
+
+        def is_due(self, last_run_at: datetime) -> tuple[bool, float]:
+            return True, 86400
+
+        def remaining_estimate(self, last_run_at: datetime) -> timedelta:
+            following = self.event if self.event > last_run_at else self.event + timedelta(days=1)
+            return following - beat.now
+
+    sent = []
+    for pause, delay in (0, 0), (7, 7), (3593, 3600), (7, 3607):
+        beat.advance(seconds=pause)
+        sent.append(apply(beat, beat.scheduler(Solar(delay))))
+    assert sent == [1, 0, 1, 0]
+
+
+def test_beat_sends_the_common_run_of_two_new_crontabs_once(beat: Beat) -> None:
+    beat.advance(minutes=60)
+    assert apply(beat, beat.scheduler(schedule_of("0,30 1"))) == 1
+    beat.advance(minutes=5)
+    assert [apply(beat, beat.scheduler(schedule_of(text))) for text in ("0,5,30 1", "5,30,45 1")] == [1, 0]
 
 
 def test_beat_sends_the_common_run_of_two_crontabs_once(beat: Beat) -> None:
@@ -297,10 +558,12 @@ def test_unchanged_schedule_keeps_one_lock_and_works_without_read_permission(
         raise Denied("no read permission")
 
     monkeypatch.setattr(Client, "get", deny)
+    monkeypatch.setattr(Client, "list", deny)
     replicas = [beat.scheduler(3600, "job", mixin) for mixin in (first, BeatMixin)]
     beat.advance(minutes=60)
     assert [(replica.tick(), beat.sent) for replica in replicas] == [(0, 1), (0, 1)]
     assert [record.levelname for record in caplog.records] == ([] if first is BeatMixin else ["WARNING"])
+    monkeypatch.undo()
     assert [state.name for state in beat.fake.client().list("beat/")] == ["beat/job"]
 
 
