@@ -48,9 +48,14 @@ func (c *conn) scriptJob(args [][]byte, find func() (*script.Script, resp.Value)
 	return newJob(rest, func(tx *keyspace.Tx) resp.Value {
 		holder := func() bool { return tx.LikelyHolds(rest[:count], rest[count:]) }
 		return c.withScriptSlot(holder, func() resp.Value {
+			tx.BeginScript()
 			reply, err := found.Run(rest[:count], rest[count:], tx.Call)
-			if tx.Unsupported != nil { // like every error reply, this discards the script's writes
-				return resp.Error("ERR " + tx.Unsupported.Error())
+			if gatewayErr := tx.GatewayError(); gatewayErr != nil {
+				// Any other script could have mistaken the error for success.
+				released := err == nil && !reply.IsError() && tx.OnlyReleased(rest)
+				if !released { // like every error reply, this discards the script's writes
+					return resp.Error("ERR " + gatewayErr.Error())
+				}
 			}
 			if err != nil {
 				c.server.metrics.limited("script")

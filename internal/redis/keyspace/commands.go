@@ -63,19 +63,6 @@ func (c Command) Run(tx *Tx, args [][]byte) resp.Value {
 	return reply
 }
 
-// Call runs a command for a script.
-func (tx *Tx) Call(args [][]byte) resp.Value {
-	command, ok := Lookup(Commands, args[0])
-	switch {
-	case !ok: // Redis probably has the command
-		err := tx.unsupported(fmt.Errorf("%s: %s", "Unknown Redis command called from script", Supported))
-		return resp.Error("ERR " + err.Error())
-	case !MatchesArity(command.Arity, args):
-		return resp.Error("ERR Wrong number of args calling Redis command from script")
-	}
-	return command.Run(tx, args)
-}
-
 // Lookup finds a name, in any case, in a table with lower-case keys of at most 16 bytes.
 func Lookup[T any](table map[string]T, name []byte) (entry T, ok bool) {
 	var lower [16]byte

@@ -1,7 +1,6 @@
 package keyspace
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -20,15 +19,7 @@ type Tx struct {
 	known view
 
 	tooManyKeys bool // a command failed with errTooManyKeys
-	// Unsupported is the first error of the run that Redis would not have returned, or nil. A script that was written
-	// for Redis does not expect it, so it must not be able to catch it.
-	Unsupported error
-}
-
-// unsupported records err, which may be nil, in tx.Unsupported and returns it.
-func (tx *Tx) unsupported(err error) error {
-	tx.Unsupported = cmp.Or(tx.Unsupported, err)
-	return err
+	script      scriptState
 }
 
 // view holds the state of the names of a swap, as its response returned them.
@@ -66,6 +57,9 @@ type key struct {
 	owner  string
 	ttl    time.Duration
 	newTTL bool // a command has set ttl
+
+	beforeScript lockState // when the current script began
+	deletedEarly bool      // the current script deleted the key before its first gateway error
 }
 
 // key returns the state of a Redis key and makes the transaction depend on it. If optimistic is true, the guess
@@ -106,6 +100,7 @@ func (tx *Tx) add(name string, optimistic bool) *key {
 			k.ttl = wire.NoTTL
 		}
 	}
+	k.beforeScript = k.state()
 	tx.keys = append(tx.keys, k)
 	return k
 }
