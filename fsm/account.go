@@ -163,7 +163,10 @@ func (st *state) allHolds() int { return st.held + st.tickets.unbacked }
 // unbackedHolds returns what a waiter with these options adds to allHolds. A waiter for one exclusive lock
 // adds nothing, because it is granted only when another hold ends.
 func unbackedHolds(t *sema.Terms) int {
-	if t == nil || t.Exclusive() && !isMulti(t) {
+	if t == nil {
+		return 0
+	}
+	if t.Exclusive() && !isMulti(t) {
 		return 0
 	}
 	return 1 + t.Also.Len()

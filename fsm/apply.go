@@ -284,7 +284,8 @@ func (st *state) touch(c *Command) Result {
 		return Result{Err: sema.ErrNotHeld}
 	}
 	h, m := s.lookup(c.Token)
-	if h == nil || m != nil && m.finished || h.state.has(swapFlag) {
+	finished := m != nil && m.finished
+	if h == nil || finished || h.state.has(swapFlag) {
 		return Result{Err: sema.ErrNotHeld}
 	}
 	if h.state.isCutOff(st.clock) && !failpoint.On(failpoint.RenewsPastCutoff) {

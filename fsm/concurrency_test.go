@@ -258,7 +258,8 @@ func readQueues(m *fsm.Machine, before *reading) error {
 		last = p
 	})
 	info, queue, held := m.Show(name, 1000)
-	if held && (info.Waiting != len(queue) || info.Token == 0 || len(queue) > 0 && queue[0].Position != 1) {
+	wrongPosition := len(queue) > 0 && queue[0].Position != 1
+	if held && (info.Waiting != len(queue) || info.Token == 0 || wrongPosition) {
 		disorder = fmt.Errorf("%+v with %d waiters", info, len(queue))
 	}
 	page := m.List("line/", "", 4*manyTickets, manyTickets)

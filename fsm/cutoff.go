@@ -62,7 +62,8 @@ func describeCutoff(info *sema.Info, h *hold, clock Time, wallOffset int64) {
 // stoppedBy returns [Result.Stopped] for a hold that ends now. A hold that expired or was released before
 // it reached its maximum was not stopped by it, however late it is removed.
 func (st *state) stoppedBy(h *hold, finished bool) sema.CutoffReason {
-	if h.state.has(revokedFlag) || !finished && h.state.isCutOff(min(st.clock, h.deadline)) {
+	reachedMaximum := !finished && h.state.isCutOff(min(st.clock, h.deadline))
+	if h.state.has(revokedFlag) || reachedMaximum {
 		return h.state.reason()
 	}
 	return 0

@@ -182,7 +182,8 @@ func (c *checker) follow(command fsm.Command, r fsm.Result) {
 		}
 		deadline, known := c.leases[e.Ended]
 		released := e.Ended == r.Ended && (command.Kind == fsm.Release || command.Kind == fsm.ForceRelease || command.Kind == fsm.Cancel)
-		if !known || !released && deadline > fsm.Time(c.now) {
+		endedEarly := !released && deadline > fsm.Time(c.now)
+		if !known || endedEarly {
 			c.t.Fatalf("%+v ended token %d (known: %v) with deadline %v at %v", command, e.Ended, known, time.Duration(deadline), c.now)
 		}
 		delete(c.leases, e.Ended)

@@ -100,8 +100,10 @@ func TestBytesMatchesHeapForGroups(t *testing.T) {
 			used := float64(heap() - before)
 			reported := float64(m.Bytes())
 			t.Logf("%.0f bytes each on the heap, %.0f reported", used/many, reported/many)
+			d := 100 * (reported/used - 1)
 			// A waiter is charged for its future hold.
-			if d := 100 * (reported/used - 1); d < -limit || d > limit && !strings.HasSuffix(name, "behind a lock") {
+			tooHigh := d > limit && !strings.HasSuffix(name, "behind a lock")
+			if d < -limit || tooHigh {
 				t.Errorf("the reported size differs from the heap by %+.0f%%", d)
 			}
 			runtime.KeepAlive(m)

@@ -80,7 +80,9 @@ func (m *swapModel) swap(c *fsm.Command) *fsm.SwapResult {
 	m.decided[c.Attempt.Seq] = false
 	for i, k := range m.keys(c) {
 		p := c.Swap.Steps[i]
-		if p.Token != k.Token || p.Deadline != 0 && p.Deadline != k.Deadline || k.Native && p.Action != fsm.SwapCheck {
+		wrongDeadline := p.Deadline != 0 && p.Deadline != k.Deadline
+		changesNative := k.Native && p.Action != fsm.SwapCheck
+		if p.Token != k.Token || wrongDeadline || changesNative {
 			return &fsm.SwapResult{Keys: m.keys(c)}
 		}
 	}
@@ -116,7 +118,9 @@ func (m *swapModel) apply(c *fsm.Command, got fsm.Result) error {
 		if !errors.Is(got.Err, sema.ErrNotHeld) {
 			return fmt.Errorf("renewal of a swap lock: got %v, want ErrNotHeld", got.Err)
 		}
-	case c.Kind != fsm.Expire || l.deadline == c.Deadline && l.deadline <= m.now:
+	case c.Kind != fsm.Expire:
+		m.end(c.Name)
+	case l.deadline == c.Deadline && l.deadline <= m.now:
 		m.end(c.Name)
 	}
 	return nil

@@ -119,10 +119,15 @@ func (st *state) decideMulti(c *Command) (Result, *hold) {
 func (st *state) firstBlocked(ml *multiLock, from int, number uint64) int {
 	for i := from; i < len(ml.parts); i++ {
 		s, ok := st.semaphores.get(ml.parts[i].Name)
-		if !ok || failpoint.On(failpoint.GrantsUnreserved) && i == len(ml.parts)-1 && s.group != nil && !ml.parts[i].Terms().Exclusive() {
+		if !ok {
 			continue
 		}
-		if head := s.queue.head(); head != nil && head.number < number || !s.fits(ml.termsAt(i)) {
+		if failpoint.On(failpoint.GrantsUnreserved) && i == len(ml.parts)-1 && s.group != nil && !ml.parts[i].Terms().Exclusive() {
+			continue
+		}
+		head := s.queue.head()
+		olderWaiter := head != nil && head.number < number
+		if olderWaiter || !s.fits(ml.termsAt(i)) {
 			return i
 		}
 	}
@@ -144,7 +149,10 @@ func (st *state) newNames(ml *multiLock) (n int) {
 func (st *state) lookMulti(ml *multiLock, now Time) (v View) {
 	for i, p := range ml.parts {
 		s, ok := st.semaphores.get(p.Name)
-		if !ok || s.queue.len() == 0 && s.fitsAt(ml.termsAt(i), now) {
+		if !ok {
+			continue
+		}
+		if s.queue.len() == 0 && s.fitsAt(ml.termsAt(i), now) {
 			continue
 		}
 		expired := s.expiredBlockers(ml.termsAt(i), now, 1)

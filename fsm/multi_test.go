@@ -189,7 +189,8 @@ func TestQuotasCountEveryName(t *testing.T) {
 			c := newChecker(t, fsm.MaxEffects)
 			c.acquire("C", holder)
 			r := c.acquire("M", "a b c/2", chargedTo(tc.account))
-			if tc.allowed != (r.Err == nil) || r.Err != nil && !errors.Is(r.Err, sema.ErrLimit) {
+			wrongError := r.Err != nil && !errors.Is(r.Err, sema.ErrLimit)
+			if tc.allowed != (r.Err == nil) || wrongError {
 				t.Fatalf("%+v behind %s: got error %v", tc, holder, r.Err)
 			}
 			if !tc.allowed {

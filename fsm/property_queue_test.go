@@ -51,7 +51,8 @@ func (r *replicas) shrinkQueue(t *rapid.T) {
 // drawTicketCommand sometimes turns c into a retry or cancellation of an existing ticket, sent by its
 // client or by a leader that has only the attempt.
 func (r *replicas) drawTicketCommand(t *rapid.T, c *fsm.Command) bool {
-	if c.Kind != fsm.Acquire && c.Kind != fsm.Release && c.Kind != fsm.Cancel || len(r.model.queues) == 0 || rapid.IntRange(0, 2).Draw(t, "of a ticket") > 0 {
+	otherKind := c.Kind != fsm.Acquire && c.Kind != fsm.Release && c.Kind != fsm.Cancel
+	if otherKind || len(r.model.queues) == 0 || rapid.IntRange(0, 2).Draw(t, "of a ticket") > 0 {
 		return false
 	}
 	name := rapid.SampledFrom(slices.Sorted(maps.Keys(r.model.queues))).Draw(t, "line")

@@ -342,7 +342,9 @@ func (r *replicas) checkLook(t *rapid.T, m *fsm.Machine, name string) {
 		if free || len(existing) < len(r.model.holds[name]) {
 			continue
 		}
-		if out := r.model.blockers(c); len(out) > 0 != (time.Duration(view.Deadline) <= now) || len(out) > 0 && view.Token != out[0].token {
+		out := r.model.blockers(c)
+		wrongToken := len(out) > 0 && view.Token != out[0].token
+		if len(out) > 0 != (time.Duration(view.Deadline) <= now) || wrongToken {
 			t.Fatalf("LookAs(%q, %+v) = %+v; want blockers %+v", name, terms, view, out)
 		}
 	}

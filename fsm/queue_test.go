@@ -164,7 +164,9 @@ func TestTicketsHaveOneEncoding(t *testing.T) {
 		"twice":                   {append(append(bytes.Clone(before), whole...), whole...), false},
 	} {
 		err := fsm.CheckSnapshot(bytes.NewReader(sealedSnapshot(c.records)))
-		if c.good && err != nil || !c.good && !errors.Is(err, fsm.ErrMalformed) {
+		unexpectedError := c.good && err != nil
+		wrongError := !c.good && !errors.Is(err, fsm.ErrMalformed)
+		if unexpectedError || wrongError {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -423,7 +423,10 @@ func (m *Machine) InTheWay(name string, now Time) (first Deadline, waits bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s, ok := m.state.semaphores.get(name)
-	if !ok || s.queue.len() == 0 || s.exclusive.token != 0 && !s.exclusive.state.has(multiFlag) {
+	if !ok || s.queue.len() == 0 {
+		return Deadline{}, false
+	}
+	if s.exclusive.token != 0 && !s.exclusive.state.has(multiFlag) {
 		return Deadline{}, false
 	}
 	if out := s.expiredBlockers(s.queue.first.terms(), now, 1); len(out) > 0 {

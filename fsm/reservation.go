@@ -143,8 +143,10 @@ func (st *state) reconsider(s *semaphore) {
 // ticket has a reservation.
 func (s *semaphore) settled() bool {
 	head := s.queue.head()
-	return head == nil ||
-		!s.fits(head.terms()) && (s.queue.reservations().newest() < head.number || failpoint.On(failpoint.NoRollBack))
+	if head == nil {
+		return true
+	}
+	return !s.fits(head.terms()) && (s.queue.reservations().newest() < head.number || failpoint.On(failpoint.NoRollBack))
 }
 
 // settle serves the queues that were passed to reconsider, the oldest head first. Each change of a name

@@ -100,7 +100,9 @@ func (d *snapshotDecoder) switchToCounting() {
 }
 
 func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint64, sum uint32) error {
-	if num < d.lastRecord || d.lastRecord == 0 && num != stateRecord || num == stateRecord && d.lastRecord != 0 {
+	isFirst := d.lastRecord == 0
+	isState := num == stateRecord
+	if num < d.lastRecord || isFirst != isState {
 		return malformed("snapshot record %d is out of order after %d", num, d.lastRecord)
 	}
 	if d.lastRecord <= semaphoreRecord && num > semaphoreRecord {
@@ -183,7 +185,8 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		case 2:
 			f.uint(&permits)
 		case 3:
-			if len(read) == membersPerRecord || permits != 0 && len(read) == 1 {
+			exceedsPermits := permits != 0 && len(read) == 1
+			if len(read) == membersPerRecord || exceedsPermits {
 				f.fail("too many holders for the permits or for one record")
 				break
 			}
@@ -201,7 +204,8 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		return malformed("semaphore %q has %d permits and %d holders", s.name, permits, len(read))
 	}
 	for _, m := range read {
-		if m.token == 0 || m.token > d.state.lastToken && !failpoint.On(failpoint.TokenReset) {
+		neverIssued := m.token > d.state.lastToken && !failpoint.On(failpoint.TokenReset)
+		if m.token == 0 || neverIssued {
 			return malformed("semaphore %q has invalid token %d (last token %d)", s.name, m.token, d.state.lastToken)
 		}
 		if m.state.reason() != 0 && d.state.level < LevelMulti {
@@ -273,7 +277,9 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		if d.countOnly {
 			continue
 		}
-		if last != nil && (last.finished && !m.finished || last.finished == m.finished && last.token >= m.token) {
+		activeAfterFinished := last != nil && last.finished && !m.finished
+		notAscending := last != nil && last.finished == m.finished && last.token >= m.token
+		if activeAfterFinished || notAscending {
 			return malformed("semaphore %q has token %d out of order after %d", s.name, m.token, last.token)
 		}
 		if m.finished && s.group.find(m.token) != nil {
@@ -471,14 +477,16 @@ func (d *snapshotDecoder) indexYoung() {
 // check verifies that r sorts after the previous client, and that its outcomes are ordered and
 // complete.
 func (r *clientRow) check(before clientRow) error {
-	ordered := before.generation < r.generation ||
-		before.generation == r.generation && bytes.Compare(before.id[:], r.id[:]) < 0
+	ordered := before.generation < r.generation
+	if before.generation == r.generation {
+		ordered = bytes.Compare(before.id[:], r.id[:]) < 0
+	}
 	if !ordered || r.id.IsZero() || r.generation > 1 {
 		return malformed("client %x of generation %d is invalid or out of order after %x", r.id, r.generation, before.id)
 	}
 	for i, o := range r.outcomes {
-		if !o.status.Valid() || o.seq < r.lowestOpen || o.seq-r.lowestOpen >= sema.MaxOpenAttempts ||
-			i > 0 && o.seq <= r.outcomes[i-1].seq {
+		outOfOrder := i > 0 && o.seq <= r.outcomes[i-1].seq
+		if !o.status.Valid() || o.seq < r.lowestOpen || o.seq-r.lowestOpen >= sema.MaxOpenAttempts || outOfOrder {
 			return malformed("client %x has invalid outcome %v for attempt %d (lowest open %d)", r.id, o.status, o.seq, r.lowestOpen)
 		}
 		if (o.status == sema.ForcedReleased) != (o.ended != nil) {

@@ -99,7 +99,10 @@ func (st *state) decideShared(c *Command, s *semaphore) (Result, *hold) {
 	case sawExpired:
 		mustRetry = true
 	}
-	if mustRetry || c.Token == NoHold && s.queue.len() == 0 && s.fits(c.Terms) {
+	if !mustRetry && c.Token == NoHold {
+		mustRetry = s.queue.len() == 0 && s.fits(c.Terms)
+	}
+	if mustRetry {
 		return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
 	}
 	return Result{Info: st.blockerInfo(s)}, nil

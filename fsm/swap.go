@@ -240,8 +240,12 @@ func (st *state) decideSwap(c *Command, r *SwapResult) error {
 	for i := range steps {
 		p := &steps[i]
 		k := &r.Keys[i]
-		expected := (p.Token == k.Token || p.Token == ReservedToken && k.Native) && (p.Deadline == 0 || p.Deadline == k.Deadline)
-		if !expected && !failpoint.On(failpoint.SwapUnchecked) || k.Native && p.Action != SwapCheck {
+		expectedNative := p.Token == ReservedToken && k.Native
+		expected := (p.Token == k.Token || expectedNative) && (p.Deadline == 0 || p.Deadline == k.Deadline)
+		if !expected && !failpoint.On(failpoint.SwapUnchecked) {
+			return nil
+		}
+		if k.Native && p.Action != SwapCheck {
 			return nil
 		}
 		if p.Creates() {
@@ -276,7 +280,10 @@ func (st *state) checkRevoked(p *SwapStep) error {
 		return nil
 	}
 	h := &s.exclusive
-	if st.swapDeadline(p.TTL) <= h.deadline || !h.state.isCutOff(st.clock) && p.TTL != NoTTL && p.TTL <= h.timeout {
+	if st.swapDeadline(p.TTL) <= h.deadline {
+		return nil
+	}
+	if !h.state.isCutOff(st.clock) && p.TTL != NoTTL && p.TTL <= h.timeout {
 		return nil
 	}
 	return &sema.CutoffError{Reason: sema.Revoked}
@@ -352,10 +359,18 @@ func (m *Machine) LookSwap(c *Command, now Time) (keys []KeyState, reclaims bool
 	defer m.mu.RUnlock()
 	for i := range keys {
 		s, ok := m.state.semaphores.get(c.Swap.Steps[i].Name)
-		if ok && (len(s.reclaimable(now, 1)) > 0 || s.group != nil && s.group.firstElapsed(now) != nil) {
+		if ok && s.hasRemovableHold(now) {
 			reclaims = true
 		}
 	}
 	m.state.readKeys(c, now, keys)
 	return keys, reclaims
+}
+
+// hasRemovableHold reports whether a swap would first remove a hold of s at the given time.
+func (s *semaphore) hasRemovableHold(now Time) bool {
+	if len(s.reclaimable(now, 1)) > 0 {
+		return true
+	}
+	return s.group != nil && s.group.firstElapsed(now) != nil
 }

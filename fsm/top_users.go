@@ -246,7 +246,12 @@ func commonPrefix(a, b string) string {
 
 // wordEnds reports whether a word ends before s[n]: after a separator, or before a number.
 func wordEnds(s string, n int) bool {
-	return n == len(s) || !isLetter(s[n-1]) && !isDigit(s[n-1]) || isLetter(s[n-1]) && isDigit(s[n])
+	if n == len(s) {
+		return true
+	}
+	afterSeparator := !isLetter(s[n-1]) && !isDigit(s[n-1])
+	beforeNumber := isLetter(s[n-1]) && isDigit(s[n])
+	return afterSeparator || beforeNumber
 }
 
 // firstWord returns the start of a name, up to and including the first separator, or up to the first
@@ -266,4 +271,4 @@ func firstWord(s string) string {
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 // isLetter treats every non-ASCII byte as a letter, so that no UTF-8 sequence is split.
-func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' || c >= 0x80 }
+func isLetter(c byte) bool { return ('a' <= c|0x20 && c|0x20 <= 'z') || c >= 0x80 }

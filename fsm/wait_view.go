@@ -206,8 +206,9 @@ func (b *viewBuilder) claim(name string, t *sema.Terms) deadlock.Claim {
 // addBlockers adds the waiters that have reserved s or are in its queue, up to the given ticket number.
 func (b *viewBuilder) addBlockers(s *semaphore, newest uint64) {
 	rs := s.queue.reservations()
+	blocksBriefly := rs == nil && !b.pinned[s.name]
 	// The order of the queue is irrelevant if one hold blocks all waiters, or if nothing can block them for long.
-	if b.visited[s.name] || s.exclusive.token != 0 || rs == nil && !b.pinned[s.name] {
+	if b.visited[s.name] || s.exclusive.token != 0 || blocksBriefly {
 		return
 	}
 	b.visited[s.name] = true

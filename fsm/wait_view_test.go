@@ -259,7 +259,9 @@ func TestDeadlocksMatchSimulation(t *testing.T) {
 				moved := slices.ContainsFunc(rest.requests, func(r nestedRequest) bool { // they may have formed another deadlock
 					return !r.done && rest.m.QueueOf(r.id()) != w.m.QueueOf(r.id())
 				})
-				if !moved && len(rest.deadlocks()) > 0 || !multi && len(rest.doomed(nil)) > 0 {
+				stillDeadlocked := !moved && len(rest.deadlocks()) > 0
+				stillDoomed := !multi && len(rest.doomed(nil)) > 0
+				if stillDeadlocked || stillDoomed {
 					t.Fatalf("seed %d: %d is a bystander in %v:%v", seed, members[i], members, w)
 				}
 			}
