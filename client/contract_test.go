@@ -229,7 +229,8 @@ func TestNothingIsRenewedAfterAFailedConfirmation(t *testing.T) {
 		time.AfterFunc(2*c.ttl, c.occupy())
 		c.state.Intercept(func(_ context.Context, req any, apply func() error) error {
 			release, isRelease := req.(transport.ReleaseRequest)
-			if _, touch := req.(transport.TouchRequest); touch || isRelease && release.Token == 0 {
+			releaseByAttempt := isRelease && release.Token == 0
+			if _, touch := req.(transport.TouchRequest); touch || releaseByAttempt {
 				return sema.ErrDenied
 			}
 			return apply()

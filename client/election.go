@@ -236,7 +236,10 @@ func (e *Election) Leader(ctx context.Context) (owner string, err error) {
 // After an error the term has ended too, but the next one may begin only when the TTL has passed.
 func (e *Election) Resign(ctx context.Context, token uint64) error {
 	lock := e.latest()
-	if lock == nil || lock.Token() != token || lock.lease.Check() && time.Until(lock.Deadline()) <= 0 {
+	if lock == nil || lock.Token() != token {
+		return nil
+	}
+	if lock.lease.Check() && time.Until(lock.Deadline()) <= 0 {
 		return nil
 	}
 	if err := lock.Unlock(ctx); !errors.Is(err, sema.ErrLost) {

@@ -98,7 +98,13 @@ func (n *node) close() error {
 
 // usable reports whether n should be used even though other nodes are available. nodes.mu must be held.
 func (n *node) usable(now time.Time) bool {
-	return !n.hungUntil.After(now) && (n.connected() || !n.silent() && !n.avoidUntil.After(now))
+	if n.hungUntil.After(now) {
+		return false
+	}
+	if n.connected() {
+		return true
+	}
+	return !n.silent() && !n.avoidUntil.After(now)
 }
 
 // nodes tracks the known nodes of the cluster and selects one for each try.

@@ -102,7 +102,10 @@ func (h *poolHints) round(ctx context.Context, pause time.Duration, members []st
 		}
 		start := rand.N(len(members)) // otherwise a broken member whose jobs fail fast would get every job
 		for _, name := range slices.Concat(members[start:], members[:start]) {
-			if hint := h.take(); hint != "" && !yield(hint) || !yield(name) {
+			if hint := h.take(); hint != "" && !yield(hint) {
+				return
+			}
+			if !yield(name) {
 				return
 			}
 		}

@@ -184,7 +184,10 @@ func TestLockIsRecoveredAfterProxyErrors(t *testing.T) {
 			if err := next(); err != nil || granted == 0 {
 				t.Errorf("%s: token %d, then %v", name, granted, err)
 			}
-			if holder := node.Holder(name).Token; name == "acquired" && holder != granted || name == "released" && holder != 0 {
+			holder := node.Holder(name).Token
+			notHeld := name == "acquired" && holder != granted
+			stillHeld := name == "released" && holder != 0
+			if notHeld || stillHeld {
 				t.Errorf("%s: token %d was granted, but the holder has token %d", name, granted, holder)
 			}
 		}
@@ -218,7 +221,8 @@ func testRejectEverything(t *testing.T, code codes.Code, unary bool, node *testN
 		all.Go(func() {
 			err := call(t.Context()) // no deadline
 			unknown := errors.Is(err, sema.ErrOutcomeUnknown)
-			if unknown == errors.Is(err, sema.ErrNoLeader) || unknown && readOnly[what] {
+			unknownForRead := unknown && readOnly[what]
+			if unknown == errors.Is(err, sema.ErrNoLeader) || unknownForRead {
 				t.Errorf("%s: %v", what, err)
 			}
 			if !unknown && unary && !readOnly[what] && what != "remove" { // RemoveNode starts with a read

@@ -61,7 +61,10 @@ func newResolver(cfg Config, onResolved func([]address)) *nameResolver {
 // refresh starts a background lookup on first use, and again when known nodes fail. nodes.mu must be
 // held.
 func (n *nameResolver) refresh(failed bool) {
-	if n == nil || n.busy || !n.began.IsZero() && (!failed || time.Since(n.began) < lookupInterval) {
+	if n == nil || n.busy {
+		return
+	}
+	if !n.began.IsZero() && (!failed || time.Since(n.began) < lookupInterval) {
 		return
 	}
 	n.began = time.Now()
@@ -97,7 +100,8 @@ func (n *nameResolver) resolve() {
 			known = answer
 			n.known[endpoint] = answer
 		}
-		if len(answer) > 0 && !multipleHosts(answer) || failpoint.On(failpoint.OneAddress) {
+		singleHost := len(answer) > 0 && !multipleHosts(answer)
+		if singleHost || failpoint.On(failpoint.OneAddress) {
 			continue // connecting to the name is enough
 		}
 		_, port, _ := net.SplitHostPort(endpoint)

@@ -108,7 +108,10 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 // may report that it has passed before the local timer fires.
 func expired(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+	if ctx.Err() != nil {
+		return true
+	}
+	return ok && !time.Now().Before(deadline)
 }
 
 func timedOut(err error) bool {
@@ -139,7 +142,8 @@ func (t *retryState) record(ctx context.Context, addr string, err error) {
 // backOff sleeps before the next try. It returns early if ctx is done or the client is closed.
 func (t *retryState) backOff(ctx context.Context) {
 	budget := t.budget
-	if t.kind == renewCall || t.kind == waitCall && t.maybeApplied { // a delay could cost a lock or a queue position
+	mayBeQueued := t.kind == waitCall && t.maybeApplied
+	if t.kind == renewCall || mayBeQueued { // a delay could cost a lock or a queue position
 		budget = nil
 	}
 	if t.failingSince.IsZero() {

@@ -147,7 +147,9 @@ func combine(views []view) (_ sema.ClusterStatus, source *node) {
 	}
 	for _, v := range views {
 		st.Disagreements = append(st.Disagreements, v.disagreements(st)...)
-		st.OtherCluster = st.OtherCluster || v.ClusterID != "" && v.ClusterID != st.ClusterID
+		if v.ClusterID != "" && v.ClusterID != st.ClusterID {
+			st.OtherCluster = true
+		}
 	}
 	return st, best.node
 }

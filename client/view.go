@@ -28,7 +28,8 @@ type View struct {
 // keeps its previous contents, and Apply returns false, until the full state has been received
 // again.
 func (v *View) Apply(change sema.Change) (upToDate bool) {
-	if change.Restart || v.semaphores == nil && v.next == nil {
+	firstChange := v.semaphores == nil && v.next == nil
+	if change.Restart || firstChange {
 		v.next = map[string]sema.Semaphore{}
 	}
 	current := v.semaphores
