@@ -142,7 +142,8 @@ func (t *admissionTest) stallLog() (resume func()) {
 func (t *admissionTest) expectHolder(token uint64, waiting int) {
 	t.Helper()
 	info, err := t.leader.Get(t.Context(), "job")
-	if err != nil && !errors.Is(err, sema.ErrNotFound) || info.Token != token || info.Waiting != waiting {
+	failed := err != nil && !errors.Is(err, sema.ErrNotFound)
+	if failed || info.Token != token || info.Waiting != waiting {
 		t.Fatalf("got token %d, %d waiters and error %v; want token %d and %d waiters",
 			info.Token, info.Waiting, err, token, waiting)
 	}

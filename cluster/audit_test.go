@@ -86,7 +86,9 @@ func TestInsecureDoesNotAcceptTokens(t *testing.T) {
 				c.Insecure = true
 				c.InsecureTokens = tokens
 			})
-			if _, err := h.clientAs(worker).Acquire(testContext(t), "a/1", "o", time.Minute); tokens != (err == nil) || !tokens && !errors.Is(err, sema.ErrUnauthenticated) {
+			_, err := h.clientAs(worker).Acquire(testContext(t), "a/1", "o", time.Minute)
+			wrongError := !tokens && !errors.Is(err, sema.ErrUnauthenticated)
+			if tokens != (err == nil) || wrongError {
 				t.Errorf("InsecureTokens=%v: unexpected result %v", tokens, err)
 			}
 		}

@@ -182,7 +182,8 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	}
 	if !req.Stale && !failpoint.On(failpoint.StaleReads) {
 		info, err := b.propose(ctx, fsm.Command{Kind: fsm.Query, Name: req.Name, Token: req.Token})
-		if err != nil || req.Line == 0 && req.Holders == 0 {
+		infoOnly := req.Line == 0 && req.Holders == 0
+		if err != nil || infoOnly {
 			return wire.GetResult{Info: info}, b.readError(ctx, err)
 		}
 	}

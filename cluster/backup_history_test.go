@@ -71,7 +71,8 @@ func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker
 			acquired.rejected = true
 		}
 		h.end(acquired, info.Token, err)
-		if err != nil || acquired.rejected || !shared && i%3 == 1 {
+		staysHeld := !shared && i%3 == 1
+		if err != nil || acquired.rejected || staysHeld {
 			continue
 		}
 		released := h.begin(name, true, info.Token)

@@ -215,7 +215,8 @@ func TestConvertIsKilled(t *testing.T) {
 	convert(t, dir, to)
 	full := time.Since(begun)
 	moved := map[bool]int{}
-	for i := 0; i < *kills || moved[false] == 0 && i < *kills+20; i++ {
+	needsExtraKill := func(i int) bool { return moved[false] == 0 && i < *kills+20 }
+	for i := 0; i < *kills || needsExtraKill(i); i++ {
 		if i >= *kills {
 			full /= 2 // Every kill came too late so far.
 		}

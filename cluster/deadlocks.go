@@ -21,7 +21,8 @@ func (b backend) Deadlocks(ctx context.Context, req wire.DeadlocksRequest) ([]se
 	return l.Deadlocks(func(name string) bool {
 		// Within is sorted and none of it starts with another, so only the last prefix up to name can match.
 		i, exact := slices.BinarySearch(req.Within, name)
-		within := len(req.Within) == 0 || exact || i > 0 && strings.HasPrefix(name, req.Within[i-1])
+		extendsPrefix := i > 0 && strings.HasPrefix(name, req.Within[i-1])
+		within := len(req.Within) == 0 || exact || extendsPrefix
 		return within && strings.HasPrefix(name, req.Prefix)
 	}), nil
 }

@@ -52,7 +52,9 @@ func waitUnder(ctx context.Context, c *client.Client, owner, name string, opts c
 // want checks the report that the waiter has last received. An empty text means none.
 func (w *nestedWait) want(t *testing.T, text string) {
 	t.Helper()
-	if got := w.deadlock.Load(); (got == nil) != (text == "") || got != nil && got.String() != deadlockText(text) {
+	got := w.deadlock.Load()
+	wrongText := got != nil && got.String() != deadlockText(text)
+	if (got == nil) != (text == "") || wrongText {
 		t.Errorf("the waiter's deadlock is %v, want %q", got, text)
 	}
 }

@@ -130,7 +130,8 @@ func TestForceReleaseAllSurvivesLeaderChange(t *testing.T) {
 			testutil.Until(t, "the release has started", func() bool { return leader.AppliedIndex() >= first+3 })
 			leave(h, leader)
 			got := <-done
-			if got.err != nil || got.ended.Holds > jobs || got.ended.Holds < jobs && !got.ended.AtLeast {
+			undercounted := got.ended.Holds < jobs && !got.ended.AtLeast
+			if got.err != nil || got.ended.Holds > jobs || undercounted {
 				t.Errorf("%+v", got)
 			}
 			if left, err := c.CountHolds(testContext(t), "jobs/"); err != nil || left.Count != 0 {

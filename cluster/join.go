@@ -249,7 +249,8 @@ func (n *Node) requestJoin(ctx context.Context) error {
 	r := n.record.get()
 	index, err := n.announce(ctx, n.joinAddrs(), false)
 	keepTrying := len(n.cfg.Peers) > 0 // keep retrying until the old membership is removed, since the configuration will not change
-	if errors.Is(err, sema.ErrMembership) && !keepTrying || errors.Is(err, sema.ErrInvalid) {
+	rejected := errors.Is(err, sema.ErrMembership) && !keepTrying
+	if rejected || errors.Is(err, sema.ErrInvalid) {
 		return &permanentError{err}
 	}
 	if err != nil {

@@ -50,7 +50,8 @@ func (w *leaderWatcher) get() (leader sema.Leader, changed <-chan struct{}) {
 func (w *leaderWatcher) AwaitLeader(ctx context.Context, failed sema.Leader) (sema.Leader, error) {
 	for {
 		leader, changed := w.get()
-		if leader.ID != failed.ID || failed.Term != 0 && leader.Term > failed.Term {
+		laterTerm := failed.Term != 0 && leader.Term > failed.Term
+		if leader.ID != failed.ID || laterTerm {
 			failed = sema.Leader{} // that term is over, so the same node is acceptable if it is re-elected
 		}
 		if leader.ID != "" && leader.ID != failed.ID {

@@ -113,7 +113,8 @@ func TestUnreadableNamesAreHidden(t *testing.T) {
 		hidden := also(sema.HiddenName, "a/other").Also
 		wantHidden := func(what string, info sema.Info, err error) {
 			t.Helper()
-			if err != nil || info.Sharing().Also != hidden && info.WaitingFor() != sema.HiddenName {
+			nothingHidden := info.Sharing().Also != hidden && info.WaitingFor() != sema.HiddenName
+			if err != nil || nothingHidden {
 				t.Errorf("%s: got also %v, waiting for %q, %v, want a hidden name", what, info.Sharing().Also, info.WaitingFor(), err)
 			}
 		}

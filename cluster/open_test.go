@@ -66,8 +66,8 @@ func TestOpenRejectsInvalidSetup(t *testing.T) {
 				node.Close()
 				t.Fatal("Open succeeded")
 			}
-			if !strings.Contains(err.Error(), c.want) || errors.Is(err, sema.ErrInvalid) != c.invalid ||
-				!c.invalid && strings.Contains(err.Error(), "\n") { // Only configuration errors may have several lines.
+			extraLines := !c.invalid && strings.Contains(err.Error(), "\n") // Only configuration errors may have several lines.
+			if !strings.Contains(err.Error(), c.want) || errors.Is(err, sema.ErrInvalid) != c.invalid || extraLines {
 				t.Fatalf("got error %q, want %q with ErrInvalid=%t", err, c.want, c.invalid)
 			}
 		})

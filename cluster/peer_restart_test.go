@@ -27,7 +27,8 @@ func TestStartingNodeDoesNotReportPeersAsNonMembers(t *testing.T) {
 		testutil.Until(t, "the node is ready", func() bool { return len(node.Unready()) == 0 })
 		for line := range strings.Lines(h.logs.String()[before:]) {
 			probe := strings.Contains(line, "read peer handshake") // a follower may probe the leader's port without a handshake
-			if strings.Contains(line, "not a member") || strings.Contains(line, "rejected a ") && !probe {
+			rejected := strings.Contains(line, "rejected a ") && !probe
+			if strings.Contains(line, "not a member") || rejected {
 				t.Errorf("a member was reported as a non-member: %s", line)
 			}
 		}

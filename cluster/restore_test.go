@@ -155,7 +155,9 @@ func TestRestoreDropsPrefixes(t *testing.T) {
 		}
 		leader := fresh.leader()
 		for name, held := range map[string]bool{"jobs": true, "job": true, "tn": true, "jobs/1": false, "jobs/2": false, "tmp/a": false, "tmp/b": false} {
-			if _, err := leader.Get(t.Context(), name); held != (err == nil) || err != nil && !errors.Is(err, sema.ErrNotFound) {
+			_, err := leader.Get(t.Context(), name)
+			wrongError := err != nil && !errors.Is(err, sema.ErrNotFound)
+			if held != (err == nil) || wrongError {
 				t.Errorf("%s: want held=%v, got error %v", name, held, err)
 			}
 		}
@@ -365,7 +367,9 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 	} {
 		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers}
 		_, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(alteredBackup(t, file, tc.change, tc.falsify)))
-		if tc.want == "" && err != nil || tc.want != "" && (!errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), tc.want)) {
+		unexpectedError := tc.want == "" && err != nil
+		wrongError := tc.want != "" && (!errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), tc.want))
+		if unexpectedError || wrongError {
 			t.Errorf("altered %s: want %q, got %v", tc.name, tc.want, err)
 		}
 	}

@@ -60,8 +60,9 @@ func TestRevokeIsAuthorizedForwardedAndAudited(t *testing.T) {
 		}
 		audited := false
 		for line := range strings.Lines(s.logs.String()) {
-			audited = audited || strings.Contains(line, "lock revoked") &&
-				strings.Contains(line, "=worker") && strings.Contains(line, "grace=1m0s")
+			if strings.Contains(line, "lock revoked") && strings.Contains(line, "=worker") && strings.Contains(line, "grace=1m0s") {
+				audited = true
+			}
 		}
 		if !audited {
 			t.Error("the audit log has no entry with the identity and the grace period")

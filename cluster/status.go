@@ -29,7 +29,9 @@ func (n *Node) Leader() sema.Leader {
 	term := n.raft.CurrentTerm() // read first: if both change in between, the watcher is woken and calls Leader again
 	addr, id := n.raft.KnownLeader()
 	switch {
-	case id == "" || id == n.serverID() && !n.IsLeader():
+	case id == "":
+		return sema.Leader{}
+	case id == n.serverID() && !n.IsLeader(): // elected, but not serving yet
 		return sema.Leader{}
 	case id == n.serverID():
 		return sema.Leader{ID: n.cfg.ID, RaftAddr: string(addr), GRPCAddr: n.GRPCAddr(), Term: term}

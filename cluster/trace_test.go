@@ -84,7 +84,9 @@ func TestTraceSpansClientFollowerAndLeader(t *testing.T) {
 						t.Errorf("%s: %s is %q, want %q", s.Name(), key, got.AsString(), want)
 					}
 				}
-				if method, _ := attrs.Value("rpc.method"); s.Name() != "pass on" && !strings.HasSuffix(s.Name(), "/"+method.AsString()) || method.AsString() == "" {
+				method, _ := attrs.Value("rpc.method")
+				differsFromName := s.Name() != "pass on" && !strings.HasSuffix(s.Name(), "/"+method.AsString())
+				if differsFromName || method.AsString() == "" {
 					t.Errorf("%s: wrong method %q", s.Name(), method.AsString())
 				}
 				if code, has := attrs.Value("rpc.grpc.status_code"); !has || (code.AsInt64() == 0) != (s.Status().Description == "") {
@@ -105,7 +107,8 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 			var all []string
 			for _, s := range spans {
 				p := spanPath(spans, s)
-				if p == w || strings.HasPrefix(w, " > ") && strings.HasSuffix(p, w) {
+				matchesSuffix := strings.HasPrefix(w, " > ") && strings.HasSuffix(p, w)
+				if p == w || matchesSuffix {
 					return nil
 				}
 				all = append(all, p)

@@ -50,7 +50,8 @@ func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
 				"at the same time: start, upgrade or remove (semanode remove) the missing members",
 				"missing", strings.Join(outdated, ", "))
 		}
-		if silent == 0 && lowest <= l.Level() || time.Now().After(responseDeadline) {
+		conclusive := silent == 0 && lowest <= l.Level()
+		if conclusive || time.Now().After(responseDeadline) {
 			l.SetOutdated(outdated)
 		}
 		if !wakeup.Sleep(ctx, period) {

@@ -157,7 +157,8 @@ func (f *file) walk(id uint64, from, below []byte, depth int) error {
 func (f *file) elements(data, from, below []byte, depth int) error {
 	count := int(order.Uint16(data[10:]))
 	branch := order.Uint16(data[8:]) == branchFlag
-	if branch && count == 0 || headerLen+count*elementLen > len(data) {
+	emptyBranch := branch && count == 0
+	if emptyBranch || headerLen+count*elementLen > len(data) {
 		return fmt.Errorf("invalid element count %d", count)
 	}
 	keys := make([][]byte, count)
@@ -179,9 +180,10 @@ func (f *file) elements(data, from, below []byte, depth int) error {
 		}
 		keys[i] = data[begin : begin+uint64(keySize)]
 		values[i] = data[begin+uint64(keySize):][:valueSize]
-		outOfOrder := i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0 || from != nil && bytes.Compare(keys[i], from) < 0 ||
-			below != nil && bytes.Compare(keys[i], below) >= 0
-		if outOfOrder {
+		notAscending := i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0
+		tooLow := from != nil && bytes.Compare(keys[i], from) < 0
+		tooHigh := below != nil && bytes.Compare(keys[i], below) >= 0
+		if notAscending || tooLow || tooHigh {
 			return fmt.Errorf("element %d is out of order", i)
 		}
 	}

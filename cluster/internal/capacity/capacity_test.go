@@ -116,7 +116,8 @@ func TestFullErrorHidesOtherClients(t *testing.T) {
 		names   bool
 	}{{nil, true}, {&fsm.Account{Identity: "billing"}, true}, {&fsm.Account{Identity: "nightly"}, false}} {
 		text := r.fullMemory(&fsm.Command{Account: c.account}, 9, 10, largest).Error()
-		if strings.Contains(text, "billing") != c.names || c.account != nil && strings.Contains(text, "bills/") {
+		leaksPrefix := c.account != nil && strings.Contains(text, "bills/")
+		if strings.Contains(text, "billing") != c.names || leaksPrefix {
 			t.Errorf("%+v got error: %s", c.account, text)
 		}
 	}

@@ -64,7 +64,8 @@ func (t *Tracker) Check(c *fsm.Command, used uint64) *Shortage {
 // it names that client only to itself.
 func (t *Tracker) fullMemory(c *fsm.Command, used, limit uint64, largest *largestClient) error {
 	e := &sema.FullError{Of: "memory for locks", Used: used, Most: limit, Advice: t.advice(c, largest)}
-	if largest != nil && (c.Account == nil && !t.accessControl || largest.matches(c)) {
+	unrestricted := c.Account == nil && !t.accessControl
+	if largest != nil && (unrestricted || largest.matches(c)) {
 		e.By = largest.String()
 		e.Share = largest.share
 	}

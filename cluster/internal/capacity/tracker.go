@@ -67,7 +67,9 @@ func (t *Tracker) StateLimit() uint64 { return t.maxState.Load() }
 func (t *Tracker) IsShort(used uint64) bool {
 	limit := t.maxState.Load()
 	largest := t.largest.Load()
-	return limit > 0 && used >= limit/100*fullUntil || largest != nil && largest.capped
+	nearlyFull := limit > 0 && used >= limit/100*fullUntil
+	shareUsedUp := largest != nil && largest.capped
+	return nearlyFull || shareUsedUp
 }
 
 // Least returns the limit for the state, and the member whose memory determines it.

@@ -71,7 +71,10 @@ func (r *Raft) campaign(ctx context.Context, leader raft.ServerAddress, id raft.
 		return true
 	}
 	last := r.lastHeard()
-	if !r.winsPreVote(ctx, c) || c.ahead > 0 && r.trans.filter.hasSupported(turn) {
+	if !r.winsPreVote(ctx, c) {
+		return false
+	}
+	if c.ahead > 0 && r.trans.filter.hasSupported(turn) {
 		return false
 	}
 	// Raft starts the election even if there is a leader by then, so nothing slow may follow this

@@ -78,7 +78,10 @@ func (r *Raft) isLeaderGone(ctx context.Context, leader raft.ServerAddress) bool
 	almost := timeout - 2*silence // a candidate may have last heard from the leader slightly earlier than this node
 	for ctx.Err() == nil {
 		now, _ := r.LeaderWithID()
-		if state := r.State(); now != leader || state != raft.Follower && (state != raft.Candidate || leader == "") {
+		state := r.State()
+		candidateWithLeader := state == raft.Candidate && leader != ""
+		following := state == raft.Follower || candidateWithLeader
+		if now != leader || !following {
 			return false // for a candidate that has a leader, see hasStaleLeader
 		}
 		last := r.lastHeard()

@@ -86,7 +86,9 @@ func TestRaftLogLevels(t *testing.T) {
 	} {
 		out.Reset()
 		log.Error(tc.msg, "error", tc.err)
-		if got := out.String(); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+		got := out.String()
+		unexpectedOutput := tc.want == "" && got != ""
+		if !strings.Contains(got, tc.want) || unexpectedOutput {
 			t.Errorf("%s: %v is logged as %q, want %q", tc.msg, tc.err, got, tc.want)
 		}
 	}

@@ -34,6 +34,9 @@ func (t *Transport) hasMoved(id raft.ServerID, addr raft.ServerAddress) bool {
 
 // LacksMembership reports whether this node has certainly not received the membership that was committed at the index.
 func (r *Raft) LacksMembership(index uint64) bool {
+	if index > r.LastIndex() {
+		return true
+	}
 	var e raft.Log
-	return index > r.LastIndex() || r.log.GetLog(index, &e) == nil && e.Type != raft.LogConfiguration
+	return r.log.GetLog(index, &e) == nil && e.Type != raft.LogConfiguration
 }

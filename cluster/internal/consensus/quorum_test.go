@@ -73,7 +73,9 @@ func TestFollowersCommitWithoutSlowLeader(t *testing.T) {
 			if !l.await("n2", 1, c.index) {
 				t.Errorf("await returned false for entry %d", c.index)
 			}
-			if d := time.Since(began); d > c.want || c.want == time.Second && d < c.want/2 {
+			d := time.Since(began)
+			tooEarly := c.want == time.Second && d < c.want/2
+			if d > c.want || tooEarly {
 				t.Errorf("entry %d took %v, want %v", c.index, d, c.want)
 			}
 		}

@@ -34,7 +34,8 @@ func explainPermission(dir string, err error) error {
 			}
 			return fmt.Errorf("%w: %s belongs to user %d, but this process runs as user %d: %s", err, path, owner, self, fix)
 		}
-		if statErr == nil && !strings.HasPrefix(path, filepath.Clean(dir)+"/") || path == filepath.Dir(path) {
+		existsOutside := statErr == nil && !strings.HasPrefix(path, filepath.Clean(dir)+"/")
+		if existsOutside || path == filepath.Dir(path) {
 			return err
 		}
 	}

@@ -96,7 +96,11 @@ func (f BootstrapRecord) Check() error {
 	if err != nil {
 		return fmt.Errorf("peers %q: %v", f.Peers, err) // not wrapped, so that it is not mistaken for an invalid setting
 	}
-	if member.ValidatePeers(peers) != nil || !f.Joined && member.ValidateFounder(f.NodeID, peers) != nil {
+	valid := member.ValidatePeers(peers) == nil
+	if valid && !f.Joined {
+		valid = member.ValidateFounder(f.NodeID, peers) == nil
+	}
+	if !valid {
 		return fmt.Errorf("invalid peers for node %q: %q", f.NodeID, f.Peers)
 	}
 	if f.Joined && f.Incarnation == (member.Incarnation{}) {
@@ -108,7 +112,8 @@ func (f BootstrapRecord) Check() error {
 	if f != f.WithClusterID() {
 		return fmt.Errorf("cluster ID %q does not match the peers", f.ClusterID)
 	}
-	if f != f.withStore(f.Store()) || f.LogStore != WAL && f.LogStore != BoltDB && f.LogStore != "" {
+	unknownStore := f.LogStore != WAL && f.LogStore != BoltDB && f.LogStore != ""
+	if f != f.withStore(f.Store()) || unknownStore {
 		return fmt.Errorf("invalid log store %q for format %d", f.LogStore, f.Format)
 	}
 	return nil
@@ -132,7 +137,8 @@ func (f BootstrapRecord) WithClusterID() BootstrapRecord {
 // incarnations of all initial members, so a member that lost its disk cannot bootstrap the same cluster
 // again, even if no other node is there to reject it. founded is false until bootstrapping is complete.
 func (f BootstrapRecord) Cluster() (id [16]byte, founded bool) {
-	if f.ClusterID == "" || f.Founders == "" && !f.IsMember() {
+	bootstrapping := f.Founders == "" && !f.IsMember()
+	if f.ClusterID == "" || bootstrapping {
 		return id, false
 	}
 	base, err := hex.DecodeString(f.ClusterID)
@@ -152,7 +158,8 @@ func (f BootstrapRecord) IsMember() bool {
 	if f.Joined {
 		return f.Bootstrapped
 	}
-	return f.Founders != "" || f.Bootstrapped && f.Incarnation == (member.Incarnation{}) // predates incarnations
+	predatesIncarnations := f.Bootstrapped && f.Incarnation == (member.Incarnation{})
+	return f.Founders != "" || predatesIncarnations
 }
 
 // ServerID returns this node's ID in raft's configuration.

@@ -78,7 +78,8 @@ func (r *ReadOnlyLog) GetLog(index uint64, entry *raft.Log) (err error) {
 		return raft.ErrLogNotFound
 	}
 	for _, info := range r.table.Segments {
-		if index < info.BaseIndex || !info.SealTime.IsZero() && index > info.MaxIndex {
+		afterSegment := !info.SealTime.IsZero() && index > info.MaxIndex
+		if index < info.BaseIndex || afterSegment {
 			continue
 		}
 		if r.current.info.ID != info.ID {

@@ -54,7 +54,8 @@ func (f *filter) readable(name string) bool {
 
 func matchesName[T string | []byte](f *filter, name T) bool {
 	for _, p := range f.prefixes {
-		if (len(name) == len(p) || len(name) > len(p) && !f.exact) && string(name[:len(p)]) == p {
+		mayExtend := len(name) > len(p) && !f.exact
+		if (len(name) == len(p) || mayExtend) && string(name[:len(p)]) == p {
 			return true
 		}
 	}
@@ -64,7 +65,8 @@ func matchesName[T string | []byte](f *filter, name T) bool {
 func (f *filter) wantsName(name []byte) bool { return matchesName(f, name) }
 
 func (f *filter) overlaps(b bounds) bool {
-	return b.firstGrant <= f.until && b.lastEnd >= f.since && (f.token == 0 || b.firstToken <= f.token && f.token <= b.lastToken)
+	spansToken := b.firstToken <= f.token && f.token <= b.lastToken
+	return b.firstGrant <= f.until && b.lastEnd >= f.since && (f.token == 0 || spansToken)
 }
 
 // mayOverlap is like overlaps for stored bounds, whose lastEnd may be that of a minimum hold time.
@@ -89,9 +91,14 @@ func (f *filter) matchesSummary(s *summary) bool {
 		s.owners = nil
 		s.moreOwners = true
 	}
-	return f.mayOverlap(s.bounds) &&
-		(matchesName(f, s.Name) ||
-			s.Prefix && slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })) &&
+	if !f.mayOverlap(s.bounds) {
+		return false
+	}
+	nameMatches := matchesName(f, s.Name)
+	if !nameMatches && s.Prefix {
+		nameMatches = slices.ContainsFunc(f.prefixes, func(p string) bool { return strings.HasPrefix(p, s.Name) })
+	}
+	return nameMatches &&
 		(s.moreOwners || slices.ContainsFunc(s.owners, func(owner string) bool { return strings.Contains(owner, f.owner) }))
 }
 

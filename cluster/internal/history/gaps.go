@@ -52,7 +52,8 @@ func withGap(gaps []gap, g gap) []gap {
 			}
 			previous[g.Reason] = i
 		}
-		if second == 0 || distance > 0 && len(gaps) <= maxGaps {
+		fewAndDisjoint := distance > 0 && len(gaps) <= maxGaps
+		if second == 0 || fewAndDisjoint {
 			return gaps
 		}
 		gaps[first].To = max(gaps[first].To, gaps[second].To)

@@ -35,7 +35,10 @@ func (k key) less(o key) bool {
 	if k.end != o.end {
 		return k.end < o.end
 	}
-	return k.token < o.token || k.token == o.token && k.part < o.part
+	if k.token != o.token {
+		return k.token < o.token
+	}
+	return k.part < o.part
 }
 
 func (k key) String() string { return fmt.Sprintf("%d.%d.%d", k.end, k.token, k.part) }

@@ -56,7 +56,9 @@ func (r *ranking) prune(table map[string]*sema.Usage) {
 	slices.Sort(scores)
 	r.floor = scores[len(scores)/2]
 	for name, u := range table {
-		if score := r.score(u); score < r.floor || score == r.floor && len(table) > maxRanked/2 {
+		score := r.score(u)
+		surplusTie := score == r.floor && len(table) > maxRanked/2
+		if score < r.floor || surplusTie {
 			delete(table, name)
 		}
 	}

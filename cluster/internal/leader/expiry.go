@@ -115,7 +115,9 @@ func (l *Leader) trackResult(c *fsm.Command, r *fsm.Result) {
 	if r.Swap != nil {
 		l.trackSwap(c, r.Swap)
 	}
-	if r.Finished && r.Ended == 0 || c.Kind == fsm.Revoke && r.Err == nil {
+	keptForMinimum := r.Finished && r.Ended == 0
+	revoked := c.Kind == fsm.Revoke && r.Err == nil
+	if keptForMinimum || revoked {
 		l.deadlines.remove(c.Token)
 		l.finalDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})
 	}

@@ -110,7 +110,10 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 			}
 		}
 		busy := errors.Is(err, raft.ErrEnqueueTimeout) || errors.Is(err, sema.ErrOverloaded)
-		if ctx.Err() != nil || !busy && r.State() != raft.Leader {
+		if ctx.Err() != nil {
+			return nil, err
+		}
+		if !busy && r.State() != raft.Leader {
 			return nil, err
 		}
 		if !busy {

@@ -127,7 +127,8 @@ type completedEntry struct {
 
 // isFull reports whether the next entry must wait for an earlier one to complete.
 func (f *inFlight) isFull() bool {
-	return f.count == maxEntriesInFlight || f.count > 0 && f.commands >= smallCommands
+	enoughCommands := f.count > 0 && f.commands >= smallCommands
+	return f.count == maxEntriesInFlight || enoughCommands
 }
 
 // add tracks an entry that was just proposed. The caller must have checked isFull.
@@ -230,7 +231,8 @@ func (l *Leader) nextEntry() *entry {
 }
 
 func reclaimsExpired(c *fsm.Command) bool {
-	return c.Kind == fsm.Expire || c.Kind == fsm.Swap || c.Kind == fsm.Acquire && c.Token != 0
+	replacesHolder := c.Kind == fsm.Acquire && c.Token != 0
+	return c.Kind == fsm.Expire || c.Kind == fsm.Swap || replacesHolder
 }
 
 // proposeEntry submits an entry to Raft. The caller must then call completeEntry: whatever its commands are, their

@@ -41,7 +41,8 @@ func (l *Leader) quotasReached(c *fsm.Command) (q reachedQuotas) {
 		return q
 	}
 	added := c.MaxNewLocks() + int(max(0, l.pendingBytes.Load())/capacity.MinAcquireBytes)
-	if a.Holds != 0 || a.Tickets != 0 && c.Wait {
+	limitsWait := a.Tickets != 0 && c.Wait
+	if a.Holds != 0 || limitsWait {
 		usage := machine.Usage(a.Identity)
 		q.holds = a.Holds != 0 && usage.Holds+usage.Tickets+added > int(a.Holds)
 		q.tickets = a.Tickets != 0 && c.Wait && usage.Tickets+added > int(a.Tickets)

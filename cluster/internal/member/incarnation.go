@@ -27,7 +27,9 @@ func NewIncarnation() (i Incarnation) {
 // ParseIncarnation is the inverse of [Incarnation.String].
 func ParseIncarnation(s string) (i Incarnation, err error) {
 	b, err := hex.DecodeString(s)
-	if copy(i[:], b); err != nil || len(b) != 0 && (len(b) != len(i) || i == Incarnation{}) {
+	copy(i[:], b)
+	malformed := len(b) != 0 && (len(b) != len(i) || i == Incarnation{})
+	if err != nil || malformed {
 		return Incarnation{}, fmt.Errorf("invalid incarnation %q: want %d hexadecimal digits, not all zero", s, 2*len(i))
 	}
 	return i, nil

@@ -76,7 +76,8 @@ func ValidateFounder(id string, peers []Peer) error {
 func ValidateID(field, id string) error {
 	ok := len(id) >= 1 && len(id) <= 64
 	for _, r := range id {
-		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
+		alphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
+		ok = ok && (alphanumeric || strings.ContainsRune("._-", r))
 	}
 	if !ok {
 		return Invalid(field, id, "an ID of 1 to 64 characters from a-z A-Z 0-9 . _ -")
@@ -95,7 +96,8 @@ func validateAddr(field, addr string, listens bool) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil {
 		n, err := strconv.ParseUint(port, 10, 16)
-		if err == nil && (listens || host != "" && n > 0) {
+		dialable := host != "" && n > 0
+		if err == nil && (listens || dialable) {
 			return nil
 		}
 	}

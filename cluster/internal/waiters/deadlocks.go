@@ -36,7 +36,8 @@ func (ws *Registry) MarkLeaving(waiters []deadlock.Waiter) {
 	defer ws.mu.Unlock()
 	for i := range waiters {
 		w := ws.byAttempt[waiters[i].Attempt]
-		waiters[i].Leaving = w == nil || w.call == nil && now.Sub(w.leftAt) >= pollGap
+		disconnected := w != nil && w.call == nil && now.Sub(w.leftAt) >= pollGap
+		waiters[i].Leaving = w == nil || disconnected
 	}
 }
 

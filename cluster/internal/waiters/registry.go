@@ -390,7 +390,10 @@ func (ws *Registry) ReportPositions(holder sema.Info, places []fsm.Place) (watch
 	for _, p := range places {
 		w := ws.byAttempt[AttemptID(p.Attempt)]
 		outdated := ws.isOutdated(w)
-		if w == nil || w.call == nil || !w.call.wantsPositions && !outdated {
+		if w == nil || w.call == nil {
+			continue
+		}
+		if !w.call.wantsPositions && !outdated {
 			continue
 		}
 		watching++

@@ -117,7 +117,10 @@ func (r *reader) partOf(m *changeMessage) (needed wire.EncodedChange) {
 // match it.
 func (r *reader) watches(name string) bool {
 	i, found := slices.BinarySearch(r.prefixes, name)
-	return found || i > 0 && strings.HasPrefix(name, r.prefixes[i-1])
+	if found {
+		return true
+	}
+	return i > 0 && strings.HasPrefix(name, r.prefixes[i-1])
 }
 
 // emit sends a change. Until the full state has been sent, it combines small changes into larger
