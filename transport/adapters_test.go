@@ -120,7 +120,8 @@ func TestAdaptersCheckPermissions(t *testing.T) {
 				before := len(a.leader.Requests())
 				send(testContext(t), call)
 				executed := len(a.leader.Requests()) > before
-				if executed != (want == nil) || want != nil && !errors.Is(call.Err, want) {
+				wrongError := want != nil && !errors.Is(call.Err, want)
+				if executed != (want == nil) || wrongError {
 					t.Errorf("%v of %s: executed = %v, error = %v; want error %v", m, call.Name, executed, call.Err, want)
 				}
 			}

@@ -297,7 +297,8 @@ func TestDenialRevealsNothing(t *testing.T) {
 		for _, token := range []access.Token{shipping, unknownToken, ""} {
 			client := g.client(token)
 			for method, call := range namedCalls {
-				if method == "Status" || method == "List" || method == "TouchAll" && token == shipping {
+				authenticatedTouchAll := method == "TouchAll" && token == shipping
+				if method == "Status" || method == "List" || authenticatedTouchAll {
 					continue
 				}
 				held := call(testContext(t), client, "billing/h")
@@ -308,8 +309,9 @@ func TestDenialRevealsNothing(t *testing.T) {
 					t.Errorf("%s: got %v for a held name and %v for a free one, want the same denial", method, held, free)
 				}
 				var err error = transport.ErrorFromStatus(held)
-				if token == shipping && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), "lacks the right")) ||
-					token != shipping && !errors.Is(err, sema.ErrUnauthenticated) {
+				notDenied := token == shipping && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), "lacks the right"))
+				notUnauthenticated := token != shipping && !errors.Is(err, sema.ErrUnauthenticated)
+				if notDenied || notUnauthenticated {
 					t.Errorf("%s: %v", method, err)
 				}
 			}

@@ -102,7 +102,9 @@ func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 				}
 				received := g.Requests()[before:]
 				err := transport.ErrorFromStatus(c.Err)
-				if !matchesError(err, step.err) || step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received) || step.err != nil && len(received) > 0 {
+				wrongAttempt := step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received)
+				forwardedDespiteError := step.err != nil && len(received) > 0
+				if !matchesError(err, step.err) || wrongAttempt || forwardedDespiteError {
 					t.Errorf("%s %s: %v, and the backend received %+v; want error %v or attempt %v", step.what, adapter, err, received, step.err, step.received)
 				}
 			}

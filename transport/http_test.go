@@ -504,7 +504,8 @@ func TestHTTPConnectionTimeouts(t *testing.T) {
 			})
 			_ = client.SetReadDeadline(start.Add(time.Hour))
 			response, _ := io.ReadAll(client) // until the server closes the connection
-			if took := time.Since(start); took != tc.after || !strings.HasPrefix(string(response), tc.response) || tc.response == "" && len(response) > 0 {
+			unexpectedResponse := tc.response == "" && len(response) > 0
+			if took := time.Since(start); took != tc.after || !strings.HasPrefix(string(response), tc.response) || unexpectedResponse {
 				t.Errorf("%s: closed after %v with response %q", tc.name, took, response)
 			}
 			_ = client.Close()

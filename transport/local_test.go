@@ -103,7 +103,8 @@ func TestLocalMatchesServer(t *testing.T) {
 				if received := backend.requests(); len(received) != 1 || !reflect.DeepEqual(received, wireReceived) {
 					t.Errorf("%s: the backend received %+v in process and %+v over gRPC", x.method, received, wireReceived)
 				}
-				if outcome == nil && len(inProcess) == 0 || !equalMessages(inProcess, overWire) {
+				noResponse := outcome == nil && len(inProcess) == 0
+				if noResponse || !equalMessages(inProcess, overWire) {
 					t.Errorf("%s (%v) returned %v in process and %v over gRPC", x.method, outcome, inProcess, overWire)
 				}
 				if !proto.Equal(status.Convert(localErr).Proto(), status.Convert(wireErr).Proto()) || (localErr == nil) != (outcome == nil) {
@@ -322,7 +323,8 @@ func TestLocalWaitFailsWithCanceledContext(t *testing.T) {
 		cancel()
 		for {
 			m, err := startWait(t, ctx, local, waitForA(1, true)).Recv()
-			if err == io.EOF || err == nil && m.GetInfo() != nil {
+			gotResult := err == nil && m.GetInfo() != nil
+			if err == io.EOF || gotResult {
 				t.Fatalf("got %v, %v, want an error", m, err)
 			}
 			if err != nil {

@@ -147,7 +147,9 @@ func TestLargestListIsComplete(t *testing.T) {
 					if name != longestName(next) {
 						t.Fatalf("%d items per name: name %d is missing", items, next)
 					}
-					if next%8 == 0 && len(lines[name]) != int(items) || next%12 == 0 && len(holders[name]) < int(min(items, 100)) {
+					wrongWaiters := next%8 == 0 && len(lines[name]) != int(items)
+					tooFewHolders := next%12 == 0 && len(holders[name]) < int(min(items, 100))
+					if wrongWaiters || tooFewHolders {
 						t.Errorf("%d items per name: name %d has %d waiters and %d holders", items, next, len(lines[name]), len(holders[name]))
 					}
 					delete(lines, name)

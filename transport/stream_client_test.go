@@ -266,7 +266,9 @@ func TestStreamReconnectsAfterFailure(t *testing.T) {
 			wg.Go(func() {
 				c := newAcquire("slow")
 				sent := s.Do(t.Context(), c, 0, nil)
-				if code := status.Code(c.Err); !sent || code != codes.Unavailable && code != codes.Canceled && code != codes.DeadlineExceeded {
+				code := status.Code(c.Err)
+				wrongCode := code != codes.Unavailable && code != codes.Canceled && code != codes.DeadlineExceeded
+				if !sent || wrongCode {
 					t.Errorf("sent %v, %v", sent, c.Err)
 				}
 			})

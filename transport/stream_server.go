@@ -124,7 +124,7 @@ func (s *serverStream) add(call *serverCall) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tickets := call.tickets()
-	for len(s.open)-s.waiting+len(s.completed)+s.sending >= maxOpen || tickets > 0 && s.tickets+tickets > maxTickets {
+	for s.atLimit(tickets) {
 		s.mu.Unlock()
 		select {
 		case <-s.capacity:
@@ -146,6 +146,14 @@ func (s *serverStream) add(call *serverCall) error {
 		}
 	}
 	return nil
+}
+
+// atLimit reports whether a call that needs the given number of tickets must wait. s.mu must be held.
+func (s *serverStream) atLimit(tickets int) bool {
+	if len(s.open)-s.waiting+len(s.completed)+s.sending >= maxOpen {
+		return true
+	}
+	return tickets > 0 && s.tickets+tickets > maxTickets
 }
 
 // checkWaitLimit returns an error if the stream has too many waiting calls, including the new one. s.mu

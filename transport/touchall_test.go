@@ -64,7 +64,8 @@ func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
 			for i, o := range outcomes {
 				gone := i%3 == 0
 				touched := leader.Holder(req.Holds[i].Name).ExpiresAt
-				if gone != errors.Is(o.Err, sema.ErrNotHeld) || !gone && (o.Err != nil || !o.ExpiresAt.Equal(touched)) {
+				wrongRenewal := !gone && (o.Err != nil || !o.ExpiresAt.Equal(touched))
+				if gone != errors.Is(o.Err, sema.ErrNotHeld) || wrongRenewal {
 					t.Errorf("through %s: touch %d: %+v, want ErrNotHeld = %v, expiry %v", target.id, i, o, gone, touched)
 				}
 			}

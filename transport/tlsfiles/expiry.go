@@ -56,7 +56,8 @@ func (f *Files) warnOfExpiry(m *material, now time.Time) {
 			first = a
 		}
 	}
-	if worst == notExpiring || worst <= f.warnedUrgency && now.Sub(f.warnedAt) < repeatEvery {
+	warnedRecently := worst <= f.warnedUrgency && now.Sub(f.warnedAt) < repeatEvery
+	if worst == notExpiring || warnedRecently {
 		return
 	}
 	f.warnedAt = now
