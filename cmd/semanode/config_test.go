@@ -99,7 +99,9 @@ func TestConfigExampleIsCompleteAndValid(t *testing.T) {
 		t.Errorf("got %d keys, want %d:\n%s", len(values), len(keys), whole)
 	}
 	for _, key := range keys {
-		if want := flags.Lookup(key).DefValue; values[key] == nil || want != "" && fmt.Sprint(values[key]) != want {
+		want := flags.Lookup(key).DefValue
+		wrongDefault := want != "" && fmt.Sprint(values[key]) != want
+		if values[key] == nil || wrongDefault {
 			t.Errorf("%s: got %v, want the default %q or a placeholder", key, values[key], want)
 		}
 	}

@@ -144,7 +144,8 @@ func TestListMarksDeadlocks(t *testing.T) {
 	check := func(flags, mark string, marks int, stderr string) {
 		t.Helper()
 		r := runInProcess(t, map[string]string{endpointsEnv: endpoint}, strings.Fields("list "+flags)...)
-		if r.code != exitOK || strings.Count(r.stdout, mark) != marks || !strings.Contains(r.stderr, stderr) || stderr == "" && r.stderr != "" {
+		unexpectedStderr := stderr == "" && r.stderr != ""
+		if r.code != exitOK || strings.Count(r.stdout, mark) != marks || !strings.Contains(r.stderr, stderr) || unexpectedStderr {
 			t.Errorf("list %s: got %+v, want %q %d times, and %q on stderr", flags, r, mark, marks, stderr)
 		}
 	}

@@ -117,7 +117,8 @@ func commandTable(root *cobra.Command) string {
 			flags = append(flags, "[node settings](#node-settings)")
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if hasNodeSettings && f.Name != "output" || slices.Contains(omitted, f.Name) {
+			isNodeSetting := hasNodeSettings && f.Name != "output"
+			if isNodeSetting || slices.Contains(omitted, f.Name) {
 				return
 			}
 			text := "`--" + f.Name + "`"

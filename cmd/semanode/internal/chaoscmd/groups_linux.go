@@ -113,7 +113,10 @@ func (gs groups) observe(lock sema.HistoryRecord) {
 func (gs groups) next(fault string) *group {
 	for _, eligible := range []func(*group) bool{
 		func(g *group) bool { return fault == "pause" && g.needsPauses() },
-		func(g *group) bool { return g.Contended || g.turns[fault] == 0 && !g.probed },
+		func(g *group) bool {
+			untried := g.turns[fault] == 0 && !g.probed
+			return g.Contended || untried
+		},
 		func(*group) bool { return true },
 	} {
 		if all := slices.DeleteFunc(gs.sorted(), func(g *group) bool { return g.Ignored || !eligible(g) }); len(all) > 0 {

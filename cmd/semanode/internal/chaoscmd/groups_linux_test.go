@@ -74,7 +74,9 @@ func TestPassNeedsPausesOfBothKindsForEveryContendedGroup(t *testing.T) {
 			code = 0
 			texts = []string{`"leader" was never released`, "only once"}
 		}
-		if err := r.conclude(nil); (err == nil) != (code == 0) || err != nil && exit.Code(err) != code {
+		err := r.conclude(nil)
+		wrongCode := err != nil && exit.Code(err) != code
+		if (err == nil) != (code == 0) || wrongCode {
 			t.Errorf("%v: got %v, want exit code %d", job, err, code)
 		}
 		var text strings.Builder

@@ -77,7 +77,8 @@ func (r *run) injectFaults() {
 		r.survey(r.life)
 		tally := &r.report.Faults[slices.Index(r.faults, name)]
 		conclusive := !slices.ContainsFunc(r.report.Faults, r.needsMore)
-		if ctx.Err() != nil || conclusive && time.Now().After(earliestEnd) {
+		complete := conclusive && time.Now().After(earliestEnd)
+		if ctx.Err() != nil || complete {
 			return
 		}
 		if (conclusive || r.needsMore(*tally)) && sleep(ctx, delay) {
@@ -88,7 +89,10 @@ func (r *run) injectFaults() {
 
 // needsMore reports whether the run is inconclusive without more faults of a kind.
 func (r *run) needsMore(t tally) bool {
-	return !t.proven() || t.Name == "pause" && slices.ContainsFunc(r.groups.sorted(), (*group).needsPauses)
+	if !t.proven() {
+		return true
+	}
+	return t.Name == "pause" && slices.ContainsFunc(r.groups.sorted(), (*group).needsPauses)
 }
 
 // inject injects one fault into the next group, and counts the result.
@@ -123,7 +127,9 @@ func (r *run) inject(ctx context.Context, tally *tally) {
 	if ctx.Err() != nil { // a fault that the end of the run cut short proves nothing
 		return
 	}
-	g.probed = g.probed || isPause && (result != missed || g.turns["pause"] >= minPauses)
+	if isPause && (result != missed || g.turns["pause"] >= minPauses) {
+		g.probed = true
+	}
 	switch result {
 	case effective:
 		tally.Injected++

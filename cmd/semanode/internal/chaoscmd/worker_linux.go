@@ -93,8 +93,10 @@ func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		key, _, _ := strings.Cut(entry, "=")
 		flag, isSetting := strings.CutPrefix(key, "SEMANODE_")
-		return isSetting && connection.Flag(strings.ToLower(strings.ReplaceAll(flag, "_", "-"))) != nil ||
-			slices.Contains([]string{settings.AuthTokenEnv, child.HoldsEnv, "SEMA_NAME", "SEMA_TOKEN", "SEMA_OWNER"}, key) ||
+		if isSetting && connection.Flag(strings.ToLower(strings.ReplaceAll(flag, "_", "-"))) != nil {
+			return true
+		}
+		return slices.Contains([]string{settings.AuthTokenEnv, child.HoldsEnv, "SEMA_NAME", "SEMA_TOKEN", "SEMA_OWNER"}, key) ||
 			strings.HasPrefix(key, "SEMA_FENCE") || strings.HasPrefix(key, "SEMA_SLOT")
 	})
 }

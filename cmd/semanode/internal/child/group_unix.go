@@ -214,7 +214,8 @@ func (g *group) supervise(signals, suspend, children <-chan os.Signal) {
 // updateWatchdog passes the current deadline to the watchdog.
 func (g *group) updateWatchdog() {
 	pid := g.pid
-	if g.gone || g.reaped && g.shared != 0 { // the ID may be reused
+	reapedInSharedGroup := g.reaped && g.shared != 0
+	if g.gone || reapedInSharedGroup { // the ID may be reused
 		pid = 0
 	}
 	g.watchdog.update(pid, g.lastKillAt(g.lease.Deadline()))

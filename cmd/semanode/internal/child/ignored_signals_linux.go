@@ -28,7 +28,8 @@ func ignoredAtStart() (ignored []syscall.Signal) {
 	now := ignoredNow() // first, because initialHandlers changes what signal.Ignored reports
 	table := initialHandlers()
 	for sig := syscall.Signal(1); sig <= lastSignal; sig++ {
-		if now&(1<<(sig-1)) != 0 || int(sig) < len(table) && table[sig] == sigIgn {
+		initiallyIgnored := int(sig) < len(table) && table[sig] == sigIgn
+		if now&(1<<(sig-1)) != 0 || initiallyIgnored {
 			ignored = append(ignored, sig)
 		}
 	}

@@ -48,7 +48,8 @@ func (g *group) recordSessions() processTable {
 // contains reports whether a descendant is in the command's group. With a shared group, it also accepts the group with
 // the command's pid, because shells and timeout move to a group of their own.
 func (g *group) contains(p process) bool {
-	return p.group == g.pid || g.shared != 0 && p.group == g.shared
+	inSharedGroup := g.shared != 0 && p.group == g.shared
+	return p.group == g.pid || inSharedGroup
 }
 
 // members returns the processes of a command that shares its group.
@@ -65,7 +66,8 @@ func (g *group) outsiders() []process {
 	if len(all) == 0 || g.outcome.Lost || g.lease.Context().Err() != nil {
 		return all
 	}
-	if interrupted := g.gotTerminate || g.gotInterrupt || g.gotHangupOrQuit && g.outcome.Code != 0; !interrupted {
+	failedAfterSignal := g.gotHangupOrQuit && g.outcome.Code != 0
+	if interrupted := g.gotTerminate || g.gotInterrupt || failedAfterSignal; !interrupted {
 		all = slices.DeleteFunc(all, g.sessions.contains)
 	}
 	if g.mayBeStoppedByOuterLock() {

@@ -56,7 +56,8 @@ func (t processTable) addWithAncestors(pid int) bool {
 	for {
 		p, ok := readProcess(pid)
 		before, again := t.byPID[pid]
-		if !ok || again && p.parent == before.parent {
+		sameParent := again && p.parent == before.parent
+		if !ok || sameParent {
 			return again
 		}
 		t.byPID[pid] = p

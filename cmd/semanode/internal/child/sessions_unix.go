@@ -19,7 +19,9 @@ type wrappedSession struct {
 // search extends the table by the job's sessions, records the new ones, and returns what find selects as the job.
 func (w wrappedSessions) search(t *processTable, find func(processTable) []process) (job []process) {
 	for id, s := range w {
-		if leader, ok := readProcess(id); ok && leader.began > s.newest || s.misses >= 2 { // see [none]
+		leader, ok := readProcess(id)
+		reused := ok && leader.began > s.newest
+		if reused || s.misses >= 2 { // see [none]
 			delete(w, id)
 			continue
 		}
@@ -68,5 +70,8 @@ func (p process) isSu() bool { return p.name == "su" || p.name == "runuser" }
 func (p process) wraps(leader process) bool {
 	options, _, _ := strings.Cut(p.read("cmdline"), "\x00--\x00")
 	has := func(option string) bool { return strings.Contains(options, "\x00"+option) }
-	return leader.terminal != 0 || p.isSu() && !has("-u") && !has("--user") && !has("--session-command")
+	if leader.terminal != 0 {
+		return true
+	}
+	return p.isSu() && !has("-u") && !has("--user") && !has("--session-command")
 }

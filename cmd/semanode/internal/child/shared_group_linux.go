@@ -23,7 +23,8 @@ import (
 func sharedGroup(alone bool) int {
 	pid := os.Getpid()
 	group := unix.Getpgrp()
-	if session, err := unix.Getsid(0); err != nil || session == pid || group == pid && alone {
+	onlyMember := group == pid && alone
+	if session, err := unix.Getsid(0); err != nil || session == pid || onlyMember {
 		return 0 // there is no parent shell, or no other process in the group
 	}
 	return group

@@ -89,7 +89,9 @@ func killJob(lock, pid int, job string, sessions wrappedSessions) {
 			}
 			began, ok := seen[p.pid]
 			adopted := suspended && p.parent == lock && p.began >= t.byPID[self].began // older children are inherited
-			return ok && began == p.began || pid != 0 && (p.pid == pid || p.group == pid) || adopted ||
+			seenBefore := ok && began == p.began
+			inCommandGroup := pid != 0 && (p.pid == pid || p.group == pid)
+			return seenBefore || inCommandGroup || adopted ||
 				sessions.contains(p) || slices.Contains(strings.Fields(p.getenv(jobsEnv)), job)
 		})
 		for _, p := range found {

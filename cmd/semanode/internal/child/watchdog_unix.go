@@ -94,7 +94,9 @@ func (w *watchdog) send(o order) bool {
 
 // fired reports whether an order has become due.
 func (w *watchdog) fired() bool {
-	w.overdue = w.overdue || w.pid != 0 && w.last.Due != 0 && monotonic() >= w.last.Due
+	if !w.overdue && w.pid != 0 && w.last.Due != 0 {
+		w.overdue = monotonic() >= w.last.Due
+	}
 	return w.overdue
 }
 

@@ -77,8 +77,10 @@ func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ conte
 // cluster, or if it uses the default endpoint. A command that waits for a lock or holds one keeps
 // trying.
 func FailsFast(cmd *cobra.Command) bool {
-	return cmd.Name() == "status" || cmd.Name() == "ui" || cmd.Name() == "history" ||
-		!cmd.Flags().Changed("endpoints") && !cmd.Flags().Changed("wait") && !cmd.Flags().Changed("token")
+	if cmd.Name() == "status" || cmd.Name() == "ui" || cmd.Name() == "history" {
+		return true
+	}
+	return !cmd.Flags().Changed("endpoints") && !cmd.Flags().Changed("wait") && !cmd.Flags().Changed("token")
 }
 
 // FindNoListener returns an error if, for [NoListenerAfter], every endpoint refused connections or did

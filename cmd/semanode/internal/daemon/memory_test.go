@@ -14,7 +14,8 @@ func TestSizeParsesAndFormatsUnits(t *testing.T) {
 	} {
 		var s Size
 		err := s.Set(c.text)
-		if (err == nil) != (c.bytes > 0) || uint64(s) != c.bytes || err == nil && s.String() != c.shown {
+		wrongText := err == nil && s.String() != c.shown
+		if (err == nil) != (c.bytes > 0) || uint64(s) != c.bytes || wrongText {
 			t.Errorf("%q: %d, %q, %v", c.text, s, s.String(), err)
 		}
 	}

@@ -61,8 +61,11 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // IsSilent reports whether err ends the process without a message.
 func IsSilent(err error) bool {
+	if err == nil {
+		return true
+	}
 	var e *Error
-	return err == nil || errors.As(err, &e) && e.Err == nil
+	return errors.As(err, &e) && e.Err == nil
 }
 
 // Code returns the exit code for err.

@@ -252,7 +252,8 @@ func (r report) printCoverage(d *document, summarized bool) {
 			lines = append(lines, line)
 		}
 		if slices.ContainsFunc(r.coverage.Gaps, func(g sema.HistoryGap) bool {
-			return g.RecordedBy != "" || g.Reason != "retention" && g.Reason != "restore"
+			mayBeElsewhere := g.Reason != "retention" && g.Reason != "restore"
+			return g.RecordedBy != "" || mayBeElsewhere
 		}) {
 			lines = append(lines, "Another node may have these records: use --stale with its address as --endpoints.")
 		}

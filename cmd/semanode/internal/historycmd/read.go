@@ -58,14 +58,17 @@ func (r *reader) history(q query) (all sema.History, err error) {
 		}
 		all.Records = append(all.Records, page.Records...)
 		all.Summaries = append(all.Summaries, page.Summaries...)
-		r.mixed = r.mixed || q.After != "" && page.Coverage.Node != all.Coverage.Node
+		if q.After != "" && page.Coverage.Node != all.Coverage.Node {
+			r.mixed = true
+		}
 		all.Coverage.Node = page.Coverage.Node
 		all.Coverage.Rules = page.Coverage.Rules
 		all.Next = page.Next
 		for _, gap := range page.Coverage.Gaps { // a later page may find a damaged file
 			all.Coverage.Gaps = addGap(all.Coverage.Gaps, gap)
 		}
-		if page.Next == "" || q.Limit != 0 && len(all.Records)+len(all.Summaries) >= q.Limit {
+		limitReached := q.Limit != 0 && len(all.Records)+len(all.Summaries) >= q.Limit
+		if page.Next == "" || limitReached {
 			return all, nil
 		}
 		q.After = page.Next

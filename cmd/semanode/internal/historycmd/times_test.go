@@ -72,7 +72,9 @@ func TestUnquotedTimeIsNotAPrefix(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := cmd.ValidateArgs(cmd.Flags().Args())
-		if want == "" && err != nil || want != "" && (exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), want)) {
+		unexpectedError := want == "" && err != nil
+		wrongError := want != "" && (exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), want))
+		if unexpectedError || wrongError {
 			t.Errorf("%s: got %v, want %q", args, err, want)
 		}
 	}

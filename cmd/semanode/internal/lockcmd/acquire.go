@@ -108,7 +108,8 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 	if a.wait > 0 {
 		info, err = a.acquireWait(ctx, cmd, c, service.(sema.Waiter), name)
 	}
-	if a.wait == 0 || a.conflict.given && err == nil && info.Status != sema.Acquired { // see conflictCode
+	mayBeConflict := a.conflict.given && err == nil && info.Status != sema.Acquired
+	if a.wait == 0 || mayBeConflict { // see conflictCode
 		info, err = a.tryOnce(ctx, service, name)
 	}
 	if errors.Is(err, sema.ErrOutcomeUnknown) && a.pool == nil {

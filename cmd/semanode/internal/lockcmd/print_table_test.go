@@ -29,7 +29,8 @@ func TestListAlignsWideAndLongNames(t *testing.T) {
 			}
 			last := strings.LastIndex(lines[0], "  ") + 2
 			for _, line := range lines {
-				if width > 0 && len(line) > width || len(line) <= last || line[last-2:last] != "  " || line[last] == ' ' {
+				tooLong := width > 0 && len(line) > width
+				if tooLong || len(line) <= last || line[last-2:last] != "  " || line[last] == ' ' {
 					t.Errorf("width %d: line is too long, or its last column does not start at %d: %q", width, last, line)
 				}
 			}

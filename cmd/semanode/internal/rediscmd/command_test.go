@@ -35,7 +35,9 @@ func TestRemoteAddressNeedsTLSAndPassword(t *testing.T) {
 			c.listen = listen
 			c.debug = &daemon.DebugAddrs{}
 			c.server.MaxConnections = 1
-			if _, err := c.validate(); (err == nil) != (local || c.enough) || err != nil && exit.Code(err) != exit.Usage {
+			_, err := c.validate()
+			wrongCode := err != nil && exit.Code(err) != exit.Usage
+			if (err == nil) != (local || c.enough) || wrongCode {
 				t.Errorf("%+v: error %v", c.flags, err)
 			}
 		}
@@ -59,7 +61,8 @@ func TestParseAddress(t *testing.T) {
 		"https://127.0.0.1:1": {}, "redis://:opensesame@127.0.0.1:1": {},
 	} {
 		got, err := ParseAddress("listen", text)
-		if got != want || (err != nil) != (want == Address{}) || err != nil && strings.Contains(err.Error(), "opensesame") {
+		leaksPassword := err != nil && strings.Contains(err.Error(), "opensesame")
+		if got != want || (err != nil) != (want == Address{}) || leaksPassword {
 			t.Errorf("%q: got %+v, %v; want %+v", text, got, err, want)
 		}
 	}

@@ -63,7 +63,9 @@ func TestListenReplacesOnlyStaleSocket(t *testing.T) {
 func TestSocketModeIsOctal(t *testing.T) {
 	for text, valid := range map[string]bool{"0660": true, "666": true, "0": false, "060": false, "1777": false, "rw": false} {
 		var m socketMode
-		if err := m.Set(text); (err == nil) != valid || valid && !strings.HasSuffix(m.String(), text) {
+		err := m.Set(text)
+		wrongText := valid && !strings.HasSuffix(m.String(), text)
+		if (err == nil) != valid || wrongText {
 			t.Errorf("%s: got %s, %v", text, &m, err)
 		}
 	}

@@ -27,7 +27,8 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 		return ""
 	}
 	ip, notIP := netip.ParseAddr(host)
-	if host == "" || notIP == nil && ip.IsUnspecified() { // the node advertises no address
+	wildcard := notIP == nil && ip.IsUnspecified()
+	if host == "" || wildcard { // the node advertises no address
 		return ""
 	}
 	if covers(leaf, host) {

@@ -142,7 +142,8 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 	cfg.ListenBeforeBootstrap = true
 	cfg.NoHistory = cfg.HistorySize == 0
 	cfg.LogStore = cluster.LogStore(s.store.Value)
-	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && daemon.OnLoopback(cfg.GRPCAddr)
+	localPage := s.page.Value == pageLocal && daemon.OnLoopback(cfg.GRPCAddr)
+	cfg.Page = s.page.Value == "on" || localPage
 	cfg.Peers, err = cluster.ParsePeers(s.peers)
 	cfg.Join = splitList(s.join)
 	cfg.AllowedHosts = splitList(s.hosts)

@@ -33,7 +33,8 @@ func permissionWarning(path string, isSecret bool) string {
 	}
 	read := isSecret && info.Mode()&othersRead != 0 && OwnsFile(info)
 	write := info.Mode()&othersWrite != 0
-	if !read && !write || onReadOnlyDisk(path) {
+	exposed := read || write
+	if !exposed || onReadOnlyDisk(path) {
 		return ""
 	}
 	can := "write"
@@ -56,7 +57,8 @@ func WarnOfPermissions(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		placeholder, _ := pflag.UnquoteUsage(f)
 		isSecret := f.Name == "token-file" || f.Name == "password-file" || strings.HasSuffix(f.Name, "-key")
-		if placeholder != "FILE" || !isSecret && f.Name != "access-file" {
+		sensitive := isSecret || f.Name == "access-file"
+		if placeholder != "FILE" || !sensitive {
 			return
 		}
 		switch warning := permissionWarning(f.Value.String(), isSecret); {
