@@ -26,7 +26,10 @@ func httpStore(t *testing.T, fenced bool) testcluster.Section {
 	var store fence.Memory
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		token, err := strconv.ParseUint(r.URL.RawQuery, 10, 64)
-		if err != nil || fenced && store.Advance(r.Context(), "store", token) != nil {
+		if err == nil && fenced {
+			err = store.Advance(r.Context(), "store", token)
+		}
+		if err != nil {
 			w.WriteHeader(http.StatusConflict)
 		}
 	}))

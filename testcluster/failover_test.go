@@ -289,7 +289,7 @@ func TestReachableLeaderStays(t *testing.T) {
 					}
 					for i := range tc.times {
 						for _, follower := range tc.reset(i, followers) {
-							c.net.Reset(func(a, b string) bool { return a == leader && b == follower || a == follower && b == leader })
+							c.net.Reset(func(a, b string) bool { return (a == leader && b == follower) || (a == follower && b == leader) })
 						}
 						<-time.After(tc.after)
 					}

@@ -41,7 +41,11 @@ func networkFaults() []Fault {
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				inbound := chance.IntN(2) == 0
 				return c.blockTraffic(func(from, to string) bool {
-					return c.isNode(from) && c.isNode(to) && (inbound && to == on || !inbound && from == on)
+					affected := from
+					if inbound {
+						affected = to
+					}
+					return c.isNode(from) && c.isNode(to) && affected == on
 				})
 			},
 		},
@@ -65,7 +69,11 @@ func firewallFaults() []Fault {
 	refusing := func(reset resetFilter) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, chance *rand.Rand) Injury {
 			which := chance.IntN(3)
-			match := func(from, to string) bool { return which != 0 && from == on || which != 1 && to == on }
+			match := func(from, to string) bool {
+				outbound := which != 0 && from == on
+				inbound := which != 1 && to == on
+				return outbound || inbound
+			}
 			breaks := reset(c, on, chance)
 			rule := &memnet.Rule{Refuse: true, Match: match}
 			lift := c.net.Impose(rule)
@@ -136,7 +144,7 @@ func (c *Cluster) blockTraffic(match func(from, to string) bool) Injury {
 
 // blockBetween blocks all traffic between two machines.
 func (c *Cluster) blockBetween(a, b string) Injury {
-	return c.blockTraffic(func(from, to string) bool { return from == a && to == b || from == b && to == a })
+	return c.blockTraffic(func(from, to string) bool { return (from == a && to == b) || (from == b && to == a) })
 }
 
 func (c *Cluster) imposeRule(what string, rule *memnet.Rule) Injury {

@@ -149,7 +149,8 @@ func TestLargestStateCanBeRead(t *testing.T) {
 			}
 			pages := 1
 			ended, err := admin.ForceReleaseAll(ctx, holds, func(client.Ended) bool { pages++; return true })
-			if err != nil || ended != (client.Ended{Holds: step.holds}) || step.prefix == pool && pages == 1 {
+			notPaged := step.prefix == pool && pages == 1
+			if err != nil || ended != (client.Ended{Holds: step.holds}) || notPaged {
 				t.Fatalf("released %+v of %d locks in %d pages: %v", ended, step.holds, pages, err)
 			}
 		}

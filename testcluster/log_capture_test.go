@@ -33,7 +33,8 @@ func TestLogCaptureKeepsTheNewestLines(t *testing.T) {
 				copy(text, "the caller may reuse its buffer")
 			}
 			got := b.String()
-			if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+			unexpectedOutput := c.want == "" && got != ""
+			if !strings.HasPrefix(got, c.want) || unexpectedOutput {
 				t.Errorf("got %.60q, want the prefix %q", got, c.want)
 			}
 			if kept := strings.TrimPrefix(got, "("); len(kept) < c.size || len(kept) > c.size+100 {

@@ -235,7 +235,8 @@ func TestNemesisRejectsInvalidSchedules(t *testing.T) {
 				c.faults = good
 			}
 			err = checkFaults(c.faults, steps)
-			if (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			wrongError := err != nil && !strings.Contains(err.Error(), c.want)
+			if (err != nil) != (c.want != "") || wrongError {
 				t.Errorf("error %v, want %s", err, c.want)
 			}
 		})

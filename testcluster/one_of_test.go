@@ -304,7 +304,8 @@ func TestPoolOnUnreachableClusterIsNotBusy(t *testing.T) {
 		defer cancel()
 		_, try := cl.TryLockOneOf(ctx, rigQueue, p.names, opts)
 		for i, err := range []error{(<-head).err, (<-queued).err, try} {
-			if errors.Is(err, sema.ErrHeld) || !errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown) {
+			unavailable := errors.Is(err, sema.ErrNoLeader) || errors.Is(err, sema.ErrOutcomeUnknown)
+			if errors.Is(err, sema.ErrHeld) || !unavailable {
 				t.Errorf("caller %d: %v", i, err)
 			}
 		}

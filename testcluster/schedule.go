@@ -47,7 +47,8 @@ func (t Target) roles() []string {
 // exists is checked when the step runs.
 func validTarget(on string, roles []string) bool {
 	everyRole := []string{roleLeader, roleFollower, roleNode, roleClient, allNodes}
-	return slices.Contains(roles, on) || !slices.Contains(everyRole, on) && !slices.Contains(roles, allNodes)
+	mayBeMachine := !slices.Contains(everyRole, on) && !slices.Contains(roles, allNodes)
+	return slices.Contains(roles, on) || mayBeMachine
 }
 
 // Schedule is a list of faults in chronological order.

@@ -67,7 +67,8 @@ func (a *servingMonitor) probe(work context.Context, prober *Client, name string
 	// The leader keeps the last capacity of a member that it cannot reach, even if that member has recovered since.
 	stillFull := errors.Is(err, sema.ErrFull) && a.partitioned(a.c.IDs())
 	overQuota := errors.As(err, new(*sema.LimitError)) // only the log can decide that
-	if err != nil && !stillFull && !overQuota || info.Status == sema.OwnedBySomeoneElse {
+	failed := err != nil && !stillFull && !overQuota
+	if failed || info.Status == sema.OwnedBySomeoneElse {
 		return
 	}
 	a.mu.Lock()

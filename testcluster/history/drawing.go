@@ -89,7 +89,9 @@ func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 	}
 	for _, st := range p.steps {
 		i, ok := p.chain.find(st.token)
-		if ok && from <= i && i <= to || !ok && begin <= st.from && (st.to <= end || to == len(p.chain.tokens)-1) {
+		inTokenRange := ok && from <= i && i <= to
+		inTimeRange := !ok && begin <= st.from && (st.to <= end || to == len(p.chain.tokens)-1)
+		if inTokenRange || inTimeRange {
 			steps = append(steps, st)
 		}
 	}

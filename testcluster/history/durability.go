@@ -62,8 +62,9 @@ func endsEarly(op *Op, g *grant) bool {
 // contradicts reports whether the response implies that g was not held at some point during the call.
 func (e *evidence) contradicts(s *semaphore, op *Op, g *grant) bool {
 	other := op.shownToken() != 0 && op.shownToken() != g.token && !fit(s.shownTerms(op), g.terms())
+	revokeWithoutMinimum := op.Kind == Revoke && g.kept == 0
 	switch {
-	case (op.Kind == Touch || op.Kind == Revoke && g.kept == 0) && op.Class == NotHeld:
+	case (op.Kind == Touch || revokeWithoutMinimum) && op.Class == NotHeld:
 		return op.Token == g.token
 	case (op.Kind == Get || op.Kind == Force || op.Kind == Revoke) && op.Class == NotFound:
 		return true
@@ -100,8 +101,9 @@ func (e *evidence) checkHandleKept(f *finding, s *semaphore, h *Hold) {
 		return
 	}
 	for _, op := range s.byToken[h.Token].releases {
+		otherClientAtEnd := op.Start == h.Until && op.Client != h.Client
 		// The client's own release comes after the end of its handle.
-		if op.Start < h.Until || op.Start == h.Until && op.Client != h.Client {
+		if op.Start < h.Until || otherClientAtEnd {
 			return
 		}
 	}

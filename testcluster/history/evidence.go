@@ -140,7 +140,8 @@ func (e *evidence) indexResponse(op *Op) {
 	same := func(other *Op) bool {
 		a := e.acquires[requester{op.Name, op.Info.Owner}]
 		b := e.acquires[requester{other.Name, op.Info.Owner}]
-		return other.Info.Owner == op.Info.Owner && (other.Name == op.Name || a != nil && b != nil && a.ID == b.ID)
+		sameAcquire := a != nil && b != nil && a.ID == b.ID
+		return other.Info.Owner == op.Info.Owner && (other.Name == op.Name || sameAcquire)
 	}
 	if !slices.ContainsFunc(e.described[token], same) {
 		e.described[token] = append(e.described[token], op)
@@ -240,7 +241,8 @@ func (g *grant) mustBeHeld(op *Op) bool {
 	if op.Kind != Touch && op.End < g.kept && !g.forcedBy(op.End) {
 		return true
 	}
-	if op.End >= g.expiry || g.unlockedAt >= 0 && g.unlockedAt <= op.End {
+	unlocked := g.unlockedAt >= 0 && g.unlockedAt <= op.End
+	if op.End >= g.expiry || unlocked {
 		return false
 	}
 	return !slices.ContainsFunc(g.releases, func(ender *Op) bool { return !precedes(op, ender) })

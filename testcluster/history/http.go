@@ -146,7 +146,8 @@ func (l *replayedLog) lostBy(token uint64, at time.Duration) bool {
 // or 429 describes only its own request, so it is final only if every request of the attempt got one.
 // Even then, a limit must not reject an attempt that has its lock already.
 func grantedDespiteRejection(c *httpCall, r *Request) string {
-	final := r.rejected() && (r.Attempt == TextAttempt || r.Attempt == NumberedAttempt && r.Kind == Acquire)
+	numberedTry := r.Attempt == NumberedAttempt && r.Kind == Acquire
+	final := r.rejected() && (r.Attempt == TextAttempt || numberedTry)
 	if r.acquires() && r.Attempt != NoAttempt && r.noEffect() {
 		final = !slices.ContainsFunc(c.requests, func(other *Request) bool { return !other.noEffect() })
 	}
@@ -171,14 +172,20 @@ func rejectedByOwnLock(c *httpCall, r *Request) string {
 // falselyFinished finds an ATTEMPT_FINISHED for an attempt that never had a lock, can still renew it, or
 // lost it because a node released it while the caller was waiting for it.
 func falselyFinished(c *httpCall, r *Request) string {
-	if r.Status != http.StatusGone || r.Attempt == NumberedAttempt && c.abandonedBy(r.End) {
+	if r.Status != http.StatusGone {
+		return ""
+	}
+	if r.Attempt == NumberedAttempt && c.abandonedBy(r.End) {
 		return ""
 	}
 	if at, ok := c.log.refused[requester{c.op.Name, c.op.Owner}]; ok && at <= r.End && r.Attempt == NumberedAttempt && r.Kind == Wait {
 		return "" // an earlier request got 429, which is final, unlike a 409 for such a wait
 	}
 	for _, token := range c.tokens {
-		if at, ok := c.log.cutOff[token]; ok && at <= r.End || c.log.lostBy(token, r.End) && !c.log.lost[token].byAttempt {
+		if at, ok := c.log.cutOff[token]; ok && at <= r.End {
+			return ""
+		}
+		if c.log.lostBy(token, r.End) && !c.log.lost[token].byAttempt {
 			return ""
 		}
 	}
@@ -190,14 +197,16 @@ func falselyFinished(c *httpCall, r *Request) string {
 // could have raised lowestOpen above it.
 func (c *httpCall) abandonedBy(at time.Duration) bool {
 	cancels := func(r *Request) bool { return r.Kind == Release && r.Start <= at }
-	return c.op.Outcome != Pending && c.op.End < at || slices.ContainsFunc(c.requests, cancels)
+	returned := c.op.Outcome != Pending && c.op.End < at
+	return returned || slices.ContainsFunc(c.requests, cancels)
 }
 
 // expiredAfterRetry finds a lock of a text attempt that expired less than its TTL after the start of
 // a request that returned it. A caller may compute its deadline from that request alone.
 func expiredAfterRetry(c *httpCall, r *Request) string {
 	end, lost := c.log.lost[r.Token]
-	if !lost || r.Attempt != TextAttempt || r.Status != http.StatusOK || end.by != fsm.Expire && end.by != fsm.Acquire {
+	reclaimed := end.by == fsm.Expire || end.by == fsm.Acquire
+	if !lost || r.Attempt != TextAttempt || r.Status != http.StatusOK || !reclaimed {
 		return ""
 	}
 	if until := r.Start + c.op.Timeout - sema.DriftMargin(c.op.Timeout); end.entry.At < until {
@@ -240,8 +249,9 @@ const levelDelay = time.Minute
 // unexpectedStatus finds a status that a valid, authorized request must never get.
 func unexpectedStatus(c *httpCall, r *Request) string {
 	raised := c.log.levelAt[c.op.level()]
-	if r.Status == http.StatusNotFound && r.Code == "NOT_FOUND" && (r.Kind == Revoke || r.Kind == Force) ||
-		r.Status == http.StatusNotImplemented && raised != 0 && r.Start <= raised+levelDelay {
+	nothingToEnd := r.Status == http.StatusNotFound && r.Code == "NOT_FOUND" && (r.Kind == Revoke || r.Kind == Force)
+	beforeLevelRaised := r.Status == http.StatusNotImplemented && raised != 0 && r.Start <= raised+levelDelay
+	if nothingToEnd || beforeLevelRaised {
 		return ""
 	}
 	switch r.Status {

@@ -189,7 +189,8 @@ func (a *logCheck) renew(h *loggedHold, deadline fsm.Time, report reporter) {
 // uses their name, and soon otherwise.
 func (a *logCheck) checkFinished(name string, report reporter) {
 	a.finished = slices.DeleteFunc(a.finished, func(h *loggedHold) bool {
-		late := a.clock >= h.kept && indexOf(h.parts, name) >= 0 || a.running(h.kept) > a.maxOverstay
+		usedAfterMinimum := a.clock >= h.kept && indexOf(h.parts, name) >= 0
+		late := usedAfterMinimum || a.running(h.kept) > a.maxOverstay
 		if late {
 			report("token %d of %q was released, but was still held %v after its minimum hold time",
 				h.token, h.name, time.Duration(a.clock-h.kept))
@@ -285,7 +286,8 @@ func (a *logCheck) end(h *loggedHold, c fsm.Command, report reporter) {
 	if h.ended {
 		return
 	}
-	undone := c.Kind == fsm.ForceRelease || c.Kind == fsm.Cancel || c.Kind == fsm.Release && c.Token == 0
+	releaseByAttempt := c.Kind == fsm.Release && c.Token == 0
+	undone := c.Kind == fsm.ForceRelease || c.Kind == fsm.Cancel || releaseByAttempt
 	if early := time.Duration(h.kept - a.clock); early > 0 && !undone {
 		report("token %d of %q freed its permits %v before its minimum hold time ended", h.token, h.name, early)
 	}
@@ -346,8 +348,12 @@ func (l *replayedLog) unserved() (texts []string) {
 // checkExpiry reports an acknowledged lock that the log reclaimed before its holder's deadline.
 func (e *evidence) checkExpiry(f *finding, s *semaphore, g *grant) {
 	end, ended := e.log.ended[g.token]
-	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire ||
-		g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.expiry {
+	reclaimed := end.by == fsm.Expire || end.by == fsm.Acquire
+	if !g.acknowledged || !ended || end.finished || !reclaimed {
+		return
+	}
+	unlocked := g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At
+	if unlocked || end.entry.At >= g.expiry {
 		return
 	}
 	f.add(newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was reclaimed as expired at %s",

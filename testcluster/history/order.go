@@ -155,7 +155,10 @@ func firstComeFirstServed(e *evidence) (f finding) {
 // blocksLater reports whether a wait keeps all later requests from acquiring its name. A multi-lock does so
 // only for its first name, and only if its reservation leaves no permits.
 func (o *Op) blocksLater() bool {
-	return o.whole == nil || o.Name == o.whole.Name && o.Terms.Exclusive()
+	if o.whole == nil {
+		return true
+	}
+	return o.Name == o.whole.Name && o.Terms.Exclusive()
 }
 
 // stayed reports whether a wait remained in the queue without interruption, as far as is known.

@@ -66,7 +66,9 @@ func TestMultiLocksAndCutoffs(t *testing.T) {
 			}
 			report := history.Check(history.History{Ops: c.ops, Holds: c.holds}, nil, history.Limits{})
 			found := slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == c.want })
-			if c.want == "" && !report.OK() || c.want != "" && !found {
+			falseAlarm := c.want == "" && !report.OK()
+			missed := c.want != "" && !found
+			if falseAlarm || missed {
 				t.Errorf("want the check %q to fail, or none if that is empty; got %v", c.want, report)
 			}
 		})

@@ -140,7 +140,9 @@ func (r *reference) addHold(token uint64, owner string) {
 
 // refReleases reports whether op may release the lock that the acquire by was granted.
 func refReleases(op history.Op, token uint64, by history.Op) bool {
-	if op.Kind != history.Release && op.Kind != history.Force || op.Outcome == history.Failed && op.Class == history.Other {
+	otherKind := op.Kind != history.Release && op.Kind != history.Force
+	rejected := op.Outcome == history.Failed && op.Class == history.Other
+	if otherKind || rejected {
 		return false
 	}
 	returnedFirst := op.Outcome != history.Pending && op.End < by.Start
@@ -183,7 +185,10 @@ func (r *reference) expiry(token uint64, by history.Op) time.Duration {
 
 func (r *reference) addResponse(op history.Op) {
 	token := op.Info.Token
-	is := refWhile(func(s refState) bool { return s.works(token) || op.Info.Sharing().Finished && s.holds(token) })
+	is := refWhile(func(s refState) bool {
+		keptForMinimum := op.Info.Sharing().Finished && s.holds(token)
+		return s.works(token) || keptForMinimum
+	})
 	roomFor := func(t sema.Terms) refStep { return refWhile(func(s refState) bool { return r.fits(s, t) }) }
 	switch {
 	case op.Outcome == history.Pending || op.Outcome == history.Unknown:

@@ -181,7 +181,8 @@ func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 			l.queue(by).left = true
 		}
 	}
-	if c.Kind == fsm.Release && c.Token != 0 && r.Err == nil && (r.Ended == c.Token || r.Ended == 0 && r.Finished) {
+	keptForMinimum := r.Ended == 0 && r.Finished
+	if c.Kind == fsm.Release && c.Token != 0 && r.Err == nil && (r.Ended == c.Token || keptForMinimum) {
 		l.released[c.Token] = append(l.released[c.Token], e.At)
 		l.lose(c.Token, ending{by: c.Kind, entry: e})
 	}

@@ -141,7 +141,8 @@ func (w *world) cancelWait(s *simulated, me *waiter, over func()) {
 	me.gone = true
 	lost := w.chance(w.unknown)
 	w.at(w.upTo(15), func() {
-		if lost && w.chance(50) || w.broken(ghost, 50) {
+		neverArrives := lost && w.chance(50)
+		if neverArrives || w.broken(ghost, 50) {
 			return
 		}
 		s.queue = slices.DeleteFunc(s.queue, func(other *waiter) bool { return other == me })

@@ -20,7 +20,8 @@ func expectTimely(t *testing.T, h history.History, j history.Journal, timing his
 	for _, v := range r.Violations {
 		got = append(got, v.Verdict)
 	}
-	if strings.Join(got, ",") != verdict || len(r.Undecided) > 0 || j != nil && len(r.Skipped) > 0 {
+	skippedDespiteLog := j != nil && len(r.Skipped) > 0
+	if strings.Join(got, ",") != verdict || len(r.Undecided) > 0 || skippedDespiteLog {
 		t.Errorf("want violations %q, got %s", verdict, r)
 	}
 }

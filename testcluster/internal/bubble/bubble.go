@@ -85,7 +85,8 @@ func watch(name string, id *atomic.Value, beats *atomic.Int64, failOnIO bool, do
 				"is waiting for real I/O (see ExerciseOptions.RealTime), or is looping forever. Run `kill -QUIT %d` for a stack dump\n",
 				name, warnTicks*tick, os.Getpid())
 		}
-		if !failOnIO || passed >= slowBeats || stalled == 0 && ticks%4 != 0 { // a sample stops all goroutines, so take few
+		skipSample := stalled == 0 && ticks%4 != 0 // a sample stops all goroutines, so take few
+		if !failOnIO || passed >= slowBeats || skipSample {
 			stalled = 0
 		} else if cause, stack := findExternalWait(allStacks(), id.Load()); cause == "" {
 			stalled = max(stalled-1, 0) // a run with repeated I/O computes in between

@@ -156,8 +156,11 @@ func (e *faultyExchange) RecvMsg(m any) error {
 
 // drawCopy randomly decides whether to send a copy of a completed call, and returns the delay.
 func (e *faultyExchange) drawCopy(a *semav1.Answer) (delay time.Duration, yes bool) {
-	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) ||
-		a.GetAcquire() != nil && isRejection(a.GetAcquire()) || a.GetSwap() != nil && isRejection(a.GetSwap()) {
+	wait := a.GetWait()
+	ungrantedWait := wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired)
+	rejectedAcquire := a.GetAcquire() != nil && isRejection(a.GetAcquire())
+	rejectedSwap := a.GetSwap() != nil && isRejection(a.GetSwap())
+	if ungrantedWait || rejectedAcquire || rejectedSwap {
 		return 0, false
 	}
 	return e.calls.Draw(Duplicate)

@@ -108,7 +108,8 @@ func (o *observer) addCommand(c *fsm.Command, result *fsm.Result) {
 	case c.Kind == fsm.Acquire:
 		r := o.request(c.Owner)
 		o.charge(r, c, result)
-		r.features |= Wait.If(result.Ticket != 0 || c.Wait && r.features.Has(Quotas))
+		waitWithQuota := c.Wait && r.features.Has(Quotas)
+		r.features |= Wait.If(result.Ticket != 0 || waitWithQuota)
 		if r.blockers = append(r.blockers, result.Info.Token); result.New {
 			o.grant(r, result.Info.Token)
 		}

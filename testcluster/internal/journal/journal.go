@@ -167,7 +167,9 @@ func (j *Journal) storedByMost(index uint64) (term uint64, ok bool) {
 	for _, latest := range j.latest {
 		if t, took := latest[index]; took {
 			votes[t]++
-			if ok = true; votes[t] > votes[term] || votes[t] == votes[term] && t > term {
+			ok = true
+			winsTie := votes[t] == votes[term] && t > term
+			if votes[t] > votes[term] || winsTie {
 				term = t
 			}
 		}

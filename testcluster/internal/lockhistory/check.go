@@ -157,10 +157,11 @@ func (c *checker) checkGapReasons() {
 func (c *checker) findGap(l *lock) (found, explained bool) {
 	var previous, next Snapshot
 	for _, s := range c.node.Snapshots {
+		loadedAtSameIndex := s.Index == next.Index && s.Loaded
 		switch {
 		case s.Index < l.endIndex:
 			previous.Index = max(previous.Index, s.Index)
-		case next.Index == 0 || s.Index < next.Index || s.Index == next.Index && s.Loaded:
+		case next.Index == 0 || s.Index < next.Index || loadedAtSameIndex:
 			next = s
 		}
 	}
@@ -173,7 +174,8 @@ func (c *checker) findGap(l *lock) (found, explained bool) {
 	i, _ := slices.BinarySearch(c.wrongClock, previous.Index-min(previous.Index, 1))
 	anyTime := i < len(c.wrongClock) && c.wrongClock[i] <= next.Index
 	for _, g := range c.node.Coverage.Gaps {
-		if anyTime || !l.removedAt.Before(g.From) && !l.GrantedAt.Add(l.Duration).After(g.To) {
+		overlaps := !l.removedAt.Before(g.From) && !l.GrantedAt.Add(l.Duration).After(g.To)
+		if anyTime || overlaps {
 			found = true
 			explained = explained || next.Loaded || damaged || g.Reason == "retention" || g.Reason == "overflow"
 		}

@@ -51,7 +51,8 @@ func (k *key) free() { *k = key{newest: k.newest} }
 
 // observe reports whether the lock can have this token: it must be constant, and higher than those of earlier locks.
 func (k *key) observe(token uint64) bool {
-	ok := k.token == token || k.token == 0 && token > k.newest
+	validFirstToken := k.token == 0 && token > k.newest
+	ok := k.token == token || validFirstToken
 	k.token = token
 	k.newest = token
 	return ok
@@ -144,7 +145,9 @@ func (s state) step(o op) (next []any) {
 		after := b
 		reply := after.apply(o)
 		// An operation with a lost reply that changed nothing is placed after the end, which prunes the search.
-		if o.reply == replyUnknown && reply != "" && after != b || reply == o.reply && b.now <= o.end {
+		appliedWithoutReply := o.reply == replyUnknown && reply != "" && after != b
+		matchesReply := reply == o.reply && b.now <= o.end
+		if appliedWithoutReply || matchesReply {
 			next = append(next, after)
 		}
 	}

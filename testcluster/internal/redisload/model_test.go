@@ -40,7 +40,9 @@ func TestCheckGroup(t *testing.T) {
 		{"token falls", false, []op{native, at(11, setNX, "b", replyOK), withToken(4, at(12, token, "b", replyOK))}},
 		{"token changes", false, []op{held, withToken(1, at(1, token, "a", replyOK)), withToken(2, at(2, token, "a", replyOK))}},
 	} {
-		if err := checkGroup(c.ops); (err == nil) != c.ok || err != nil && !errors.Is(err, ErrNotLinearizable) {
+		err := checkGroup(c.ops)
+		wrongError := err != nil && !errors.Is(err, ErrNotLinearizable)
+		if (err == nil) != c.ok || wrongError {
 			t.Errorf("%s: got %v, want linearizable = %v", c.name, err, c.ok)
 		}
 	}

@@ -87,7 +87,8 @@ func checkOrder(ops []op, changes map[string][]change) error {
 	latest := map[string]write{}
 	for _, o := range ops {
 		private := o.group >= privateGroup
-		if o.connection == "" || o.kind == unlock && !private && o.reply != "1" { // another client's DEL may have ended the lock
+		failedUnlock := o.kind == unlock && !private && o.reply != "1" // another client's DEL may have ended the lock
+		if o.connection == "" || failedUnlock {
 			continue
 		}
 		// Each value is acquired, extended and released at most once.

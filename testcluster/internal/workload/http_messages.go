@@ -143,8 +143,8 @@ func (r httpResponse) definite() bool {
 // outlasting reports whether the request was rejected by a quota or the feature level, which an immediate
 // retry would not overcome.
 func (r httpResponse) outlasting() bool {
-	return r.Status == http.StatusNotImplemented ||
-		r.Status == http.StatusTooManyRequests && strings.Contains(r.body.Error.Message, "limit reached")
+	overQuota := r.Status == http.StatusTooManyRequests && strings.Contains(r.body.Error.Message, "limit reached")
+	return r.Status == http.StatusNotImplemented || overQuota
 }
 
 // backoff returns how long to wait before a retry.
