@@ -117,7 +117,9 @@ func (c *conn) authenticate(reader *resp.Reader) bool {
 		var reply resp.Value
 		if err == nil {
 			reply = c.execute(args)
-			c.closing = c.closing || count == maxAuthCommands && !c.authenticated
+			if count == maxAuthCommands && !c.authenticated {
+				c.closing = true
+			}
 		} else if failure := c.protocolFailure(err); failure != "" {
 			reply = resp.Error(failure)
 			c.closing = true

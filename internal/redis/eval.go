@@ -92,7 +92,8 @@ func (c *conn) scriptExists(args [][]byte) resp.Value {
 }
 
 func (c *conn) scriptFlush(args [][]byte) resp.Value {
-	if len(args) > 3 || len(args) == 3 && !keyspace.Is(args[2], "sync") && !keyspace.Is(args[2], "async") {
+	unknownOption := len(args) == 3 && !keyspace.Is(args[2], "sync") && !keyspace.Is(args[2], "async")
+	if len(args) > 3 || unknownOption {
 		return resp.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 	}
 	c.server.scripts.Flush()

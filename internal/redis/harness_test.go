@@ -68,8 +68,9 @@ func (m *memory) apply(req wire.SwapRequest) (result wire.SwapResult) {
 			delete(m.locks, step.Name)
 		}
 		lock := m.locks[step.Name]
-		if lock.Token != step.Token || step.Deadline != 0 && step.Deadline != lock.Deadline ||
-			lock.Native && step.Action != wire.SwapCheck {
+		wrongDeadline := step.Deadline != 0 && step.Deadline != lock.Deadline
+		changesNative := lock.Native && step.Action != wire.SwapCheck
+		if lock.Token != step.Token || wrongDeadline || changesNative {
 			result.Applied = false
 		}
 	}

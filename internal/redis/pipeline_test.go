@@ -251,8 +251,9 @@ func TestConnectionRecoversFromOutage(t *testing.T) {
 			acquired := c.receive()
 			released := c.receive()
 			now := time.Since(began)
-			if released == "closed" || now > up && acquired != ":1" && due(i) > up-DefaultCommandTimeout ||
-				now > up+2*time.Second && now-due(i) > 50*time.Millisecond {
+			failedAfterRecovery := now > up && acquired != ":1" && due(i) > up-DefaultCommandTimeout
+			stillBehind := now > up+2*time.Second && now-due(i) > 50*time.Millisecond
+			if released == "closed" || failedAfterRecovery || stillBehind {
 				t.Fatalf("the commands of %v returned %q and %q at %v", due(i), acquired, released, now)
 			}
 		}

@@ -55,8 +55,8 @@ func (q *queue) push(args [][]byte) bool {
 		return true
 	}
 	bytes := q.bytes + size
-	if len(q.commands) >= maxPipeline || bytes > maxPipelineBytes ||
-		len(q.commands) > 0 && bytes > smallPipelineBytes && q.total.Load() > maxQueuedBytes {
+	overTotalLimit := len(q.commands) > 0 && bytes > smallPipelineBytes && q.total.Load() > maxQueuedBytes
+	if len(q.commands) >= maxPipeline || bytes > maxPipelineBytes || overTotalLimit {
 		return false
 	}
 	q.commands = append(q.commands, args)

@@ -34,8 +34,8 @@ func (b *batch) add(job *Job) bool {
 			continue
 		}
 		earlier := b.steps[i]
-		if earlier.Action != wire.SwapCheck || earlier.Token != step.Token ||
-			earlier.Deadline != step.Deadline && earlier.Deadline != 0 && step.Deadline != 0 {
+		deadlinesConflict := earlier.Deadline != step.Deadline && earlier.Deadline != 0 && step.Deadline != 0
+		if earlier.Action != wire.SwapCheck || earlier.Token != step.Token || deadlinesConflict {
 			return false
 		}
 	}

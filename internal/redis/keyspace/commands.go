@@ -81,7 +81,10 @@ func Lookup[T any](table map[string]T, name []byte) (entry T, ok bool) {
 
 // MatchesArity reports whether args fits an arity as in [Command].
 func MatchesArity(arity int, args [][]byte) bool {
-	return len(args) == arity || arity < 0 && len(args) >= -arity
+	if arity < 0 {
+		return len(args) >= -arity
+	}
+	return len(args) == arity
 }
 
 // Is reports whether arg is the given ASCII keyword, in any case.

@@ -44,7 +44,8 @@ func getRange(tx *Tx, args [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	if !k.exists || start < 0 && end < start {
+	emptyRange := start < 0 && end < start
+	if !k.exists || emptyRange {
 		return resp.Bulk(""), nil
 	}
 	length := int64(len(k.value))

@@ -33,8 +33,13 @@ type view struct {
 // swap was repeated, because the response then has the original outcome and the current state.
 func (v view) showsLost(step wire.SwapStep) bool {
 	now := v.states[indexOf(v.steps, step.Name)]
-	return step.Action == wire.SwapSetTTL && now.Token != step.Token ||
-		step.Action == wire.SwapGrant && (now.Native || now.Owner != step.Owner)
+	switch step.Action {
+	case wire.SwapSetTTL:
+		return now.Token != step.Token
+	case wire.SwapGrant:
+		return now.Native || now.Owner != step.Owner
+	}
+	return false
 }
 
 // reset prepares tx for a new run.

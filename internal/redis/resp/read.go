@@ -128,7 +128,8 @@ func (r *Reader) readLength(prefix byte, what string) (int, error) {
 			}
 			break
 		}
-		if c < '0' || c > '9' || digits == maxDigits || digits > 0 && n == 0 {
+		leadingZero := digits > 0 && n == 0
+		if c < '0' || c > '9' || digits == maxDigits || leadingZero {
 			break
 		}
 		n = n*10 + int(c-'0')

@@ -318,7 +318,7 @@ func inEscape(c, name byte) bool {
 	case 'w':
 		in = letter || isDigit(c)
 	case 'x':
-		in = isDigit(c) || 'a' <= lower && lower <= 'f'
+		in = isDigit(c) || ('a' <= lower && lower <= 'f')
 	case 'z':
 		in = c == 0
 	default:
