@@ -27,7 +27,9 @@ func TestFindReportsNothingFalseWithoutBudget(t *testing.T) {
 		if found := find(open, budget); len(found) > 0 {
 			t.Fatalf("budget %d: found %v in an open chain", budget, found)
 		}
-		if found := find(closed, budget); len(found) > 1 || len(found) == 1 && len(found[0].Members) != 5 {
+		found := find(closed, budget)
+		partial := len(found) == 1 && len(found[0].Members) != 5
+		if len(found) > 1 || partial {
 			t.Fatalf("budget %d: found %v, want the whole cycle or nothing", budget, found)
 		}
 	}

@@ -26,7 +26,8 @@ func TestTrackerConfirmsWithSecondPass(t *testing.T) {
 		{found: []Cycle{cycle(1, 3), cycle(4)}},
 	} {
 		all, added := tracker.Update(pass.found, time.Unix(int64(i), 0))
-		if len(all) != pass.all || len(added) != pass.added || len(all) > 0 && all[0].Since.Unix() != pass.since {
+		wrongSince := len(all) > 0 && all[0].Since.Unix() != pass.since
+		if len(all) != pass.all || len(added) != pass.added || wrongSince {
 			t.Errorf("pass %d: got %v, new %v, want %+v", i, all, added, pass)
 		}
 	}

@@ -37,7 +37,8 @@ const itemsPerCost = 256
 // not depend on the state of the cluster, because that would reveal it to callers without the read permission.
 func (r *request) authorize(t target) error {
 	c := r.caller
-	essential := r.command.essential || len(t.steps) > 0 && !createsLock(t.steps)
+	onlyExistingLocks := len(t.steps) > 0 && !createsLock(t.steps)
+	essential := r.command.essential || onlyExistingLocks
 	if c.origin.Exclusive && !essential && c.d.stopping.Err() != nil {
 		return sema.ErrClosed
 	}

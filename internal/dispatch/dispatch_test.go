@@ -91,7 +91,9 @@ func TestOnlyNodesMayNameForwarderAndAccount(t *testing.T) {
 			r.begin(t.Context(), d.Caller(Origin{Forwarder: "n2", Account: tc.inOrigin}), cmdWait, time.Now())
 			call := wire.Call{Method: wire.MethodWait, Account: tc.inCall, Forwarder: "n3"}
 			r.admit(&call)
-			if fromNodes && (call.Forwarder != "n2" || call.Account != claim) || !fromNodes && (call.Forwarder != "" || call.Account != nil) {
+			claimLost := fromNodes && (call.Forwarder != "n2" || call.Account != claim)
+			claimTrusted := !fromNodes && (call.Forwarder != "" || call.Account != nil)
+			if claimLost || claimTrusted {
 				t.Errorf("FromNodes = %v: got forwarder %q and account %v", fromNodes, call.Forwarder, call.Account)
 			}
 		}

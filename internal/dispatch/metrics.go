@@ -30,7 +30,9 @@ type methodCalls struct {
 func NewCalls() *Calls {
 	c := &Calls{methods: make([]*methodCalls, len(commands))}
 	for _, cmd := range commands {
-		if service, name := path.Split(cmd.method); cmd == cmdSwap || service == "/"+semav1.Sema_ServiceDesc.ServiceName+"/" && !cmd.external {
+		service, name := path.Split(cmd.method)
+		lockMethod := service == "/"+semav1.Sema_ServiceDesc.ServiceName+"/" && !cmd.external
+		if cmd == cmdSwap || lockMethod {
 			c.methods[cmd.index] = &methodCalls{name: name, latency: histogram.Durations(
 				250*time.Microsecond, 500*time.Microsecond, time.Millisecond, 2500*time.Microsecond, 5*time.Millisecond,
 				10*time.Millisecond, 25*time.Millisecond, 50*time.Millisecond, 100*time.Millisecond, 250*time.Millisecond,

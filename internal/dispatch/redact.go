@@ -26,7 +26,8 @@ func (c *Caller) mayRead(name string) bool {
 // the lock's times: clients need them, and could find them by polling.
 func (c *Caller) redact(info *sema.Info) {
 	switch {
-	case info.Status == sema.Acquired || info.Token == 0 && info.Owner == "" && !info.HasDetails():
+	case info.Status == sema.Acquired: // the caller's own lock
+	case info.Token == 0 && info.Owner == "" && !info.HasDetails(): // nothing to remove
 	case c.mayRead(info.Name):
 		c.hideNames(info)
 	default:

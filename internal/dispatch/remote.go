@@ -29,7 +29,12 @@ type remote struct {
 }
 
 // maybeSent reports whether the request may have taken effect.
-func (n *remote) maybeSent() bool { return n.streamed || n.unary != nil && n.unary.Maybe() }
+func (n *remote) maybeSent() bool {
+	if n.streamed {
+		return true
+	}
+	return n.unary != nil && n.unary.Maybe()
+}
 
 // outgoing returns the context for a gRPC call to the leader. It replaces any outgoing metadata,
 // which would belong to the program that embeds the node.
@@ -78,7 +83,8 @@ func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 	if !large {
 		err = n.reserving(call, ForwardedBytes, func() error { return n.multiplex(ctx, &out, onPosition) })
 	}
-	if large || n.account != nil && call.Method != wire.MethodSwap && status.Code(err) == codes.Unimplemented {
+	unsupported := n.account != nil && call.Method != wire.MethodSwap && status.Code(err) == codes.Unimplemented
+	if large || unsupported {
 		n.streamed = false
 		err = n.reserving(call, forwardedStreamBytes, func() error {
 			out.Answer = out.Unary(ctx, n.client(), onPosition)

@@ -92,7 +92,11 @@ func (d *Dispatcher) reserveWait(call *wire.Call, bytes uint64, forwarding bool)
 		spareEighths++
 	}
 	w := d.cfg.Waits
-	if err := w.take(calls, bytes, 0); err == nil || !call.Retry && !d.knowsAttempt(call.Name, call.Attempt) {
+	err := w.take(calls, bytes, 0)
+	if err == nil {
+		return nil
+	}
+	if !call.Retry && !d.knowsAttempt(call.Name, call.Attempt) {
 		return err
 	}
 	if d.isDecided(call.Name, call.Attempt) { // the call returns its result without waiting

@@ -342,7 +342,8 @@ func TestWaitUntilQueuedReturnsAfterOneRequest(t *testing.T) {
 			w := httptest.NewRecorder()
 			began := time.Now()
 			h.handler.ServeHTTP(w, req)
-			if w.Code != status || status == 409 && !strings.Contains(w.Body.String(), `"holderToken":"1"`) {
+			lacksHolder := status == 409 && !strings.Contains(w.Body.String(), `"holderToken":"1"`)
+			if w.Code != status || lacksHolder {
 				h.t.Errorf("got %d %s, want %d", w.Code, w.Body, status)
 			}
 			queued := len(h.node.Line("a"))

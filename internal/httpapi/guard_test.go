@@ -200,11 +200,14 @@ func TestGuardLimitsBodyTime(t *testing.T) {
 				t.Fatal(err)
 			}
 			response := bufio.NewReader(near)
-			if _, err := response.Peek(1); err != nil || !refused && time.Since(start) != bodyTime {
+			_, err := response.Peek(1)
+			wrongTime := !refused && time.Since(start) != bodyTime
+			if err != nil || wrongTime {
 				t.Errorf("the response began after %v, want %v: %v", time.Since(start), bodyTime, err)
 			}
 			body, err := io.ReadAll(response) // package http may linger before it closes the connection
-			if took := time.Since(start); took < bodyTime || took > bodyTime+time.Second || err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			wrongError := err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
+			if took := time.Since(start); took < bodyTime || took > bodyTime+time.Second || wrongError {
 				t.Errorf("%q after %v, %v", body, took, err)
 			}
 			want := "408"

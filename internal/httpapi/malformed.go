@@ -40,7 +40,8 @@ func isCompressed(h http.Header, body []byte) bool {
 
 // isWide recognizes UTF-16 and UTF-32 by a byte order mark, or by the zero byte in an initial ASCII character.
 func isWide(body []byte) bool {
-	return hasPrefix(body, "\xff\xfe", "\xfe\xff") || len(body) >= 2 && (body[0] == 0 || body[1] == 0)
+	hasZeroByte := len(body) >= 2 && (body[0] == 0 || body[1] == 0)
+	return hasPrefix(body, "\xff\xfe", "\xfe\xff") || hasZeroByte
 }
 
 // formStart matches the start of name=value pairs, or of JSON that was percent-encoded.

@@ -99,7 +99,8 @@ func compareWithJSON[Request any](t *testing.T, body string) {
 	data := []byte(strings.TrimPrefix(body, "\ufeff"))
 	var want Request
 	valid := isObject(data) && json.Unmarshal(data, &want) == nil && hasUniqueNamesOf(fieldsOf[Request](), data)
-	if valid != (err == nil) || valid && !reflect.DeepEqual(got, want) {
+	wrongValue := valid && !reflect.DeepEqual(got, want)
+	if valid != (err == nil) || wrongValue {
 		t.Errorf("%q: got %+v and error %v, want %+v and valid = %t", body, got, err, want, valid)
 	}
 }

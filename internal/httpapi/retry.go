@@ -250,7 +250,8 @@ func (grantCutOffError) Unwrap() error { return sema.ErrAttemptFinished }
 
 // checkStatus treats a response that this version does not understand as lost, because it may be a grant.
 func checkStatus(info sema.Info, err error) (sema.Info, error) {
-	if err == nil && (!info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0) {
+	grantWithoutToken := info.Status == sema.Acquired && info.Token == 0
+	if err == nil && (!info.Status.Valid() || grantWithoutToken) {
 		err = &sema.OutcomeUnknownError{Cause: errors.New("unrecognized status " + info.Status.String())}
 	}
 	return info, err

@@ -63,6 +63,6 @@ func CheckNode(cert *x509.Certificate) error {
 // HasUsage reports whether cert allows the given usage. A certificate without extended key usages
 // allows all of them.
 func HasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
-	return len(cert.ExtKeyUsage) == 0 && len(cert.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(cert.ExtKeyUsage, usage) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
+	unrestricted := len(cert.ExtKeyUsage) == 0 && len(cert.UnknownExtKeyUsage) == 0
+	return unrestricted || slices.Contains(cert.ExtKeyUsage, usage) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
 }

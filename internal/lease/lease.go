@@ -111,7 +111,10 @@ func (l *Lease) Interrupt(after time.Duration, cause error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ended || l.stop != nil && (l.stop.done || l.stop.after-now.Sub(l.stop.from) <= after) {
+	if l.ended {
+		return
+	}
+	if l.stop != nil && (l.stop.done || l.stop.after-now.Sub(l.stop.from) <= after) {
 		return
 	}
 	l.stop = &interruption{from: now, after: after, cause: cause}

@@ -211,7 +211,9 @@ func TestPollWithoutLocks(t *testing.T) {
 			}
 			return ms, nil
 		})
-		if r := mustRun(t, s, load.Config{Mode: load.Poll, Workers: 1, Duration: time.Second}); r.Errors != 0 || r.Cycles != 999 && r.Cycles != 1000 {
+		r := mustRun(t, s, load.Config{Mode: load.Poll, Workers: 1, Duration: time.Second})
+		wrongCycles := r.Cycles != 999 && r.Cycles != 1000
+		if r.Errors != 0 || wrongCycles {
 			t.Errorf("%+v", r)
 		}
 	})

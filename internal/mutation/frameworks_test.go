@@ -79,7 +79,8 @@ func (t test) run(w *workspace) (failed bool, output string, err error) {
 			return false, "", err
 		}
 	}
-	if t.framework == "node" || t.framework == "conformance" && strings.HasPrefix(t.place, "typescript") {
+	typescriptDriver := t.framework == "conformance" && strings.HasPrefix(t.place, "typescript")
+	if t.framework == "node" || typescriptDriver {
 		if err := w.build("typescript", "npm", "run", "build"); err != nil {
 			return false, "", err
 		}

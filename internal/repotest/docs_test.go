@@ -56,7 +56,8 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 					continue // a package of another module
 				}
 				n++
-				if !names[name[2]] || name[3] != "" && !names[name[3]] {
+				unknownMember := name[3] != "" && !names[name[3]]
+				if !names[name[2]] || unknownMember {
 					t.Errorf("%s names %s, which package %s does not export", page, name[0], name[1])
 				}
 			}

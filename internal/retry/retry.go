@@ -87,7 +87,10 @@ func (b *Budget) Sleep(ctx context.Context, stop <-chan struct{}, delay, longest
 		}
 		return false
 	}
-	if delay > 0 && !sleep(delay, nil) || b == nil {
+	if delay > 0 && !sleep(delay, nil) {
+		return
+	}
+	if b == nil {
 		return
 	}
 	if wait := b.reserve(longest - rand.N(longest/2+1) - delay); wait > 0 {

@@ -84,7 +84,9 @@ func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, 
 // node. The outcome is then unknown, because a lock may have been granted. OwnedBySomeoneElse is not a
 // valid response to a wait.
 func checkResponse(info sema.Info, waits bool) error {
-	if !info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0 || info.Status == sema.OwnedBySomeoneElse && waits {
+	grantWithoutToken := info.Status == sema.Acquired && info.Token == 0
+	rejectedWait := info.Status == sema.OwnedBySomeoneElse && waits
+	if !info.Status.Valid() || grantWithoutToken || rejectedWait {
 		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("unrecognized response: status %v with token %d", info.Status, info.Token)}
 	}
 	return nil

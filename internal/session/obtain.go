@@ -209,7 +209,8 @@ func (s *Session) giveUpError(ctx, lookupCtx context.Context, req wire.AcquireRe
 	known := last.Position != 0
 	// Without Positions, only the initial position was reported, so the holder may have changed. A
 	// holder without a token means that this caller may not read the name, so a Get would not help.
-	if late && (!known || !req.Positions && (holder.Token != 0 || holder.WaitingFor() != "")) {
+	mayHaveChanged := !req.Positions && (holder.Token != 0 || holder.WaitingFor() != "")
+	if late && (!known || mayHaveChanged) {
 		if now, found := s.findHolder(lookupCtx, req); found {
 			holder = now
 			known = true

@@ -250,7 +250,8 @@ func TestUnknownAcquireStaysUnknownAfterRejections(t *testing.T) {
 	failNext(node, fakenode.ErrLost, sema.ErrNoLeader, sema.ErrOverloaded, nil, sema.ErrNoLeader)
 	for _, also := range []error{nil, sema.ErrNoLeader, sema.ErrOverloaded, sema.ErrNoLeader} {
 		_, err := s.Acquire(t.Context(), "a", "me", timeout)
-		if !errors.Is(err, sema.ErrOutcomeUnknown) || also != nil && !errors.Is(err, also) {
+		lacksCause := also != nil && !errors.Is(err, also)
+		if !errors.Is(err, sema.ErrOutcomeUnknown) || lacksCause {
 			t.Errorf("got %v, want ErrOutcomeUnknown and %v", err, also)
 		}
 	}

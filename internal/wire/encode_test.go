@@ -19,7 +19,9 @@ func TestConsumeMatchesProtowire(t *testing.T) {
 			for _, n := range []int{0, 1, 2, 3, 12, 129, len(whole)} {
 				b := whole[:n]
 				num, typ, n1 := consumeTag(b)
-				if num2, typ2, n2 := protowire.ConsumeTag(b); num != num2 && n1 > 0 || typ != typ2 && n1 > 0 || n1 != n2 {
+				num2, typ2, n2 := protowire.ConsumeTag(b)
+				wrongTag := n1 > 0 && (num != num2 || typ != typ2)
+				if wrongTag || n1 != n2 {
 					t.Fatalf("%x: tag %v %v %v, want %v %v %v", b, num, typ, n1, num2, typ2, n2)
 				}
 				v, n1 := consumeVarint(b)

@@ -27,7 +27,10 @@ type LegacyPolls struct{ count atomic.Uint64 }
 // Adjust changes got if req could be such a poll and the name cannot become free by expiring.
 func (p *LegacyPolls) Adjust(req GetRequest, got *GetResult) {
 	reserved := got.Reserved > 0 || got.Info.WaitingFor() != ""
-	if req != (GetRequest{Name: req.Name, Holders: legacyPollHolders}) || !reserved && !NeverExpires(got.Info) {
+	if req != (GetRequest{Name: req.Name, Holders: legacyPollHolders}) {
+		return
+	}
+	if !reserved && !NeverExpires(got.Info) {
 		return
 	}
 	p.count.CompareAndSwap(0, uint64(rand.N(maxSkew))) // nodes start at different counts, as a client may switch nodes

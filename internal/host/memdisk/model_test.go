@@ -96,7 +96,8 @@ func (m *model) check(t *rapid.T) {
 		var got raft.Log
 		err := m.handle.GetLog(i, &got)
 		data, ok := m.volatile.log[i]
-		if ok != (err == nil) || !ok && !errors.Is(err, raft.ErrLogNotFound) || string(got.Data) != data {
+		wrongError := !ok && !errors.Is(err, raft.ErrLogNotFound)
+		if ok != (err == nil) || wrongError || string(got.Data) != data {
 			t.Fatalf("entry %d is %q, %v, want %q", i, got.Data, err, data)
 		}
 		if ok && first == 0 {

@@ -55,7 +55,8 @@ func (d *deadline) passed() error {
 // unless that is zero.
 func (d *deadline) wait(changed <-chan struct{}, due time.Time) {
 	until := d.get()
-	if until.IsZero() || !due.IsZero() && due.Before(until) {
+	dueFirst := !due.IsZero() && due.Before(until)
+	if until.IsZero() || dueFirst {
 		until = due
 	}
 	var over <-chan time.Time

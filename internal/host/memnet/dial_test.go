@@ -58,10 +58,11 @@ func TestDial(t *testing.T) {
 				}
 				var conn net.Conn
 				want(t, "took", duration(func() { conn, err = w.a.Dial(ctx, c.addr) }), c.took)
+				wrongError := c.want != nil && !errors.Is(err, c.want)
 				if c.want == nil && c.text == "" {
 					noError(t, err)
 					noError(t, conn.Close())
-				} else if c.want != nil && !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) || !strings.HasPrefix(err.Error(), "dial mem "+c.addr) {
+				} else if wrongError || !strings.Contains(err.Error(), c.text) || !strings.HasPrefix(err.Error(), "dial mem "+c.addr) {
 					t.Errorf("error is %v, want %v %s", err, c.want, c.text)
 				}
 				noError(t, l.Close()) // with a connection in the backlog

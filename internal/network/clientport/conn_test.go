@@ -201,7 +201,8 @@ func FuzzFrames(tf *testing.F) {
 		if o1+o2 != opened || u1+u2 != useless || 9*(opened+useless) > len(b) {
 			t.Fatalf("%d and %d, in two parts %d and %d", opened, useless, o1+o2, u1+u2)
 		}
-		if whole.unfinished != parts.unfinished || whole.unfinished < 0 || len(whole.partial) <= maxPartial/2 && whole.unfinished > len(b) {
+		overcounted := len(whole.partial) <= maxPartial/2 && whole.unfinished > len(b)
+		if whole.unfinished != parts.unfinished || whole.unfinished < 0 || overcounted {
 			t.Fatalf("%d bytes are unfinished of %d, and %d in two parts", whole.unfinished, len(b), parts.unfinished)
 		}
 	})

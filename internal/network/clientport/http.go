@@ -95,7 +95,7 @@ func (c *Conn) speaksHTTP(info credentials.AuthInfo) (bool, error) {
 			return false, err
 		}
 	}
-	letter := 'A' <= first[0] && first[0] <= 'Z' || 'a' <= first[0] && first[0] <= 'z'
+	letter := ('A' <= first[0] && first[0] <= 'Z') || ('a' <= first[0] && first[0] <= 'z')
 	return letter && string(first) != http2Preface, nil
 }
 

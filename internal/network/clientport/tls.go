@@ -72,7 +72,8 @@ const hangupBytes = 64 << 10
 // rejection.
 func awaitHangup(raw net.Conn, handshakeErr error) {
 	var plain tls.RecordHeaderError
-	if errors.As(handshakeErr, &plain) && !isPlainHTTP(handshakeErr) || errors.Is(handshakeErr, os.ErrDeadlineExceeded) {
+	unknownProtocol := errors.As(handshakeErr, &plain) && !isPlainHTTP(handshakeErr)
+	if unknownProtocol || errors.Is(handshakeErr, os.ErrDeadlineExceeded) {
 		return // the client cannot read a TLS alert, or has already timed out
 	}
 	if raw.SetReadDeadline(time.Now().Add(hangupTime)) == nil {
@@ -144,8 +145,8 @@ func withHTTP(config *tls.Config) *tls.Config {
 // appendix A).
 var http2Suites = func() (ids []uint16) {
 	for _, suite := range tls.CipherSuites() {
-		if slices.Contains(suite.SupportedVersions, tls.VersionTLS13) ||
-			strings.HasPrefix(suite.Name, "TLS_ECDHE_") && !strings.Contains(suite.Name, "_CBC_") {
+		ephemeralAEAD := strings.HasPrefix(suite.Name, "TLS_ECDHE_") && !strings.Contains(suite.Name, "_CBC_")
+		if slices.Contains(suite.SupportedVersions, tls.VersionTLS13) || ephemeralAEAD {
 			ids = append(ids, suite.ID)
 		}
 	}

@@ -171,8 +171,9 @@ func withoutBrackets(addr string) (host, port string, err error) {
 	}
 	_, split := netip.ParseAddr(host)
 	_, whole := netip.ParseAddr(addr)
+	fourDigitPort := len(port) == 4 && isNumber(port)
 	switch {
-	case port != "" && split == nil && (whole != nil || len(port) == 4 && isNumber(port) || strings.Contains(host, "%")):
+	case port != "" && split == nil && (whole != nil || fourDigitPort || strings.Contains(host, "%")):
 		return host, port, nil
 	case whole == nil && strings.Contains(addr, ":"):
 		return "", "", fmt.Errorf("an IPv6 address needs brackets and a port: [%s]:PORT", addr)

@@ -61,7 +61,9 @@ func FuzzHello(tf *testing.F) {
 		if good := isValidHello(data); (err == nil) != good {
 			t.Fatalf("kind %d, %v, want accepted = %v", kind, err, good)
 		}
-		if response := conn.response.Bytes(); len(response) > 1 || err == nil && !bytes.Equal(response, []byte{1}) || err != nil && bytes.Equal(response, []byte{1}) {
+		response := conn.response.Bytes()
+		acknowledged := bytes.Equal(response, []byte{1})
+		if len(response) > 1 || acknowledged != (err == nil) {
 			t.Fatalf("got response %x with error %v", response, err)
 		}
 		if read := len(data) - conn.input.Len(); read > len(hello)+128 {

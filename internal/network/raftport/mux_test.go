@@ -172,7 +172,8 @@ func TestMuxChecksTheMember(t *testing.T) {
 			if err == nil {
 				conn.Close()
 			}
-			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			wrongError := err != nil && !strings.Contains(err.Error(), c.want)
+			if (err == nil) != (c.want == "") || wrongError {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})

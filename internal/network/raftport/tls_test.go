@@ -150,7 +150,8 @@ func TestTLSMismatchIsReported(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := tc.from.Dial(context.Background(), raftport.RaftStream, tc.to.Addr().String(), "")
-			if err == nil || !strings.Contains(err.Error(), tc.err) && !strings.Contains(err.Error(), "reset") {
+			wrongError := err != nil && !strings.Contains(err.Error(), tc.err) && !strings.Contains(err.Error(), "reset")
+			if err == nil || wrongError {
 				t.Errorf("Dial returned %v", err)
 			}
 			testutil.Until(t, "the accepting node logs the mismatch", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes uses TLS") })

@@ -220,7 +220,8 @@ func (s *stream) RecvMsg(m any) error {
 // keeps connecting for later calls. If the last attempt failed, connect starts another but does not
 // wait for it, so that the caller can try a different node.
 func (c *Conn) connect(ctx context.Context) error {
-	if c.current.Load() != nil && !c.silent.Load() || ctx.Value(keepOpenKey{}) != nil {
+	responsive := c.current.Load() != nil && !c.silent.Load()
+	if responsive || ctx.Value(keepOpenKey{}) != nil {
 		return nil
 	}
 	limit := retry.ConnectTimeout

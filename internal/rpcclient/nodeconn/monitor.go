@@ -113,7 +113,8 @@ func (c *Conn) run() {
 			continue
 		}
 		doubted := c.doubted.Swap(false)
-		if !doubted && (sinceProbe < checksPerProbe && started == probedAt || !c.isOverdue(silence, received)) {
+		justProbed := sinceProbe < checksPerProbe && started == probedAt
+		if !doubted && (justProbed || !c.isOverdue(silence, received)) {
 			continue
 		}
 		probedAt = started

@@ -34,7 +34,8 @@ func (q *queue) add(size int, write func()) {
 	defer q.mu.Unlock()
 	full := q.size > 0 && q.size+size > capacity
 	// After a drop, wait until the queue is half empty, so that one report covers many lines.
-	if full || q.unreported > 0 && q.size > capacity/2 {
+	draining := q.unreported > 0 && q.size > capacity/2
+	if full || draining {
 		q.unreported++
 		q.lost++
 		return

@@ -108,7 +108,12 @@ func (m State) Image(r *rand.Rand) (image Image, pending, lost int) {
 		whole := r.IntN(2) == 0 // a disk may keep or lose a write as a whole
 		kept := r.Float64() < keep
 		for from := 0; from < len(w.data); from += Sector {
-			if pending++; whole && kept || !whole && r.Float64() < keep {
+			pending++
+			survives := kept
+			if !whole {
+				survives = r.Float64() < keep
+			}
+			if survives {
 				image.write(int(w.at)+from, w.data[from:min(from+Sector, len(w.data))])
 			} else {
 				lost++

@@ -31,7 +31,8 @@ func Text(s string) string {
 	for i := 0; i < len(s); {
 		r, size := utf8.DecodeRuneInString(s[i:])
 		invalid := r == utf8.RuneError && size == 1
-		if invalid || Invisible(r) && r != '\t' && r != '\n' && r != '\r' {
+		invisible := Invisible(r) && r != '\t' && r != '\n' && r != '\r'
+		if invalid || invisible {
 			b.WriteString(s[copied:i])
 			copied = i + size
 			if invalid {

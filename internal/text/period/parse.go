@@ -106,7 +106,10 @@ var calendarPattern = regexp.MustCompile(`(?i)^(\d{4}[-/]\d\d?[-/]\d\d?|[a-z]+da
 // Until it is resolved, a wall-clock time is represented as a time in UTC with the same date and time of day.
 func parseCalendar(text string, now, start time.Time) (period, error) {
 	m := calendarPattern.FindStringSubmatch(text)
-	if m == nil || m[1] == "" && m[2] == "" {
+	if m == nil {
+		return period{}, errSyntax
+	}
+	if m[1] == "" && m[2] == "" {
 		return period{}, errSyntax
 	}
 	z, err := parseZone(m[7], now.Location())

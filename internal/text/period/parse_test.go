@@ -105,7 +105,8 @@ func TestResolveAt(t *testing.T) {
 		note := strings.Join(p.Notes, "")
 		from := p.From.UTC().Format(time.RFC3339Nano)
 		length := p.To.Sub(p.From) + 1
-		if err != nil || from != tt.from || length != tt.length || !strings.Contains(note, tt.note) || tt.note == "" && note != "" {
+		unexpectedNote := tt.note == "" && note != ""
+		if err != nil || from != tt.from || length != tt.length || !strings.Contains(note, tt.note) || unexpectedNote {
 			t.Errorf("%q at %s: got %s for %v, %q, %v; want %s for %v, %q",
 				tt.text, tt.now, from, length, note, err, tt.from, tt.length, tt.note)
 		}
@@ -137,7 +138,9 @@ func TestUntilFollowsSince(t *testing.T) {
 		{"2026-03-30T01:30:00+02:00", "01:00", "02:30", "2026-03-30 02:30+02:00"}, // skipped on the day before
 	} {
 		end, err := resolve(timeIn(t, "Europe/Berlin", tt.now), "since", tt.since, "until", tt.until)
-		if err == nil && end.Pinned["until"] != tt.want || err != nil && !strings.Contains(err.Error(), tt.want) {
+		wrongTime := err == nil && end.Pinned["until"] != tt.want
+		wrongError := err != nil && !strings.Contains(err.Error(), tt.want)
+		if wrongTime || wrongError {
 			t.Errorf("%+v: got %q, %v", tt, end.Pinned, err)
 		}
 	}

@@ -62,5 +62,8 @@ var wordPattern = regexp.MustCompile(`^(?:(?i:\d\d?(?::\d\d?\b.*|(?:[:.]\d\d)?[a
 func Continues(text, word string, now time.Time) bool {
 	_, isAge := parseAge(text)
 	_, err := parse(text+" "+word, now, time.Time{})
-	return word != "" && err == nil || !isAge && wordPattern.MatchString(word)
+	if word != "" && err == nil {
+		return true
+	}
+	return !isAge && wordPattern.MatchString(word)
 }

@@ -132,11 +132,16 @@ func isLogin(text string) bool {
 // shorter words are also suspicious.
 func hideRandom(text string, known bool) string {
 	return replaceWords(text, isTokenChar, func(word string) string {
-		if w := analyze(word); known && (w.looksRandom(12) || w.manyCapitals(16)) || w.digits > 0 && w.manyCapitals(20) {
+		w := analyze(word)
+		suspicious := known && (w.looksRandom(12) || w.manyCapitals(16))
+		capitalsAndDigits := w.digits > 0 && w.manyCapitals(20)
+		if suspicious || capitalsAndDigits {
 			return Hidden
 		}
 		for part := range strings.FieldsFuncSeq(word, func(r rune) bool { return r == '-' || r == '_' }) {
-			if w := analyze(part); w.looksRandom(12) || w.digits > 0 && w.upper > 0 && w.lower > 0 && len(part) >= 20 {
+			w := analyze(part)
+			longAndMixed := w.digits > 0 && w.upper > 0 && w.lower > 0 && len(part) >= 20
+			if w.looksRandom(12) || longAndMixed {
 				return Hidden
 			}
 		}

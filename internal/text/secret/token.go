@@ -79,5 +79,6 @@ func hasTokenBody(word string) bool {
 // of a name such as sema_log_level.
 func looksLikeTokenPart(digits string) bool {
 	w := analyze(digits)
-	return w.looksRandom(8) || w.manyCapitals(16) || w.length >= 32 && w.upper > 0
+	longWithCapital := w.length >= 32 && w.upper > 0
+	return w.looksRandom(8) || w.manyCapitals(16) || longWithCapital
 }
