@@ -182,7 +182,9 @@ func (s *subject) checkKept(a *acquisition, lease judge.Lease, until time.Durati
 	o := a.awaitEnded().observations()
 	confirmed := s.run.meter.offset(max(o.ended.Confirmed, o.acquired.At))
 	// Some drivers report a loss only after the release. A loss during the release is not needless.
-	lost = lost || o.ended.Outcome == protocol.Lost && confirmed < left-judge.Spare
+	if o.ended.Outcome == protocol.Lost && confirmed < left-judge.Spare {
+		lost = true
+	}
 
 	renewals := judge.Span{From: max(s.run.meter.offset(o.started), s.run.meter.offset(o.acquired.At)-lease.TTL), To: left}
 	f := finding{property: noNeedlessLoss, applies: func(m judge.Measurements) bool { return m.MustKeepLock(lease, renewals) }}

@@ -32,7 +32,8 @@ func cancelAtRandom(atLeast time.Duration) func(*scene) {
 			}
 		}
 		// Whether a cancellation arrives in time is a race, so the rounds continue until one has.
-		for round := 0; round < cancelRounds || interrupted == 0 && round < 20*cancelRounds; round++ {
+		needsExtraRound := func(round int) bool { return interrupted == 0 && round < 20*cancelRounds }
+		for round := 0; round < cancelRounds || needsExtraRound(round); round++ {
 			// Each round doubles the window, or starts over, to cover both fast and busy machines.
 			window := time.Millisecond << (round % 6)
 
