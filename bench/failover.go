@@ -32,7 +32,8 @@ func (b *bench) failovers(ctx context.Context) error {
 		}
 	}
 	for _, p := range peers {
-		if p.about.Name == report.Baseline || p.Name() != "sema" && p.Name() != "etcd" {
+		otherSystem := p.Name() != "sema" && p.Name() != "etcd"
+		if p.about.Name == report.Baseline || otherSystem {
 			continue
 		}
 		err := b.withPeer(ctx, p, peer.Options{}, func(running peer.Running) error {

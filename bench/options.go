@@ -125,7 +125,8 @@ func (o options) validate() error {
 	check(o.idleFor > 0, "-idle-for %v: want more than 0", o.idleFor)
 	check(o.failover >= 0, "-failover %d: want 0 or more", o.failover)
 	check(o.rolling >= 0, "-rolling %d: want 0 or more", o.rolling)
-	check(o.allColumns || o.profile == "" && !o.single && !o.pin, "-profile, -single and -pin need -cases")
+	needsCases := o.profile != "" || o.single || o.pin
+	check(o.allColumns || !needsCases, "-profile, -single and -pin need -cases")
 	check(o.baseline != "" || len(o.baselineFlags) == 0, "-baseline-flags needs -baseline")
 	check(!o.render || o.out != "", "-render needs -out, and no flags that select measurements")
 	if o.out != "" { // fail now instead of after ten minutes of measurements

@@ -223,7 +223,8 @@ func TestGoals(t *testing.T) {
 		test.change(&s, &r)
 		goals := results{Settings: settings{Holders: 1}, Sweeps: []sweep{s}, Recoveries: []recovery{r}}.goals()
 		missed := slices.DeleteFunc(goals, func(g goal) bool { return g.met })
-		if len(missed) != min(len(test.missed), 1) || len(missed) == 1 && !strings.Contains(missed[0].text, test.missed) {
+		wrongGoal := len(missed) == 1 && !strings.Contains(missed[0].text, test.missed)
+		if len(missed) != min(len(test.missed), 1) || wrongGoal {
 			t.Errorf("%s: missed %v, want %q", name, missed, test.missed)
 		}
 	}

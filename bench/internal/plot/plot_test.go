@@ -85,7 +85,8 @@ func TestNamesDoNotOverlap(t *testing.T) {
 		t.Fatalf("%d of %d names found", len(ys), len(c.Series))
 	}
 	for i, y := range ys {
-		if y < 0 || y > 470 || i > 0 && y-ys[i-1] < 15 {
+		tooClose := i > 0 && y-ys[i-1] < 15
+		if y < 0 || y > 470 || tooClose {
 			t.Errorf("name %d is at %v, the others at %v", i, y, ys)
 		}
 	}

@@ -36,5 +36,6 @@ func Cases() []workload.Case {
 // Shows reports whether the document shows a column in case c. For cycles it omits etcd's full locks,
 // which do more work than its plain transaction.
 func Shows(c workload.Case, column string) bool {
-	return c.Mode != load.Cycle || column != "etcd, Mutex" && column != "etcd, lock"
+	fullEtcdLock := column == "etcd, Mutex" || column == "etcd, lock"
+	return c.Mode != load.Cycle || !fullEtcdLock
 }
