@@ -53,7 +53,10 @@ func TestInfoDetailsAreIndependent(t *testing.T) {
 
 func TestValidateGrace(t *testing.T) {
 	for grace, valid := range map[time.Duration]bool{-1: false, 0: true, sema.MaxTimeout: true, sema.MaxTimeout + 1: false} {
-		if err := sema.ValidateGrace(grace); valid && err != nil || !valid && !errors.Is(err, sema.ErrInvalid) {
+		err := sema.ValidateGrace(grace)
+		unexpectedError := valid && err != nil
+		wrongError := !valid && !errors.Is(err, sema.ErrInvalid)
+		if unexpectedError || wrongError {
 			t.Errorf("ValidateGrace(%v) = %v", grace, err)
 		}
 	}

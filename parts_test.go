@@ -79,7 +79,9 @@ func TestTermsValidateFor(t *testing.T) {
 		"negative maximum":        {sema.Terms{AtMost: -1}, "invalid at most"},
 	} {
 		err := tc.terms.ValidateFor(first)
-		if tc.want == "" && err != nil || tc.want != "" && (!errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), tc.want)) {
+		unexpectedError := tc.want == "" && err != nil
+		wrongError := tc.want != "" && (!errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), tc.want))
+		if unexpectedError || wrongError {
 			t.Errorf("%s: got %v, want %q", what, err, tc.want)
 		}
 	}

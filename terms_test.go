@@ -30,7 +30,8 @@ func TestTermsValidate(t *testing.T) {
 		{sema.Terms{AtLeast: sema.MaxTimeout + 1}, []string{"at least"}},
 	} {
 		err := tc.terms.Validate()
-		if errors.Is(err, sema.ErrInvalid) != (len(tc.errs) > 0) || err != nil && strings.Count(err.Error(), "\n")+1 != len(tc.errs) {
+		wrongCount := err != nil && strings.Count(err.Error(), "\n")+1 != len(tc.errs)
+		if errors.Is(err, sema.ErrInvalid) != (len(tc.errs) > 0) || wrongCount {
 			t.Errorf("%+v: %v, want errors for %q", tc.terms, err, tc.errs)
 		}
 		for _, field := range tc.errs {

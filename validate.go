@@ -38,12 +38,16 @@ func ValidateTimeout(timeout time.Duration) error {
 }
 
 func validateText(field, text string, max int) error {
-	if len(text) >= 1 && len(text) <= max &&
-		(printableASCII(text) || utf8.ValidString(text) && strings.IndexFunc(text, unicode.IsControl) < 0) {
+	if len(text) >= 1 && len(text) <= max && (printableASCII(text) || utf8WithoutControls(text)) {
 		return nil
 	}
 	return &InvalidError{Field: field, Value: clip(text),
 		Limit: fmt.Sprintf("1 to %d bytes of UTF-8 without control characters", max)}
+}
+
+// utf8WithoutControls reports whether text is valid UTF-8 and has no control characters.
+func utf8WithoutControls(text string) bool {
+	return utf8.ValidString(text) && strings.IndexFunc(text, unicode.IsControl) < 0
 }
 
 // printableASCII reports whether text is printable ASCII, as most names are. This fast path matters

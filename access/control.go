@@ -229,8 +229,14 @@ func (c *Control) readSettled() ([]byte, error) {
 			before = data
 			same = 0
 			changes++
-		} else if same++; isOld(c.cfg.File) || closed && (same >= unfinishedTries || endsWithNewline(data)) {
-			return data, nil
+		} else {
+			same++
+			if isOld(c.cfg.File) {
+				return data, nil
+			}
+			if closed && (same >= unfinishedTries || endsWithNewline(data)) {
+				return data, nil
+			}
 		}
 	}
 	return nil, fmt.Errorf("access file %s is still being written: replace it atomically with a rename", c.cfg.File)

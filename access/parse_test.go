@@ -84,7 +84,8 @@ func TestPermissions(t *testing.T) {
 		{"operator", access.Right(17), "", false},
 	} {
 		err := p.ByName(tc.who).May(tc.right, tc.name)
-		if (err == nil) != tc.may || err != nil && !errors.Is(err, sema.ErrDenied) {
+		wrongError := err != nil && !errors.Is(err, sema.ErrDenied)
+		if (err == nil) != tc.may || wrongError {
 			t.Errorf("%s may %v on %q: %v, want %v", tc.who, tc.right, tc.name, err, tc.may)
 		}
 	}

@@ -103,13 +103,18 @@ func (id *Identity) May(right Right, name string) error {
 
 // Has is like [Identity.May] but returns a bool.
 func (id *Identity) Has(right Right, name string) bool {
-	return right == Admin && id.admin || right < Admin && id.names[right].cover(name)
+	if right == Admin {
+		return id.admin
+	}
+	return right < Admin && id.names[right].cover(name)
 }
 
 // MayAnywhere returns nil if the identity has the given permission on at least one name, and a
 // [sema.DeniedError] otherwise.
 func (id *Identity) MayAnywhere(right Right) error {
-	if right == Admin && id.admin || right < Admin && len(id.names[right]) > 0 {
+	asAdmin := right == Admin && id.admin
+	onSomeName := right < Admin && len(id.names[right]) > 0
+	if asAdmin || onSomeName {
 		return nil
 	}
 	return &sema.DeniedError{Identity: id.name, Right: right.String()}

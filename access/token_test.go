@@ -92,7 +92,9 @@ rules: []`)
 		}
 	}
 	for _, token := range []string{string(revoked), string(access.NewToken()), "", "sema_", old.Hash().String()} {
-		if id, err := p.ByToken(token); !errors.Is(err, sema.ErrUnauthenticated) || id != nil || token != "" && strings.Contains(err.Error(), token) {
+		id, err := p.ByToken(token)
+		leaksToken := err != nil && token != "" && strings.Contains(err.Error(), token)
+		if !errors.Is(err, sema.ErrUnauthenticated) || id != nil || leaksToken {
 			t.Errorf("%q: %v, %v", token, id, err)
 		}
 	}

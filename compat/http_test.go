@@ -176,7 +176,10 @@ func TestHTTPResponses(t *testing.T) {
 func TestForwardingHTTP(t *testing.T) {
 	t.Parallel()
 	forRoutes(t, func(t *testing.T, from release, via route) {
-		if !via.follower.http || !from.http && via.leader == current {
+		if !via.follower.http {
+			t.Skip("the release has no HTTP API")
+		}
+		if !from.http && via.leader == current {
 			t.Skip("the release has no HTTP API")
 		}
 		if !from.http {
@@ -324,7 +327,8 @@ func compareJSON(path, field string, want, got any) (differences []string) {
 	}
 	// The node's count of waiters depends on how soon it notices that a request has ended.
 	variable := slices.Contains(variableFields, field) || strings.HasSuffix(path, ".room.waiting")
-	if want == got || variable || isTime(want) && isTime(got) {
+	bothTimes := isTime(want) && isTime(got)
+	if want == got || variable || bothTimes {
 		return nil
 	}
 	return changed

@@ -12,7 +12,8 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	skip := flag.Lookup("test.skip").Value
-	if skip.String() == "" && (testing.Short() || testutil.RaceEnabled && !testutil.LongEnabled()) {
+	raceWithoutLong := testutil.RaceEnabled && !testutil.LongEnabled()
+	if skip.String() == "" && (testing.Short() || raceWithoutLong) {
 		_ = skip.Set("^TestFencedWrite$") // a string flag accepts any value
 	}
 	m.Run()

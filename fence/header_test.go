@@ -198,7 +198,8 @@ func FuzzHeader(tf *testing.F) {
 			good = good && err == nil && number > 0 && strconv.FormatUint(number, 10) == part && (i == 0 || number < before)
 			before = number
 		}
-		if good != (w.Code == http.StatusOK) || good && w.Body.String() != text {
+		wrongBody := good && w.Body.String() != text
+		if good != (w.Code == http.StatusOK) || wrongBody {
 			t.Errorf("%q: got %d %q", text, w.Code, w.Body)
 		}
 		if !good && w.Code != http.StatusBadRequest {

@@ -173,7 +173,9 @@ func TestSupersededRequestStillGetsResponse(t *testing.T) {
 				}
 			})
 			<-inside
-			if code, err := putWithToken(t.Context(), server, server.Client(), 7, nil); err != nil || code != 200 && code != 412 {
+			code, err := putWithToken(t.Context(), server, server.Client(), 7, nil)
+			wrongStatus := code != 200 && code != 412
+			if err != nil || wrongStatus {
 				t.Errorf("the next holder: got %d, %v", code, err)
 			}
 			wait.Wait()

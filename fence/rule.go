@@ -50,7 +50,8 @@ func parseList(field, text string) (list, error) {
 	l := make(list, 0, min(maxNumbers, 1+strings.Count(text, ",")))
 	for part := range strings.SplitSeq(text, ",") {
 		number, err := strconv.ParseUint(part, 10, 64) // accepts only digits
-		if err != nil || part[0] == '0' || len(l) == maxNumbers || len(l) > 0 && number >= l[len(l)-1] {
+		outOfOrder := len(l) > 0 && number >= l[len(l)-1]
+		if err != nil || part[0] == '0' || len(l) == maxNumbers || outOfOrder {
 			return nil, malformed(field, text)
 		}
 		l = append(l, number)

@@ -14,7 +14,9 @@ import (
 
 func expectHeld(t *testing.T, f *sematest.Fake, name string, want bool) {
 	t.Helper()
-	if _, err := f.TryLock(t.Context(), name, client.LockOptions{}); errors.Is(err, sema.ErrHeld) != want || !want && err != nil {
+	_, err := f.TryLock(t.Context(), name, client.LockOptions{})
+	unexpectedError := !want && err != nil
+	if errors.Is(err, sema.ErrHeld) != want || unexpectedError {
 		t.Errorf("TryLock(%s) = %v, want it held: %v", name, err, want)
 	}
 }

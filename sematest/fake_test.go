@@ -165,7 +165,9 @@ func TestVirtualTime(t *testing.T) {
 				work := hold(t, f.NewClient())
 				time.Sleep(time.Hour)
 				_, err := f.TryLock(t.Context(), "a", client.LockOptions{})
-				if want := work != nil; errors.Is(err, sema.ErrHeld) != want || want && work.Err() != nil {
+				want := work != nil
+				workCanceled := want && work.Err() != nil
+				if errors.Is(err, sema.ErrHeld) != want || workCanceled {
 					t.Errorf("after an hour: %v, want it held: %v", err, want)
 				}
 			})

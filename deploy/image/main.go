@@ -44,7 +44,8 @@ func main() {
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	if flag.NArg() == 0 || *load == "" && *dir == "" {
+	noOutput := *load == "" && *dir == ""
+	if flag.NArg() == 0 || noOutput {
 		flag.Usage()
 		os.Exit(2)
 	}
