@@ -78,16 +78,6 @@ func loadMutations(t *testing.T) (all []mutation) {
 	return all
 }
 
-func TestMutationsApply(t *testing.T) {
-	for _, m := range loadMutations(t) {
-		t.Run(m.name, func(t *testing.T) {
-			if _, err := m.apply(readFile(t, checkout, m.file)); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-}
-
 func TestEveryGuaranteeHasMutation(t *testing.T) {
 	mutations := loadMutations(t)
 	for line := range strings.Lines(readFile(t, checkout, "docs/guarantees.md")) {

@@ -51,3 +51,67 @@ func TestRunnerCountsOnlyTestFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestTypeCheckerRejectsBrokenMutations(t *testing.T) {
+	testutil.Slow(t)
+	dir := t.TempDir()
+	err := os.CopyFS(dir, fstest.MapFS{
+		"go.mod": {Data: []byte("module p\n")},
+		"p.go":   {Data: []byte("package p\nfunc expired(now int) bool { late := now > deadline; return late }\n")},
+		"q.go":   {Data: []byte("package p\nconst deadline = 1\n")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := mutation{file: "p.go", old: "return late"}
+	checker := newTypeChecker(t, dir, []mutation{m})
+	for replacement, want := range map[string]error{
+		"return !late":           nil,
+		"return false":           errBuild, // leaves a variable unused
+		"return late && renamed": errBuild,
+		"return late)":           errBuild,
+	} {
+		m.new = replacement
+		if err := checker.check(t, m); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", replacement, err, want)
+		}
+	}
+}
+
+func TestRenamedTestsAreDetected(t *testing.T) {
+	for text, want := range map[string]bool{
+		"go ./fsm TestScripts/case":                                   true,
+		"go ./fsm TestScript":                                         false,
+		"go ./client TestScripts":                                     false,
+		"conformance go Generated":                                    true,
+		"conformance go Renamed":                                      false,
+		"pytest tests/test_loss.py::test_lease_ends_before_the_ttl":   true,
+		"pytest tests/test_direct.py::test_lease_ends_before_the_ttl": false,
+		"node test/lease.test.js a suspension ends a lease":           true,
+		"node test/lease.test.js a suspension":                        false,
+		"node test/contract.test.js a title that no template matches": false,
+	} {
+		test, err := parseTest(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := isDeclared(t, test); got != want {
+			t.Errorf("%s: declared is %t, want %t", text, got, want)
+		}
+	}
+}
+
+func TestRenamedNamesAreDetected(t *testing.T) {
+	const source = "Grant(hold, clock.start, since)"
+	const siblings = source + " def now_ns(): pass"
+	for replacement, want := range map[string]error{
+		`Grant(hold, "any text", None)`: nil,
+		"clock.now_ns() + 1e3":          nil,
+		"now_ns()":                      errUnknownName,
+		"clock.now()":                   errUnknownName,
+	} {
+		if err := checkNames(replacement, source, siblings); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", replacement, err, want)
+		}
+	}
+}
