@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-COMMAND = [sys.executable, str(Path(__file__).with_name("main.py")), "HEAD", "--load=0"]
+COMMAND = [sys.executable, str(Path(__file__).with_name("repeat.py")), "HEAD", "--load=0"]
 GO, PYTHON, NODE = "module/a_test.go", "python/tests/test_a.py", "typescript/test/a.test.mjs"
 TABLE, SCENARIO = "conformance/scenarios_test.go", "conformance/scenario_a_test.go"
 GENERATED = "conformance/generated_run_test.go"
