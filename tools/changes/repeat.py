@@ -15,24 +15,13 @@ Exit codes: 0 no failures, 1 a test failed, 2 usage or build error, 130 interrup
 """
 
 import argparse
-import os
 import re
-import shlex
-import signal
 import subprocess
 import sys
-import tempfile
-import time
-from collections import deque
-from pathlib import Path
 
 import processes
-from report import Report
+from runner import Options, run
 from selection import git, select
-from suites import Plan, Suite
-
-POLL_INTERVAL = 0.1  # seconds
-PROGRESS_INTERVAL = 15
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -65,77 +54,6 @@ def parse_arguments() -> argparse.Namespace:
     return args
 
 
-class Runner:
-    """Runs a plan. Signals only set a flag, so that they cannot interrupt the start or the cleanup of a process."""
-
-    def __init__(self, args: argparse.Namespace) -> None:
-        self.args, self.report, self.interrupted = args, Report(), False
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, self._interrupt)
-
-    def _interrupt(self, *_: object) -> None:
-        self.interrupted = True
-
-    def build(self, command: list[str], log: Path) -> None:
-        if self.interrupted:
-            return
-        print(shlex.join(command))
-        process = processes.start(command, Path(), log)
-        while process.poll() is None and not self.interrupted:
-            time.sleep(POLL_INTERVAL)
-        processes.stop([process])
-        if process.returncode and not self.interrupted:
-            raise subprocess.SubprocessError(f"the build failed:\n{log.read_text()}")
-        log.unlink()
-
-    def repeat(self, suites: list[Suite], logs: Path) -> None:
-        queue = deque((suite, suite.command_for(n + 1)) for n in range(self.args.count) for suite in suites)
-        total, reported = len(queue), time.monotonic()
-        admission = processes.Admission(self.args.load, self.args.jobs)
-        running: dict[processes.Process, tuple[Suite, Path, float]] = {}
-        try:
-            while (queue or running) and not self.interrupted:
-                now = time.monotonic()
-                for process, (suite, log, started) in list(running.items()):
-                    if (code := process.poll()) is not None or now - started > self.args.timeout:
-                        processes.stop([process], signal.SIGTERM)
-                        del running[process]
-                        self.report.add(suite, log, now - started, code)
-                if queue and admission.admit(len(running)):
-                    suite, command = queue.popleft()
-                    log = logs / f"{total - len(queue)}.log"
-                    log.write_text(f"$ cd {suite.directory} && {shlex.join(command)}\n")
-                    running[processes.start(command, suite.directory, log)] = suite, log, now
-                if now - reported >= PROGRESS_INTERVAL:
-                    reported, failing = now, len(self.report.failures)
-                    print(f"{self.report.finished} of {total} runs done, {len(running)} active, {failing} tests failed")
-                time.sleep(POLL_INTERVAL)
-        finally:
-            processes.stop(running)
-            for _, log, _ in running.values():
-                log.unlink()
-
-
-def run(args: argparse.Namespace, tests: dict[str, list[str]]) -> int:
-    runner, started = Runner(args), time.monotonic()
-    with tempfile.TemporaryDirectory(prefix="") as scratch:  # a short name, because tests create sockets in it
-        os.chmod(scratch, 0o755)  # some tests run programs as another user
-        os.environ["TMPDIR"] = scratch  # interrupted tests do not remove their files
-        plan = Plan(tests, Path(scratch), race=args.race, drivers=args.drivers)
-        for command in plan.builds:
-            runner.build(command, Path(scratch, "build.log"))
-        logs = Path(tempfile.mkdtemp(prefix="sema-repeat-", dir=Path(scratch).parent))
-        with processes.cpu_load(args.load):
-            runner.repeat(plan.suites, logs)
-    report = runner.report
-    report.print_summary()
-    if not report.failures:
-        logs.rmdir()
-    outcome, code = ("interrupted", 130) if runner.interrupted else ("FAILED", 1) if report.failures else ("passed", 0)
-    print(f"\n{outcome}: {report.finished} of {len(plan.suites) * args.count} runs, {time.monotonic() - started:.0f} s")
-    return code
-
-
 def main() -> int:
     args = parse_arguments()
     selection = select(args.base, args.path)
@@ -145,7 +63,8 @@ def main() -> int:
     tests = {file: names for file, names in matching.items() if names}
     print(f"Selected {sum(map(len, tests.values()))} tests in {len(tests)} files.", file=sys.stderr)
     if tests and not args.list:
-        return run(args, tests)
+        options = Options(args.count, args.race, args.drivers, args.load, args.jobs, args.timeout)
+        return run(options, tests)
     for file, names in tests.items():
         for name in names:
             print(file, name)

@@ -29,13 +29,17 @@ def git_files(command: str, *args: str) -> set[str]:
     return set(git(command, "-z", *args).split("\0")[:-1])
 
 
+def changed_files(base: str | None, paths: list[str]) -> set[str]:
+    """Return the files under `paths` that were added, changed or deleted since `base`, or all if it is None."""
+    untracked = git_files("ls-files", "--others", "--exclude-standard", "--", *paths)
+    if base:
+        return untracked | git_files("diff", "--name-only", "--no-renames", base, "--", *paths)
+    return untracked | git_files("ls-files", "--", *paths)
+
+
 def select(base: str | None, paths: list[str]) -> Selection:
     """Select the tests under `paths` that have changed since `base`, or all of them if it is None."""
-    files = git_files("ls-files", "--others", "--exclude-standard", "--", *paths)
-    if base:
-        files |= git_files("diff", "--name-only", "--no-renames", base, "--", *paths)
-    else:
-        files |= git_files("ls-files", "--", *paths)
+    files = changed_files(base, paths)
     old_files = git_files("ls-tree", "-r", "--name-only", base) if base else set()
     table = Path(SCENARIO_TABLE)
     scenarios = [d for d in parse(table.name, table.read_text()) if d.kind == "scenario"] if table.exists() else []
