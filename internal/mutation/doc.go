@@ -2,6 +2,7 @@
 // test of the default CI run that must then fail.
 //
 //	go test ./internal/mutation                    # checks that every mutation still applies
+//	go test ./internal/mutation -v -core           # runs the core, which is part of the default CI run
 //	go test ./internal/mutation -v -mutate REGEXP  # runs the mutations whose names match
 //
 // Each mutation is a file testdata/NAME.txt, where NAME begins with the implementation that it breaks:
@@ -19,6 +20,9 @@
 //	pytest tests/FILE.py::TEST
 //	node test/FILE.test.js THE TEST'S NAME
 //	conformance DRIVER SCENARIO
+//
+// A mutation still applies if its text occurs once, its test exists, and its replacement compiles (Go) or uses only
+// names that the code has (Python and TypeScript).
 //
 // A mutation is caught if its test passes on the original code and fails on the mutated code. A build error, a skipped
 // test and a test that hangs do not count. Tests run in a copy of the checkout, without build tags or SEMA_ variables.

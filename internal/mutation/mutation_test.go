@@ -108,6 +108,10 @@ func TestMutationsAreCaught(t *testing.T) {
 	if len(mutations) == 0 {
 		t.Fatalf("no mutation matches %q", *selected)
 	}
+	runMutations(t, mutations)
+}
+
+func runMutations(t *testing.T, mutations []mutation) {
 	w := newWorkspace(t, checkout)
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
