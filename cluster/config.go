@@ -52,7 +52,7 @@ type Config struct {
 	ID string
 	// DataDir stores the node's log, votes and snapshots. It is created if necessary. A directory
 	// belongs to one node of one cluster: Open rejects a directory that belongs to another node or
-	// is in use by another process.
+	// is in use by another process. Close the node before you move or delete it; see [ErrDataMissing].
 	DataDir string
 	// RaftAddr is the host:port to listen on for other nodes. Port 0 selects a free port, which is
 	// useful only if no other node needs the address in advance.

@@ -1,21 +1,13 @@
 package cluster
 
 import (
-	"context"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"sync"
-	"syscall"
-	"time"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/internal/wakeup"
 )
 
 // bootstrapRecord holds the bootstrap record of a running node.
@@ -45,6 +37,7 @@ var bootstrapKey = []byte(datadir.RecordFile)
 func (n *Node) openDisk() (datadir.BootstrapRecord, error) {
 	owner := datadir.Owner{NodeID: n.cfg.ID, ClusterName: n.cfg.ClusterName, Peers: toMembers(n.cfg.Peers), Join: n.cfg.Join}
 	if n.cfg.Host.OpenDisk == nil {
+		n.directory = datadir.Absolute(n.cfg.DataDir)
 		owner.LogStore = datadir.LogStore(n.cfg.LogStore)
 		return datadir.Claim(n.cfg.DataDir, owner)
 	}
@@ -110,26 +103,6 @@ func (n *Node) writeRecord(record datadir.BootstrapRecord) error {
 		return err
 	}
 	return n.disk.Set(bootstrapKey, data)
-}
-
-// recordPath returns a path of the bootstrap record that stays valid if the program changes its working directory.
-// [filepath.Abs] would resolve ".." incorrectly if $PWD contains a symbolic link.
-func recordPath(dir string) string {
-	if wd, err := syscall.Getwd(); err == nil && !filepath.IsAbs(dir) && !os.IsPathSeparator(dir[0]) {
-		dir = filepath.Join(wd, dir)
-	}
-	return filepath.Join(dir, datadir.RecordFile)
-}
-
-// watchDirectory stops the node if its data directory is deleted. Writes to the open files would still succeed, but a
-// restart would lose them. Other errors, such as a missing permission, do not show that any data is lost.
-func (n *Node) watchDirectory(ctx context.Context, file string) {
-	for wakeup.Sleep(ctx, time.Second) {
-		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-			n.fail(fmt.Errorf("disk failed: %s no longer exists, so the data directory was deleted or moved: %s", file, datadir.RecoveryAdvice))
-			return
-		}
-	}
 }
 
 // logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is

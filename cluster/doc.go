@@ -78,7 +78,7 @@
 //	pollLeader      fetches the leader's address and status   watchLeader; periodic
 //	watchMachine    stops the node if the FSM fails           fsm.Machine.Failed
 //	watchDiskSpace  checks free space, compacts the log       periodic
-//	watchDirectory  stops the node if its data is deleted     periodic
+//	watchDirectory  stops the node if its data disappears     periodic; the start of a shutdown
 //	logWarnings     logs mistakes in the configuration        periodic
 //	liftStartLimit  lifts the memory limit for startup        until the node has caught up
 //	history         writes the history files                  ended locks; periodic

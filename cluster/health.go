@@ -53,7 +53,13 @@ func (n *Node) readiness() []check {
 }
 
 // liveness returns the checks whose failure requires a restart.
-func (n *Node) liveness() []check { return []check{n.checkFatalError()} }
+func (n *Node) liveness() []check {
+	c := n.checkFatalError()
+	if n.restartUnsafe.Load() {
+		c = check{name: c.name, note: "do not restart this node: " + c.problem}
+	}
+	return []check{c}
+}
 
 func failures(checks []check) []string {
 	var all []string
@@ -146,8 +152,8 @@ func (n *Node) sinceContact() time.Duration {
 // one line per problem. With "?verbose" they list all checks.
 //
 // /livez fails if the node must be restarted, because it is shutting down after a fatal error or
-// has stopped. /readyz fails if [Node.Unready] returns any reason. The handler keeps working after
-// the node has stopped.
+// has stopped. It passes while a restart is unsafe; see [Node.Done]. /readyz fails if [Node.Unready]
+// returns any reason. The handler keeps working after the node has stopped.
 func (n *Node) HealthHandler() http.Handler { return healthHandler(func() *Node { return n }) }
 
 // NewHTTPHandler returns a handler for /livez, /readyz and /metrics, which it serves from gatherer.

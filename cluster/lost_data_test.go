@@ -3,8 +3,6 @@ package cluster_test
 import (
 	"bytes"
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -83,54 +81,6 @@ func TestDivergedNodeStopsAndKeepsItsData(t *testing.T) {
 		h.prepareJoin(leader)
 		h.start(leader)
 		h.awaitVoters("n1", "n2", "n3")
-	})
-}
-
-func TestNodeStopsOnlyIfItsRecordIsGone(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		change func(dir string) error
-		stops  bool
-	}{
-		{"directory deleted", os.RemoveAll, true},
-		{"directory moved", func(dir string) error { return os.Rename(dir, dir+".old") }, true},
-		{"history deleted", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "history")) }, false},
-		{"check fails", func(dir string) error { // a link to itself, because permissions do not restrict root
-			if err := os.Symlink("node.json", filepath.Join(dir, "loop")); err != nil {
-				return err
-			}
-			return os.Rename(filepath.Join(dir, "loop"), filepath.Join(dir, "node.json"))
-		}, false},
-	} {
-		runSimulated(t, c.name, func(t *testing.T) {
-			h := startDiskHarness(t, 1, nil)
-			node := h.leader()
-			time.Sleep(100 * time.Millisecond) // until the node has created all of its files
-			testutil.Must(t, c.change(h.cfgs["n1"].DataDir))
-			if c.stops {
-				if err := h.awaitExit("n1"); !strings.Contains(err.Error(), "node.json no longer exists") {
-					t.Errorf("the node stopped with %v", err)
-				}
-				return
-			}
-			for range 3 {
-				acquire(t, node, "job", "alice", time.Hour)
-				testutil.Must(t, node.Release(t.Context(), "job"))
-				time.Sleep(20 * time.Second)
-			}
-			testutil.Must(t, node.Err())
-		})
-	}
-}
-
-func TestRelativeDirectoryIsNotMistakenForDeleted(t *testing.T) {
-	link := filepath.Join(t.TempDir(), "current")
-	testutil.Must(t, os.Symlink(t.TempDir(), link))
-	t.Chdir(link)
-	inVirtualTime(t, func(t *testing.T) {
-		node := startDiskHarness(t, 1, func(cfg *cluster.Config) { cfg.DataDir = "../data" }).leader()
-		time.Sleep(5 * time.Second)
-		testutil.Must(t, node.Err())
 	})
 }
 

@@ -38,6 +38,7 @@ type Node struct {
 
 	// Storage and replication.
 	machine      *fsm.Machine
+	directory    string // the absolute path of cfg.DataDir; empty if the disk is from Config.Host
 	disk         host.Disk
 	store        *consensus.Store
 	slowDiskLogs *ratelimit.Limiter

@@ -44,7 +44,11 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		process:        member.NewIncarnation(),
 		verified:       make(chan struct{}),
 		lifecycle: lifecycle{
-			stopping: make(chan struct{}), stopNow: make(chan struct{}), aborted: make(chan struct{}), done: make(chan struct{}),
+			closing:  make(chan struct{}),
+			stopping: make(chan struct{}),
+			stopNow:  make(chan struct{}),
+			aborted:  make(chan struct{}),
+			done:     make(chan struct{}),
 		},
 		counters:          metrics.NewCounters(cfg.Metrics != nil),
 		accessWithoutFile: cfg.accessWithoutFile(),
@@ -79,7 +83,7 @@ func (n *Node) openWithin(ctx context.Context) error {
 	go func() {
 		err := n.open(ctx)
 		if err != nil {
-			err = errors.Join(err, n.releaseAll())
+			err = errors.Join(err, n.markAfterFailedOpen(), n.releaseAll())
 		}
 		opened <- err
 	}()
@@ -118,6 +122,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	if record.ClusterID == "" {
+		n.warnIfMarked()
 		if record, err = n.findCluster(ctx, record); err != nil {
 			return fmt.Errorf("cannot find a cluster to join: %w", err)
 		}
@@ -229,8 +234,7 @@ func (n *Node) start() {
 	// A busy machine can also delay Raft's main loop, so its timeout is never below the default.
 	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)) })
 	if n.cfg.Host.OpenDisk == nil {
-		file := recordPath(n.cfg.DataDir)
-		n.wg.Go(func() { n.watchDirectory(ctx, file) })
+		n.wg.Go(n.watchDirectory)
 	}
 	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {
 		n.wg.Go(func() { n.watchLogSize(ctx) })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semanode/sema"
@@ -16,6 +17,8 @@ type lifecycle struct {
 	cancel context.CancelFunc // stops the node's goroutines
 	wg     sync.WaitGroup     // waits for them
 
+	closeOnce   sync.Once
+	closing     chan struct{} // closed when Close or Kill is called
 	stopOnce    sync.Once
 	stopping    chan struct{} // closed when the node begins to shut down
 	stopNowOnce sync.Once
@@ -27,6 +30,8 @@ type lifecycle struct {
 
 	causeMu sync.Mutex // guards cause
 	cause   error      // the first error passed to fail
+
+	restartUnsafe atomic.Bool // the data is missing, and no marker keeps a restart from bootstrapping a new cluster
 }
 
 const (
@@ -45,6 +50,7 @@ const (
 // and stops all goroutines. If the disk or anything else hangs, Close returns after at most 30
 // seconds. It is idempotent, and every call returns the errors of the shutdown.
 func (n *Node) Close() error {
+	n.closeOnce.Do(func() { close(n.closing) })
 	n.stopOnce.Do(func() { close(n.stopping) })
 	<-n.done
 	return n.closeErr
@@ -54,12 +60,18 @@ func (n *Node) Close() error {
 // connections break, and requests in flight get no response. Everything that was acknowledged is on
 // disk. Kill is for tests and demonstrations.
 func (n *Node) Kill() {
+	n.closeOnce.Do(func() { close(n.closing) })
 	n.stopImmediately()
 	<-n.done
 }
 
 // Done returns a channel that is closed when the node has stopped, whether by Close, Kill or a
-// fatal error.
+// fatal error. The program may then exit and be restarted.
+//
+// If the node stops with [ErrDataMissing] and cannot write the marker that blocks bootstrapping, a
+// restart would grant held locks again. The node then serves no requests and [Node.Err] returns the
+// error, but the channel stays open until the marker is written, the data is back, or Close or Kill
+// is called.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
 // Err returns the fatal error that stopped the node, such as a failed or stalled disk or a log
@@ -109,12 +121,18 @@ func (n *Node) setCause(cause error) bool {
 	return true
 }
 
-// supervise waits for a request to stop, and shuts the node down. If the shutdown must be immediate or
-// takes too long, it stops waiting for the disk.
+// supervise waits for a request to stop, and shuts the node down.
 func (n *Node) supervise() {
 	defer close(n.done)
 	defer asynclog.Flush(logTimeout, n.cfg.Logger, n.cfg.AuditLogger)
 	<-n.stopping
+	n.shutdownWithinLimit()
+	n.awaitSafeRestart()
+}
+
+// shutdownWithinLimit calls shutdown and sets closeErr. If the shutdown must be immediate or takes too long, it stops
+// waiting for the disk.
+func (n *Node) shutdownWithinLimit() {
 	finished := make(chan error, 1)
 	go func() { finished <- n.shutdown() }()
 	select {

@@ -31,7 +31,8 @@ type Owner struct {
 
 // Claim verifies that a directory belongs to owner, or claims it if it is empty. It never overwrites
 // data. A joining node does not know its cluster yet, so Claim returns a record without a cluster ID
-// and does not write it. The node calls [Create] later.
+// and does not write it. The node calls [Create] later. Only a joining node can claim a directory that has
+// a [MissingMark].
 func Claim(dir string, owner Owner) (f BootstrapRecord, err error) {
 	defer func() { err = explainPermission(dir, err) }()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -77,19 +78,15 @@ func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 }
 
 func claimEmpty(dir string, owner Owner) (BootstrapRecord, error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return BootstrapRecord{}, fmt.Errorf("data directory: %w", err)
+	if exists(filepath.Join(dir, restoreMark)) {
+		return BootstrapRecord{}, incompleteRestoreError(dir)
 	}
-	for _, e := range entries {
-		if e.Name() == restoreMark {
-			return BootstrapRecord{}, incompleteRestoreError(dir)
-		}
-		if name := e.Name(); name != "lost+found" && name != nodesocket.Name && name != snapshotDir &&
-			!strings.HasPrefix(name, RecordFile) {
-			return BootstrapRecord{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: "+
-				"use an empty directory", dir, name, RecordFile)
-		}
+	marked := CheckNotMarked(dir)
+	if marked != nil && len(owner.Join) == 0 {
+		return BootstrapRecord{}, marked
+	}
+	if err := checkUnused(dir); err != nil {
+		return BootstrapRecord{}, cmp.Or(marked, err)
 	}
 	f, err := NewRecord(owner)
 	if err != nil {
@@ -99,7 +96,27 @@ func claimEmpty(dir string, owner Owner) (BootstrapRecord, error) {
 	if f.Joined {
 		return f, nil
 	}
+	if marked != nil { // an initial member, which has lost its disk
+		return f.Rejoining(), nil
+	}
 	return f, Write(dir, f)
+}
+
+// checkUnused returns an error if a directory without a node.json contains files that a node cannot ignore.
+func checkUnused(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	ignored := []string{"lost+found", nodesocket.Name, snapshotDir, MissingMark}
+	for _, e := range entries {
+		name := e.Name()
+		if !slices.Contains(ignored, name) && !strings.HasPrefix(name, RecordFile) {
+			return fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: "+
+				"use an empty directory", dir, name, RecordFile)
+		}
+	}
+	return nil
 }
 
 // NewRecord returns the record for a node's first start. It is also used for disks without a

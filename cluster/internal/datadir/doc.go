@@ -1,15 +1,16 @@
 // Package datadir manages a node's data directory: its ownership, its integrity checks, and the
 // operations that run while the node is stopped.
 //
-//	node.json   the node and cluster that the directory belongs to; see [BootstrapRecord]
-//	raft.db     term and vote, and the log if it is stored in BoltDB; the process
-//	            that has this file open owns the directory; the key SemaQuarantined,
-//	            if present, holds the reason why no node may start here
-//	wal/        the log, if it is stored in a WAL: segments <first index>-<id>.wal,
-//	            the preallocated next, and a reserve for a full disk; see package disklog
-//	snapshots/  the two newest snapshots, each a meta.json and a state.bin with a CRC-64
-//	history/    the locks that have ended; see package history
-//	restoring   present while a backup is being restored; see [Restore]
+//	node.json     the node and cluster that the directory belongs to; see [BootstrapRecord]
+//	raft.db       term and vote, and the log if it is stored in BoltDB; the process
+//	              that has this file open owns the directory; the key SemaQuarantined,
+//	              if present, holds the reason why no node may start here
+//	wal/          the log, if it is stored in a WAL: segments <first index>-<id>.wal,
+//	              the preallocated next, and a reserve for a full disk; see package disklog
+//	snapshots/    the two newest snapshots, each a meta.json and a state.bin with a CRC-64
+//	history/      the locks that have ended; see package history
+//	restoring     present while a backup is being restored; see [Restore]
+//	data-missing  left by a node whose data disappeared while it ran; see [MissingMark]
 //
 // A restore holds a flock on the file restoring. If node.json exists, the node deletes that file at startup;
 // otherwise the next restore empties the directory.

@@ -100,7 +100,7 @@ func (d *Disk) open(o Options) error {
 	if err := RemoveStaleLog(log, snapshots); err != nil {
 		return fmt.Errorf("the log in %s: %w", o.Dir, err)
 	}
-	return nil
+	return removeMissingMark(o.Dir) // last, when the data is known to be complete
 }
 
 // openStopped checks the directory of a stopped node and opens its raft.db. No node can start there

@@ -137,13 +137,13 @@ func checkEmptyForRestore(dir string) error {
 }
 
 // checkContainsOnly returns an error if a directory contains anything but the given files, lost+found,
-// and the socket of a killed node.
+// the socket of a killed node, and the marker of missing data.
 func checkContainsOnly(dir string, files ...string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	known := append([]string{"lost+found", nodesocket.Name}, files...)
+	known := append([]string{"lost+found", nodesocket.Name, MissingMark}, files...)
 	for _, e := range entries {
 		if name := e.Name(); !slices.Contains(known, name) {
 			return fmt.Errorf("data directory %s is not empty (it contains %s): restore into an empty directory", dir, name)

@@ -88,6 +88,9 @@ func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
 			cfg.GRPCAddr = withPort(listen, loopback.FreeAddr())
 			node, err = cluster.Open(ctx, cfg)
 		}
+		if errors.Is(err, cluster.ErrDataMissing) {
+			return nil, fmt.Errorf("node %s: %w. Do the same for the other nodes in %s", peer.ID, err, c.Dir)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", peer.ID, err)
 		}
