@@ -132,8 +132,26 @@ var poolHTTPScenario = []httpCall{
 	{"operator", `GET /v1/history/top?prefix=m/b`, 200}, // has only a failed wait
 }
 
+// batchHTTPScenario continues poolHTTPScenario, whose last token is 12, with batches and stale gets. The calls of a
+// batch run in any order, so at most one of them is granted.
+var batchHTTPScenario = []httpCall{
+	{"operator", `POST /v1/batch {"calls":[{"method":"acquire","request":{"name":"batch","owner":"alice","timeout":"10m"}},` +
+		`{"method":"acquire","request":{"name":"days","owner":"bob"}},` +
+		`{"method":"acquire","request":{"name":"waits","wait":"1s"}}]}`, 200},
+	{"operator", `POST /v1/batch {"calls":[{"method":"touch","request":{"name":"batch","token":"13"}},` +
+		`{"method":"release","request":{"name":"none","token":"1"}}]}`, 200},
+	{"operator", `POST /v1/batch {"calls":[{"method":"touch","request":{"name":"batch","token":"13"}},` +
+		`{"method":"acquire","request":{"name":"mixed"}}]}`, 400},
+	{"", `POST /v1/batch {"calls":[{"method":"acquire","request":{"name":"anonymous"}}]}`, 401},
+	{"operator", `POST /v1/batch {"calls":[{"method":"release","request":{"name":"batch","token":"13"}}]}`, 200},
+	{"operator", `GET /v1/get?name=none&stale`, 200},
+}
+
 // scenario returns the requests that the release supports.
 func (r release) scenario() []httpCall {
+	if r.batches {
+		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario, batchHTTPScenario)
+	}
 	if r.pools {
 		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario)
 	}
@@ -286,7 +304,7 @@ func compareResponses(want, got httpResponse) (differences []string) {
 	if now, was := mediaType(got.header), mediaType(want.header); now != was {
 		differences = append(differences, fmt.Sprintf("content type is %q, was %q", now, was))
 	}
-	for _, name := range []string{"Allow", "Retry-After", "WWW-Authenticate", "Sema-Client-Id"} {
+	for _, name := range []string{"Allow", "Retry-After", "WWW-Authenticate", "Sema-Client-Id", "Sema-Leader"} {
 		if want.header.Get(name) != "" && got.header.Get(name) == "" {
 			differences = append(differences, "header "+name+" is missing")
 		}

@@ -63,6 +63,9 @@ func TestPythonMultiLocks(t *testing.T) {
 				if p.client.pools {
 					command(t, python, pythonArgs("scheduling.py", p.client.pythonPath(t), addr)...)
 				}
+				if p.client.batches {
+					command(t, python, pythonArgs("pools.py", p.client.pythonPath(t), addr)...)
+				}
 			})
 		}
 	})
