@@ -189,7 +189,7 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 	})
 	tuning.HeapFloor()
 	daemon.LimitHeap(cmd.Context(), s.cfg.MaxMemory)
-	provider, end, err := openTracing(cmd.Context(), os.Getenv, s.cfg.ID, s.cfg.Logger)
+	provider, end, err := openTracing(cmd.Context(), os.Getenv, os.Stdout, s.cfg.ID, s.cfg.Logger)
 	if err != nil {
 		return fmt.Errorf("tracing: %w", err)
 	}
