@@ -19,8 +19,9 @@ const (
 // LimitAnonymousCalls returns a handler that runs when the headers of a call arrive. identify reports
 // whether the call's context authenticates the client.
 //
-// If a call exceeds the limit, the handler closes the connection instead of rejecting the call. gRPC
-// would not cancel the context of a call that is rejected here, and would retain it until its deadline.
+// If a call exceeds the limit, the handler closes the connection, which frees all of its calls. Rejecting
+// only the new call would let the client keep the others. It could also try tokens at full speed, because
+// the handler must not block and so cannot delay a rejection.
 func (p *Port) LimitAnonymousCalls(identify func(context.Context) bool) tap.ServerInHandle {
 	return func(ctx context.Context, _ *tap.Info) (context.Context, error) {
 		conn := connOf(ctx)
