@@ -84,7 +84,7 @@ type Config struct {
 	Unary bool
 	// DialOptions holds additional options for all connections, such as a dialer or interceptors. Put
 	// transport credentials in Credentials instead: if they are set here, the client takes longer to
-	// detect a node that hangs.
+	// detect a node that hangs, and with gRPC v1.84 a burst of hundreds of calls can stall a connection.
 	DialOptions []grpc.DialOption
 }
 
