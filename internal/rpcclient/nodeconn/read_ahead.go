@@ -26,8 +26,8 @@ const (
 // If a burst of calls fills the socket buffers in both directions, each writer waits for a reader that
 // waits for its own writer. Reading ahead lets the node's writer finish, so that the node reads again.
 //
-// Newer versions of gRPC do not count ended calls on the client. Delete this type once go.mod requires
-// one, and keep TestBurstOfCallsDoesNotDeadlock.
+// From v1.85, gRPC does not count ended calls on the client. Delete this type once go.mod requires that
+// version, and keep TestBurstOfCallsDoesNotDeadlock.
 //
 // The goroutine that reads ahead exits when the write and its own last read have returned, which closing
 // the connection ensures.
@@ -38,6 +38,7 @@ type readAheadConn struct {
 	changed sync.Cond    // signals that a read or write has ended, or that Read has taken data
 	blocked *time.Timer  // runs readAhead; nil before the first write
 	writes  int          // the number of writes to Conn that are in progress
+	running bool         // a goroutine is in readAhead
 	reading bool         // a read from Conn is in progress
 	ahead   bytes.Buffer // data that Read has not returned yet
 	err     error        // the error that ended reading ahead, which Read returns after the data
@@ -106,9 +107,14 @@ func (c *readAheadConn) takeAhead(b []byte) int {
 
 // readAhead buffers incoming data until no write is in progress or a read fails.
 func (c *readAheadConn) readAhead() {
-	chunk := make([]byte, readAheadChunk)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.running { // it started during an earlier write, and continues for this one
+		return
+	}
+	c.running = true
+	defer func() { c.running = false }()
+	chunk := make([]byte, readAheadChunk)
 	for c.writes > 0 && c.err == nil {
 		if c.reading || c.ahead.Len() >= maxReadAhead {
 			c.changed.Wait()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -180,6 +181,22 @@ func TestReadAheadEndsWithTheWrite(t *testing.T) {
 		testutil.Must(t, err)
 		if got := string(received[:n]); got != "ab" {
 			t.Errorf("received %q, want \"ab\"", got)
+		}
+	})
+}
+
+func TestSlowWritesShareOneGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		raw, _ := net.Pipe()
+		conn := newReadAheadConn(raw)
+		defer conn.Close()
+		offer(conn, []byte("a")) // times out, and leaves a read in progress
+		go offer(conn, []byte("b"))
+		time.Sleep(2 * readAheadDelay)
+		stacks := make([]byte, 1<<20)
+		stacks = stacks[:runtime.Stack(stacks, true)]
+		if n := bytes.Count(stacks, []byte(").readAhead(")); n != 1 {
+			t.Errorf("%d goroutines read ahead, want 1", n)
 		}
 	})
 }
