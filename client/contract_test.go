@@ -176,18 +176,21 @@ func TestWaiterLeavesAFullNode(t *testing.T) {
 		if c.endpoints == 1 {
 			return
 		}
+		// The outcome of the first try is unknown, and whichever node gets the second try is full.
 		var tries atomic.Int64
+		var full atomic.Value
 		c.startWaiter(func(node string) error {
-			switch {
-			case node != "n1":
-				return nil
-			case tries.Add(1) == 1:
+			if tries.Add(1) == 1 {
 				return fakenode.ErrLost
 			}
-			return sema.ErrOverloaded
+			full.CompareAndSwap(nil, node)
+			if node == full.Load() {
+				return sema.ErrOverloaded
+			}
+			return nil
 		})
 		if time.Sleep(100 * time.Millisecond); len(c.state.Line("job")) != 1 {
-			c.Errorf("the waiter is not queued after %d tries at the full node", tries.Load())
+			c.Errorf("the waiter is not queued after %d tries, although only %v is full", tries.Load(), full.Load())
 		}
 	})
 }
