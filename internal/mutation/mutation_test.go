@@ -113,6 +113,7 @@ func TestMutationsAreCaught(t *testing.T) {
 
 func runMutations(t *testing.T, mutations []mutation) {
 	w := newWorkspace(t, checkout)
+	w.env = []string{"GOFLAGS=-trimpath -buildvcs=false"} // lets every workspace share the build cache with .ci/run
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
 			output, err := w.check(t, m)

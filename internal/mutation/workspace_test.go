@@ -33,6 +33,7 @@ type workspace struct {
 	dir      string
 	semanode string        // the path of the executable, once a test has needed it
 	passes   map[test]bool // on the original code
+	env      []string      // additional variables for all commands
 }
 
 func newWorkspace(t *testing.T, source string) *workspace {
@@ -141,9 +142,9 @@ func (w *workspace) command(dir string, args ...string) (string, error) {
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets a test stop its nodes
 	cmd.WaitDelay = 10 * time.Second
 	cmd.Env = append(slices.DeleteFunc(cmd.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEMA_") }),
-		"GOFLAGS=-trimpath -buildvcs=false", // shares the build cache with the checkout
-		"PYTHONDONTWRITEBYTECODE=1",         // cached bytecode could outlive a mutation
+		"PYTHONDONTWRITEBYTECODE=1", // cached bytecode could outlive a mutation
 		"SEMANODE="+w.semanode)
+	cmd.Env = append(cmd.Env, w.env...)
 	output, err := cmd.CombinedOutput()
 	return string(output), cmp.Or(ctx.Err(), err)
 }
