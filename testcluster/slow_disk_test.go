@@ -155,6 +155,21 @@ func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
 	}
 }
 
+// awaitEqualLogs waits until all nodes have the next entry in which the leader records the time, which it does once per
+// second. If the leader were killed while it replicates one, Raft could elect only the follower that has received it.
+func awaitEqualLogs(c *Cluster) {
+	leader := c.Leader()
+	next := nodeStatus(leader).CommitIndex + 1
+	c.Eventually("all followers have the next entry", func() error {
+		for _, id := range c.others(leader.ID()) {
+			if applied := nodeStatus(c.Node(id)).AppliedIndex; applied < next {
+				return fmt.Errorf("%s has applied entry %d, want %d", id, applied, next)
+			}
+		}
+		return nil
+	})
+}
+
 // A node whose disk was recently slow campaigns only if no other node can lead.
 func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
 	testutil.Slow(t)
@@ -171,6 +186,7 @@ func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
 			for _, id := range ids {
 				c.machine(id).disk.SetLatency(0, 0)
 			}
+			awaitEqualLogs(c)
 		}
 		for range testutil.Scale(3, 6) {
 			leader := c.Leader().ID()
