@@ -183,3 +183,18 @@ func (n *Node) RaiseLevel(level int) error { return n.leader.Load().RaiseLevel(l
 func (n *Node) MoveUnchecked(id, addr string) error {
 	return n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0).Error()
 }
+
+// ForgetLeaderAddr makes the node behave as if it had not fetched the leader's client address yet. It does not notify
+// the poll, which would fetch the address again at once.
+func (n *Node) ForgetLeaderAddr() {
+	n.watcher.mu.Lock()
+	defer n.watcher.mu.Unlock()
+	n.clientAddrs.set(n.watcher.leader.ID, "")
+	n.watcher.leader.GRPCAddr = ""
+}
+
+// LeaderHint returns the address that the node reports to HTTP clients as the leader's.
+func (n *Node) LeaderHint() string {
+	leader, _ := n.reachableLeader()
+	return leader.GRPCAddr
+}

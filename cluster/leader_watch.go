@@ -169,10 +169,7 @@ func (n *Node) pollLeaderOnce(ctx context.Context, raftAddr string) time.Duratio
 	if err != nil { // these calls also detect a stalled connection before a client's request needs it
 		return min(n.cfg.ElectionTimeout, commitProgressPeriod)
 	}
-	if n.clientAddrs.get(st.ID) != st.GRPCAddr {
-		n.clientAddrs.set(st.ID, st.GRPCAddr)
-		n.watcher.wake()
-	}
+	n.recordClientAddr(st.ID, st.GRPCAddr)
 	if !st.Leader { // it was just elected, and its commit index is not final yet
 		return n.cfg.ElectionTimeout / 8
 	}

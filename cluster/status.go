@@ -121,7 +121,7 @@ func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.Nod
 		return transport.NodeStatus{ID: id, RaftAddr: string(server.Address),
 			GRPCAddr: n.clientAddrs.get(id), State: "unreachable", Err: err.Error()}
 	}
-	n.clientAddrs.set(st.ID, st.GRPCAddr)
+	n.recordClientAddr(st.ID, st.GRPCAddr)
 	if st.MaxLevel == 0 { // older versions report it only through discovery
 		if i, err := n.fetchIdentity(ctx, string(server.Address)); err == nil && i.ID == id {
 			st.MaxLevel = max(1, i.Level)
@@ -148,6 +148,14 @@ func (n *Node) fetchStatus(ctx context.Context, raftAddr string) (node transport
 		return node, nil, fmt.Errorf("invalid response from the node at %s: it describes %d nodes, want 1", raftAddr, len(st.Nodes))
 	}
 	return st.Nodes[0], st.Access, nil
+}
+
+// recordClientAddr stores a member's client address. It wakes the watcher, whose copy of the leader includes that address.
+func (n *Node) recordClientAddr(id, addr string) {
+	if n.clientAddrs.get(id) != addr {
+		n.clientAddrs.set(id, addr)
+		n.watcher.wake()
+	}
 }
 
 // addressBook caches the client addresses of other nodes, because the log has only Raft addresses. Its
