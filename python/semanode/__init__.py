@@ -10,6 +10,7 @@ Every operation works in both threads and coroutines.
 """
 
 from semanode import fence
+from semanode._blocks._loss import LossEvent
 from semanode._client import Client
 from semanode._errors import (
     Denied,
@@ -31,7 +32,6 @@ from semanode._errors import (
 )
 from semanode._history import EndCause, History, HistoryGap, HistoryRecord, HistorySummary, Ranking, Usage
 from semanode._lock import Lock, current_lock
-from semanode._loss import LossEvent
 from semanode._model import (
     Change,
     ClusterStatus,

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import AsyncGenerator, Hashable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Protocol
 
+from semanode._errors import InvalidRequest
 from semanode._history import History, Query, RankBy, Ranking
-from semanode._limits import Limits
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Status, Terms
-from semanode._timeouts import CALL_TIME, SWITCH_TIME, lease_duration
+from semanode._runtime._limits import Limits
+from semanode._runtime._timeouts import CALL_TIME, SWITCH_TIME, lease_duration
 
 Under = tuple[tuple[str, int], ...]
 """The names and tokens of the locks under which a request waits, outermost first."""
@@ -199,3 +201,15 @@ def common_prefix(names: Sequence[str]) -> str:
     while not last.startswith(prefix):
         prefix = prefix[:-1]
     return prefix
+
+
+def validate_text(field: str, text: str, longest: int) -> None:
+    """Raise `InvalidRequest` unless the text is valid as a name or owner."""
+    try:
+        size = len(text.encode())
+    except UnicodeEncodeError:
+        size = 0
+    if not 1 <= size <= longest or any(unicodedata.category(c) == "Cc" for c in text):
+        raise InvalidRequest(
+            f"invalid {field} {text[:64]!r}: must be 1 to {longest} bytes of UTF-8 without control characters"
+        )

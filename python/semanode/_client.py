@@ -10,18 +10,20 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Self, TypeVar, cast, get_args
 
-from semanode import _arguments, _caller, _decorator, _names, _process, _settings
+from semanode import _arguments, _decorator, _names, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
-from semanode._closing import Closing
-from semanode._cluster import Cluster
+from semanode._blocks import _caller
 from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
 from semanode._history import MAX_PAGE, History, Query, RankBy, Ranking
+from semanode._leases._closing import Closing
+from semanode._leases._session import Deadline, Session
 from semanode._lock import Lock, Options
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Terms, blocker, describe_blocker
-from semanode._results import Answer, Stream
-from semanode._session import Deadline, Session
+from semanode._runtime import _process
+from semanode._runtime._results import Answer, Stream
+from semanode._transport._cluster import Cluster
 
 F = TypeVar("F", bound=Callable[..., Any])
 Also = Iterable[Part | str] | Callable[..., Iterable[Part | str]]

@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Generic, TypeVar
 
-from semanode import _clock, _native
 from semanode._errors import InvalidRequest, Unauthenticated
-from semanode._promise import Promise
-from semanode._timeouts import TOKEN_FILE_GRACE, TOKEN_FUNCTION_PATIENCE
+from semanode._runtime import _clock, _native
+from semanode._runtime._promise import Promise
+from semanode._runtime._timeouts import TOKEN_FILE_GRACE, TOKEN_FUNCTION_PATIENCE
 
 T = TypeVar("T")
 Path = str | os.PathLike[str]

@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from types import FrameType
 from typing import Any, ParamSpec, Protocol, TypeVar, cast, overload
 
-from semanode._caller import Entry
+from semanode._blocks._caller import Entry
 from semanode._errors import LockHeld, SelfDeadlock
 
 F = TypeVar("F", bound=Callable[..., Any])

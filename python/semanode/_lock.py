@@ -15,22 +15,25 @@ from functools import partial
 from types import FrameType
 from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
-from semanode import _arguments, _caller, _deadlock, _decorator, _nesting, _offload, _pool, _runtime, _statement
+from semanode import _arguments, _decorator
 from semanode._arguments import Seconds
 from semanode._backend import DirectTry, Request
-from semanode._caller import Caller, Entry, Scope
-from semanode._deadlock import Enclosing
+from semanode._blocks import _caller, _deadlock, _offload, _statement
+from semanode._blocks._caller import Caller, Entry, Scope
+from semanode._blocks._deadlock import Enclosing
+from semanode._blocks._loss import CancelOnLoss, LossEvent, call_on_loss
+from semanode._blocks._statement import Statement
+from semanode._blocks._watchdog import Watchdog
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
-from semanode._lease import Lease
-from semanode._loss import CancelOnLoss, LossEvent, call_on_loss
+from semanode._leases import _nesting, _pool
+from semanode._leases._lease import Lease
+from semanode._leases._renewer import Grant
+from semanode._leases._session import Deadline, Session
 from semanode._model import HeldPart, Hold
-from semanode._promise import DONE, Promise
-from semanode._renewer import Grant
-from semanode._results import Answer
-from semanode._session import Deadline, Session
-from semanode._statement import Statement
-from semanode._timeouts import UNDO_PATIENCE
-from semanode._watchdog import Watchdog
+from semanode._runtime import _io_thread
+from semanode._runtime._promise import DONE, Promise
+from semanode._runtime._results import Answer
+from semanode._runtime._timeouts import UNDO_PATIENCE
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -394,7 +397,7 @@ class Lock:
 
     def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None:
         released = self._leave(entry, blocking=True)
-        if released is not DONE and _runtime.can_wait():
+        if released is not DONE and _io_thread.can_wait():
             released.wait()
         if kind is None and not entry.unused and not entry.lease.was_intact:
             raise entry.lease.loss()
@@ -405,7 +408,7 @@ class Lock:
         released = self._leave(entry)
         if cancelled_by_loss and kind in (None, asyncio.CancelledError):
             raise entry.lease.loss()
-        if asyncio._get_running_loop() and _runtime.can_wait():  # not if the garbage collector closes the coroutine
+        if asyncio._get_running_loop() and _io_thread.can_wait():  # not if the garbage collector closes the coroutine
             await released
         if kind is None and not entry.lease.was_intact:
             raise entry.lease.loss()
@@ -438,7 +441,7 @@ class Lock:
         if canceller := self._entries.pop(entry, None):
             canceller.disarm()
         closed = self._close(entry, resume=True)
-        if blocking and _runtime.can_wait():
+        if blocking and _io_thread.can_wait():
             closed.wait(UNDO_PATIENCE)
 
     # Finding the caller's entry.

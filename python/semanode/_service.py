@@ -11,22 +11,23 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from semanode import _arguments, _clock, _process, _runtime
+from semanode import _arguments
 from semanode._arguments import Seconds
 from semanode._backend import Backend, Outcome, Request
 from semanode._client import Client
 from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, NotHeld, OutcomeUnknown
-from semanode._identity import Identity
 from semanode._isolate import ReportingLock
-from semanode._lease import Lease
+from semanode._leases._identity import Identity
+from semanode._leases._lease import Lease
+from semanode._leases._renewer import Grant
+from semanode._leases._session import Deadline, Session
 from semanode._lock import Lock, Options
 from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
-from semanode._promise import Promise
-from semanode._renewer import Grant
-from semanode._results import Answer
-from semanode._session import Deadline, Session
-from semanode._timeouts import CALL_TIME, lease_duration
+from semanode._runtime import _clock, _io_thread, _process
+from semanode._runtime._promise import Promise
+from semanode._runtime._results import Answer
+from semanode._runtime._timeouts import CALL_TIME, lease_duration
 
 T = TypeVar("T")
 
@@ -201,7 +202,7 @@ class SemaphoreService:
                 pass
             raise _not_acquired(name, "release")
         released: Promise[None] = Promise()
-        _runtime.clean_up(partial(self._release, name, own, _clock.now() < own.valid_until, released), CALL_TIME)
+        _io_thread.clean_up(partial(self._release, name, own, _clock.now() < own.valid_until, released), CALL_TIME)
         await released
         released.result()
 

@@ -18,14 +18,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from enum import Enum
 
-from semanode import _arguments, _pool
+from semanode import _arguments
 from semanode._arguments import Seconds
 from semanode._client import Client
 from semanode._errors import NotHeld
-from semanode._lease import Lease, renewing
-from semanode._memory import Memory
+from semanode._fake._memory import Memory
+from semanode._leases import _pool
+from semanode._leases._lease import Lease, renewing
 from semanode._model import Hold
-from semanode._results import Answer
+from semanode._runtime._results import Answer
 from semanode._service import SemaphoreService, SemaphoreStatusEnu
 
 __all__ = ["FakeCluster", "redirect"]

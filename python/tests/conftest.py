@@ -64,8 +64,8 @@ def name(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def fixed_order(monkeypatch: pytest.MonkeyPatch) -> None:
     """Clients change nodes only after a failure, and send no pings that would consume scripted responses."""
-    monkeypatch.setattr("semanode._nodes.Nodes.hinted_by", lambda *_: None)
-    monkeypatch.setattr("semanode._timeouts.FIRST_PING_AFTER", 3600)
+    monkeypatch.setattr("semanode._transport._nodes.Nodes.hinted_by", lambda *_: None)
+    monkeypatch.setattr("semanode._runtime._timeouts.FIRST_PING_AFTER", 3600)
 
 
 @pytest.fixture

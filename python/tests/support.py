@@ -19,9 +19,9 @@ import pytest
 
 import semanode
 from semanode._backend import CALL_TIME, Attempt, Outcome, Renewal, Request
-from semanode._memory import Memory
+from semanode._fake._memory import Memory
 from semanode._model import Hold
-from semanode._results import Answer
+from semanode._runtime._results import Answer
 
 PATIENCE = 30.0
 """How long a test waits for a condition on a busy machine."""
@@ -135,7 +135,7 @@ def started(
     """Run a script with a `client`, after the prelude. Its warnings and errors are part of its output."""
     backend = f"semanode.Client({endpoints})" if endpoints else "semanode.Client(backend=Memory())"
     head = f"{textwrap.dedent(prelude)}\nimport asyncio, os, signal, sys, time, semanode\n"
-    head += f"from semanode._memory import Memory\nclient, name = {backend}, {name!r}\n"
+    head += f"from semanode._fake._memory import Memory\nclient, name = {backend}, {name!r}\n"
     # Python 3.12 warns about every fork of a process with threads, and gevent and eventlet use deprecated names.
     warnings = ("-W", "always", "-W", "ignore::DeprecationWarning")
     child = subprocess.Popen(

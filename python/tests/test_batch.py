@@ -15,9 +15,11 @@ from test_lease_contract import EPSILON, Case, delays, node, refusal, rejection,
 from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time, no_leader, now, serial, success
 
 import semanode
-from semanode import _limits, _renewer, _session, _settings
+from semanode import _settings
 from semanode._backend import Attempt, Outcome, Renewal, Request
-from semanode._cluster import Cluster
+from semanode._leases import _renewer, _session
+from semanode._runtime import _limits
+from semanode._transport._cluster import Cluster
 
 seeds = pytest.mark.parametrize("seed", range(2))
 

@@ -21,7 +21,6 @@ from scripted import ScriptedNode, error
 
 from semanode import _credentials, _endpoint, _settings
 from semanode._backend import Attempt, Outcome, Request
-from semanode._cluster import Cluster
 from semanode._errors import (
     Denied,
     InvalidRequest,
@@ -33,6 +32,7 @@ from semanode._errors import (
     Upgrading,
 )
 from semanode._model import Hold, Status, Terms
+from semanode._transport._cluster import Cluster
 
 pytestmark = pytest.mark.usefixtures("fixed_order")
 
@@ -507,7 +507,7 @@ def test_invalid_token_is_rejected_without_revealing_it(tmp_path: Path) -> None:
 
 
 async def test_token_is_not_sent_without_tls(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("semanode._native.getaddrinfo", lambda *_: [(0, 0, 0, "", ("127.0.0.1", 0))])
+    monkeypatch.setattr("semanode._runtime._native.getaddrinfo", lambda *_: [(0, 0, 0, "", ("127.0.0.1", 0))])
     async with ScriptedNode(GRANTED) as node:
         backend = connect(f"http://remote.example:{node.port}", token="sema_" + "a" * 48)
         with pytest.raises(Unauthenticated, match="without TLS"):
@@ -580,7 +580,7 @@ async def test_each_address_of_a_name_is_a_node(monkeypatch: pytest.MonkeyPatch)
     async with ScriptedNode(GRANTED) as node:
         with socket.create_server(("127.0.0.2", node.port)):
             found = [(0, 0, 0, "", (address, 0)) for address in ("127.0.0.2", "127.0.0.1")]
-            monkeypatch.setattr("semanode._native.getaddrinfo", lambda *_: found)
+            monkeypatch.setattr("semanode._runtime._native.getaddrinfo", lambda *_: found)
             caller = Caller(connect(f"nodes.example:{node.port}"))
             async with asyncio.timeout(30):
                 await caller.hold("x", wait=LONG)
@@ -592,6 +592,6 @@ async def test_unknown_host_name_raises_unavailable(monkeypatch: pytest.MonkeyPa
     def unknown(*_: object) -> None:
         raise OSError(-2, "Name or service not known")
 
-    monkeypatch.setattr("semanode._native.getaddrinfo", unknown)
+    monkeypatch.setattr("semanode._runtime._native.getaddrinfo", unknown)
     with pytest.raises(Unavailable, match="nodes.example:7362: cannot resolve"):
         await connect("nodes.example").get("x", 0, 2)

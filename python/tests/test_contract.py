@@ -14,10 +14,10 @@ import pytest
 
 from semanode import _settings
 from semanode._backend import Attempt, Backend, Outcome, Request
-from semanode._cluster import Cluster
 from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
-from semanode._memory import Memory
+from semanode._fake._memory import Memory
 from semanode._model import EndedHold, Part, Semaphore, Status, Terms
+from semanode._transport._cluster import Cluster
 
 T = TypeVar("T")
 

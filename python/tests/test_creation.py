@@ -14,7 +14,7 @@ import pytest
 from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time
 
 import semanode
-from semanode import _renewer
+from semanode._leases import _renewer
 
 FIRST, SECOND = "2026-03-01T10:00:00.123456789Z", "2026-03-01T10:05:00Z"
 CAUSE = "token now belongs to another grant"

@@ -11,7 +11,7 @@ from scripted import ScriptedNode, error
 from support import PATIENCE, Network, eventually, held_elsewhere, on_io_thread, wait_until
 
 import semanode
-from semanode import _clock
+from semanode._runtime import _clock
 from semanode.testing import FakeCluster
 
 HOUR = timedelta(hours=1)

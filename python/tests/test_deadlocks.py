@@ -14,8 +14,10 @@ from nodes import Nodes
 from support import PATIENCE, Network, eventually, held_elsewhere, on_io_thread, started, wait_until
 
 import semanode
-from semanode import DeadlockWaiter, _nesting, _queue, _wire
+from semanode import DeadlockWaiter
 from semanode._backend import Request
+from semanode._leases import _nesting, _queue
+from semanode._transport import _wire
 from semanode.testing import FakeCluster
 
 
@@ -216,7 +218,7 @@ def test_program_under_a_cli_command_deadlocks(cluster: Nodes, name: str) -> Non
 import sys
 sys.path.insert(0, {str(Path(__file__).parents[1])!r})
 import time, semanode
-semanode._timeouts.RESPONSE_TIME = semanode._deadlock.CHECK_TIME = {PATIENCE}  # the machine may be busy
+semanode._runtime._timeouts.RESPONSE_TIME = semanode._blocks._deadlock.CHECK_TIME = {PATIENCE}  # the machine may be busy
 client = semanode.Client({cluster.endpoints})
 while not client.get({name + "a"!r}).result().waiting:
     time.sleep(0.01)

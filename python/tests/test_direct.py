@@ -19,9 +19,10 @@ from scripted import Server, error
 from support import PATIENCE, eventually, wait_until
 
 import semanode
-from semanode import _clock, _direct, _runtime, _timeouts
-from semanode._attempts import Attempts
-from semanode._failover import Failover
+from semanode._leases._attempts import Attempts
+from semanode._runtime import _clock, _io_thread, _timeouts
+from semanode._transport import _direct
+from semanode._transport._failover import Failover
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="Windows has no fast path")
 
@@ -113,7 +114,7 @@ def test_default_lock_does_not_use_the_io_thread(
         with client.lock(name) as lock:
             tokens = [lock.token]
         with monkeypatch.context() as patch:
-            patch.setattr(_runtime.Job, "start", lambda _: pytest.fail("the I/O thread was used"))
+            patch.setattr(_io_thread.Job, "start", lambda _: pytest.fail("the I/O thread was used"))
             tokens += [cycle(client, name) for _ in range(5)]
         assert tokens == sorted(set(tokens)) and general == ["get"]
         assert not client.lock(name).locked()
@@ -188,7 +189,7 @@ async def test_rejected_retry_undoes_the_first_try() -> None:
     async with scripted(CLOSE, http(*error(403, "DENIED")), RELEASED) as (node, client):
         with pytest.raises(semanode.Denied):
             await asyncio.to_thread(cycle, client)
-        await eventually(lambda: not _runtime.loop().cleanups, "the undo has finished")
+        await eventually(lambda: not _io_thread.loop().cleanups, "the undo has finished")
         assert node.sent("attempt")[2:] == [("release", "1")]
 
 
@@ -222,7 +223,7 @@ async def test_lease_starts_before_the_request(monkeypatch: pytest.MonkeyPatch, 
     async with scripted(slowly, RELEASED) as (_, client):
         with suppress(semanode.LockLost):  # if the confirmation of the release is late
             await asyncio.to_thread(work, client)
-        await eventually(lambda: not _runtime.loop().cleanups, "the release has finished")
+        await eventually(lambda: not _io_thread.loop().cleanups, "the release has finished")
 
 
 async def test_check_detects_a_suspend_before_the_io_thread_has_the_lease(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -235,7 +236,7 @@ async def test_check_detects_a_suspend_before_the_io_thread_has_the_lease(monkey
     async with scripted(granted(), NOT_HELD) as (_, client):
         with pytest.raises(semanode.LockLost):
             await asyncio.to_thread(work, client)
-        await eventually(lambda: not _runtime.loop().cleanups, "the release has finished")
+        await eventually(lambda: not _io_thread.loop().cleanups, "the release has finished")
 
 
 async def test_io_thread_renews_a_lock_of_the_fast_path(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
@@ -283,7 +284,7 @@ def test_interrupted_request_leaves_nothing_locked(exception: type[BaseException
         raise exception
 
     def call(coroutine: Any) -> Any:
-        return asyncio.run_coroutine_threadsafe(coroutine, _runtime.loop()).result()
+        return asyncio.run_coroutine_threadsafe(coroutine, _io_thread.loop()).result()
 
     previous = signal.signal(signal.SIGUSR1, handler)
     node = call(Node(*before, interrupt, RELEASED).__aenter__())
@@ -291,7 +292,7 @@ def test_interrupted_request_leaves_nothing_locked(exception: type[BaseException
         with semanode.Client(f"127.0.0.1:{node.port}") as client:
             with pytest.raises(exception):
                 cycle(client)
-            wait_until(lambda: not _runtime.loop().cleanups, "the cleanup has finished")
+            wait_until(lambda: not _io_thread.loop().cleanups, "the cleanup has finished")
         assert node.sent(field)[len(before) + 1 :] == [("release", node.requests[-2][field])]
     finally:
         signal.signal(signal.SIGUSR1, previous)

@@ -56,8 +56,8 @@ def test_waiting_greenlet_survives_a_signal_handler_that_raises_in_the_relay(lib
     require(modules=[library])
     script = """
         import threading
-        from semanode import _green
-        from semanode._promise import Promise
+        from semanode._runtime import _green
+        from semanode._runtime._promise import Promise
         def shut_down(*_):  # as Celery does
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
             raise SystemExit

@@ -16,7 +16,7 @@ from virtual import NEVER, FakeNode, Warnings, connected, in_virtual_time, no_le
 
 import semanode
 from semanode._backend import Attempt, Request
-from semanode._timeouts import FIRST_CONTACT_TIME
+from semanode._runtime._timeouts import FIRST_CONTACT_TIME
 
 WARNING = "no response from any node"
 FORMS = {
@@ -49,11 +49,11 @@ def silent_port() -> Iterator[int]:
 def test_warning_names_each_endpoint_with_its_cause(form: str, silent_port: int) -> None:
     closed, silent = f"127.0.0.1:{free_ports(1)[0]}", f"127.0.0.1:{silent_port}"
     no_dns = """
-        import socket, semanode._native
+        import socket, semanode._runtime._native
         def fail(*_):
             raise socket.gaierror(socket.EAI_NONAME, "unknown host")
-        semanode._native.getaddrinfo = fail
-        semanode._timeouts.FIRST_CONTACT_TIME = 4  # a busy machine may be slow to try all endpoints
+        semanode._runtime._native.getaddrinfo = fail
+        semanode._runtime._timeouts.FIRST_CONTACT_TIME = 4  # a busy machine may be slow to try all endpoints
         """
     line = first_line(FORMS[form], [closed, silent, "node.invalid:1"], no_dns)
     assert line.startswith(WARNING)
@@ -180,7 +180,7 @@ async def test_cancelled_first_call_leaves_the_warning_to_the_next(warnings: War
 
 @in_virtual_time
 async def test_uwsgi_master_warns_only_during_a_call(warnings: Warnings, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("semanode._process.is_uwsgi_master", lambda: True)
+    monkeypatch.setattr("semanode._runtime._process.is_uwsgi_master", lambda: True)
     async with connected(FakeNode(lambda *_: (0, 0, {}))) as backend:
         with pytest.raises(semanode.Unavailable):
             await backend.get("a", 0, within=1)

@@ -13,7 +13,8 @@ from nodes import Nodes
 from scripted import ScriptedNode, error
 
 import semanode
-from semanode import EndCause, HistoryGap, HistoryRecord, HistorySummary, Part, _memory
+from semanode import EndCause, HistoryGap, HistoryRecord, HistorySummary, Part
+from semanode._fake import _memory
 from semanode.testing import FakeCluster
 
 

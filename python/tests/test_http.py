@@ -10,11 +10,11 @@ from contextlib import asynccontextmanager
 import pytest
 from scripted import Script, Server, responding
 
-from semanode import _response
 from semanode._endpoint import Endpoint
-from semanode._http import Origin
-from semanode._limits import Limits
-from semanode._response import HTTPError
+from semanode._runtime._limits import Limits
+from semanode._transport import _response
+from semanode._transport._http import Origin
+from semanode._transport._response import HTTPError
 
 
 def origin_of(server: Server, **options) -> Origin:

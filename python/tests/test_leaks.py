@@ -16,9 +16,9 @@ from support import PATIENCE, eventually, on_io_thread, output_of
 from virtual import Warnings, in_virtual_time
 
 import semanode
-from semanode import _garbage, _leak
-from semanode._lease import renewing
-from semanode._timeouts import WARNING_INTERVAL
+from semanode._blocks import _garbage, _leak
+from semanode._leases._lease import renewing
+from semanode._runtime._timeouts import WARNING_INTERVAL
 from semanode.testing import FakeCluster
 
 TTL = 10
@@ -293,7 +293,7 @@ async def test_thread_of_to_thread_is_no_leak(client: semanode.Client) -> None:
 @pytest.fixture
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[_leak.LeakSearch]:
     """Run the searches of a test in virtual time on its own thread, and record them."""
-    started, thread, start_thread = [], threading.get_ident(), semanode._native.start_thread
+    started, thread, start_thread = [], threading.get_ident(), semanode._runtime._native.start_thread
 
     def start(function: Any) -> None:
         if threading.get_ident() == thread:
@@ -302,8 +302,8 @@ def searches(monkeypatch: pytest.MonkeyPatch) -> list[_leak.LeakSearch]:
         else:
             start_thread(function)
 
-    monkeypatch.setattr("semanode._native.start_thread", start)
-    monkeypatch.setattr("semanode._timeouts.LEAK_SEARCH_CPU_SHARE", 1)
+    monkeypatch.setattr("semanode._runtime._native.start_thread", start)
+    monkeypatch.setattr("semanode._runtime._timeouts.LEAK_SEARCH_CPU_SHARE", 1)
     return started
 
 
@@ -348,7 +348,7 @@ async def test_single_finding_is_not_logged(
 
 @in_virtual_time
 async def test_costly_search_delays_all_others(searches: list[object], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("semanode._timeouts.LEAK_SEARCH_CPU_SHARE", 1e-12)
+    monkeypatch.setattr("semanode._runtime._timeouts.LEAK_SEARCH_CPU_SHARE", 1e-12)
     client = FakeCluster().client()
     async with client.lock("a", ttl=TTL), client.lock("b", ttl=TTL):
         await asyncio.sleep(20 * TTL)
@@ -359,8 +359,10 @@ async def test_costly_search_delays_all_others(searches: list[object], monkeypat
 
 CHECK = """
     import gc, threading
-    from semanode import _leak, _lease, _log, _timeouts
-    from semanode._results import Answer
+    from semanode._blocks import _leak
+    from semanode._leases import _lease
+    from semanode._runtime import _log, _timeouts
+    from semanode._runtime._results import Answer
     _timeouts.SUSPICIOUS_TTLS = 0
     gc.disable()
 

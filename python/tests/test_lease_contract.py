@@ -15,8 +15,8 @@ from support import LONG
 from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time, no_leader, now, success
 
 import semanode
-from semanode import _http, _nodes
 from semanode._backend import Renewal
+from semanode._transport import _http, _nodes
 
 EPSILON = 0.001
 seeds = pytest.mark.parametrize("seed", range(12))

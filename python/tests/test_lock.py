@@ -19,8 +19,8 @@ from nodes import Nodes
 from support import PATIENCE, Network, cut, eventually, held_elsewhere, no_fault, once, started, wait_until
 
 import semanode
-from semanode import _clock
-from semanode._attempts import MAX_OPEN, Attempts
+from semanode._leases._attempts import MAX_OPEN, Attempts
+from semanode._runtime import _clock
 
 # The lease.
 
@@ -367,7 +367,7 @@ def test_keyboard_interrupt_removes_the_waiter(network: Network, client: semanod
 async def test_wait_across_several_requests_keeps_its_position(
     cluster: Nodes, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("semanode._timeouts.MAX_WAIT_PER_REQUEST", 0.2)
+    monkeypatch.setattr("semanode._runtime._timeouts.MAX_WAIT_PER_REQUEST", 0.2)
     client, served = semanode.Client(cluster.endpoints), []
 
     async def wait(index: int) -> None:

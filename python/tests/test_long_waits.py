@@ -14,7 +14,7 @@ from virtual import Warnings, in_virtual_time, now
 
 import semanode
 from semanode import Part
-from semanode._timeouts import WARNING_INTERVAL
+from semanode._runtime._timeouts import WARNING_INTERVAL
 from semanode.testing import FakeCluster
 
 TTL = 10
@@ -22,7 +22,7 @@ TTL = 10
 
 @pytest.fixture(autouse=True)
 def no_leak_search(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("semanode._garbage.SUPPORTED", False)
+    monkeypatch.setattr("semanode._blocks._garbage.SUPPORTED", False)
 
 
 @asynccontextmanager

@@ -14,7 +14,7 @@ from scripted import ScriptedNode, error
 from support import PATIENCE, Network, cut, output_of, wait_until
 
 import semanode
-from semanode import _clock
+from semanode._runtime import _clock
 from semanode.testing import FakeCluster
 
 
@@ -150,12 +150,12 @@ def test_lease_clock_ignores_slewing_and_counts_suspensions() -> None:
         time.clock_gettime = clocks.get
         """
     script = """
-        began = semanode._clock.now()
+        began = semanode._runtime._clock.now()
         for monotonic, boottime, raw in (90, 90, 100), (0, 1000, 0):
             clocks[time.CLOCK_MONOTONIC] += monotonic
             clocks[time.CLOCK_BOOTTIME] += boottime
             clocks[time.CLOCK_MONOTONIC_RAW] += raw
-            print(semanode._clock.now() - began)
+            print(semanode._runtime._clock.now() - began)
         """
     assert output_of(script, prelude=prelude).split() == ["100.0", "1100.0"]
 
@@ -184,5 +184,5 @@ async def test_last_token_is_used_if_no_thread_can_start(monkeypatch: pytest.Mon
 
     async with ScriptedNode(grant("1h"), (200, {"released": True})) as node:
         async with semanode.Client(node.address, token=lambda: "sema_" + "a" * 48) as client, client.lock("a"):
-            monkeypatch.setattr("semanode._native.start_thread", refuse)
+            monkeypatch.setattr("semanode._runtime._native.start_thread", refuse)
         assert node.requests[-1]["token"] == "7"

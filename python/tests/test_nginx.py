@@ -18,7 +18,7 @@ from support import PATIENCE, eventually, wait_until
 import semanode
 from semanode import _settings
 from semanode._backend import Attempt, Renewal, Request
-from semanode._cluster import Cluster
+from semanode._transport._cluster import Cluster
 
 CONFIG = """
 daemon off; master_process off; pid nginx.pid;

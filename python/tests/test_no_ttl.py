@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from semanode import _wire
 from semanode._model import describe_blocker
+from semanode._transport import _wire
 
 CREATED = "2026-01-02T03:04:05Z"
 

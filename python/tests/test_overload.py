@@ -15,8 +15,8 @@ from virtual import NEVER, FakeNode, connected, in_virtual_time, no_leader, now,
 
 import semanode
 from semanode._backend import Attempt, Outcome, Request
-from semanode._cluster import Cluster
-from semanode._retry import Budget
+from semanode._runtime._retry import Budget
+from semanode._transport._cluster import Cluster
 
 
 def acquire(backend: Cluster, wait: float = 0, *, queued: bool = False) -> Awaitable[Outcome]:

@@ -17,8 +17,9 @@ from support import Network, cut, held_elsewhere, no_fault, output_of, wait_unti
 from virtual import FakeNode, connected, in_virtual_time, now, success
 
 import semanode
-from semanode import Client, _lease, _pool, _pool_hints
+from semanode import Client
 from semanode._backend import CALL_TIME, Attempt, Outcome, Request
+from semanode._leases import _lease, _pool, _pool_hints
 from semanode.testing import FakeCluster
 
 
@@ -348,7 +349,7 @@ def test_queue_is_shared_with_the_cli(cluster: Nodes, name: str) -> None:
 def test_signal_ends_the_wait_of_the_head(cluster: Nodes, name: str) -> None:
     script = """
         def stop(*_):
-            if semanode._pool.heads:
+            if semanode._leases._pool.heads:
                 signal.setitimer(signal.ITIMER_REAL, 0)
                 sys.exit("stopped")
         signal.signal(signal.SIGALRM, stop)

@@ -23,7 +23,7 @@ from spec_program import Job
 import semanode
 from semanode import SemaphoreInfo, SemaphoreService, SemaphoreStatusEnu
 from semanode._backend import Outcome
-from semanode._memory import Memory
+from semanode._fake._memory import Memory
 from semanode.testing import FakeCluster
 
 SECOND, LONG = timedelta(seconds=1), timedelta(hours=1)
@@ -193,7 +193,7 @@ async def test_unconfirmed_release_raises_only_after_the_lease(
     for name in "ab":
         await service.acquire_semaphore_async(name, "me", LONG)
     await service.release_semaphore_async("a")
-    monkeypatch.setattr("semanode._clock.now", lambda: math.inf)
+    monkeypatch.setattr("semanode._runtime._clock.now", lambda: math.inf)
     with pytest.raises(semanode.NotHeld, match="may have expired"):
         await service.release_semaphore_async("b")
 

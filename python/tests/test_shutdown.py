@@ -10,7 +10,7 @@ import pytest
 from support import PATIENCE, Network, cut, eventually, on_io_thread, output_of, wait_until
 
 import semanode
-from semanode import _timeouts
+from semanode._runtime import _timeouts
 
 
 async def test_close_waits_until_blocks_have_released(network: Network, client: semanode.Client) -> None:
@@ -106,11 +106,11 @@ def test_lost_block_does_not_wait_for_its_release(
     monkeypatch.setattr(network, "release", release)
     network.before = cut("renew")
     with pytest.raises(semanode.LockLost), client.lock("a", ttl=60) as lock:
-        now = semanode._clock.now
-        monkeypatch.setattr(semanode._clock, "now", lambda: now() + 30)
+        now = semanode._runtime._clock.now
+        monkeypatch.setattr(semanode._runtime._clock, "now", lambda: now() + 30)
         wait_until(lambda: lock._entry().lease._cause, "a renewal has failed")
-        monkeypatch.setattr(semanode._clock, "now", lambda: now() + 60)
-    assert semanode._runtime.loop().cleanups, "the release continues in the background"
+        monkeypatch.setattr(semanode._runtime._clock, "now", lambda: now() + 60)
+    assert semanode._runtime._io_thread.loop().cleanups, "the release continues in the background"
     healed.set()
 
 

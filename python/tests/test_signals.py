@@ -16,7 +16,7 @@ import semanode
 # raises has the same effect, and can visit each of these points in turn.
 EVERY_POINT = """
     import inspect, itertools, warnings
-    from semanode import _lease
+    from semanode._leases import _lease
     warnings.simplefilter("ignore")  # about coroutines that never started
     sys.unraisablehook = lambda _: None  # a point may be in a finalizer
     class Interrupt(BaseException): pass
@@ -28,7 +28,7 @@ EVERY_POINT = """
         caller = frame.f_back if event == "call" else frame
         if event == "call" and caller.f_code.co_name == "_finish":
             return  # asyncio loses the wakeup of a task if its own call_soon is interrupted
-        if event in ("call", "c_return") and any(f.f_globals.get("__package__") == "semanode" for f in (frame, caller)):
+        if event in ("call", "c_return") and any(str(f.f_globals.get("__package__")).startswith("semanode") for f in (frame, caller)):
             if (left := left - 1) == 0:
                 raise Interrupt
 
@@ -59,7 +59,7 @@ EVERY_POINT = """
                 errors.append(error)
             finally:
                 sys.setprofile(None)
-            assert not lock._entries and not semanode._caller.in_context(), point
+            assert not lock._entries and not semanode._blocks._caller.in_context(), point
             if left > 0:
                 break
         await client.close(wait=20)

@@ -12,7 +12,7 @@ from test_overload import NEVER, connected, in_virtual_time
 from virtual import FakeNode, now
 
 import semanode
-from semanode import _wire
+from semanode._transport import _wire
 
 CASES = json.loads((Path(__file__).parents[2] / "conformance" / "status.json").read_text())
 

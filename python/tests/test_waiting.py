@@ -17,9 +17,10 @@ from support import PATIENCE, Network, eventually, held_elsewhere, long, no_faul
 from virtual import NEVER, FakeNode, connected, in_virtual_time, success
 
 import semanode
-from semanode import _queue, _settings
+from semanode import _settings
 from semanode._backend import Attempt, Outcome, Request
-from semanode._cluster import Cluster
+from semanode._leases import _queue
+from semanode._transport._cluster import Cluster
 from semanode.testing import FakeCluster
 
 FILE_LIMIT = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (%d, %d))"
@@ -35,7 +36,7 @@ def test_more_tasks_than_files_are_served_in_order(cluster: Nodes, name: str, ta
     """No lock can expire, and the only time limit is on the progress of a hundred tasks."""
     script = f"""
         import faulthandler, logging
-        from semanode import _clock
+        from semanode._runtime import _clock
         logging.disable(logging.WARNING)  # the warnings about slow responses
         ttl, real_now = 86_400, _clock.now
         def progress():
@@ -287,7 +288,7 @@ async def test_new_waiter_at_a_full_node_is_rejected_and_undone() -> None:
     async with ScriptedNode(error(429, "LIMIT"), (200, {})) as node, semanode.Client(node.address) as client:
         with pytest.raises(semanode.LimitReached):
             await client.lock("a").acquire_async()
-        await eventually(lambda: not semanode._runtime.loop().cleanups, "the undo has finished")
+        await eventually(lambda: not semanode._runtime._io_thread.loop().cleanups, "the undo has finished")
         assert [sent["head"].split()[1] for sent in node.requests] == ["/v1/acquire", "/v1/release"]
 
 

@@ -16,9 +16,11 @@ from dataclasses import dataclass, field
 from typing import Any
 from unittest.mock import patch
 
-from semanode import _clock, _http, _limits, _log, _process, _retry, _runtime, _settings
-from semanode._cluster import Cluster
-from semanode._response import HTTPError
+from semanode import _settings
+from semanode._runtime import _clock, _io_thread, _limits, _log, _process, _retry
+from semanode._transport import _http
+from semanode._transport._cluster import Cluster
+from semanode._transport._response import HTTPError
 
 Warnings = list[tuple[float, str]]
 Reply = tuple[float, int, object]
@@ -29,7 +31,7 @@ NEVER = 2.0 * MAX_TIME
 serial = itertools.count(1)
 
 
-class VirtualLoop(_runtime._Loop):
+class VirtualLoop(_io_thread._Loop):
     """Advances its clock whenever no socket is ready. A socket pair delivers data at once, so none is in transit."""
 
     def __init__(self) -> None:
@@ -150,12 +152,12 @@ def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[
             patch.object(_retry, "_random", random.Random(1)),
             patch.object(_limits, "_open_file_limit", lambda: 1024),
         ):
-            _runtime._loops[process] = loop
+            _io_thread._loops[process] = loop
             try:
                 with asyncio.Runner(loop_factory=lambda: loop) as runner:
                     runner.run(test(**arguments))
             finally:
-                del _runtime._loops[process]
+                del _io_thread._loops[process]
         assert not errors
 
     return run
@@ -175,7 +177,7 @@ async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
         try:
             yield backend
         finally:
-            while _runtime.loop().cleanups:
+            while _io_thread.loop().cleanups:
                 await asyncio.sleep(1)
             await backend.close()
             await asyncio.gather(*(task for node in nodes for task in node.connections))

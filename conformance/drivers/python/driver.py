@@ -19,7 +19,7 @@ class Driver(abc.ABC):
 
     features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
     features += ("ping",)
-    if importlib.util.find_spec("semanode._batch"):
+    if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
         features += ("batch",)
     if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
         features += ("wind-down",)

@@ -9,7 +9,7 @@ from collections.abc import Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from semanode import _caller
+from semanode._blocks import _caller
 from semanode._errors import InvalidRequest, NotHeld, OldSnapshot, SemaError, StaleToken
 from semanode._lock import Lock
 

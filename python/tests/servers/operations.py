@@ -13,15 +13,17 @@ from pathlib import Path
 from typing import Any
 
 import semanode
-import semanode._clock
-import semanode._timeouts
+import semanode._runtime._clock
+import semanode._runtime._timeouts
 
-semanode._timeouts.RESPONSE_TIME = 60  # so that a limited wait ends with the cluster's response on a busy machine too
+semanode._runtime._timeouts.RESPONSE_TIME = (
+    60  # so that a limited wait ends with the cluster's response on a busy machine too
+)
 
 client = semanode.Client()
 
 if os.environ.get("SLOW_IO_THREAD"):  # It lags behind its caller, and waits for the GIL without demanding it.
-    io = semanode._runtime.loop()
+    io = semanode._runtime._io_thread.loop()
     run_once = io._run_once
     io._run_once = lambda: (time.sleep(0.02), run_once())
     sys.setswitchinterval(1)
@@ -60,8 +62,8 @@ def compute_for(seconds: float) -> None:
 
 def advance_clock(seconds: float) -> None:
     """Make the leases of this process older. The client's next timer notices that within a second."""
-    now = semanode._clock.now
-    semanode._clock.now = lambda: now() + seconds
+    now = semanode._runtime._clock.now
+    semanode._runtime._clock.now = lambda: now() + seconds
 
 
 def acquire(client: semanode.Client, name: str, wait: float | None = None) -> int:

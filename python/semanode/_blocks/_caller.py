@@ -1,0 +1,181 @@
+"""Identifies the thread, greenlet or task that enters a lock, and tracks the locks that it holds."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+import threading
+from contextvars import ContextVar
+from dataclasses import dataclass
+from functools import cache
+from types import FrameType
+from typing import Any, NamedTuple
+
+from semanode._blocks._statement import Statement
+from semanode._leases._lease import Lease
+from semanode._runtime import _log, _native
+
+THREADS_INHERIT_CONTEXT = bool(getattr(sys.flags, "thread_inherit_context", False))
+"""A new thread starts with a copy of its creator's context, which is the default on free-threaded builds."""
+
+
+class _Thread:
+    """Represents a thread. Thread IDs are unsuitable because they are reused."""
+
+    def __init__(self) -> None:
+        self.task_entries: dict[Entry, None] = {}
+        """The locks that asyncio tasks in this thread hold or wait for."""
+
+
+_local = _native.local()
+
+
+class Caller(NamedTuple):
+    thread: _Thread
+    greenlet: object
+    """None for the main greenlet of a thread."""
+    task: asyncio.Task[Any] | None
+
+    @staticmethod
+    def current() -> Caller:
+        try:
+            thread = _local.thread
+        except AttributeError:
+            thread = _local.thread = _Thread()
+        getcurrent = getattr(sys.modules.get("greenlet"), "getcurrent", None)
+        greenlet = getcurrent() if getcurrent else None
+        if greenlet is not None and greenlet.parent is None:
+            greenlet = None
+        loop = asyncio._get_running_loop()
+        return Caller(thread, greenlet, asyncio.current_task(loop) if loop else None)
+
+
+class Scope:
+    """Represents one caller in one context. Each `asyncio.to_thread` call has its own, whichever thread runs it."""
+
+    def __init__(self, caller: Caller) -> None:
+        self.caller = caller
+
+    @staticmethod
+    def current() -> Scope:
+        caller, scope = Caller.current(), _scope.get()
+        if scope is None or scope.caller != caller:
+            _scope.set(scope := Scope(caller))
+        return scope
+
+
+_scope: ContextVar[Scope | None] = ContextVar("semanode scope", default=None)
+_entered: ContextVar[tuple[Entry, ...]] = ContextVar("semanode entries", default=())
+
+
+@dataclass(eq=False, slots=True)
+class Entry:
+    """One `with` block, `acquire()` call or `to_thread` call of a lock. Nested entries may share a lease."""
+
+    lock: object
+    """The `Lock` that was entered."""
+    lease: Lease
+    caller: Caller
+    frame: FrameType | None
+    """The frame of the `with` statement, or None for `acquire()`."""
+    siblings: set[Entry]
+    """The open entries of the lease, including this one."""
+    active: bool = False
+    origin: Entry | None = None
+    """For the thread of `Lock.to_thread`, the entry under which it started."""
+    statement: Statement | None = None
+    unused: bool = False
+    """No work has run under the entry, so its end undoes the acquire."""
+    candidates: tuple[str, ...] = ()
+    """The members of a pool, any of which the lease may come to hold."""
+
+    def open(self) -> None:
+        """Join the entries of the lease. The caller must call `close` even if this is interrupted."""
+        self.siblings.add(self)
+        if self.caller.task:
+            self.caller.thread.task_entries[self] = None
+
+    @property
+    def enclosing_names(self) -> list[str]:
+        """The names that stay held while the caller waits.
+
+        This omits semaphore permits from `acquire()`, because a dispatcher hands them to workers, which release them.
+        """
+        return [part.name for part in self.lease.request.parts if self.frame or part.shared or part.permits <= 1]
+
+    def activate(self) -> None:
+        """Record that the caller holds the lock."""
+        self.active = True
+        _entered.set((*in_context(), self))
+
+    def close(self) -> bool:
+        """End the entry, and report whether it was the last one of its lease. Concurrent calls may both report True."""
+        self.active, self.frame = False, None
+        self.caller.thread.task_entries.pop(self, None)
+        if self in _entered.get():
+            _entered.set(tuple(in_context()))
+        self.siblings.discard(self)
+        return not self.siblings
+
+
+def in_context() -> list[Entry]:
+    """Return the active entries of the current context, outermost first.
+
+    A task inherits the entries of the task that created it. A pooled thread that a framework runs in a new context for
+    each request does not see the entries of other requests.
+    """
+    entries = [entry for entry in _entered.get() if entry.active]
+    if entries and in_inherited_context():  # a pool thread also works for other callers than the one that started it
+        return [entry for entry in entries if entry.caller.thread is Caller.current().thread]
+    return entries
+
+
+def outlived(lock: object) -> bool:
+    """Report whether the current context was copied under entries of a lock object that have all ended since."""
+    entries = [entry for entry in _entered.get() if entry.lock is lock]
+    has_ended = bool(entries) and not any(entry.active for entry in entries)
+    return has_ended and not in_inherited_context()
+
+
+def in_inherited_context() -> bool:
+    """Report whether the caller runs in the context that its thread copied from its creator."""
+    initial = getattr(threading.current_thread(), "_context", None) if THREADS_INHERIT_CONTEXT else None
+    return initial is not None and Scope.current() is initial.get(_scope)
+
+
+def warn_if_inherited(entry: Entry) -> None:
+    """Warn once of another thread's entry. A copy of an inherited context looks like one that the holder has passed."""
+    if THREADS_INHERIT_CONTEXT and entry.caller.thread is not Caller.current().thread:
+        _warn_of_inheritance()
+
+
+@cache
+def _warn_of_inheritance() -> None:
+    text = "a thread may see another holder's lock and token, because new threads inherit their creator's context"
+    _log.log(logging.WARNING, "%s: use Lock.to_thread, pass the token, or set PYTHON_THREAD_INHERIT_CONTEXT=0", text)
+
+
+def runs_under(caller: Caller, *, blocking: bool) -> list[tuple[str, Lease]]:
+    """Return the names that probably stay held while the caller waits, with their leases, outermost first."""
+    entries = in_context()
+    if blocking and caller.task:  # the wait stops every task of the event loop
+        entries = [
+            entry for entry in list(caller.thread.task_entries) if entry.active and entry not in entries
+        ] + entries
+    return list(dict.fromkeys((name, entry.lease) for entry in entries for name in entry.enclosing_names))
+
+
+def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
+    """Return the leases of a name that cannot be released while the caller waits."""
+    entries = [
+        entry
+        for entry in in_context()
+        if name in entry.enclosing_names
+        and entry.caller[:2] == caller[:2]
+        and entry.caller.task in (caller.task, None)  # None: the holder started the caller's event loop
+    ]
+    if blocking and caller.task:  # the wait stops every task of the event loop
+        stopped = list(caller.thread.task_entries)
+        entries += [entry for entry in stopped if name in (*entry.enclosing_names, *entry.candidates)]
+    return list(dict.fromkeys(entry.lease for entry in entries))

@@ -1,0 +1,100 @@
+"""The ways in which a holder learns of a lost lock: an event, a callback, or the cancellation of its task."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from semanode._blocks import _offload
+from semanode._errors import LockLost
+from semanode._leases._lease import Lease
+from semanode._runtime import _green, _log, _native
+from semanode._runtime._promise import Promise
+
+
+class LossEvent:
+    """Set when a lock is lost. It offers the reading methods of `threading.Event`.
+
+    In the thread of `Lock.to_thread`, it is set whenever `Lock.check` would raise, which includes a cancellation.
+    """
+
+    def __init__(self, lease: Lease) -> None:
+        self._lease = lease
+
+    def __bool__(self) -> bool:
+        return self.is_set()
+
+    def is_set(self) -> bool:
+        """Report whether the lock is lost. This reads the clock, like `Lock.check`."""
+        work = _offload.work_under(self._lease)
+        return work.must_stop if work else self._lease.lost
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """Block until the lock is lost or released, or for `timeout` seconds. Return whether it is lost."""
+        if not self.is_set():
+            self._ended().wait(timeout)
+        return self.is_set()
+
+    async def wait_async(self) -> bool:
+        """Wait until the lock is lost or released. Return whether it is lost."""
+        if not self.is_set():
+            await self._ended()
+        return self.is_set()
+
+    def _ended(self) -> Promise[Any]:
+        if work := _offload.work_under(self._lease):
+            return work.stopped
+        return self._lease.ended
+
+
+def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
+    """Run the callback in a thread or greenlet of its own, so that it cannot delay any other report."""
+
+    def call() -> None:
+        if lease.ended.wait() and lease.ended.result():
+            try:
+                callback(lease.loss())
+            except Exception as error:
+                _log.log(logging.ERROR, "the on_lost callback of %r failed", lease.request.name, error=error)
+
+    def start() -> None:
+        try:
+            if lease.ended.result():
+                _native.start_thread(call)
+        except RuntimeError as error:
+            _log.log(logging.ERROR, "could not start the on_lost callback of %r: %s", lease.request.name, error)
+
+    if library := _green.library():
+        library.spawn(call)
+    else:
+        lease.ended.subscribe(start)
+
+
+class CancelOnLoss:
+    """Cancels the task of an `async with` block when its lock is lost, in the manner of `asyncio.timeout`."""
+
+    def __init__(self, lease: Lease, task: asyncio.Task[Any]) -> None:
+        self._lease = lease
+        self._task = task
+        self._earlier_cancellations = task.cancelling()
+        self._armed = True
+        self._cancelled = False
+        lease.ended.subscribe(self._notify)
+
+    def disarm(self) -> bool:
+        """End the block. Return True if the task was cancelled because of the loss, and for no other reason."""
+        cancelled, self._armed = self._armed and self._cancelled, False
+        self._lease.ended.unsubscribe(self._notify)
+        return cancelled and self._task.uncancel() <= self._earlier_cancellations
+
+    def _notify(self) -> None:
+        if self._lease.ended.result():
+            with suppress(RuntimeError):  # the loop is closed
+                self._task.get_loop().call_soon_threadsafe(self._cancel)
+
+    def _cancel(self) -> None:
+        if self._armed:
+            self._cancelled = self._task.cancel(f"the lock {self._lease.request.name!r} was lost")

@@ -1,0 +1,127 @@
+"""Runs blocking work in a thread that keeps the locks of its task. A thread cannot be cancelled, only notified."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import logging
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext
+from typing import Any, Generic, TypeVar
+
+from semanode._blocks._caller import Caller, Entry, in_inherited_context
+from semanode._errors import LockLost, NotHeld
+from semanode._leases._lease import Lease
+from semanode._runtime import _log
+from semanode._runtime._promise import Promise
+
+T = TypeVar("T")
+
+_current: contextvars.ContextVar[Work[Any] | None] = contextvars.ContextVar("semanode work", default=None)
+
+
+def work_under(lease: Lease) -> Work[Any] | None:
+    """Return the work that the calling thread does, if it keeps this lease."""
+    work = _current.get()
+    return work if work and lease in work.leases and not in_inherited_context() else None
+
+
+class Work(Generic[T]):
+    """One call of `Lock.to_thread`.
+
+    The task waits for the thread, but that alone does not keep the locks, because another task may end their block.
+    The thread therefore has entries of its own, and the last entry of a lease releases it.
+    """
+
+    def __init__(self, entries: Sequence[Entry], function: Callable[[], T]) -> None:
+        self.leases = [entry.lease for entry in entries]
+        self.stopped: Promise[None] = Promise()
+        """Resolves when the task is cancelled or a lock is lost."""
+        self._entries = entries
+        self._function = function
+        self._result: Promise[T] = Promise()
+        self._started = False
+        self._cancelled = False
+
+    @property
+    def must_stop(self) -> bool:
+        return self._cancelled or any(lease.lost for lease in self.leases)
+
+    def check(self) -> None:
+        """Raise if the work must stop."""
+        for lease in self.leases:
+            if lease.lost:
+                raise lease.loss()
+        if self._cancelled:
+            raise asyncio.CancelledError("the task that waits for this thread was cancelled")
+
+    async def run(self) -> T:
+        """Run the function in the loop's default executor. A cancellation is raised only after it has returned."""
+        job = asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, self._run_in_thread)
+        job.add_done_callback(self._reject_if_dropped)
+        cancellation: asyncio.CancelledError | None = None
+        while not self._result.done:
+            # anyio would repeat its cancellation in every iteration of the event loop.
+            scope = getattr(sys.modules.get("anyio"), "CancelScope", None) if cancellation else None
+            try:
+                with scope(shield=True) if scope else nullcontext():
+                    await self._result
+            except asyncio.CancelledError as error:
+                cancellation, self._cancelled = error, True
+                self._stop()
+                if not self._started:  # the thread sets _started before it reads _cancelled, so it will not begin
+                    raise
+        if cancellation:
+            self._log_error()
+            raise cancellation
+        result = self._result.result()
+        self.check()  # the function may have returned early because of a loss
+        return result
+
+    def _reject_if_dropped(self, job: asyncio.Future[Any]) -> None:
+        """End the wait if the executor was shut down, or broke, before it ran the function."""
+        if error := asyncio.CancelledError() if job.cancelled() else job.exception():
+            self._result.reject(error)
+
+    def _log_error(self) -> None:
+        """Log an error that the cancellation replaces. A task that caught the error instead would continue."""
+        try:
+            self._result.result()
+        except (LockLost, asyncio.CancelledError):
+            pass
+        except Exception as error:
+            _log.log(logging.ERROR, "cancelled work under %r failed", self.leases[-1].request.name, error=error)
+
+    def _stop(self) -> None:
+        self.stopped.resolve(None)
+
+    def _run_in_thread(self) -> None:
+        self._started = True
+        _current.set(self)
+        try:
+            with ExitStack() as stack:
+                for entry in self._entries:
+                    stack.enter_context(self._keep(entry))
+                self.check()
+                result = self._function()
+        except BaseException as error:
+            self._result.reject(error)
+        else:
+            self._result.resolve(result)
+
+    @contextmanager
+    def _keep(self, origin: Entry) -> Iterator[None]:
+        lease = origin.lease
+        entry = Entry(origin.lock, lease, Caller.current(), sys._getframe(), origin.siblings, origin=origin)
+        try:
+            entry.open()
+            if not origin.active:  # read after joining the siblings, so that a concurrent release is never missed
+                raise NotHeld("the lock was released before the thread started", name=lease.request.name)
+            entry.activate()
+            lease.ended.subscribe(self._stop)
+            yield
+        finally:
+            lease.ended.unsubscribe(self._stop)
+            if entry.close():
+                lease.release().wait()

@@ -1,0 +1,81 @@
+"""Warns of a lock that its program seems to have forgotten. The lock is still renewed."""
+
+from __future__ import annotations
+
+import sys
+import weakref
+from types import FrameType
+
+from semanode._blocks._caller import Entry
+from semanode._blocks._leak import LeakSearch
+from semanode._leases._lease import Lease
+from semanode._runtime import _clock, _timeouts
+
+
+class Watchdog:
+    """Watches one lease. It does nothing before the first renewal, so that it costs short locks almost nothing."""
+
+    _held_since: float | None = None
+    _leak_search: LeakSearch | None = None
+    _warned_of_wait = False
+    _warned_of_leak = False
+
+    def __init__(self, entries: set[Entry], frame: FrameType | None) -> None:
+        """`entries` are the open entries of the lease, and `frame` is that of the `with` statement, if there is one."""
+        self._entries = weakref.ref(entries)  # a strong reference would keep their locks and frames alive
+        self._file, self._line = _find_place(frame or sys._getframe(1))
+
+    def on_renewal(self, lease: Lease) -> None:
+        """Check a lease that has just been renewed. Only the I/O thread calls this."""
+        now = _clock.now()
+        if self._held_since is None:
+            self._held_since = now
+        age = now - self._held_since
+        limit = _timeouts.SUSPICIOUS_TTLS * lease.request.ttl.total_seconds()
+        if age < limit:
+            return
+        if not self._warned_of_wait:
+            self._check_waits(lease, now - limit)
+        if not self._warned_of_leak:
+            self._check_leak(lease, age)
+
+    def _check_waits(self, lease: Lease, cutoff: float) -> None:
+        since, name = lease.session.waits.oldest_behind(lease.request)
+        if since <= cutoff:
+            self._warned_of_wait = lease.session.wait_warnings.warn(
+                "a wait for %r has been behind a holder of the same client for %d TTLs (%s): "
+                "check that the holder can finish, and set wait and at_most",
+                name,
+                _timeouts.SUSPICIOUS_TTLS,
+                self._describe(lease),
+            )
+
+    def _check_leak(self, lease: Lease, age: float) -> None:
+        search = self._leak_search = self._leak_search or LeakSearch(self._entries)
+        if search.cause:
+            self._warned_of_leak = lease.session.leak_warnings.warn(
+                "%r is still being renewed, but this process can no longer release it (%s), because %s",
+                lease.request.name,
+                self._describe(lease),
+                search.cause,
+            )
+        else:
+            search.start_if_due(age)
+
+    def _describe(self, lease: Lease) -> str:
+        place = f", acquired at {self._file}:{self._line}" if self._file else ""
+        return f"token {lease.hold.token}{place}"
+
+
+def _find_place(start: FrameType) -> tuple[str, int]:
+    """Return the file and line of the code that has called this package, directly or through an exit stack."""
+    frame: FrameType | None = start
+    while frame:
+        package = frame.f_globals.get("__package__")
+        if package == "asyncio":  # the call is a task of its own
+            break
+        is_ours = str(package).partition(".")[0] == "semanode"
+        if not is_ours and frame.f_globals.get("__name__") != "contextlib":
+            return frame.f_code.co_filename, frame.f_lineno
+        frame = frame.f_back
+    return "", 0

@@ -1,0 +1,1 @@
+"""The `Backend` of `semanode.testing`, which keeps its locks in memory."""

@@ -1,0 +1,1 @@
+"""Acquires, renews and releases grants through a `Backend`. It does not know which code holds them."""

@@ -1,0 +1,1 @@
+"""What the other layers share within a process: the I/O thread, clocks, promises, timeouts and limits."""

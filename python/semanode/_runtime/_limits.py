@@ -1,0 +1,165 @@
+"""Bounds on the connections of one process to one cluster.
+
+HTTP/1.1 needs a connection for every request in progress. Each kind of request has its own share, so that waiters can
+neither delay renewals and releases nor use up the files of the process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import weakref
+from collections import OrderedDict
+from collections.abc import AsyncIterator, Callable, Hashable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from semanode._runtime import _clock
+from semanode._runtime._timeouts import BURST_TIME
+
+if sys.platform != "win32":
+    import resource
+
+MIN_BURST = 8
+"""A batch with this many calls indicates a burst."""
+
+
+class NewestFirst:
+    """A LIFO semaphore for renewals. In FIFO order, a backlog would make all of them late, and not only the excess."""
+
+    def __init__(self, count: int) -> None:
+        self._free = count
+        self._waiting: dict[asyncio.Future[None], None] = {}
+
+    async def acquire(self) -> None:
+        if self._free:
+            self._free -= 1
+            return
+        turn: asyncio.Future[None] = asyncio.Future()
+        self._waiting[turn] = None
+        try:
+            await turn
+        except asyncio.CancelledError:
+            self._waiting.pop(turn, None)
+            if not turn.cancelled():
+                self.release()
+            raise
+
+    def release(self) -> None:
+        while self._waiting:
+            if not (turn := self._waiting.popitem()[0]).done():
+                return turn.set_result(None)
+        self._free += 1
+
+    __aenter__ = acquire
+
+    async def __aexit__(self, *_: object) -> None:
+        self.release()
+
+
+Slots = asyncio.Semaphore | NewestFirst
+
+
+@dataclass
+class SharedNode:
+    """What the clients of a process share about one node. Requests that hang there delay none to other nodes."""
+
+    renewals: NewestFirst
+    """For the tries of renewals that already have an open try."""
+    probes: asyncio.Semaphore
+    probe_sent: float = float("-inf")
+    probe_returned: float = float("-inf")
+    """The times of the latest successful probe."""
+
+
+class Limits:
+    """The shares add up to less than half of the open file limit. They stop growing at a limit of 4,096 files."""
+
+    def __init__(self, open_files: int) -> None:
+        def share(of_1024: int) -> int:
+            return max(2, of_1024 * min(open_files, 4096) // 1024)
+
+        self.max_waits = share(192)
+        self.waits = 0
+        """The number of waiters that have a connection of their own."""
+        self.renewals = NewestFirst(share(32))
+        self.releases = asyncio.Semaphore(share(64))
+        self.undos = asyncio.Semaphore(share(16))
+        self.calls = asyncio.Semaphore(share(64))
+        """For all other short requests."""
+        self.polls = asyncio.Semaphore(share(32))
+        """The part of `calls` that waiters without a connection may use."""
+        self.max_direct = share(32)
+        self.direct: weakref.WeakSet[object] = weakref.WeakSet()
+        """The connections that the program's own threads use. They count as idle."""
+        self._max_idle = share(128)
+        self._idle: OrderedDict[Callable[[], None], None] = OrderedDict()
+        self._overdue: dict[asyncio.Future[Any], None] = {}
+        self._borrowed, self._share = 0, share
+        self._nodes: weakref.WeakValueDictionary[str, SharedNode] = weakref.WeakValueDictionary()
+        self._burst_ends = float("-inf")
+
+    def note_batch(self, calls: int) -> None:
+        if calls >= MIN_BURST:
+            self._burst_ends = _clock.monotonic() + BURST_TIME
+
+    def in_burst(self) -> bool:
+        """Report whether an acquire without a wait would probably share its request with others."""
+        return _clock.monotonic() < self._burst_ends
+
+    def node(self, name: str, count: int) -> SharedNode:
+        """Return the state of one of `count` nodes."""
+        new = SharedNode(NewestFirst(self._share(60 // count)), asyncio.Semaphore(self._share(10)))
+        return self._nodes.setdefault(name, new)
+
+    @asynccontextmanager
+    async def borrow(self, slots: Slots) -> AsyncIterator[None]:
+        """Take a slot of a `SharedNode`, at the expense of an idle connection."""
+        async with slots:
+            self._borrowed += 1
+            try:
+                self._evict()
+                yield
+            finally:
+                self._borrowed -= 1
+
+    def add_idle(self, close: Callable[[], None]) -> None:
+        """Count an idle connection, and close the oldest one if there are too many."""
+        self._idle[close] = None
+        self._evict()
+
+    def add_overdue(self, task: asyncio.Future[Any]) -> None:
+        """Count the connection of a try that has given up its share, and cancel the try if there are too many."""
+        self._overdue[task] = None
+        task.add_done_callback(lambda _: self._overdue.pop(task, None))
+        self._evict()
+
+    def _evict(self) -> None:
+        room = max(0, self._max_idle - len(self.direct) - self._borrowed)
+        while len(self._overdue) > room:
+            self._overdue.popitem()[0].cancel()  # the newest, because the oldest is closest to its response
+        while len(self._idle) + len(self._overdue) > room:
+            self._idle.popitem(last=False)[0]()
+
+    def remove_idle(self, close: Callable[[], None]) -> None:
+        self._idle.pop(close, None)
+
+
+_shared: weakref.WeakValueDictionary[Hashable, Limits] = weakref.WeakValueDictionary()
+
+
+def shared(cluster: Hashable) -> Limits:
+    """Return the limits of the running event loop for a cluster. They last as long as a reference to them."""
+    key = asyncio.get_running_loop(), cluster
+    limits = _shared.get(key)
+    if limits is None:
+        limits = _shared[key] = Limits(_open_file_limit())
+    return limits
+
+
+def _open_file_limit() -> int:
+    if sys.platform == "win32":
+        return 512  # the limit of select()
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return sys.maxsize if soft == resource.RLIM_INFINITY else soft

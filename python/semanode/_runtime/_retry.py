@@ -1,0 +1,88 @@
+"""The retry policy: backoff, the retry budget, and time limits for busy nodes. See Overload in docs/guarantees.md."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import random
+from collections import OrderedDict
+
+from semanode._runtime._timeouts import BUSY_SWITCH_TIME, FIRST_PAUSE, LATENCY_LIFETIME, MAX_PAUSE, PEAK_TIME
+
+RATE, BURST, CREDIT = 20, 20, 2
+"""The retries per second, the most that can be saved up, and how many a retry earns with a final response."""
+
+_random = random.SystemRandom()  # the program may have seeded the global generator, and a fork would copy another
+
+
+def jitter(pause: float) -> float:
+    """Return a random time between half of a pause and all of it."""
+    return _random.uniform(pause / 2, pause)
+
+
+class Backoff:
+    """Random pauses, up to a limit that doubles each time."""
+
+    def __init__(self) -> None:
+        self._limit = FIRST_PAUSE
+
+    def next(self) -> float:
+        pause, self._limit = _random.uniform(0, self._limit), min(2 * self._limit, MAX_PAUSE)
+        return pause
+
+
+class Budget:
+    """Paces the retries of one client. Apart from the constructor, it belongs to one event loop."""
+
+    def __init__(self) -> None:
+        self._tokens, self._updated = float(BURST), -math.inf
+        self._waiting: OrderedDict[asyncio.Future[None], None] = OrderedDict()
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def sleep(self, pause: float, deadline: float, *, urgent: bool = False) -> None:
+        """Sleep before a retry, and then wait briefly for the budget. An urgent retry goes before all others."""
+        loop = asyncio.get_running_loop()
+        latest = loop.time() + min(jitter(MAX_PAUSE), (deadline - loop.time()) / 2)
+        await asyncio.sleep(pause)
+        turn: asyncio.Future[None] = loop.create_future()
+        self._waiting[turn] = None
+        self._waiting.move_to_end(turn, last=not urgent)
+        try:
+            self._distribute()
+            if not turn.done():
+                await asyncio.wait([turn], timeout=latest - loop.time())
+        finally:
+            self._waiting.pop(turn, None)
+
+    def earn(self) -> None:
+        """Record that a retry got a final response."""
+        self._distribute(CREDIT)
+
+    def _distribute(self, credit: int = 0) -> None:
+        loop = asyncio.get_running_loop()
+        now = loop.time()
+        self._tokens, self._updated = min(BURST, self._tokens + (now - self._updated) * RATE + credit), now
+        while self._waiting and self._tokens >= 1:
+            self._tokens -= 1
+            self._waiting.popitem(last=False)[0].set_result(None)
+        if self._timer:
+            self._timer.cancel()
+        self._timer = loop.call_later(1 / RATE, self._distribute) if self._waiting else None
+
+
+class Latency:
+    """The slowest recent response of one node. Without it, a busy cluster would get every call several times."""
+
+    def __init__(self) -> None:
+        self.peak, self._at = 0.0, -math.inf
+
+    def record(self, elapsed: float) -> None:
+        now = asyncio.get_running_loop().time()
+        if elapsed >= self.peak or now - self._at > PEAK_TIME:
+            self.peak, self._at = elapsed, now
+
+    def extend(self, limit: float) -> float:
+        """Return a time limit, raised if the node has been too slow for it."""
+        if asyncio.get_running_loop().time() - self._at > LATENCY_LIFETIME:
+            return limit
+        return max(limit, min(2 * self.peak, BUSY_SWITCH_TIME))

@@ -1,0 +1,85 @@
+"""Looks for a better node in the background. It uses stale reads, so a wrong guess neither delays nor repeats a call."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Any
+
+from semanode._errors import SemaError
+from semanode._runtime import _clock, _process, _timeouts
+from semanode._runtime._limits import Limits
+from semanode._transport._call import Failed, stale_get
+from semanode._transport._nodes import Node, Nodes
+from semanode._transport._tries import Try
+
+
+class Scout:
+    """It runs one search at a time, and belongs to one event loop."""
+
+    def __init__(self, nodes: Nodes, limits: Limits) -> None:
+        self._nodes, self._limits = nodes, limits
+        self._search: asyncio.Task[None] | None = None
+        self._first_tries: dict[asyncio.Future[Any], Try] = {}
+
+    def stop(self) -> None:
+        if self._search:
+            self._search.cancel()
+
+    def follow_hint(self, node: Node, name: str, headers: dict[str, str]) -> None:
+        """Prefer the leader that a node has named, once that leader has responded to this client."""
+
+        async def confirm(leader: Node) -> None:
+            if await self._ping(leader, name, headers) == "self":
+                self._nodes.prefer(leader)
+
+        if (leader := self._nodes.hinted_by(node)) and not _process.is_uwsgi_master():
+            leader.ignore_hints()
+            self.stop()
+            self._first_tries.clear()
+            self._search = asyncio.create_task(confirm(leader))
+
+    def watch_first(self, task: asyncio.Future[Any], this: Try, name: str, headers: dict[str, str]) -> None:
+        """Make a try of a new client overdue early if its node is silent while another one responds."""
+
+        def forget(_: object) -> None:
+            if self._first_tries.pop(task, None) and not self._first_tries:
+                self.stop()
+
+        if this.node and not self._first_tries:
+            self._search = asyncio.create_task(self._compare(this.node, name, headers))
+        self._first_tries[task] = this
+        task.add_done_callback(forget)
+
+    async def _compare(self, first: Node, name: str, headers: dict[str, str]) -> None:
+        async def challenge(other: Node) -> None:
+            began = _clock.monotonic()
+            if await self._ping(other, name, headers) not in (None, "none"):
+                await asyncio.sleep((_clock.monotonic() - began) / 2)  # on a slow link, response times vary more
+                if not own.done() and first.leader is None:
+                    self._nodes.prefer(other)
+                    for each in self._first_tries.values():
+                        if each.node is first:
+                            each.due = _clock.monotonic()
+                            each.wake()
+                    self.stop()
+
+        await asyncio.sleep(_timeouts.FIRST_PING_AFTER)
+        async with asyncio.TaskGroup() as pings:
+            own = pings.create_task(self._ping(first, name, headers))  # the try may be silent because it waits
+            await asyncio.sleep(_timeouts.PING_HEAD_START)
+            if not own.done():
+                for other in self._nodes.in_order(first)[1:]:
+                    pings.create_task(challenge(other))
+
+    async def _ping(self, node: Node, name: str, headers: dict[str, str]) -> str | None:
+        """Return a node's Sema-Leader header, which is empty for an older node, or None if it does not respond."""
+        if "Authorization" in headers and not node.confidential:
+            return None
+        this, slot = Try(node), self._limits.borrow(node.shared.probes)
+        try:
+            with suppress(SemaError):  # a rejection is a response too
+                await this.send(stale_get(name), headers, _timeouts.CALL_TIME, slot)
+        except (Failed, UnicodeEncodeError):
+            return None
+        return this.leader
