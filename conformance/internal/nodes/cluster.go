@@ -36,14 +36,18 @@ type Config struct {
 	MaxMemory string
 	// RejectHTTP2 makes the proxies for the client under test accept only HTTP/1.1.
 	RejectHTTP2 bool
+	// Balanced puts a [Balancer] in front of the nodes. It is the only endpoint, and every node advertises its address,
+	// so that a leader hint cannot lead around it.
+	Balanced bool
 	// Backup is the path of a backup from which to restore the nodes. If it is empty, they start without data.
 	Backup string
 }
 
 // Cluster is a running cluster.
 type Cluster struct {
-	nodes   []*Node // the target is first, the observer last
-	fillers sync.WaitGroup
+	nodes    []*Node   // the target is first, the observer last
+	balancer *Balancer // nil unless the cluster is balanced
+	fillers  sync.WaitGroup
 }
 
 // Node is a member of a cluster.
@@ -53,6 +57,7 @@ type Node struct {
 	Proxy *proxy.Proxy
 
 	clientAddr, raftAddr string // behind the proxies
+	advertised           string // the address in leader hints
 	raftProxy            *proxy.Proxy
 	args                 []string // the command line
 	logPath              string
@@ -82,7 +87,13 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 		if cfg.RejectHTTP2 {
 			n.Proxy.RejectHTTP2()
 		}
+		n.advertised = n.Proxy.Addr()
 		peers = append(peers, n.ID+"="+n.raftProxy.Addr())
+	}
+	if cfg.Balanced {
+		if err := c.balance(); err != nil {
+			return err
+		}
 	}
 	for _, n := range c.nodes {
 		if err := n.start(ctx, cfg, peers); err != nil {
@@ -99,15 +110,25 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 	return poll.Until(ctx, c.checkAdvertised)
 }
 
-// checkAdvertised verifies that the nodes advertise their proxies, so that a leader hint cannot lead around a fault.
+func (c *Cluster) balance() (err error) {
+	if c.balancer, err = startBalancer(c.nodes); err != nil {
+		return err
+	}
+	for _, n := range c.nodes {
+		n.advertised = c.balancer.Proxy.Addr()
+	}
+	return nil
+}
+
+// checkAdvertised verifies that a leader hint cannot lead around a fault.
 func (c *Cluster) checkAdvertised(ctx context.Context) error {
 	status, err := c.Observer().Status(ctx)
 	if err != nil {
 		return err
 	}
 	for _, n := range c.nodes {
-		if addr := status.Advertised[n.ID]; addr != n.Proxy.Addr() {
-			return fmt.Errorf("%s advertises %q instead of its proxy %s", n.ID, addr, n.Proxy.Addr())
+		if addr := status.Advertised[n.ID]; addr != n.advertised {
+			return fmt.Errorf("%s advertises %q instead of %s", n.ID, addr, n.advertised)
 		}
 	}
 	return nil
@@ -135,7 +156,7 @@ func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 		"--raft-addr", n.raftAddr,
 		"--raft-advertise", n.raftProxy.Addr(),
 		"--grpc-addr", n.clientAddr,
-		"--grpc-advertise", n.Proxy.Addr(), // a client that follows the leader must not bypass the proxy
+		"--grpc-advertise", n.advertised,
 		"--max-memory", cmp.Or(cfg.MaxMemory, "64MB"),
 	}
 	n.args = append(n.args, member...)
@@ -149,6 +170,9 @@ func (n *Node) run() (err error) {
 
 // Close kills the nodes and closes their proxies.
 func (c *Cluster) Close() {
+	if c.balancer != nil {
+		c.balancer.Proxy.Close()
+	}
 	for _, n := range c.nodes {
 		if n.process != nil {
 			n.process.Kill()
@@ -163,17 +187,23 @@ func (c *Cluster) Close() {
 	c.fillers.Wait()
 }
 
-// Nodes returns all nodes, in the order of the Endpoints.
+// Nodes returns all nodes. The target is first, and the observer last.
 func (c *Cluster) Nodes() []*Node { return c.nodes }
 
-// Target returns the node that faults apply to. It is the first of the Endpoints.
+// Target returns the node that faults apply to. Without a balancer, it is the first of the Endpoints.
 func (c *Cluster) Target() *Node { return c.nodes[0] }
 
 // Observer returns the node that the suite uses. It differs from the target unless the cluster has only one node.
 func (c *Cluster) Observer() *Node { return c.nodes[len(c.nodes)-1] }
 
-// Endpoints returns the addresses for the client under test.
+// Balancer returns the load balancer, or nil unless [Config.Balanced] is set.
+func (c *Cluster) Balancer() *Balancer { return c.balancer }
+
+// Endpoints returns the addresses for the client under test: that of the balancer, or else the proxies of the nodes.
 func (c *Cluster) Endpoints() []string {
+	if c.balancer != nil {
+		return []string{c.balancer.Proxy.Addr()}
+	}
 	var addrs []string
 	for _, n := range c.nodes {
 		addrs = append(addrs, n.Proxy.Addr())
