@@ -16,13 +16,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from semanode._runtime import _clock
-from semanode._runtime._timeouts import BURST_TIME
 
 if sys.platform != "win32":
     import resource
 
 MIN_BURST = 8
 """A batch with this many calls indicates a burst."""
+BURST_TIME = 1.0
+"""How long after such a batch further concurrent calls are expected, in seconds."""
 
 
 class NewestFirst:

@@ -7,10 +7,20 @@ import math
 import random
 from collections import OrderedDict
 
-from semanode._runtime._timeouts import BUSY_SWITCH_TIME, FIRST_PAUSE, LATENCY_LIFETIME, MAX_PAUSE, PEAK_TIME
+from semanode._runtime._timeouts import MAX_PAUSE, MAX_SWITCH_TIME
 
-RATE, BURST, CREDIT = 20, 20, 2
-"""The retries per second, the most that can be saved up, and how many a retry earns with a final response."""
+FIRST_PAUSE = 0.025
+"""The longest backoff after the first failed try, in seconds."""
+RATE = 20
+"""The retries per second that the budget allows."""
+BURST = RATE
+"""The most retries that can be saved up: those of one second."""
+CREDIT = 2
+"""The retries that one retry earns with a final response."""
+PEAK_TIME = 5.0
+"""How long a slow response outweighs faster ones, in seconds."""
+LATENCY_LIFETIME = 30.0
+"""How long a slow response counts if no other follows, in seconds."""
 
 _random = random.SystemRandom()  # the program may have seeded the global generator, and a fork would copy another
 
@@ -85,4 +95,4 @@ class Latency:
         """Return a time limit, raised if the node has been too slow for it."""
         if asyncio.get_running_loop().time() - self._at > LATENCY_LIFETIME:
             return limit
-        return max(limit, min(2 * self.peak, BUSY_SWITCH_TIME))
+        return max(limit, min(2 * self.peak, MAX_SWITCH_TIME))

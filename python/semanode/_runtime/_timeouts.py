@@ -1,70 +1,148 @@
-"""The timeouts and intervals of the client, in seconds. See "Lease contract" in docs/guarantees.md."""
+"""The timeouts and intervals of the client, in seconds. See "Lease contract" in docs/guarantees.md.
 
-# Calls. A try without a response stays open while the next one goes to another node.
-CALL_TIME = 10.0  # how long a call is retried by default
-MIN_SWITCH_TIME, SWITCH_TIME = 0.1, 2.0  # from one try to the next, but at most half of the call's remaining time
-BUSY_SWITCH_TIME = 8.0  # the most for a node that has been slow; it never applies to renewals and waits
-PEAK_TIME, LATENCY_LIFETIME = 5.0, 30.0  # a slow response outweighs faster ones; it counts if no other follows
-MAX_TRY_TIME = 15.0  # how long a try stays open after its response is due
-FIRST_PAUSE, MAX_PAUSE, MAX_RETRY_AFTER = 0.025, 1.0, 5.0  # after a failed try
+The first section has the base values. A value that depends on another is written as a formula, and a plain number
+is independent of the others.
+"""
 
-# The choice of a node, and batches.
-FIRST_PING_AFTER, PING_HEAD_START = 0.1, 0.15  # a new client without a response pings its node, and then the others
-HINT_PAUSE = 10.0  # how long leader hints to a node are ignored after one was checked, or the node has failed
-MIN_BATCH_PAUSE, MAX_BATCH_PAUSE = 10.0, 600.0  # how long a node gets no batches after it has rejected one
-BURST_TIME = 1.0  # how long after a large batch further concurrent calls are expected
+# Base values. The TypeScript client has the same ones.
 
-# Waiters. The cluster keeps the position of a disconnected waiter for 5 s, so it leaves a silent node within 3 s.
-FIRST_PROBE_AFTER, PROBE_INTERVAL = 0.5, 1.0
-WAITER_SWITCH_TIME = 1.9  # how long a response or a sign of life may be overdue
-MAX_SILENCE = PROBE_INTERVAL + WAITER_SWITCH_TIME
-POLL_INTERVAL = PROBE_INTERVAL  # between the requests of a waiter without a connection
-NESTED_POLL_INTERVAL = 0.5  # the leader omits a nested waiter from deadlocks after a second without a request
-SHORT_WAIT = 0.05  # the shortest wait that is sent; without one, a refusal would end the attempt and its position
-MAX_WAIT_PER_REQUEST = 20.0  # so that proxies do not time out and a dead waiter leaves the queue
-RESPONSE_TIME = 0.5  # how long after the end of a wait the response may arrive
-MIN_TIME_LIMIT = 1.0  # the time that even the shortest wait has for connecting and for its response
-STALL_TIME = 1.0  # a local queue is stalled if none of the waiters that have joined has left it for this long
-CHECK_INTERVAL, CHECK_TIME = 1.0, 1.0  # of the checks for deadlocks
+CALL_TIME = 10.0
+"""How long a call is retried by default."""
+SWITCH_TIME = 2.0
+"""How long a response may take before the next try goes to another node. The earlier try stays open."""
+POSITION_LIFETIME = 5.0
+"""How long the cluster keeps the queue position of a disconnected waiter."""
+HEARTBEAT_INTERVAL = 1.0
+"""The time between the heartbeats that a node sends during a wait."""
+SHORT_WAIT = 0.05
+"""The shortest wait that is sent. Without a wait, a refusal would end the attempt and its queue position."""
+
+# Calls.
+
+MIN_SWITCH_TIME = 0.1
+"""The switch time shrinks to this for a short TTL, or if a call has little time left."""
+MAX_SWITCH_TIME = CALL_TIME - SWITCH_TIME
+"""The switch time grows to this at a busy node, which leaves a call the time for one more try."""
+MAX_TRY_TIME = 15.0
+"""How long a try stays open for a late response, apart from its wait."""
+MAX_PAUSE = 1.0
+"""The longest backoff after a failed try."""
+MAX_RETRY_AFTER = CALL_TIME / 2
+"""The longest pause that a Retry-After header can add, so that the call has time to try again."""
+
+# The choice of a node.
+
+FIRST_PING_AFTER = 0.1
+"""A new client without a response pings its node after this time."""
+PING_HEAD_START = 0.15
+"""How much later it pings the other nodes."""
+HINT_PAUSE = 10.0
+"""How long leader hints to a node are ignored after one was checked, or after the node has failed."""
+
+# Batches.
+
+MIN_BATCH_PAUSE = 10.0
+"""How long a node gets no batches after it has rejected one."""
+MAX_BATCH_PAUSE = 600.0
+"""That pause doubles up to this."""
+
+# Waiters.
+
+MAX_SILENCE = POSITION_LIFETIME - SWITCH_TIME - 2 * SHORT_WAIT
+"""A waiter leaves a node after this time without a sign of life. The rest is for the short wait that repeats it."""
+WAITER_SWITCH_TIME = MAX_SILENCE - HEARTBEAT_INTERVAL
+"""How late a sign of life, or the response to a wait, may be."""
+PROBE_INTERVAL = HEARTBEAT_INTERVAL
+"""Probes replace the heartbeats of a node that sends none."""
+FIRST_PROBE_AFTER = 0.5
+"""A shorter wait needs no sign of life other than its response."""
+POLL_INTERVAL = HEARTBEAT_INTERVAL
+"""The pause of a waiter that has no connection of its own. Each response is a sign of life."""
+NESTED_POLL_INTERVAL = 0.5
+"""The same for a nested waiter, which the leader omits from deadlocks after a second without a request."""
+MAX_WAIT_PER_REQUEST = 20.0
+"""A longer wait takes several requests, so that proxies do not time out and a dead waiter leaves the queue."""
+RESPONSE_TIME = 0.5
+"""How long after the end of a wait the response may arrive."""
+MIN_TIME_LIMIT = 2 * RESPONSE_TIME
+"""The time that even the shortest wait has: one round trip to connect, and one for its response."""
+STALL_TIME = 1.0
+"""A local queue is stalled if none of the waiters that have joined has left it for this long."""
+CHECK_INTERVAL = 1.0
+"""The time between two checks for deadlocks."""
+CHECK_TIME = CHECK_INTERVAL
+"""The time limit of a request of such a check. The next check replaces a slower one."""
 
 # Pools. The Go client uses the same values.
-POOL_POLL_INTERVAL = 0.25  # the pause after all members were found busy
-QUEUE_TTL, QUEUE_RENEWAL_INTERVAL = 10.0, 1.0  # of the queue lock
-QUEUE_GRACE = 2.0  # how long a single try waits for callers that pass through the queue
+
+POOL_POLL_INTERVAL = 0.25
+"""The pause after all members were found busy."""
+QUEUE_TTL = 10.0
+"""The TTL of the queue lock."""
+QUEUE_RENEWAL_INTERVAL = 1.0
+"""The time between the renewals of the queue lock."""
+QUEUE_GRACE = 2.0
+"""How long a single try waits for callers that pass through the queue."""
 
 # Cleanup. A caller waits for the "patience", and the work then continues in the background.
-RELEASE_PATIENCE, MAX_RELEASE_TIME = 5.0, 60.0
-LAPSED_PATIENCE, OUTAGE_PATIENCE = 1.0, 0.25  # for a lapsed lease, and for one whose renewal has also failed
-UNDO_PATIENCE, MAX_UNDO_TIME = 1.0, 600.0
-EXIT_PATIENCE = 2.0  # how long an exiting process waits for cleanup
-IDLE_PATIENCE = 5.0  # how long uWSGI's master process waits for the I/O thread to become idle after a call
+
+RELEASE_PATIENCE = 5.0
+LAPSED_PATIENCE = 1.0
+"""For the release of a lease that has lapsed."""
+OUTAGE_PATIENCE = 0.25
+"""For the release of a lapsed lease whose renewal has also failed."""
+MAX_RELEASE_TIME = 60.0
+UNDO_PATIENCE = 1.0
+MAX_UNDO_TIME = 600.0
+EXIT_PATIENCE = 2.0
+"""How long an exiting process waits for cleanup."""
+IDLE_PATIENCE = 5.0
+"""How long uWSGI's master process waits for the I/O thread to become idle after a call."""
 
 # Tries on the caller's thread.
-DIRECT_TRY_TIME = 0.25  # includes connecting; even the shortest wait then has time left to fail over
-DIRECT_PAUSE = 1.0  # how long all calls use the I/O thread after a failure
-UNSUPPORTED_PAUSE = 60.0  # the same after a response whose framing only that thread reads
-BUSY_TIME = 1.0  # the same for the acquires of one name after a refusal
-ROUTE_LIFETIME = 30.0  # then the connections are closed, and the I/O thread checks the node's address again
-MAX_DIRECT_TIME = 0.5  # the I/O thread takes over a lock after this time, or after a tenth of its TTL
-SWEEP_INTERVAL = 0.1  # how late it may do so
-MIN_DIRECT_TTL = 10 * SWEEP_INTERVAL  # the renewal of a shorter TTL cannot be deferred
+
+DIRECT_TRY_TIME = MIN_TIME_LIMIT / 4
+"""The time limit of such a try, including connecting. Even the shortest wait then has time left to fail over."""
+DIRECT_PAUSE = 1.0
+"""How long all calls use the I/O thread after a failure."""
+UNSUPPORTED_PAUSE = 60.0
+"""The same after a response whose framing only that thread reads."""
+BUSY_TIME = 1.0
+"""The same for the acquires of one name after a refusal."""
+ROUTE_LIFETIME = 30.0
+"""After this time the connections are closed, and the I/O thread checks the node's address again."""
+MAX_DIRECT_TIME = 0.5
+"""The I/O thread takes over a lock after this time, or after a tenth of its TTL."""
+SWEEP_INTERVAL = 0.1
+"""How late it may do so."""
+MIN_DIRECT_TTL = 10 * SWEEP_INTERVAL
+"""With a shorter TTL, that delay could exceed a tenth of the TTL."""
 
 # Warnings.
-FIRST_CONTACT_TIME = 2.0  # a client warns if no node has responded this long after its first request
-FIRST_SILENCE_TIME = 0.9  # a request of such a client then counts as failed; a wait has been probed by that time
-SUSPICIOUS_TTLS = 3  # a lock that is held for this many TTLs is checked for a leak, and for waits of the same client
-WARNING_INTERVAL = 60.0  # between two such warnings of one kind and one client
-MAX_LEAK_SEARCH_INTERVAL = 600.0  # the interval between the searches for one lock doubles up to this
-LEAK_SEARCH_CPU_SHARE = 0.005  # a pause after each search keeps those of a process to this share of one CPU
-LEAK_SEARCH_PATIENCE = 60.0  # how long a search that has not ended keeps others from starting
+
+FIRST_CONTACT_TIME = SWITCH_TIME
+"""A client warns if no node has responded this long after its first request, which is overdue by then."""
+FIRST_SILENCE_TIME = 0.9
+"""A request of such a client counts as failed after this time. A wait has had a sign of life by then."""
+SUSPICIOUS_TTLS = 3
+"""A lock that is held for this many TTLs is checked for a leak, and for waits of the same client."""
+WARNING_INTERVAL = 60.0
+"""The time between two such warnings of one kind and one client."""
+MAX_LEAK_SEARCH_INTERVAL = 600.0
+"""The interval between the searches for one lock doubles up to this."""
+LEAK_SEARCH_CPU_SHARE = 0.005
+"""A pause after each search keeps those of a process to this share of one CPU."""
+LEAK_SEARCH_PATIENCE = 60.0
+"""How long a search that has not ended keeps others from starting."""
 
 # Connections and credentials.
-MAX_IDLE_TIME = 60.0  # nodes and most proxies keep an idle connection longer
-STREAM_SILENCE = 40.0  # a watch has failed if it is silent for this long; nodes send a comment every 15 s
-LOOKUP_PATIENCE = 1.0  # how long a request waits for the first lookup of a name before it tries the other endpoints
-MAX_ADDRESS_AGE, MAX_ADDRESS_AGE_AFTER_FAILURE = 60.0, 1.0
-TOKEN_FILE_GRACE = 10.0  # how long the last token is used while its file is missing or incomplete
-TOKEN_FUNCTION_PATIENCE = 0.02  # how long an urgent request waits for the token function before it uses the last token
+
+STREAM_SILENCE = 40.0
+"""A watch has failed if it is silent for this long. Nodes send a comment every 15 s."""
+TOKEN_FILE_GRACE = 10.0
+"""How long the last token is used while its file is missing or incomplete."""
+TOKEN_FUNCTION_PATIENCE = 0.02
+"""How long an urgent request waits for the token function before it uses the last token."""
 
 
 def lease_duration(ttl: float) -> float:

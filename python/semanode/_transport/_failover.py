@@ -421,5 +421,5 @@ class Failover:
 
 def _sole_try_time(node: Node, call: Call[Any], deadline: float) -> float:
     """Return the time limit of a try that does not stay open. A node that has already failed may only be slow."""
-    limit = _timeouts.BUSY_SWITCH_TIME if node.name in call.failures else node.latency.extend(_timeouts.SWITCH_TIME)
+    limit = _timeouts.MAX_SWITCH_TIME if node.name in call.failures else node.latency.extend(_timeouts.SWITCH_TIME)
     return min(limit, max(_timeouts.MIN_SWITCH_TIME, deadline - _clock.monotonic()))

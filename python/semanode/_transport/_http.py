@@ -12,8 +12,10 @@ from dataclasses import dataclass
 from semanode._endpoint import Endpoint
 from semanode._runtime import _clock, _native, _process
 from semanode._runtime._limits import Limits
-from semanode._runtime._timeouts import MAX_IDLE_TIME
 from semanode._transport._response import MAX_HEAD, HTTPError, Response, as_http_error, buffered, describe
+
+MAX_IDLE_TIME = 60.0
+"""How long a connection stays in the pool, in seconds. Nodes and most proxies keep an idle connection longer."""
 
 
 @dataclass(eq=False, slots=True)

@@ -11,13 +11,19 @@ from semanode._endpoint import Endpoint
 from semanode._runtime import _clock, _timeouts
 from semanode._runtime._limits import Limits, SharedNode
 from semanode._runtime._retry import Latency
-from semanode._runtime._timeouts import LOOKUP_PATIENCE, MAX_ADDRESS_AGE, MAX_ADDRESS_AGE_AFTER_FAILURE
 from semanode._settings import Settings
 from semanode._transport._batch_support import BatchSupport
 from semanode._transport._first_contact import FirstContact
 from semanode._transport._http import Origin
 from semanode._transport._resolve import Addresses
 from semanode._transport._response import Head
+
+LOOKUP_PATIENCE = 1.0
+"""How long a request waits for the first lookup of a name before it tries the other endpoints, in seconds."""
+MAX_ADDRESS_AGE = 60.0
+"""A name is looked up again after this many seconds."""
+MAX_ADDRESS_AGE_AFTER_FAILURE = 1.0
+"""The same after a failed try, because the node may have moved."""
 
 
 @dataclass(eq=False, slots=True)
