@@ -28,6 +28,11 @@ func namedAttempt(caller, owner, name, text string) sema.Attempt {
 	return sema.Attempt{Client: clientOf("sema attempt", caller, owner, name, text), Seq: 1, LowestOpen: 1}
 }
 
+// numberedClient derives the client ID of a caller that numbers its attempts.
+func numberedClient(caller, client string) sema.ClientID {
+	return clientOf("sema client", caller, client)
+}
+
 // clientOf derives a client ID from a list of strings.
 func clientOf(parts ...string) (id sema.ClientID) {
 	hash := sha256.New()
@@ -69,5 +74,5 @@ func (c clientAttempt) toTransport() (a sema.Attempt, err error) {
 			Limit: fmt.Sprintf("the lowest attempt that still awaits a response: this one or one of the previous %d",
 				sema.MaxOpenAttempts-1)}
 	}
-	return sema.Attempt{Client: clientOf("sema client", c.caller, c.client), Seq: number, LowestOpen: c.lowestOpen}, nil
+	return sema.Attempt{Client: numberedClient(c.caller, c.client), Seq: number, LowestOpen: c.lowestOpen}, nil
 }

@@ -76,9 +76,12 @@ func (e *encoder) release() {
 	}
 }
 
-// write sends the response. It counts as delivered once the connection has accepted it, because a client that
-// disconnects after that may have read it, as curl does.
-func (a response) write(w http.ResponseWriter, r *http.Request) {
+// write sends the response, with its own status and headers.
+func (a response) write(w http.ResponseWriter, r *http.Request) { a.deliver(w, r, response.writeWhole) }
+
+// deliver sends the response with write. It counts as delivered once the connection has accepted it, because a client
+// that disconnects after that may have read it, as curl does.
+func (a response) deliver(w http.ResponseWriter, r *http.Request, write func(response, http.ResponseWriter) error) {
 	if a.undelivered != nil && r.Context().Err() != nil {
 		if err := a.undelivered(); err != nil {
 			a = errorResponse(&sema.OutcomeUnknownError{Cause: err})
@@ -86,6 +89,17 @@ func (a response) write(w http.ResponseWriter, r *http.Request) {
 			a = errorResponse(errDisconnected)
 		}
 	}
+	// The deadline must outlast the handler, because the server flushes afterwards. The server then clears it.
+	conn := http.NewResponseController(w)
+	_ = conn.SetWriteDeadline(time.Now().Add(responseTime)) // fails only in tests without a connection
+	err := write(a, w)
+	if a.undelivered != nil && (err != nil || conn.Flush() != nil) {
+		_ = a.undelivered() // the client cannot be notified; the lock expires
+	}
+}
+
+// writeWhole writes the headers, the status and the body.
+func (a response) writeWhole(w http.ResponseWriter) error {
 	h := w.Header()
 	h["Content-Type"] = jsonType
 	if a.status == http.StatusUnauthorized {
@@ -94,15 +108,14 @@ func (a response) write(w http.ResponseWriter, r *http.Request) {
 	if a.retryAfter > 0 {
 		h.Set("Retry-After", strconv.Itoa(a.retrySeconds()))
 	}
-	if a.client != (sema.ClientID{}) {
-		h["Sema-Client-Id"] = []string{hex.EncodeToString(a.client[:])}
-	}
-	// The deadline must outlast the handler, because the server flushes afterwards. The server then clears it.
-	conn := http.NewResponseController(w)
-	_ = conn.SetWriteDeadline(time.Now().Add(responseTime)) // fails only in tests without a connection
-	err := a.writeBody(w)
-	if a.undelivered != nil && (err != nil || conn.Flush() != nil) {
-		_ = a.undelivered() // the client cannot be notified; the lock expires
+	setClientID(h, a.client)
+	return a.writeBody(w)
+}
+
+// setClientID sets the header Sema-Client-Id, unless id is zero.
+func setClientID(h http.Header, id sema.ClientID) {
+	if !id.IsZero() {
+		h["Sema-Client-Id"] = []string{hex.EncodeToString(id[:])}
 	}
 }
 

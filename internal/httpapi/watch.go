@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// heartbeatInterval is how often an idle stream sends a comment. Proxies close connections that are
+	// keepAliveInterval is how often an idle stream sends a comment. Proxies close connections that are
 	// idle for about a minute.
-	heartbeatInterval = 15 * time.Second
+	keepAliveInterval = 15 * time.Second
 	// streamWriteTime limits each write to a stream.
 	streamWriteTime = 30 * time.Second
 )
@@ -117,8 +117,8 @@ func (op *operation) watch(ctx context.Context, req wire.WatchRequest, changes c
 // response.
 func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan change) {
 	s := eventStream{w: w, control: http.NewResponseController(w)}
-	heartbeat := time.NewTicker(heartbeatInterval)
-	defer heartbeat.Stop()
+	keepAlive := time.NewTicker(keepAliveInterval)
+	defer keepAlive.Stop()
 	for {
 		var err error
 		select {
@@ -137,7 +137,7 @@ func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan
 				return
 			}
 			err = s.send("data: ", ChangeToJSON(c.Change))
-		case <-heartbeat.C:
+		case <-keepAlive.C:
 			err = s.sendText(":\n\n")
 		}
 		if err != nil || r.Method == http.MethodHead { // the client is gone or too slow, or wants only the headers
