@@ -78,6 +78,10 @@ class Terms:
     """The other names of a multi-lock. `permits`, `weight` and `shared` do not apply to them."""
 
 
+EXCLUSIVE = Terms()
+"""The default options. Code on the path of every lock compares with this object by identity, to skip work."""
+
+
 def fit_together(holders: Collection[Terms | Part]) -> bool:
     """Report whether all of these may hold one lock concurrently. The smallest permit limit applies."""
     limits = [terms.permits for terms in holders if not terms.shared]

@@ -142,13 +142,13 @@ async def test_failed_acquire_is_repeated_with_the_same_key(failure: bytes, gene
 async def test_silent_node_is_left_to_the_io_thread(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
     async with scripted(granted(1), RELEASED, SILENCE, granted(2), RELEASED) as (node, client):
         await asyncio.to_thread(cycle, client)
-        receive = _direct._Connection._receive
+        receive = _direct.BlockingConnection._receive
 
         def expire(self: Any, deadline: float) -> bytes:
             wait_until(lambda: len(node.requests) == 3, "the request has arrived")
             return receive(self, _clock.monotonic() + 0.01)
 
-        monkeypatch.setattr(_direct._Connection, "_receive", expire)
+        monkeypatch.setattr(_direct.BlockingConnection, "_receive", expire)
         assert await asyncio.to_thread(cycle, client) == 2
         assert node.sent("attempt", "retry")[2:4] == [("acquire", "2", None), ("acquire", "2", True)]
         assert client._session().backend._failover.direct._route is None, "the other connections are closed too"
@@ -336,8 +336,8 @@ def test_threads_get_distinct_attempts() -> None:
 
 @pytest.mark.parametrize("in_use", [False, True])
 async def test_close_does_not_depend_on_finalizers(in_use: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    connections, connect = [], _direct.Direct._connect
-    monkeypatch.setattr(_direct.Direct, "_connect", lambda *args: connections.append(connect(*args)) or connections[-1])
+    connections, connect = [], _direct._Route.connect
+    monkeypatch.setattr(_direct._Route, "connect", lambda *args: connections.append(connect(*args)) or connections[-1])
 
     def released() -> bytes:
         if in_use:

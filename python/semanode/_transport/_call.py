@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -24,14 +23,14 @@ from semanode._errors import (
     Upgrading,
 )
 from semanode._runtime._limits import Slots
-from semanode._runtime._timeouts import CALL_TIME, SHORT_WAIT, STREAM_SILENCE
+from semanode._runtime._timeouts import CALL_TIME, STREAM_SILENCE
 from semanode._transport import _wire
 from semanode._transport._response import MAX_BODY, REFUSED, Head, HTTPError, Response
 
 T = TypeVar("T")
 
 
-_encode = json.JSONEncoder(ensure_ascii=False).encode
+encode_json = json.JSONEncoder(ensure_ascii=False).encode
 _decode = json.JSONDecoder().decode
 
 
@@ -87,12 +86,7 @@ class Call(Generic[T]):
         """Encode the body of a try that waits for `wait` seconds."""
         if not self.writes:
             return b""
-        fields = dict(self.fields)
-        if self.wait:  # a retry gets longer, in case the cluster was too slow for the first try
-            fields["wait"] = f"{math.ceil(1000 * max(wait, SHORT_WAIT * (2 if self.failures else 1)))}ms"
-        if self.maybe_applied and self.path == "/v1/acquire":
-            fields["retry"] = True
-        return _encode(fields).encode()
+        return encode_json(self.fields).encode()
 
     def nodes(self) -> list[str]:
         """Describe the nodes that were tried. The one that responded is last."""

@@ -13,6 +13,7 @@ from semanode._backend import Outcome, Under
 from semanode._errors import InvalidRequest
 from semanode._history import EndCause, History, HistoryGap, HistoryRecord, HistorySummary, Query, Ranking, Usage
 from semanode._model import (
+    EXCLUSIVE,
     Change,
     ClusterStatus,
     Cutoff,
@@ -36,7 +37,6 @@ T = TypeVar("T")
 MAX_UNDER, MAX_UNDER_BYTES = 32, 4096
 
 _TERMS_FIELDS = frozenset(("permits", "weight", "shared", "atLeast", "atMost", "also"))
-_EXCLUSIVE = Terms()
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
 
@@ -99,7 +99,7 @@ def _to_mode(of: dict[str, Any]) -> tuple[int, int, bool]:
 
 def _to_terms(of: dict[str, Any]) -> Terms:
     if _TERMS_FIELDS.isdisjoint(of):
-        return _EXCLUSIVE
+        return EXCLUSIVE
     return Terms(
         *_to_mode(of),
         at_least=to_duration(of["atLeast"]) if "atLeast" in of else timedelta(),
