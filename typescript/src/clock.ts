@@ -11,7 +11,12 @@ export function monotonic(): number {
   return processUptime() * 1000;
 }
 
+/** Reading the uptime takes three system calls, so `recentLeaseTime` repeats it only after this time. */
+const MAX_OFFSET_AGE = 10;
+
+/** How far the time for leases is ahead of the monotonic clock, and when that was last measured. */
 let offset = Number.NEGATIVE_INFINITY;
+let offsetRead = Number.NEGATIVE_INFINITY;
 
 /**
  * Returns the time for leases, which includes suspensions. It may be up to 10 ms behind another thread's.
@@ -25,12 +30,9 @@ export function leaseTime(): number {
   const sinceBoot = systemUptime() * 1000;
   const now = monotonic();
   offset = Math.max(offset, sinceBoot - now);
+  offsetRead = now;
   return now + offset;
 }
-
-/** Reading the uptime takes three system calls, so `recentLeaseTime` repeats it only after this time. */
-const MAX_OFFSET_AGE = 10;
-let offsetRead = Number.NEGATIVE_INFINITY;
 
 /**
  * Like `leaseTime`, but cheap. Just after a suspension it may return an earlier time, so it may start a lease but must
@@ -38,7 +40,6 @@ let offsetRead = Number.NEGATIVE_INFINITY;
  */
 export function recentLeaseTime(): number {
   const now = monotonic();
-  if (offset > Number.NEGATIVE_INFINITY && now - offsetRead < MAX_OFFSET_AGE) return now + offset;
-  offsetRead = now;
+  if (now - offsetRead < MAX_OFFSET_AGE) return now + offset;
   return leaseTime();
 }

@@ -17,8 +17,14 @@ export function post(message: Message): void {
   if (parentPort && batch.push(message) === 1) setImmediate(flush);
 }
 
+/** Posts a message and all earlier ones at once, which saves a turn of the event loop. */
+export function postNow(message: Message): void {
+  batch.push(message);
+  flush();
+}
+
 function flush(): void {
-  parentPort?.postMessage(batch.splice(0));
+  if (batch.length > 0) parentPort?.postMessage(batch.splice(0));
 }
 
 export function emitWarning(warning: string): void {

@@ -132,26 +132,28 @@ export class Stream {
     this.#socket.destroy(); // the session would wait for a peer that may be frozen
   }
 
-  /** Starts a Call in the next message, which is sent at the end of this turn of the event loop. */
+  /** Starts a Call in the next message. */
   #begin(id: number): number {
     if (this.#out.length > MAX_SENT) this.#flush();
     if (this.#out.length === 0) {
       this.#out.length = PREFIX;
-      setImmediate(() => this.#flush());
+      // On a busy stream, the calls of one turn of the event loop share a message. An idle one saves that turn.
+      if (this.#pending.size > 0) setImmediate(this.#flush);
+      else process.nextTick(this.#flush);
     }
     const start = this.#out.begin(1);
     this.#out.uint(1, id);
     return start;
   }
 
-  #flush(): void {
+  readonly #flush = (): void => {
     const { buffer, length } = this.#out;
     this.#out.length = 0;
     if (length === 0 || !this.#stream.writable) return;
     buffer.writeUInt32BE(length - PREFIX, 1);
     this.#stream.write(Buffer.from(buffer.subarray(0, length)));
     if (!this.silent && !this.#ended) this.#timer?.refresh();
-  }
+  };
 
   #receive(chunk: Buffer): void {
     const data = this.#received ? Buffer.concat([this.#received, chunk]) : chunk;
