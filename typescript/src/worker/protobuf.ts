@@ -7,6 +7,14 @@ const FIXED_SIZES: Record<number, number> = { 1: 8, 5: 4 };
 /** Higher field numbers are unknown to this client. */
 const MAX_FIELD = 15;
 
+// Each byte of a varint has seven bits of the value, lowest first, and a flag if more bytes follow.
+const BITS = 127;
+const MORE = 128;
+const BASE = 128;
+
+/** The number of entries that a Message keeps for each length-delimited field. */
+const SPAN_SIZE = 3;
+
 /** Encodes fields with numbers up to 15. The caller must stay within the capacity, and each field below 16 KiB. */
 export class Writer {
   readonly buffer: Buffer;
@@ -20,12 +28,17 @@ export class Writer {
   uint(field: number, value: number | bigint): this {
     if (!value) return this;
     this.buffer[this.length++] = (field << 3) | VARINT;
+    // A number cannot hold a large bigint exactly, so its lowest bits are written first.
     let wide = value;
-    for (; typeof wide === "bigint" && wide > Number.MAX_SAFE_INTEGER; wide >>= 7n) {
-      this.buffer[this.length++] = Number(wide & 127n) | 128;
+    while (typeof wide === "bigint" && wide > Number.MAX_SAFE_INTEGER) {
+      this.buffer[this.length++] = Number(wide & BigInt(BITS)) | MORE;
+      wide >>= 7n;
     }
     let rest = Number(wide);
-    for (; rest > 127; rest = Math.floor(rest / 128)) this.buffer[this.length++] = (rest % 128) | 128;
+    while (rest >= BASE) {
+      this.buffer[this.length++] = (rest % BASE) | MORE;
+      rest = Math.floor(rest / BASE);
+    }
     this.buffer[this.length++] = rest;
     return this;
   }
@@ -40,21 +53,24 @@ export class Writer {
   duration(field: number, time: number): this {
     if (!time) return this;
     const start = this.begin(field);
-    this.uint(1, Math.floor(time / 1000)).uint(2, (time % 1000) * 1e6);
+    const seconds = Math.floor(time / 1000);
+    const nanoseconds = (time % 1000) * 1e6;
+    this.uint(1, seconds);
+    this.uint(2, nanoseconds);
     return this.end(start);
   }
 
   /** Starts an embedded message, and returns the argument for `end`. */
   begin(field: number): number {
     this.buffer[this.length] = (field << 3) | BYTES;
-    this.length += 3;
+    this.length += 3; // the tag, and two bytes for the length
     return this.length;
   }
 
   /** Ends an embedded message. Its length always takes two bytes, so that its content need not move. */
   end(start: number): this {
     const size = this.length - start;
-    this.buffer[start - 2] = (size & 127) | 128;
+    this.buffer[start - 2] = (size & BITS) | MORE;
     this.buffer[start - 1] = size >> 7;
     return this;
   }
@@ -72,18 +88,8 @@ export class Message {
   /** Throws a RangeError if the encoding is invalid. */
   constructor(buffer: Buffer, start: number, end: number) {
     this.#buffer = buffer;
-    for (this.#at = start; this.#at < end; ) {
-      const tag = Number(this.#varint());
-      const [field, type] = [Math.floor(tag / 8), tag % 8];
-      if (type === VARINT) {
-        const value = this.#varint();
-        if (field <= MAX_FIELD) this.#numbers[field] = value;
-        continue;
-      }
-      const size = type === BYTES ? Number(this.#varint()) : (FIXED_SIZES[type] ?? Number.POSITIVE_INFINITY);
-      if (type === BYTES) this.#spans.push(field, this.#at, this.#at + size);
-      this.#at += size;
-    }
+    this.#at = start;
+    while (this.#at < end) this.#readField();
     if (this.#at !== end) throw new RangeError("a field exceeds its message");
   }
 
@@ -97,7 +103,8 @@ export class Message {
 
   text(field: number): string {
     const i = this.#find(field, 0);
-    return i < 0 ? "" : this.#buffer.toString("utf8", this.#spans[i + 1], this.#spans[i + 2]);
+    if (i < 0) return "";
+    return this.#buffer.toString("utf8", this.#spans[i + 1], this.#spans[i + 2]);
   }
 
   message(field: number): Message | undefined {
@@ -107,25 +114,51 @@ export class Message {
 
   messages(field: number): Message[] {
     const found: Message[] = [];
-    for (let i = this.#find(field, 0); i >= 0; i = this.#find(field, i + 3)) found.push(this.#embedded(i));
+    let i = this.#find(field, 0);
+    while (i >= 0) {
+      found.push(this.#embedded(i));
+      i = this.#find(field, i + SPAN_SIZE);
+    }
     return found;
   }
 
   /** Returns a google.protobuf.Duration in milliseconds. */
   time(field: number): number {
     const time = this.message(field);
-    return time ? time.number(1) * 1000 + time.number(2) / 1e6 : 0;
+    if (!time) return 0;
+    return time.number(1) * 1000 + time.number(2) / 1e6;
   }
 
   /** Returns a google.protobuf.Timestamp, truncated to milliseconds as a parsed date is. */
   date(field: number): Date | undefined {
     const time = this.message(field);
+    if (!time) return undefined;
     // The fraction is dropped first, because the sum could round it up to the next millisecond.
-    return time && new Date(time.number(1) * 1000 + Math.floor(time.number(2) / 1e6));
+    return new Date(time.number(1) * 1000 + Math.floor(time.number(2) / 1e6));
   }
 
+  #readField(): void {
+    const tag = Number(this.#varint());
+    const field = Math.floor(tag / 8);
+    const type = tag % 8;
+    if (type === VARINT) {
+      const value = this.#varint();
+      if (field <= MAX_FIELD) this.#numbers[field] = value;
+    } else if (type === BYTES) {
+      const size = Number(this.#varint());
+      this.#spans.push(field, this.#at, this.#at + size);
+      this.#at += size;
+    } else {
+      // A field of an unknown type cannot be skipped, so it counts as exceeding its message.
+      this.#at += FIXED_SIZES[type] ?? Number.POSITIVE_INFINITY;
+    }
+  }
+
+  /** Returns the index of a field's next span, or -1. */
   #find(field: number, from: number): number {
-    for (let i = from; i < this.#spans.length; i += 3) if (this.#spans[i] === field) return i;
+    for (let i = from; i < this.#spans.length; i += SPAN_SIZE) {
+      if (this.#spans[i] === field) return i;
+    }
     return -1;
   }
 
@@ -136,16 +169,16 @@ export class Message {
   /** Returns a bigint only if the value has more than 49 bits. */
   #varint(): number | bigint {
     let value = 0;
-    for (let scale = 1; scale < 2 ** 49; scale *= 128) {
+    for (let scale = 1; scale < 2 ** 49; scale *= BASE) {
       const byte = this.#byte();
-      value += (byte & 127) * scale;
-      if (byte < 128) return value;
+      value += (byte & BITS) * scale;
+      if (byte < MORE) return value;
     }
     let wide = BigInt(value);
     for (let shift = 49n; shift < 70n; shift += 7n) {
       const byte = this.#byte();
-      wide |= BigInt(byte & 127) << shift;
-      if (byte < 128) return wide;
+      wide |= BigInt(byte & BITS) << shift;
+      if (byte < MORE) return wide;
     }
     throw new RangeError("a varint is too long");
   }

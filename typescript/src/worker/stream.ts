@@ -17,6 +17,14 @@ const MAX_SENT = 32 << 10;
 const MAX_RECEIVED = 4 << 20;
 const WINDOW = 1 << 20;
 
+// The field numbers of ExchangeRequest and ExchangeResponse, and of the Call and Answer messages in them.
+const CALLS = 1;
+const ANSWERS = 1;
+const DRAINING = 2;
+const ID = 1;
+const TIMEOUT = 2;
+const LEADER = 2;
+
 /** IDs are never reused, so a response cannot be mistaken for that of another call. */
 let lastId = 0;
 
@@ -62,7 +70,9 @@ export class Stream {
       createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: WINDOW },
     });
-    this.#session.on("connect", () => this.#session.destroyed || this.#session.setLocalWindowSize(WINDOW));
+    this.#session.on("connect", () => {
+      if (!this.#session.destroyed) this.#session.setLocalWindowSize(WINDOW);
+    });
     this.#session.on("error", (error) => this.#fail(messageOf(error)));
     this.#session.on("goaway", () => this.end(true));
     this.#stream = this.#session.request({
@@ -84,9 +94,10 @@ export class Stream {
   suspect(since: number): void {
     if (this.silent || this.#ended || this.#lastReceived > since) return;
     this.silent = true;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.end(true), TRY_TIME);
-    this.#out.end(this.#begin(++lastId)); // a node rejects an empty call at once, and does not count it as an error
+    this.#endAfter(TRY_TIME, true);
+    // The ping is an empty call. A node rejects it at once, and does not count it as an error.
+    const call = this.#beginCall(++lastId);
+    this.#out.end(call);
   }
 
   get ready(): boolean {
@@ -101,21 +112,25 @@ export class Stream {
   /** Sends a call on a stream that is ready. The caller must cancel it if no answer arrives. */
   send(kind: number, request: Request, clientId: string): { id: number; answer: Promise<Answer> } {
     const id = ++lastId;
-    const start = this.#begin(id);
+    const call = this.#beginCall(id);
     // The leader would drop a waiter at its deadline.
-    if (kind !== WAIT) this.#out.uint(2, TRY_TIME * 1000);
+    if (kind !== WAIT) this.#out.uint(TIMEOUT, TRY_TIME * 1000);
     writeRequest(this.#out, kind, request, clientId);
-    this.#out.end(start);
-    const { name } = request;
-    return { id, answer: new Promise((resolve, reject) => this.#pending.set(id, { kind, name, resolve, reject })) };
+    this.#out.end(call);
+    const answer = new Promise<Answer>((resolve, reject) => {
+      this.#pending.set(id, { kind, name: request.name, resolve, reject });
+    });
+    return { id, answer };
   }
 
   /** Abandons a call without reporting a result. A waiter keeps its queue position, as after an HTTP request. */
   cancel(id: number): void {
     if (!this.#pending.has(id)) return;
     if (!this.#socket.destroyed) {
-      const start = this.#begin(id);
-      this.#out.end(this.#out.begin(CANCEL)).end(start);
+      const call = this.#beginCall(id);
+      const cancellation = this.#out.begin(CANCEL);
+      this.#out.end(cancellation);
+      this.#out.end(call);
     }
     this.#forget(id);
   }
@@ -132,18 +147,25 @@ export class Stream {
     this.#socket.destroy(); // the session would wait for a peer that may be frozen
   }
 
-  /** Starts a Call in the next message. */
-  #begin(id: number): number {
+  #endAfter(time: number, failed: boolean): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.end(failed), time);
+  }
+
+  /** Starts a Call in the next message, and returns the argument for `Writer.end`. */
+  #beginCall(id: number): number {
     if (this.#out.length > MAX_SENT) this.#flush();
-    if (this.#out.length === 0) {
-      this.#out.length = PREFIX;
-      // On a busy stream, the calls of one turn of the event loop share a message. An idle one saves that turn.
-      if (this.#pending.size > 0) setImmediate(this.#flush);
-      else process.nextTick(this.#flush);
-    }
-    const start = this.#out.begin(1);
-    this.#out.uint(1, id);
-    return start;
+    if (this.#out.length === 0) this.#beginMessage();
+    const call = this.#out.begin(CALLS);
+    this.#out.uint(ID, id);
+    return call;
+  }
+
+  #beginMessage(): void {
+    this.#out.length = PREFIX;
+    // On a busy stream, the calls of one turn of the event loop share a message. An idle one saves that turn.
+    if (this.#pending.size > 0) setImmediate(this.#flush);
+    else process.nextTick(this.#flush);
   }
 
   readonly #flush = (): void => {
@@ -151,20 +173,24 @@ export class Stream {
     this.#out.length = 0;
     if (length === 0 || !this.#stream.writable) return;
     buffer.writeUInt32BE(length - PREFIX, 1);
+    // The writer reuses its buffer, so the stream gets a copy.
     this.#stream.write(Buffer.from(buffer.subarray(0, length)));
-    if (!this.silent && !this.#ended) this.#timer?.refresh();
+    const awaitsIdleness = !this.silent && !this.#ended;
+    if (awaitsIdleness) this.#timer?.refresh();
   };
 
+  /** Handles the complete gRPC messages that have arrived, and keeps the rest. */
   #receive(chunk: Buffer): void {
     const data = this.#received ? Buffer.concat([this.#received, chunk]) : chunk;
     let start = 0;
     try {
       while (data.length - start >= PREFIX) {
-        const end = start + PREFIX + data.readUInt32BE(start + 1);
-        if (data[start] !== 0 || end - start > MAX_RECEIVED) throw new RangeError("not a gRPC message");
-        if (end > data.length) break;
-        this.#handle(new Message(data, start + PREFIX, end));
-        start = end;
+        const compressed = data[start] !== 0;
+        const size = PREFIX + data.readUInt32BE(start + 1);
+        if (compressed || size > MAX_RECEIVED) throw new RangeError("not a gRPC message");
+        if (start + size > data.length) break;
+        this.#handleResponse(new Message(data, start + PREFIX, start + size));
+        start += size;
       }
     } catch (error) {
       this.#fail(`invalid response: ${messageOf(error)}`);
@@ -172,29 +198,30 @@ export class Stream {
     this.#received = start < data.length ? data.subarray(start) : undefined;
   }
 
-  /** Handles an ExchangeResponse. */
-  #handle(message: Message): void {
+  #handleResponse(response: Message): void {
     this.#lastReceived = monotonic();
     if (this.silent && !this.#ended) {
       this.silent = false;
       this.established = true;
-      clearTimeout(this.#timer);
-      this.#timer = setTimeout(() => this.end(false), IDLE_TIME);
+      this.#endAfter(IDLE_TIME, false);
     }
-    for (const answer of message.messages(1)) {
-      const id = answer.number(1);
-      const call = this.#pending.get(id);
-      if (!call) continue;
-      const { status, body, queued, rejected } = translate(answer, call.kind, call.name);
-      if (queued) this.cancel(id);
-      else this.#forget(id);
-      if (body) call.resolve({ status, body, leader: answer.text(2) });
-      else {
-        this.end(true); // after a rejection, the node delays the stream and with it all renewals
-        call.reject(new Failure("unexpected response", { fault: "connection", maybeApplied: !rejected }));
-      }
+    for (const answer of response.messages(ANSWERS)) this.#handleAnswer(answer);
+    if (response.number(DRAINING)) this.end(true); // the node is shutting down
+  }
+
+  #handleAnswer(answer: Message): void {
+    const id = answer.number(ID);
+    const call = this.#pending.get(id);
+    if (!call) return;
+    const { status, body, queued, rejected } = translate(answer, call.kind, call.name);
+    if (queued) this.cancel(id);
+    else this.#forget(id);
+    if (body) {
+      call.resolve({ status, body, leader: answer.text(LEADER) });
+      return;
     }
-    if (message.number(2)) this.end(true); // the node is shutting down
+    this.end(true); // after a rejection, the node delays the stream and with it all renewals
+    call.reject(new Failure("unexpected response", { fault: "connection", maybeApplied: !rejected }));
   }
 
   #forget(id: number): void {

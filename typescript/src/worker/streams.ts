@@ -23,12 +23,18 @@ export interface Route {
   preferred: boolean;
 }
 
+/** The time after a failure in which no stream to a node is opened. */
+interface Pause {
+  length: number;
+  until: number;
+}
+
 /** The streams to the nodes of one cluster. */
 export class Streams {
   readonly #nodes: Nodes;
   readonly #transport: Transport;
   readonly #streams = new Map<Node, Stream>();
-  readonly #pauses = new WeakMap<Node, { length: number; until: number }>();
+  readonly #pauses = new WeakMap<Node, Pause>();
   /** The gRPC client ID for each `client` of the HTTP API. It depends on the caller's identity. */
   #clientIds = new Map<unknown, string>();
   /** A node has reported a client ID. Older nodes do not, and get only HTTP requests. */
@@ -45,16 +51,19 @@ export class Streams {
   route({ path, fields, waits = false, switchTime }: Call): Route | undefined {
     const request = fields as Request;
     const clientIds = this.#currentIds();
-    const node = this.#streams.size > 0 ? this.#nodes.first() : undefined;
-    const first = node && this.#streams.get(node);
-    const preferred = first?.ready === true && !first.silent;
+    let stream = this.#preferredStream();
+    const preferred = stream !== undefined;
     // Renewals use even a suspected stream. If all nodes are slow, the HTTP connections cannot carry many of them.
-    const stream = preferred ? first : [...this.#streams.values()].find(({ ready }) => ready && switchTime);
-    const kind = stream?.ready && kindOf(path, request, waits);
+    if (switchTime) stream ??= this.#anyReadyStream();
+    if (!stream) return undefined;
+
+    const kind = kindOf(path, request, waits);
     if (!kind) return undefined;
     const acquires = kind === ACQUIRE || kind === WAIT;
+    const maxLoad = acquires ? MAX_LOAD_FOR_ACQUIRES : MAX_LOAD;
+    if (stream.load >= maxLoad) return undefined;
     const clientId = acquires ? clientIds.get(request.client) : "";
-    if (clientId === undefined || stream.load >= (acquires ? MAX_LOAD_FOR_ACQUIRES : MAX_LOAD)) return undefined;
+    if (clientId === undefined) return undefined;
     return { stream, kind, clientId, preferred };
   }
 
@@ -73,7 +82,10 @@ export class Streams {
   /** Returns the node with this address if it is one of the endpoints and its stream responds. */
   findLeader(address: string): Node | undefined {
     const node = this.#nodes.all().find((node) => node.hasAddress(address));
-    return node && this.#open(node)?.silent === false ? node : undefined;
+    if (!node) return undefined;
+    const stream = this.#open(node);
+    if (!stream || stream.silent) return undefined;
+    return node;
   }
 
   /** Closes each stream once its pending calls have their results. */
@@ -81,28 +93,53 @@ export class Streams {
     for (const stream of this.#streams.values()) stream.end(false);
   }
 
+  /** Returns the stream to the node that gets first tries, unless it is unusable or suspected. */
+  #preferredStream(): Stream | undefined {
+    if (this.#streams.size === 0) return undefined;
+    const node = this.#nodes.first();
+    if (!node) return undefined;
+    const stream = this.#streams.get(node);
+    if (!stream?.ready || stream.silent) return undefined;
+    return stream;
+  }
+
+  #anyReadyStream(): Stream | undefined {
+    return [...this.#streams.values()].find(({ ready }) => ready);
+  }
+
   /** Returns the client IDs. If the credentials have changed, it discards them and the streams first. */
   #currentIds(): Map<unknown, string> {
     const { token, context } = this.#transport.credentials;
     if (token !== this.#token || context !== this.#context) {
-      [this.#token, this.#context, this.#clientIds] = [token, context, new Map()];
+      this.#token = token;
+      this.#context = context;
+      this.#clientIds = new Map();
       this.close();
     }
     return this.#clientIds;
   }
 
+  /** Returns the stream to a node, and opens one if that is possible now. */
   #open(node: Node): Stream | undefined {
+    const existing = this.#streams.get(node);
+    if (existing) return existing;
+    if (node.endpoint.path) return undefined; // a gRPC method cannot have a path prefix
     const pause = this.#pauses.get(node);
-    // A gRPC method cannot have a path prefix.
-    if (!this.#streams.has(node) && !node.endpoint.path && monotonic() >= (pause?.until ?? 0)) {
-      const stream = new Stream(node, this.#transport.connectHttp2(node), this.#transport.headers(), (failed) => {
-        this.#streams.delete(node);
-        if (!failed) return;
-        const length = pause && !stream.established ? Math.min(2 * pause.length, MAX_STREAM_PAUSE) : FIRST_STREAM_PAUSE;
-        this.#pauses.set(node, { length, until: monotonic() + jitter(length) });
-      });
-      this.#streams.set(node, stream);
-    }
-    return this.#streams.get(node);
+    if (pause && monotonic() < pause.until) return undefined;
+
+    const socket = this.#transport.connectHttp2(node);
+    const stream = new Stream(node, socket, this.#transport.headers(), (failed) => {
+      this.#streams.delete(node);
+      if (failed) this.#pauseAfter(stream);
+    });
+    this.#streams.set(node, stream);
+    return stream;
+  }
+
+  #pauseAfter({ node, established }: Stream): void {
+    const previous = this.#pauses.get(node);
+    let length = FIRST_STREAM_PAUSE;
+    if (previous && !established) length = Math.min(2 * previous.length, MAX_STREAM_PAUSE);
+    this.#pauses.set(node, { length, until: monotonic() + jitter(length) });
   }
 }
