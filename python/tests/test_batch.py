@@ -132,7 +132,7 @@ async def test_hanging_batch_of_acquires_delays_no_renewal_and_leaves_nothing_be
         assert {type(error) for error in await acquires} == {semanode.OutcomeUnknown}
         await asyncio.sleep(1)
         assert asyncio.all_tasks() - set(only.connections) == {asyncio.current_task()}
-        assert not backend._failover._batcher._queues and backend.limits.calls._value == 2
+        assert not backend._failover.batcher._queues and backend.limits.calls._value == 2
 
 
 @in_virtual_time

@@ -327,7 +327,7 @@ async def test_unsent_probes_do_not_keep_another_client_at_a_frozen_node() -> No
             return now()
 
     async with connected(node(acquire=delays(), get=delays()), node()) as backend:
-        backend._failover._token = token
+        backend._failover.router.token = token
         async with semanode.Client(["127.0.0.1:1", "127.0.0.1:2"]) as other:
             _, entered = await asyncio.gather(enter(semanode.Client(backend=backend), "a"), enter(other, "b"))
     assert entered <= 3

@@ -73,6 +73,10 @@ class SharedNode:
     probe_returned: float = float("-inf")
     """The times of the latest successful probe."""
 
+    def note_probe(self, sent: float, returned: float) -> None:
+        self.probe_sent = max(self.probe_sent, sent)
+        self.probe_returned = max(self.probe_returned, returned)
+
 
 class Limits:
     """The shares add up to less than half of the open file limit. They stop growing at a limit of 4,096 files."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+import math
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from semanode import _credentials
@@ -28,6 +29,8 @@ MAX_ADDRESS_AGE_AFTER_FAILURE = 1.0
 
 @dataclass(eq=False, slots=True)
 class Node:
+    """One address, and what a client has learned about it. A load balancer may lead from there to several nodes."""
+
     name: str
     """Identifies the node in error messages."""
     origin: Origin
@@ -36,16 +39,13 @@ class Node:
     shared: SharedNode
     first_contact: FirstContact
     latency: Latency = field(default_factory=Latency)
-    waits: dict[Callable[[], None], str] = field(default_factory=dict)
-    """The lock name of each request that waits at this node, by a function that makes it leave."""
-    probe: asyncio.TimerHandle | asyncio.Task[None] | None = None
-    """Checks the node while requests wait there."""
-    probe_skipped: float = float("-inf")
-    """When this client last had no token for a probe. Its waiters stay, because they could not send a request either."""
+    batches: BatchSupport = field(default_factory=BatchSupport)
     leader: str | None = None
     """Its latest Sema-Leader header, which is empty for an older node. None until it has responded."""
-    hints_after: float = float("-inf")
-    batches: BatchSupport = field(default_factory=BatchSupport)
+    hints_after: float = -math.inf
+    """Until then, the client ignores other nodes' hints that this one is the leader."""
+    probe_skipped: float = -math.inf
+    """When this client last had no access token for a probe. Its waiters stay, as they could not send a request either."""
 
     def note(self, response: Head) -> str:
         """Record and return the Sema-Leader header of a response. Any thread may call this."""
@@ -71,84 +71,115 @@ class Nodes:
         self._server_name = settings.server_name
         self._addresses = {endpoint: Addresses(endpoint.host) for endpoint in settings.endpoints}
         self._nodes: dict[tuple[Endpoint, str], Node] = {}
+        """Other threads read this, so it is replaced and never changed."""
+        self._updated = -math.inf
         self.preferred: Node | None = None
-        self._updated = float("-inf")
         self.first_contact = FirstContact(
-            lambda: [node.name for node in self._nodes.values()],
-            lambda: [str(endpoint) for endpoint in self.unresolved()],
+            targets=lambda: [node.name for node in self._nodes.values()],
+            unresolved=lambda: [str(endpoint) for endpoint in self.unresolved()],
         )
 
     def __len__(self) -> int:
         return len(self._nodes)
-
-    def unresolved(self) -> list[Endpoint]:
-        return [endpoint for endpoint, addresses in self._addresses.items() if not addresses.known]
-
-    def current(self) -> Node | None:
-        """Return the preferred node, unless `pick` has to check the addresses first."""
-        return self.preferred if _clock.monotonic() - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE else None
-
-    async def pick(self, failed: Collection[Node], limits: Limits, first: Node | None = None) -> Node | None:
-        """Return the next node that has not failed, from `first` or the preferred one. None if no name resolves."""
-        self.first_contact.start()
-        now = _clock.monotonic()
-        if not failed and not first and (node := self.current()):
-            return node
-        await self._update(MAX_ADDRESS_AGE_AFTER_FAILURE if failed or not self._nodes else MAX_ADDRESS_AGE, limits)
-        self._updated = now
-        nodes = self.in_order(first)
-        return next((node for node in nodes if node not in failed), nodes[0] if nodes else None)
-
-    def all_in(self, failed: Collection[Node]) -> bool:
-        return all(node in failed for node in self._nodes.values())
-
-    def prefer(self, node: Node) -> None:
-        self.preferred = node
-
-    def hinted_by(self, node: Node) -> Node | None:
-        """Return the configured node that `node` has named as the leader, if it is worth a try. Any thread may call this."""
-        if node.leader and node.leader != "self":
-            for (endpoint, address), other in self._nodes.items():
-                names = endpoint.authority, f"{address}:{endpoint.port}", f"[{address}]:{endpoint.port}"
-                if node.leader.lower() in names and other is not node and _clock.monotonic() >= other.hints_after:
-                    return other
-        return None
-
-    def none_responded(self) -> bool:
-        return all(node.leader is None for node in self._nodes.values())
-
-    def avoid(self, node: Node) -> None:
-        """Make later calls try this node last."""
-        node.ignore_hints()
-        for addresses in self._addresses.values():  # the node may have moved
-            addresses.refresh(MAX_ADDRESS_AGE_AFTER_FAILURE)
-        nodes = self.in_order()
-        if nodes and nodes[0] is node:
-            self.preferred = nodes[1 % len(nodes)]
 
     def close(self) -> None:
         self.first_contact.stop()
         for node in self._nodes.values():
             node.origin.close()
 
+    def unresolved(self) -> list[Endpoint]:
+        return [endpoint for endpoint, addresses in self._addresses.items() if not addresses.known]
+
+    def all_in(self, failed: Collection[Node]) -> bool:
+        return all(node in failed for node in self._nodes.values())
+
+    def none_responded(self) -> bool:
+        return all(node.leader is None for node in self._nodes.values())
+
+    def prefers_leader(self) -> bool:
+        return self.preferred is not None and self.preferred.leader == "self"
+
     def in_order(self, first: Node | None = None) -> list[Node]:
-        nodes, first = list(self._nodes.values()), first or self.preferred
+        """Return all nodes in the order of the endpoints, rotated to start at `first` or the preferred node."""
+        nodes = list(self._nodes.values())
+        first = first or self.preferred
         start = nodes.index(first) if first in nodes else 0
         return nodes[start:] + nodes[:start]
 
-    async def _update(self, max_age: float, limits: Limits) -> None:
-        """Bring the nodes in line with the addresses. It waits for lookups only if no node is known yet."""
+    def current(self) -> Node | None:
+        """Return the preferred node, unless `pick` has to check the addresses first."""
+        if _clock.monotonic() - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE:
+            return self.preferred
+        return None
+
+    async def pick(self, failed: Collection[Node], limits: Limits, first: Node | None = None) -> Node | None:
+        """Return the next node that has not failed, from `first` or the preferred one. None if no name resolves."""
+        self.first_contact.start()
+        current = self.current()
+        if current and not failed and not first:
+            return current
+        max_age = MAX_ADDRESS_AGE_AFTER_FAILURE if failed or not self._nodes else MAX_ADDRESS_AGE
+        await self._update(max_age, limits)
+        nodes = self.in_order(first)
+        for node in nodes:
+            if node not in failed:
+                return node
+        return nodes[0] if nodes else None
+
+    def prefer(self, node: Node) -> None:
+        self.preferred = node
+
+    def avoid(self, node: Node) -> None:
+        """Make later calls try this node last."""
+        node.ignore_hints()
+        self._refresh(MAX_ADDRESS_AGE_AFTER_FAILURE)
+        nodes = self.in_order()
+        if nodes and nodes[0] is node:
+            self.preferred = nodes[1 % len(nodes)]
+
+    def hinted_by(self, node: Node) -> Node | None:
+        """Return the configured node that `node` names as the leader, if it is worth a try. Any thread may call this."""
+        hint = node.leader
+        if not hint or hint == "self":
+            return None
+        for (endpoint, address), other in self._nodes.items():
+            names = endpoint.authority, f"{address}:{endpoint.port}", f"[{address}]:{endpoint.port}"
+            if hint.lower() in names and other is not node and _clock.monotonic() >= other.hints_after:
+                return other
+        return None
+
+    def _refresh(self, max_age: float) -> None:
         for addresses in self._addresses.values():
             addresses.refresh(max_age)
-        if not self._nodes and (lookups := [a.lookup for a in self._addresses.values() if a.lookup]):
+
+    async def _update(self, max_age: float, limits: Limits) -> None:
+        """Bring the nodes in line with the addresses. It waits for lookups only if no node is known yet."""
+        began = _clock.monotonic()
+        self._refresh(max_age)
+        lookups = [addresses.lookup for addresses in self._addresses.values() if addresses.lookup]
+        if lookups and not self._nodes:
             await asyncio.wait(lookups, timeout=LOOKUP_PATIENCE)
         keys = [(endpoint, address) for endpoint, addresses in self._addresses.items() for address in addresses.known]
-        self._nodes = {key: self._nodes.get(key) or self._new_node(*key, limits, len(keys)) for key in keys}
-        if self.preferred not in self._nodes.values():
+        nodes = {}
+        for key in keys:
+            if key in self._nodes:
+                nodes[key] = self._nodes[key]
+            else:
+                nodes[key] = self._new_node(*key, limits, len(keys))
+        self._nodes = nodes
+        self._updated = began
+        if self.preferred not in nodes.values():
             self.preferred = None
 
     def _new_node(self, endpoint: Endpoint, address: str, limits: Limits, count: int) -> Node:
+        """Create one of `count` nodes."""
         secure = self._has_tls_files if endpoint.tls is None else endpoint.tls
-        origin = Origin(endpoint, address, limits, self._tls if secure else None, self._server_name)
+        tls = self._tls if secure else None
         name = str(endpoint) if address == endpoint.host else f"{endpoint} ({address})"
-        return Node(name, origin, secure or endpoint.is_loopback, limits.node(name, count), self.first_contact)
+        return Node(
+            name=name,
+            origin=Origin(endpoint, address, limits, tls, self._server_name),
+            confidential=secure or endpoint.is_loopback,
+            shared=limits.node(name, count),
+            first_contact=self.first_contact,
+        )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import math
 from contextlib import AbstractAsyncContextManager, nullcontext
-from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 from semanode._errors import LimitReached, NotHeld, SemaError
@@ -20,29 +19,37 @@ from semanode._runtime._timeouts import (
 )
 from semanode._transport._call import Call, Failed, decode, read_result
 from semanode._transport._nodes import Node
-from semanode._transport._response import HTTPError
+from semanode._transport._response import HTTPError, Response
 
 T = TypeVar("T")
-Slot = AbstractAsyncContextManager[None] | None
+
+Slot = AbstractAsyncContextManager[None]
+"""A try holds this share of the connections from before it connects until it has its response."""
+NO_SLOT: Slot = nullcontext()
 
 
-@dataclass(eq=False, slots=True)
 class Try:
-    """One request of a call. Its times are those of `_clock.monotonic`."""
+    """One transmission of a call to one node. Its times are those of `_clock.monotonic`."""
 
-    node: Node | None
-    wait_until: float = 0
-    due: float = math.inf
-    """When its response is overdue."""
-    optional: bool = False
-    """The call continues if the node is full."""
-    began: float = field(default_factory=lambda: _clock.monotonic())
-    admitted: float = math.inf
-    """When it got its share of the connections."""
-    is_retry: bool = False
-    leader: str = ""
-    """The Sema-Leader header of its response."""
-    changed: asyncio.Future[None] | None = None
+    __slots__ = ("admitted", "began", "changed", "due", "is_retry", "leader", "node", "optional", "wait_until")
+
+    def __init__(self, node: Node | None, wait_until: float = 0) -> None:
+        self.node = node
+        """None if no host name has resolved."""
+        self.wait_until = wait_until
+        self.began = _clock.monotonic()
+        self.admitted = math.inf
+        """When it got its slot."""
+        self.due = math.inf
+        """When its response is overdue."""
+        self.optional = False
+        """The call continues if the node is full."""
+        self.is_retry = False
+        """An earlier try may have taken effect when this one was sent."""
+        self.leader = ""
+        """The Sema-Leader header of its response."""
+        self.changed: asyncio.Future[None] | None = None
+        """What its call is waiting for."""
 
     def wake(self) -> None:
         """Make its call check whether the try has ended or is overdue."""
@@ -54,14 +61,27 @@ class Try:
         self.due = min(self.due, self.began + WAITER_SWITCH_TIME)
         self.wake()
 
-    async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot = None) -> T:
-        """Send the try as a request of its own."""
-        if (node := self.node) is None:
+    def switch_at(self) -> float:
+        """Return when the next try must start. During a wait, each successful probe postpones that."""
+        if not self.node or self.wait_until <= self.began:
+            return self.due
+        probed = max(self.node.shared.probe_returned, self.node.probe_skipped)
+        return min(self.due, max(self.began + WAITER_SWITCH_TIME, probed + MAX_SILENCE))
+
+    async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot | None = None) -> T:
+        """Send the try as a request of its own. `within` limits connecting, and the response after the wait."""
+        node = self.node
+        if node is None:
             raise Failed("no address", maybe_applied=False)
         with node.first_contact.observe(node.name):
-            return await self._send(node, call, headers, within, slot)
+            try:
+                async with slot or NO_SLOT:
+                    self.admitted = _clock.monotonic()
+                    return await self._exchange(node, call, headers, within)
+            except HTTPError as error:
+                raise Failed.of(error) from error
 
-    async def _send(self, node: Node, call: Call[T], headers: dict[str, str], within: float, slot: Slot) -> T:
+    async def _exchange(self, node: Node, call: Call[T], headers: dict[str, str], within: float) -> T:
         wait = max(0.0, self.wait_until - self.began)
 
         def body() -> bytes:
@@ -70,54 +90,59 @@ class Try:
             return content
 
         request = node.origin.request(call.method, call.target(), headers, body, connect=within, respond=wait + within)
-        try:
-            async with slot or nullcontext():
-                self.admitted = _clock.monotonic()
-                async with request as reply:
-                    self.leader = node.note(reply)
-                    # A node without a leader is slow too, but waiting for it does not help.
-                    if wait <= FIRST_PROBE_AFTER and reply.status < 500 and "stale" not in call.fields:
-                        node.latency.record(_clock.monotonic() - self.admitted - wait)
-                    if not call.writes:  # a list may be long
-                        self.due = math.inf
-                    text = await reply.read(CALL_TIME)
-        except HTTPError as err:
-            raise Failed.of(err) from err
+        async with request as reply:
+            self._note_head(node, call, reply, wait)
+            text = await reply.read(CALL_TIME)
         return self.settle(call, *decode(reply, text, call))
+
+    def _note_head(self, node: Node, call: Call[Any], reply: Response, wait: float) -> None:
+        self.leader = node.note(reply)
+        # A node without a leader is slow too, but waiting for it does not help. A stale read is fast under any load.
+        shows_load = wait <= FIRST_PROBE_AFTER and reply.status < 500 and "stale" not in call.fields
+        if shows_load:
+            node.latency.record(_clock.monotonic() - self.admitted - wait)
+        if not call.writes:  # the body of a list may take long
+            self.due = math.inf
 
     def mark_sent(self, call: Call[Any]) -> None:
         self.is_retry = call.maybe_applied
         call.unsettled += 1
 
     def settle(self, call: Call[T], status: int, body: object, retry_after: str) -> T:
-        """Interpret the response to the try."""
+        """Interpret the response to the try, and record whether it may have taken effect."""
         try:
             result = read_result(call, status, body, retry_after)
-        except (Failed, SemaError) as err:
-            if isinstance(err, LimitReached) and self.optional:
-                raise Failed(f"LIMIT: {err.args[0]}", maybe_applied=True) from err
-            if isinstance(err, SemaError) or not err.maybe_applied:
+        except Failed as failure:
+            if not failure.maybe_applied:
                 call.unsettled -= 1
             raise
-        if status == 409 and not call.wait and not self.is_retry and call.unsettled > 1:
+        except SemaError as error:
+            if isinstance(error, LimitReached) and self.optional:
+                raise Failed(f"LIMIT: {error.args[0]}", maybe_applied=True) from error
+            call.unsettled -= 1
+            raise
+        refused = status == 409 and not call.wait
+        if refused and not self.is_retry and call.unsettled > 1:
             # An older node records only the refusal of a retry, so the other try could still acquire the lock.
             raise Failed("refused while another try was open", maybe_applied=True, avoid=False)
         return result
 
-    def switch_at(self) -> float:
-        """Return when the next try must start. During a wait, each successful probe postpones that."""
-        if not self.node or self.wait_until <= self.began:
-            return self.due
-        probed = max(self.node.shared.probe_returned, self.node.probe_skipped)
-        return min(self.due, max(self.began + WAITER_SWITCH_TIME, probed + MAX_SILENCE))
+    def mostly_queued(self) -> bool:
+        """Report whether it has spent most of its time waiting for a slot, which is no evidence against its node."""
+        return self.admitted > (self.began + self.due) / 2
 
 
 class OpenTries(Generic[T]):
+    """The tries of one call that have not failed. It belongs to the task that sends the call."""
+
+    __slots__ = ("_call", "_wait_until", "final", "limit", "open")
+
     def __init__(self, call: Call[T], wait_until: float) -> None:
-        self.call, self.wait_until = call, wait_until
+        self._call = call
+        self._wait_until = wait_until
         self.open: dict[asyncio.Future[T], Try] = {}
-        """The caller empties this when it leaves `limit`."""
         self.final: asyncio.Future[T] | None = None
+        """The try that has ended the call, with a result or a rejection."""
         self.limit = asyncio.timeout_at(wait_until + call.within)
         """A final response expires it early, which interrupts whatever the call is waiting for."""
 
@@ -125,41 +150,68 @@ class OpenTries(Generic[T]):
         """Add a try, and wait until it has ended or is overdue. Unless `final` is then set, return the reason."""
         self.open[task] = latest
         task.add_done_callback(self._finish)
-        while not task.done() and (left := latest.switch_at() - _clock.monotonic()) > 0:
-            # Waits with the same attempt displace each other at the leader, so one that works replaces the others.
-            works = self.call.wait and latest.node and latest.node.shared.probe_sent > latest.began
-            for other, earlier in self.open.items():
-                age = _clock.monotonic() - max(earlier.began, self.wait_until)
-                if other is not task and (works or age > MAX_TRY_TIME - SWITCH_TIME):
-                    other.cancel()
-            latest.changed = task.get_loop().create_future()
-            timer = task.get_loop().call_later(min(left, SWITCH_TIME), latest.wake)
+        loop = task.get_loop()
+        while not task.done():
+            left = latest.switch_at() - _clock.monotonic()
+            if left <= 0:
+                break
+            self._cancel_obsolete(latest)
+            latest.changed = loop.create_future()
+            timer = loop.call_later(min(left, SWITCH_TIME), latest.wake)
             try:
                 await latest.changed
             finally:
                 timer.cancel()
         if self.final:
             return None
-        error = self._finish(task) if task.done() else None
-        # A try that spent most of its time waiting for a connection is no evidence against its node.
-        queued = latest.admitted > (latest.began + latest.due) / 2
-        return error or Failed("no response in time", maybe_applied=True, avoid=not queued)
+        failure = self._finish(task) if task.done() else None  # its callback may not have run yet
+        if failure:
+            return failure
+        return Failed("no response in time", maybe_applied=True, avoid=not latest.mostly_queued())
+
+    def cancel_all(self) -> None:
+        """Close the remaining tries. The caller must do this as soon as it has left `limit`."""
+        while self.open:
+            task, _ = self.open.popitem()
+            task.cancel()
 
     def is_inconclusive(self, error: BaseException | None) -> bool:
         """Report whether another node may accept a rejected renewal, as during the rollout of an access token."""
-        return self.call.keeps_lease and isinstance(error, SemaError) and not isinstance(error, NotHeld)
+        return self._call.keeps_lease and isinstance(error, SemaError) and not isinstance(error, NotHeld)
+
+    def _cancel_obsolete(self, latest: Try) -> None:
+        """Close the earlier tries that are too old, or that a working wait has replaced."""
+        # Waits with the same attempt displace each other at the leader.
+        replaced = self._call.wait and latest.node and latest.node.shared.probe_sent > latest.began
+        for task, earlier in self.open.items():
+            if earlier is latest:
+                continue
+            age = _clock.monotonic() - max(earlier.began, self._wait_until)
+            if replaced or age > MAX_TRY_TIME - SWITCH_TIME:  # the next check may be a switch time away
+                task.cancel()
 
     def _finish(self, task: asyncio.Future[T]) -> Failed | None:
-        if this := self.open.get(task):
-            this.wake()
-        error = Failed("no response in time", maybe_applied=True) if task.cancelled() else task.exception()
-        if self.is_inconclusive(error) and self.open.keys() - {task} and not self.final:
-            error = Failed(str(error), maybe_applied=False)
-        if isinstance(error, Failed):
+        """Handle the end of a try. Return its failure, or None if its response is final. It may be called twice."""
+        if task in self.open:
+            self.open[task].wake()
+        failure = self._failure_of(task)
+        if failure:
             self.open.pop(task, None)
-            return error
+            return failure
         if task in self.open and not self.final:
             self.final = task
-            if self.call.failures and not self.limit.expired():  # otherwise `follow` is waiting for this try
+            if self._call.failures and not self.limit.expired():  # otherwise `follow` is waiting for this try
                 self.limit.reschedule(0)
+        return None
+
+    def _failure_of(self, task: asyncio.Future[T]) -> Failed | None:
+        if task.cancelled():
+            return Failed("no response in time", maybe_applied=True)
+        error = task.exception()
+        if isinstance(error, Failed):
+            return error
+        if not self.is_inconclusive(error) or self.final:
+            return None
+        if any(other is not task for other in self.open):  # that one may still succeed
+            return Failed(str(error), maybe_applied=False)
         return None
