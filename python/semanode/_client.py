@@ -18,7 +18,8 @@ from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
 from semanode._history import MAX_PAGE, History, Query, RankBy, Ranking
 from semanode._leases._closing import Closing
-from semanode._leases._session import Deadline, Session
+from semanode._leases._deadline import Deadline
+from semanode._leases._session import Session
 from semanode._lock import Lock, Options
 from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Terms, blocker, describe_blocker
 from semanode._runtime import _process

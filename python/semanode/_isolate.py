@@ -9,9 +9,10 @@ from semanode._backend import Outcome, Request
 from semanode._blocks._deadlock import Enclosing
 from semanode._client import Client
 from semanode._errors import OutcomeUnknown, SemaError, Unavailable
+from semanode._leases._deadline import Deadline
 from semanode._leases._lease import Lease
 from semanode._leases._renewer import Grant
-from semanode._leases._session import Deadline, Session
+from semanode._leases._session import Session
 from semanode._lock import Lock, Options
 from semanode._model import Hold, Status, blocker, describe_blocker
 

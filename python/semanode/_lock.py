@@ -26,9 +26,10 @@ from semanode._blocks._statement import Statement
 from semanode._blocks._watchdog import Watchdog
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
 from semanode._leases import _nesting, _pool
+from semanode._leases._deadline import Deadline
 from semanode._leases._lease import Lease
 from semanode._leases._renewer import Grant
-from semanode._leases._session import Deadline, Session
+from semanode._leases._session import Session
 from semanode._model import HeldPart, Hold
 from semanode._runtime import _io_thread
 from semanode._runtime._promise import DONE, Promise

@@ -18,10 +18,11 @@ from semanode._client import Client
 from semanode._credentials import Path
 from semanode._errors import Denied, InvalidRequest, NotHeld, OutcomeUnknown
 from semanode._isolate import ReportingLock
+from semanode._leases._deadline import Deadline
 from semanode._leases._identity import Identity
 from semanode._leases._lease import Lease
 from semanode._leases._renewer import Grant
-from semanode._leases._session import Deadline, Session
+from semanode._leases._session import Session
 from semanode._lock import Lock, Options
 from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._runtime import _clock, _io_thread, _process

@@ -11,10 +11,11 @@ from semanode._backend import Request
 from semanode._blocks._caller import Caller, blocked_by
 from semanode._errors import Denied, LockHeld, NotHeld, SelfDeadlock
 from semanode._leases import _creation, _pool
+from semanode._leases._deadline import Deadline
 from semanode._leases._lease import Lease
 from semanode._leases._nesting import Command, enclosing_commands
 from semanode._leases._renewer import Grant
-from semanode._leases._session import Deadline, Session
+from semanode._leases._session import Session
 from semanode._model import Hold, Part, Semaphore, Terms, fit_together
 from semanode._runtime._timeouts import CHECK_INTERVAL, CHECK_TIME
 

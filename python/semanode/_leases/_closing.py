@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Container
 
-from semanode._leases._session import Deadline, Session
+from semanode._leases._deadline import Deadline
+from semanode._leases._session import Session
 from semanode._runtime._results import Answer
 
 POLL_INTERVAL = 0.01

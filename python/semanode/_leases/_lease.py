@@ -267,7 +267,7 @@ class Lease:
         _io_thread.loop().alarms.clear(self._tick)
         if self._renewer:
             self._renewer.cancel()
-            self._renewer.notify = lambda: None  # ends the reference cycle
+            self._renewer.notify = None  # ends the reference cycle
         if self._lost:
             self._free_permits()
         self.ended.resolve(self._lost or self._cutoff is not None)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 from urllib.parse import unquote
@@ -28,13 +28,22 @@ class Command(NamedTuple):
 
 def enclosing_commands() -> list[Command]:
     """Return the locks that `semanode lock` has put into the environment, outermost first."""
-    entries = [[unquote(part) for part in entry.split("/")] for entry in os.environ.get("SEMA_HOLDS", "").split()]
-    if name := os.environ.get("SEMA_NAME"):
-        entries.append([name, os.environ.get("SEMA_TOKEN", ""), os.environ.get("SEMA_OWNER", "")])
-    if not entries:
-        return []
-    valid = (entry for entry in entries if len(entry) == 3 and entry[1].isdecimal())
-    return list(dict.fromkeys(Command(name, int(token), owner) for name, token, owner in valid))
+    entries = []
+    for entry in os.environ.get("SEMA_HOLDS", "").split():
+        entries.append([unquote(field) for field in entry.split("/")])
+    innermost = os.environ.get("SEMA_NAME")
+    if innermost:
+        entries.append([innermost, os.environ.get("SEMA_TOKEN", ""), os.environ.get("SEMA_OWNER", "")])
+
+    commands = []
+    for fields in entries:
+        if len(fields) != 3 or not fields[1].isdecimal():
+            continue
+        name, token, owner = fields
+        command = Command(name, int(token), owner)
+        if command not in commands:
+            commands.append(command)
+    return commands
 
 
 @dataclass(eq=False, slots=True)
@@ -49,9 +58,13 @@ class NestedWait:
     warned: bool = False
 
     def warn(self, deadlock: Deadlock) -> None:
-        warned, self.warned = self.warned, True
-        if not warned and (self.request.name, deadlock) not in self.logged:
-            self.logged.add((self.request.name, deadlock))
+        """Log the first deadlock of this wait, unless another wait for the name has logged it."""
+        if self.warned:
+            return
+        self.warned = True
+        warning = (self.request.name, deadlock)
+        if warning not in self.logged:
+            self.logged.add(warning)
             _log.log(logging.WARNING, "still waiting for %r: %s", self.request.name, deadlock)
 
 
@@ -73,7 +86,8 @@ class Nesting:
 
         The cluster is queried once per command. Without a response in time, the command is omitted from this result.
         """
-        if unknown := [command for command in commands if command not in self._confirmed]:
+        unknown = [command for command in commands if command not in self._confirmed]
+        if unknown:
             with suppress(Exception):  # the acquire that follows reports any error that matters
                 async with asyncio.timeout(within):
                     for command in unknown:
@@ -83,26 +97,29 @@ class Nesting:
     async def _is_held(self, command: Command) -> bool:
         with suppress(Denied):
             semaphore = await self._backend.get(command.name, 0)
-            if semaphore.holding == len(semaphore.holders):
+            lists_all_holders = semaphore.holding == len(semaphore.holders)
+            if lists_all_holders:
                 return any((hold.token, hold.owner) == (command.token, command.owner) for hold in semaphore.holders)
         try:  # a renewal needs no permission to read
-            return (await self._backend.renew(command.name, command.token)).owner == command.owner
+            hold = await self._backend.renew(command.name, command.token)
         except (Denied, NotHeld):
             return False
+        return hold.owner == command.owner
 
-    @contextmanager
-    def waiting(self, request: Request) -> Iterator[NestedWait]:
-        """Look for a deadlock of a request for as long as the block runs."""
-        self._waits.add(wait := NestedWait(request, self._logged))
-        self._poller = self._poller or asyncio.create_task(self._poll())
-        try:
-            yield wait
-        finally:
-            self._waits.remove(wait)
-            if not self._waits and self._poller:
-                self._poller.cancel()
-                self._poller = None
-                self._logged.clear()
+    def add(self, request: Request) -> NestedWait:
+        """Look for a deadlock of a request until `remove` is called."""
+        wait = NestedWait(request, self._logged)
+        self._waits.add(wait)
+        if not self._poller:
+            self._poller = asyncio.create_task(self._poll())
+        return wait
+
+    def remove(self, wait: NestedWait) -> None:
+        self._waits.remove(wait)
+        if not self._waits and self._poller:
+            self._poller.cancel()
+            self._poller = None
+            self._logged.clear()
 
     async def _poll(self) -> None:
         while True:
@@ -115,8 +132,12 @@ class Nesting:
             except Exception as error:
                 _log.log(logging.DEBUG, "could not check for deadlocks: %s", error)
                 deadlocks = ()
-            self._logged -= {entry for entry in self._logged if entry[1] not in deadlocks}
-            for wait in self._waits:
-                wait.deadlock = next((d for d in deadlocks if wait.request.is_part_of(d)), None)
-                if wait.deadlock:
-                    wait.warn(wait.deadlock)
+            self._report(deadlocks)
+
+    def _report(self, deadlocks: Sequence[Deadlock]) -> None:
+        resolved = {(name, deadlock) for name, deadlock in self._logged if deadlock not in deadlocks}
+        self._logged -= resolved
+        for wait in self._waits:
+            wait.deadlock = next(filter(wait.request.is_part_of, deadlocks), None)
+            if wait.deadlock:
+                wait.warn(wait.deadlock)

@@ -17,10 +17,11 @@ from functools import partial
 from semanode._backend import Backend, Renewal, Request, validate_text
 from semanode._errors import InvalidRequest, LockHeld, NotHeld, OutcomeUnknown, RenewalRejected, SemaError, Unavailable
 from semanode._leases import _creation
+from semanode._leases._deadline import Deadline
 from semanode._leases._lease import Lease
 from semanode._leases._pool_hints import Hints
 from semanode._leases._renewer import Grant
-from semanode._leases._session import Deadline, Session
+from semanode._leases._session import Session
 from semanode._model import Hold
 from semanode._runtime import _io_thread, _log, _timeouts
 
