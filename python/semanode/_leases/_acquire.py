@@ -15,21 +15,20 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from semanode._backend import Attempt, DirectTry, Outcome, Request
+from semanode._backend import Attempt, Backend, DirectTry, Outcome, Request
 from semanode._errors import LockHeld, LockRevoked, NotHeld, OutcomeUnknown, RenewalRejected, SemaError, Unavailable
 from semanode._leases import _queue, _renewer
+from semanode._leases._attempts import Attempts
 from semanode._leases._cluster_wait import ClusterWait
 from semanode._leases._deadline import Deadline, timeout_at
-from semanode._leases._nesting import NestedWait
+from semanode._leases._nesting import NestedWait, Nesting
 from semanode._leases._queue import Queue, Refusal, Ticket, Turn
 from semanode._leases._renewer import Grant
 from semanode._model import Status, describe_blocker
 from semanode._runtime import _clock, _timeouts
-
-if TYPE_CHECKING:
-    from semanode._leases._session import Session
+from semanode._runtime._promise import Promise
 
 MAX_EXPIRED_GRANTS = 3
 """An acquire fails if this many of its grants expire before the client can renew them."""
@@ -38,10 +37,21 @@ Result = Grant | Outcome
 """A grant, or the response that refused one."""
 
 
+class _Session(Protocol):
+    """The parts of `Session` that an acquire uses."""
+
+    backend: Backend
+    attempts: Attempts
+    first_tries: asyncio.Semaphore
+    nesting: Nesting
+
+    def undo(self, request: Request, attempt: Attempt) -> Promise[bool]: ...
+
+
 class Acquire:
     """Only the I/O thread uses it."""
 
-    def __init__(self, session: Session, request: Request, deadline: Deadline, tried: DirectTry | None = None) -> None:
+    def __init__(self, session: _Session, request: Request, deadline: Deadline, tried: DirectTry | None = None) -> None:
         """`tried` is an attempt that the caller has begun on its own thread, and that this acquire completes."""
         self.session = session
         self.request = request
@@ -153,7 +163,7 @@ class Acquire:
             return False
 
     async def _wait_in_cluster(self, ticket: Ticket) -> Result:
-        wait = ClusterWait(self, ticket)
+        wait = ClusterWait(self.session.backend, self, ticket)
         while True:
             result = await self.attempt(wait)
             if _is_final(result):

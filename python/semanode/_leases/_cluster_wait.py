@@ -17,27 +17,34 @@ import asyncio
 import logging
 import math
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from semanode._backend import Attempt, Outcome
+from semanode._backend import Attempt, Backend, Outcome, Request
 from semanode._errors import LimitReached, OutcomeUnknown, Unavailable
-from semanode._leases._deadline import timeout_at
+from semanode._leases._deadline import Deadline, timeout_at
+from semanode._leases._nesting import NestedWait
 from semanode._leases._queue import Ticket
 from semanode._model import Status
 from semanode._runtime import _clock, _log, _timeouts
 from semanode._runtime._retry import jitter
 
-if TYPE_CHECKING:
-    from semanode._leases._acquire import Acquire
+
+class _Acquire(Protocol):
+    """The parts of `Acquire` that a wait uses."""
+
+    request: Request
+    deadline: Deadline
+    needs_undo: bool
+    nested: NestedWait | None
 
 
 class ClusterWait:
     """Sends the requests of one waiter. It sets `Acquire.needs_undo` as soon as an attempt may have a position."""
 
-    def __init__(self, acquire: Acquire, ticket: Ticket) -> None:
+    def __init__(self, backend: Backend, acquire: _Acquire, ticket: Ticket) -> None:
         self._acquire = acquire
         self._ticket = ticket
-        self._backend = acquire.session.backend
+        self._backend = backend
         self._request = acquire.request
         self._deadline = acquire.deadline
 
