@@ -26,6 +26,7 @@ type features = []protocol.Feature
 
 // scenarios lists the slowest first, so that the others run while those wait.
 var scenarios = []scenario{
+	{name: "Certificates", run: certificates, requires: features{protocol.FeatureTLS}},
 	{name: "SlowRenewals", run: slowRenewals},
 	{name: "FullNode", run: fullNode},
 	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},

@@ -40,6 +40,9 @@ type Command struct {
 	Endpoints []string `json:"endpoints,omitempty"` // open
 	From      string   `json:"from,omitempty"`      // copy: the original client
 
+	CA         string `json:"ca,omitempty"`         // open: the path of a CA file, which enables TLS; requires FeatureTLS
+	ServerName string `json:"serverName,omitempty"` // open: the name to verify instead of the endpoint's host
+
 	Name    string  `json:"name,omitempty"`
 	Owner   string  `json:"owner,omitempty"`
 	TTL     Micros  `json:"ttl,omitempty"`
@@ -161,6 +164,7 @@ const (
 	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
 	FeatureBlocks     Feature = "blocks"      // the block variants and the shutdown command
 	FeaturePing       Feature = "ping"        // the ping command
+	FeatureTLS        Feature = "tls"         // the TLS settings of the open command
 	FeatureWindDown   Feature = "wind-down"   // the client can report a loss early
 	FeaturePromptLoss Feature = "prompt-loss" // after a loss, a block's result does not wait for a slow release
 )

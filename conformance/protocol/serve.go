@@ -56,7 +56,7 @@ func (a *Acquisition) Stopping() { a.emit(Event{Type: EventStopping, ID: a.ID}) 
 // Server is the command loop of a driver that is written in Go.
 type Server struct {
 	Features []Feature
-	Open     func(endpoints []string) (Client, error)
+	Open     func(open Command) (Client, error)
 }
 
 // Serve executes commands until in ends or a shutdown is complete. If in ends, Serve does not wait for running
@@ -96,7 +96,7 @@ func (l *loop) execute(in io.Reader) error {
 		}
 		switch cmd.Op {
 		case OpOpen:
-			client, err := l.Open(cmd.Endpoints)
+			client, err := l.Open(cmd)
 			if err != nil {
 				return fmt.Errorf("open client: %w", err)
 			}

@@ -1,4 +1,4 @@
-"""Access tokens and TLS files, which may be replaced while the program runs."""
+"""Access tokens, and credential files that may be replaced while the program runs."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import encodings.utf_16_be  # noqa: F401, otherwise the I/O thread might have to
 import encodings.utf_16_le  # noqa: F401
 import os
 import re
-import ssl
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Generic, TypeVar
@@ -26,7 +25,7 @@ TokenSource = Callable[[bool], Awaitable[str]]
 _TOKEN = re.compile(r"sema_[\w-]{48}", re.ASCII)
 
 
-class _Watched(Generic[T]):
+class Watched(Generic[T]):
     """A value that is read from files, and read again when they change.
 
     While the files are missing or invalid, the last value is used for `grace` seconds, since they may be half written.
@@ -83,10 +82,10 @@ class StoredToken:
 def _from_file(path: str) -> TokenSource:
     def read() -> str:
         with open(path, "rb") as file:
-            return check_token(_decode(file.read(4096)))
+            return check_token(decode_text(file.read(4096)))
 
     try:
-        watched = _Watched([path], read, TOKEN_FILE_GRACE)
+        watched = Watched([path], read, TOKEN_FILE_GRACE)
     except (OSError, ValueError) as err:
         raise InvalidRequest(f"cannot read the token file: {_without_path(err)}") from None
 
@@ -99,7 +98,7 @@ def _from_file(path: str) -> TokenSource:
     return StoredToken(token)
 
 
-def _decode(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     """Decode UTF-8 or UTF-16, with or without a byte order mark. The text must begin with an ASCII character."""
     encoding = "utf-8"
     if data[:2] == b"\xff\xfe" or data[1:2] == b"\0":
@@ -149,21 +148,3 @@ class _TokenFunction:
             call.reject(error)
         else:
             call.resolve(token)
-
-
-def tls(ca: Path | None, cert: Path | None, key: Path | None) -> Callable[[], ssl.SSLContext]:
-    """Return a function that returns the context for a new connection. Without `ca`, the system's CAs are trusted."""
-
-    def read() -> ssl.SSLContext:
-        context = ssl.create_default_context(cafile=ca)
-        context.set_alpn_protocols(["http/1.1"])
-        if cert is not None:
-            context.load_cert_chain(cert, key, password="")  # otherwise OpenSSL would prompt on the terminal
-        return context
-
-    try:
-        return _Watched([path for path in (ca, cert, key) if path is not None], read, grace=float("inf"))
-    except (OSError, ValueError) as err:
-        files = ", ".join(f"{name} {path}" for name, path in (("ca", ca), ("cert", cert), ("key", key)) if path)
-        why = os.strerror(err.errno or 0).lower() if isinstance(err, FileNotFoundError | PermissionError) else err
-        raise InvalidRequest(f"cannot load the TLS files ({files}): {why}") from err

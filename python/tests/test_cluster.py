@@ -19,7 +19,7 @@ import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, error
 
-from semanode import _credentials, _endpoint, _settings
+from semanode import _endpoint, _settings
 from semanode._backend import Attempt, Outcome, Request
 from semanode._errors import (
     Denied,
@@ -33,6 +33,7 @@ from semanode._errors import (
 )
 from semanode._model import Hold, Status, Terms
 from semanode._transport._cluster import Cluster
+from semanode._transport._tls import TLS
 
 pytestmark = pytest.mark.usefixtures("fixed_order")
 
@@ -487,7 +488,7 @@ def test_certificates_are_reloaded(tls_cluster: Nodes, tmp_path: Path) -> None:
     files = {name: tmp_path / name for name in tls_cluster.tls}
     for name, file in files.items():
         file.write_bytes(Path(tls_cluster.tls[name]).read_bytes())
-    context = _credentials.tls(files["ca"], files["cert"], files["key"])
+    context = TLS(files["ca"], files["cert"], files["key"])._context
     first = context()
     assert context() is first
     os.utime(files["cert"], ns=(1, 1))

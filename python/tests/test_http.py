@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -15,6 +14,7 @@ from semanode._runtime._limits import Limits
 from semanode._transport import _response
 from semanode._transport._http import Origin
 from semanode._transport._response import HTTPError
+from semanode._transport._tls import TLS
 
 
 def origin_of(server: Server, **options) -> Origin:
@@ -186,7 +186,7 @@ async def test_refused_connection_is_reported_as_not_sent() -> None:
 
 async def test_tls_handshake_timeout_is_reported_as_not_sent() -> None:
     async with serving(responding()) as (_, server):
-        origin = origin_of(server, tls=ssl.create_default_context)
+        origin = origin_of(server, tls=TLS(None, None, None))
         with pytest.raises(HTTPError, match="timed out") as failure:
             async with origin.request("GET", "/", {}, connect=0.05, respond=10):
                 pass

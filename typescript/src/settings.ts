@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { resolve } from "node:path";
-import { createSecureContext } from "node:tls";
 import { InvalidRequestError, messageOf } from "./errors.js";
+import { decodePem, secureContext } from "./tls.js";
 import type { ClientOptions } from "./types.js";
 
 export interface Endpoint {
@@ -96,19 +96,11 @@ function checkCredentials({ endpoints, ca, cert, key, token, tokenFile }: Settin
     throw new InvalidRequestError(`cannot read the token file: ${why}`);
   }
   try {
-    const read = (source?: string) => (source && !isPem(source) ? readFileSync(source, "utf8") : source);
-    if (ca || cert) checkTls({ ca: read(ca), cert: read(cert), key: read(key) });
+    const read = (source?: string) => (source && !isPem(source) ? decodePem(readFileSync(source)) : source);
+    if (ca || cert) secureContext({ ca: read(ca), cert: read(cert), key: read(key) });
   } catch (error) {
     throw new InvalidRequestError(`cannot load ca, cert and key: ${messageOf(error)}`);
   }
-}
-
-/** Returns the context for TLS connections, or throws if the PEM data is incomplete. */
-export function checkTls(pem: Pick<Settings, "ca" | "cert" | "key">): ReturnType<typeof createSecureContext> {
-  for (const [name, text] of Object.entries(pem)) {
-    if (text !== undefined && !text.includes("-----END ")) throw new Error(`${name} contains no PEM data`);
-  }
-  return createSecureContext(pem);
 }
 
 export function isPem(source: string): boolean {
@@ -128,7 +120,7 @@ function checkToken(token: unknown): string {
 function pemOrPath(source: string | Uint8Array | undefined): string | undefined {
   if (source === undefined) return undefined;
   if (typeof source === "string") return isPem(source) ? source : absolute(source);
-  const text = ArrayBuffer.isView(source) ? Buffer.from(source).toString() : "";
+  const text = ArrayBuffer.isView(source) ? decodePem(source) : "";
   if (isPem(text)) return text;
   throw new InvalidRequestError("ca, cert and key must be paths or PEM data");
 }

@@ -24,9 +24,9 @@ const (
 )
 
 type cli struct {
-	semanode, self string // paths of the executables
-	endpoints      []string
-	warnings       bool // see protocol.WarningsEnv
+	semanode, self string           // paths of the executables
+	open           protocol.Command // the connection settings
+	warnings       bool             // see protocol.WarningsEnv
 }
 
 // Close implements [protocol.Client].
@@ -74,9 +74,15 @@ func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 func (c cli) args(cmd protocol.Command) []string {
 	args := []string{
 		"lock", cmd.Name, "--quiet=" + strconv.FormatBool(!c.warnings),
-		"--endpoints", strings.Join(c.endpoints, ","),
+		"--endpoints", strings.Join(c.open.Endpoints, ","),
 		"--owner", cmd.Owner,
 		"--timeout", cmd.TTL.Duration().String(),
+	}
+	if c.open.CA != "" {
+		args = append(args, "--tls-ca", c.open.CA)
+	}
+	if c.open.ServerName != "" {
+		args = append(args, "--tls-server-name", c.open.ServerName)
 	}
 	if cmd.Wait != nil {
 		args = append(args, "--wait", cmd.Wait.Duration().String())
@@ -104,7 +110,7 @@ func (c cli) args(cmd protocol.Command) []string {
 	}
 	args = append(args, "--", c.self, blockArg, string(cmd.Block), cmd.Interval().String())
 	if cmd.Block == protocol.BlockReentering {
-		args = append(args, c.semanode, "lock", cmd.Name, "--endpoints", strings.Join(c.endpoints, ","), "--", "true")
+		args = append(args, c.semanode, "lock", cmd.Name, "--endpoints", strings.Join(c.open.Endpoints, ","), "--", "true")
 	}
 	return args
 }

@@ -36,10 +36,10 @@ func main() {
 	server := protocol.Server{
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti, protocol.FeaturePromptLoss,
-			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown, protocol.FeaturePool,
+			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown, protocol.FeaturePool, protocol.FeatureTLS,
 		},
-		Open: func(endpoints []string) (protocol.Client, error) {
-			return cli{semanode: os.Args[1], self: self, endpoints: endpoints, warnings: os.Getenv(protocol.WarningsEnv) != ""}, nil
+		Open: func(open protocol.Command) (protocol.Client, error) {
+			return cli{semanode: os.Args[1], self: self, open: open, warnings: os.Getenv(protocol.WarningsEnv) != ""}, nil
 		},
 	}
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {

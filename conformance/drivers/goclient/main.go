@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/conformance/protocol"
+	"github.com/semanode/sema/transport/tlsfiles"
 )
 
 func main() {
@@ -25,9 +26,10 @@ func main() {
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
 			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeaturePatientTry,
+			protocol.FeatureTLS,
 		},
-		Open: func(endpoints []string) (protocol.Client, error) {
-			c, err := client.New(client.Config{Endpoints: endpoints})
+		Open: func(open protocol.Command) (protocol.Client, error) {
+			c, err := newClient(open)
 			if *isolate {
 				return isolateClient{goClient{c}}, err
 			}
@@ -40,6 +42,18 @@ func main() {
 	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)
 	}
+}
+
+func newClient(open protocol.Command) (*client.Client, error) {
+	config := client.Config{Endpoints: open.Endpoints}
+	if open.CA != "" {
+		files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: open.CA})
+		if err != nil {
+			return nil, err
+		}
+		config.Credentials = files.Credentials(open.ServerName) // the files stay open until the process exits
+	}
+	return client.New(config)
 }
 
 type goClient struct{ client *client.Client }

@@ -18,7 +18,7 @@ class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
     features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
-    features += ("ping",)
+    features += ("ping", "tls")
     if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
         features += ("batch",)
     if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
@@ -62,7 +62,7 @@ class Driver(abc.ABC):
         for command in commands():
             match command["op"]:
                 case "open":
-                    self._clients[command["client"]] = semanode.Client(command["endpoints"])
+                    self._clients[command["client"]] = _open(command)
                 case "copy":
                     self._clients[command["client"]] = _copy(self._clients[command["from"]])
                 case "acquire":
@@ -112,6 +112,11 @@ class Driver(abc.ABC):
             **optional,
         )
         return self._shared_locks.setdefault(command["object"], lock) if "object" in command else lock
+
+
+def _open(command: Command) -> semanode.Client:
+    os.environ["SEMANODE_TLS_SERVER_NAME"] = command.get("serverName", "")  # the client has no argument for it
+    return semanode.Client(command["endpoints"], ca=command.get("ca"))
 
 
 def _copy(client: semanode.Client) -> semanode.Client:

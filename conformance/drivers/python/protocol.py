@@ -76,7 +76,7 @@ class Acquisition:
         self._left = clock.now()
 
     def ended(self, error: BaseException | None) -> None:
-        text = repr(error) if error else ""
+        text = f"{type(error).__name__}: {error}" if error else ""
         emit(
             "ended",
             id=self.id,

@@ -40,6 +40,7 @@ const FEATURES = [
   "watch",
   "ping",
   "wind-down",
+  "tls",
 ];
 /** Milliseconds between two checks of a held lock, by default. */
 const CHECK_INTERVAL = 10;
@@ -221,7 +222,8 @@ for await (const line of createInterface({ input: process.stdin })) {
     case "copy": {
       // A program copies a client by passing the same options again.
       const { endpoints } = command.op === "copy" ? clients[command.from] : command;
-      clients[command.client] = { client: new semanode.Client({ endpoints }), endpoints };
+      const { ca, serverName } = command;
+      clients[command.client] = { client: new semanode.Client({ endpoints, ca, serverName }), endpoints };
       break;
     }
     case "acquire":

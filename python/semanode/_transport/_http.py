@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import ssl
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -13,6 +12,7 @@ from semanode._endpoint import Endpoint
 from semanode._runtime import _clock, _native, _process
 from semanode._runtime._limits import Limits
 from semanode._transport._response import MAX_HEAD, HTTPError, Response, as_http_error, buffered, describe
+from semanode._transport._tls import TLS
 
 MAX_IDLE_TIME = 60.0
 """How long a connection stays in the pool, in seconds. Nodes and most proxies keep an idle connection longer."""
@@ -53,10 +53,10 @@ class Origin:
         endpoint: Endpoint,
         address: str,
         limits: Limits,
-        tls: Callable[[], ssl.SSLContext] | None = None,
+        tls: TLS | None = None,
         server_name: str | None = None,
     ) -> None:
-        """`tls` is called for each connection. The certificate must contain `server_name`, by default the host."""
+        """With `tls`, the certificate must contain `server_name`, by default the host."""
         self._address, self._port, self._path, self._limits = address, endpoint.port, endpoint.path, limits
         host = endpoint.host.partition("%")[0]
         self._host = f"[{host}]" if ":" in host else host
@@ -128,7 +128,7 @@ class Origin:
             sock.connect(self._socket_address())
             if self._tls:
                 sock.settimeout(max(0.001, deadline - _clock.monotonic()))
-                sock = self._tls().wrap_socket(sock, server_hostname=self._server_name)
+                sock = self._tls.wrap(sock, self._server_name)
                 _native.sockets.add(sock)
             sock.setblocking(False)
         except BaseException as err:
@@ -147,7 +147,6 @@ class Origin:
 
     async def _connect(self, within: float) -> _Connection:
         try:
-            tls = self._tls() if self._tls else None
             address, sock = self._socket_address(), self._socket()
             async with asyncio.timeout(within):
                 try:
@@ -156,8 +155,10 @@ class Origin:
                     # The loop unregisters the socket in a callback, by a number that must not be reused before that.
                     asyncio.get_running_loop().call_soon(sock.close)
                     raise
-                name = self._server_name if tls else None
-                reader, writer = await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name, limit=MAX_HEAD)
+                if self._tls:
+                    reader, writer = await self._tls.open(sock, self._server_name, limit=MAX_HEAD)
+                else:
+                    reader, writer = await asyncio.open_connection(sock=sock, limit=MAX_HEAD)
             if hasattr(writer.transport, "max_size"):  # its default of 256 KiB makes every read map fresh memory
                 writer.transport.max_size = MAX_HEAD // 2
             return _Connection(reader, writer)

@@ -7,7 +7,6 @@ import math
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from semanode import _credentials
 from semanode._endpoint import Endpoint
 from semanode._runtime import _clock, _timeouts
 from semanode._runtime._limits import Limits, SharedNode
@@ -18,6 +17,7 @@ from semanode._transport._first_contact import FirstContact
 from semanode._transport._http import Origin
 from semanode._transport._resolve import Addresses
 from semanode._transport._response import Head
+from semanode._transport._tls import TLS
 
 LOOKUP_PATIENCE = 1.0
 """How long a request waits for the first lookup of a name before it tries the other endpoints, in seconds."""
@@ -67,7 +67,7 @@ class Nodes:
     def __init__(self, settings: Settings) -> None:
         self._has_tls_files = bool(settings.ca or settings.cert)
         needs_tls = self._has_tls_files or any(endpoint.tls for endpoint in settings.endpoints)
-        self._tls = _credentials.tls(settings.ca, settings.cert, settings.key) if needs_tls else None
+        self._tls = TLS(settings.ca, settings.cert, settings.key) if needs_tls else None
         self._server_name = settings.server_name
         self._addresses = {endpoint: Addresses(endpoint.host) for endpoint in settings.endpoints}
         self._nodes: dict[tuple[Endpoint, str], Node] = {}

@@ -2,7 +2,8 @@ import { readFile } from "node:fs/promises";
 import type { SecureContext } from "node:tls";
 import { monotonic } from "../clock.js";
 import { messageOf, UnauthenticatedError } from "../errors.js";
-import { checkTls, decodeToken, isPem, type Settings } from "../settings.js";
+import { decodeToken, isPem, type Settings } from "../settings.js";
+import { decodePem, secureContext } from "../tls.js";
 import { awaitAtMost } from "./sync.js";
 import { RELOAD_PATIENCE } from "./timeouts.js";
 
@@ -46,11 +47,11 @@ export class Credentials {
   }
 
   async #loadTls(): Promise<void> {
-    const read = (source?: string) => (source && !isPem(source) ? readFile(source, "utf8") : source);
+    const read = (source?: string) => (source && !isPem(source) ? readFile(source).then(decodePem) : source);
     const [ca, cert, key] = await Promise.all([this.#settings.ca, this.#settings.cert, this.#settings.key].map(read));
     const pem = [ca, cert, key].join("");
     if (pem === this.#pem) return;
-    this.context = checkTls({ ca, cert, key });
+    this.context = secureContext({ ca, cert, key });
     this.#pem = pem;
   }
 }

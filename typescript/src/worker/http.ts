@@ -4,6 +4,7 @@ import net, { type Socket } from "node:net";
 import tls from "node:tls";
 import { messageOf } from "../errors.js";
 import type { Settings } from "../settings.js";
+import { checkHost, hostOf } from "../tls.js";
 import { Credentials } from "./credentials.js";
 import { Failure, REFUSED, TIMED_OUT } from "./failure.js";
 import type { Node } from "./nodes.js";
@@ -33,13 +34,20 @@ export interface HttpRequest {
 export class Transport {
   readonly credentials: Credentials;
   readonly #serverName: string | undefined;
+  /** Replaces the default check of a certificate's names if there is an explicit CA or server name. */
+  readonly #identityCheck: Pick<tls.ConnectionOptions, "checkServerIdentity"> = {};
   readonly #plain = new http.Agent(AGENT_OPTIONS);
-  // A resumed TLS session would keep the identity of a certificate that has been replaced.
-  readonly #secure = new https.Agent({ ...AGENT_OPTIONS, maxCachedSessions: 0 });
+  readonly #secure: https.Agent;
 
   constructor(settings: Settings) {
     this.credentials = new Credentials(settings);
-    this.#serverName = settings.serverName;
+    this.#serverName = settings.serverName && hostOf(settings.serverName);
+    if (settings.ca || this.#serverName) {
+      const check = settings.ca ? checkHost : tls.checkServerIdentity;
+      this.#identityCheck.checkServerIdentity = (host, cert) => check(this.#serverName ?? hostOf(host), cert);
+    }
+    // A resumed TLS session would keep the identity of a certificate that has been replaced.
+    this.#secure = new https.Agent({ ...AGENT_OPTIONS, ...this.#identityCheck, maxCachedSessions: 0 });
   }
 
   open(node: Node, request: HttpRequest): Exchange {
@@ -64,7 +72,7 @@ export class Transport {
   connectHttp2(node: Node): Socket {
     const options = { host: node.address, port: node.endpoint.port };
     if (!node.endpoint.tls) return net.connect(options);
-    return tls.connect({ ...options, ...this.#tlsOptions(node), ALPNProtocols: ["h2"] });
+    return tls.connect({ ...options, ...this.#tlsOptions(node), ...this.#identityCheck, ALPNProtocols: ["h2"] });
   }
 
   /** Closes the idle connections to a node, or to all. Behind a load balancer, they may be dead while new ones work. */
@@ -75,7 +83,8 @@ export class Transport {
   }
 
   #tlsOptions({ endpoint: { host } }: Node): tls.ConnectionOptions {
-    const servername = this.#serverName ?? (net.isIP(host) ? "" : host);
+    const name = this.#serverName ?? host;
+    const servername = net.isIP(name) ? "" : name.replace(/\.$/, ""); // the handshake allows no address or final dot
     return { servername, secureContext: this.credentials.context, rejectUnauthorized: true };
   }
 }

@@ -1,0 +1,170 @@
+//go:build linux
+
+package conformance
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// certificates: a client accepts and rejects the certificates of tlsCases.
+func certificates(s *scene) {
+	var wrong []error
+	for _, c := range tlsCases {
+		if !c.appliesTo(s.config.Name) {
+			continue
+		}
+		if err := s.checkCertificate(c); err != nil {
+			wrong = append(wrong, fmt.Errorf("%s: %w", c.name, err))
+		}
+	}
+	s.must(errors.Join(wrong...))
+}
+
+func (c tlsCase) appliesTo(driver string) bool {
+	if strings.HasPrefix(c.host, "::") && !hasIPv6() {
+		return false
+	}
+	return c.only == nil || slices.ContainsFunc(c.only, func(prefix string) bool { return strings.HasPrefix(driver, prefix) })
+}
+
+var hasIPv6 = sync.OnceValue(func() bool {
+	listener, err := net.Listen("tcp", "[::1]:0")
+	return err == nil && listener.Close() == nil
+})
+
+// checkCertificate connects a new client to a node with the certificate of a case.
+func (s *scene) checkCertificate(c tlsCase) error {
+	issue := c.issue
+	if issue == nil {
+		issue = issuedBy(nil, forHosts(c.hosts...))
+	}
+	chain, trusted := issue()
+	front := s.terminateTLS(c.host, chain)
+	defer front.close()
+
+	client := &client{scene: s, driver: s.driver, id: s.uniqueID("client")}
+	s.must(s.driver.Send(protocol.Command{
+		Op:         protocol.OpOpen,
+		Client:     client.id,
+		Endpoints:  []string{front.endpoint},
+		CA:         s.writeCA(trusted, c.encode),
+		ServerName: c.serverName,
+	}))
+
+	accepted, reason := s.triesCertificate(client, front)
+	switch {
+	case accepted && c.rejected:
+		return errors.New("the client accepted the certificate")
+	case !accepted && !c.rejected:
+		return fmt.Errorf("the client rejected the certificate: %s", reason)
+	}
+	return nil
+}
+
+// certificateError matches the errors of all clients. OpenSSL describes name constraints as subtrees.
+var certificateError = regexp.MustCompile(`cert|subtree`)
+
+// triesCertificate acquires until the client has either sent a request or reported an invalid certificate. On a busy
+// machine, an acquire can reach its time limit before that.
+func (s *scene) triesCertificate(c *client, front *tlsFront) (accepted bool, reason string) {
+	wait := 100 * time.Millisecond
+	s.eventually(func(context.Context) error {
+		a := c.acquire(s.uniqueID("lock"), options{ttl: shortTTL, wait: wait}).leave().awaitEnded()
+		wait *= 2
+		accepted = front.requested.Load()
+		reason = a.observations().ended.Error
+		if accepted || certificateError.MatchString(reason) {
+			return nil
+		}
+		return fmt.Errorf("the client neither sent a request to %s nor rejected its certificate: %s", front.endpoint, reason)
+	})
+	return accepted, reason
+}
+
+// writeCA writes a CA file and returns its path.
+func (s *scene) writeCA(trusted []*certificate, encode func([]byte) []byte) string {
+	var file []byte
+	for _, c := range trusted {
+		file = append(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	if encode != nil {
+		file = encode(file)
+	}
+	path := filepath.Join(s.dir, s.uniqueID("ca")+".pem")
+	s.must(os.WriteFile(path, file, 0o600))
+	return path
+}
+
+// tlsFront terminates TLS for the scene's node, so that one node can present every certificate, also an invalid one.
+type tlsFront struct {
+	endpoint  string
+	requested atomic.Bool // a client has sent data after the handshake
+	close     func()      // stops accepting connections
+}
+
+func (s *scene) terminateTLS(host string, chain []*certificate) *tlsFront {
+	pair := tls.Certificate{PrivateKey: chain[0].key}
+	for _, c := range chain {
+		pair.Certificate = append(pair.Certificate, c.Raw)
+	}
+	addr := "127.0.0.1:0"
+	if strings.HasPrefix(host, "::1") {
+		addr = "[::1]:0"
+	}
+	listener, err := tls.Listen("tcp", addr, &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}})
+	s.must(err)
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	front := &tlsFront{endpoint: net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port)}
+	front.close = func() { _ = listener.Close() }
+	s.tasks.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			s.tasks.Go(func() { front.forward(s.ctx, conn, s.cluster.Endpoints()[0]) })
+		}
+	})
+	return front
+}
+
+// forward connects a client to the node at target, until either closes its connection or ctx ends.
+func (f *tlsFront) forward(ctx context.Context, client net.Conn, target string) {
+	defer client.Close()
+	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
+	var first [1]byte
+	if _, err := io.ReadFull(client, first[:]); err != nil {
+		return
+	}
+	f.requested.Store(true)
+
+	node, err := new(net.Dialer).DialContext(ctx, "tcp", target)
+	if err != nil {
+		return
+	}
+	var responses sync.WaitGroup
+	responses.Go(func() {
+		_, _ = io.Copy(client, node)
+		_ = client.Close()
+	})
+	_, _ = io.Copy(node, io.MultiReader(strings.NewReader(string(first[:])), client))
+	_ = node.Close()
+	responses.Wait()
+}

@@ -1,0 +1,129 @@
+"""TLS connections. With an explicit CA, they accept the chains and names that the Go client accepts.
+
+Without one, Python's default rules and the system's CAs apply.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+import re
+import socket
+import ssl
+import time
+from functools import partial
+
+from semanode._credentials import Path, Watched, decode_text
+from semanode._errors import InvalidRequest
+from semanode._transport import _host_names
+
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----")
+_real_time = partial(time.time)  # libraries that freeze time do not replace this
+
+
+class TLS:
+    """The TLS settings of a client. Each new connection uses the current contents of the files."""
+
+    def __init__(self, ca: Path | None, cert: Path | None, key: Path | None) -> None:
+        self._has_ca = ca is not None
+        files = {name: path for name, path in (("ca", ca), ("cert", cert), ("key", key)) if path is not None}
+        try:
+            self._context = Watched(list(files.values()), partial(_load, ca, cert, key), grace=math.inf)
+        except (OSError, ValueError) as err:
+            names = ", ".join(f"{name} {path}" for name, path in files.items())
+            raise InvalidRequest(f"cannot load the TLS files ({names}): {_describe(err)}") from err
+
+    def wrap(self, sock: socket.socket, server_name: str) -> ssl.SSLSocket:
+        """Perform the handshake on the calling thread."""
+        secure = self._context().wrap_socket(sock, server_hostname=self._indicated(server_name))
+        try:
+            self._check_name(secure, server_name)
+        except BaseException:
+            secure.close()
+            raise
+        return secure
+
+    async def open(
+        self, sock: socket.socket, server_name: str, limit: int
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Perform the handshake, and return the streams of the connection. `limit` is that of the reader."""
+        reader, writer = await asyncio.open_connection(
+            sock=sock, ssl=self._context(), server_hostname=self._indicated(server_name), limit=limit
+        )
+        try:
+            self._check_name(writer.get_extra_info("ssl_object"), server_name)
+        except BaseException:
+            writer.transport.abort()
+            raise
+        return reader, writer
+
+    def _indicated(self, server_name: str) -> str:
+        """Return the name for the handshake. Without an explicit CA, OpenSSL also verifies it."""
+        if self._has_ca:
+            return _host_names.host_of(server_name).removesuffix(".")
+        return server_name
+
+    def _check_name(self, connection: ssl.SSLSocket | ssl.SSLObject | None, server_name: str) -> None:
+        if not self._has_ca:
+            return
+        if connection is None:  # asyncio has already dropped it
+            raise ConnectionError("connection closed after the TLS handshake")
+        if not _host_names.is_valid_for(connection.getpeercert() or {}, _host_names.host_of(server_name)):
+            message = f"certificate is not valid for {server_name!r}"
+            error = ssl.SSLCertVerificationError(message)
+            error.verify_message = message
+            raise error
+
+
+def _load(ca: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext:
+    if ca is None:
+        context = ssl.create_default_context()
+    else:
+        context = _trusting(ca)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the CA may be an intermediate
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # it rejects the CA of a plain "openssl req -x509"
+        context.check_hostname = False  # TLS._check_name replaces it
+    context.set_alpn_protocols(["http/1.1"])
+    if cert is not None:
+        context.load_cert_chain(cert, key, password="")  # otherwise OpenSSL would prompt on the terminal
+    return context
+
+
+def _trusting(ca: Path) -> ssl.SSLContext:
+    """Return a context that trusts only the certificates in a file."""
+    with open(ca, "rb") as file:
+        text = decode_text(file.read())
+    if "-----BEGIN TRUSTED CERTIFICATE-----" in text:  # OpenSSL reads this format only from a file
+        return ssl.create_default_context(cafile=ca)
+
+    pem = re.sub(r"\r\n?", "\n", text).encode("ascii", errors="ignore").decode()
+    if "-----BEGIN " not in pem:  # empty data would select the system's CAs
+        raise ValueError("ca contains no PEM certificate")
+    context = ssl.create_default_context(cadata=pem)
+
+    # OpenSSL would prefer an expired intermediate of the file to the renewed one that the node sends.
+    expired = _expired_intermediates(context)
+    only_expired = len(expired) == context.cert_store_stats()["x509"]
+    if not expired or only_expired:
+        return context
+
+    def unless_expired(block: re.Match[str]) -> str:
+        return "" if ssl.PEM_cert_to_DER_cert(block[0]) in expired else block[0]
+
+    return ssl.create_default_context(cadata=_CERTIFICATE.sub(unless_expired, pem))
+
+
+def _expired_intermediates(context: ssl.SSLContext) -> set[bytes]:
+    expired = set()
+    for fields, der in zip(context.get_ca_certs(), context.get_ca_certs(binary_form=True), strict=True):
+        is_root = fields["subject"] == fields["issuer"]
+        if not is_root and ssl.cert_time_to_seconds(str(fields["notAfter"])) < _real_time():
+            expired.add(der)
+    return expired
+
+
+def _describe(err: Exception) -> str:
+    if isinstance(err, FileNotFoundError | PermissionError):
+        return os.strerror(err.errno or 0).lower()
+    return str(err)
