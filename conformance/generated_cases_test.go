@@ -47,16 +47,21 @@ func (s *subject) runAcquisitions() {
 
 func (s *subject) startCases(cases *sync.WaitGroup) {
 	defer s.run.starting.Done()
-	var clients []*client
+	var clients []caseClient
 	for i, plan := range s.run.schedule.Acquisitions {
-		if plan.SharesClient {
+		switch {
+		case plan.SharesClient:
 			clients = append(clients, clients[i-1])
-		} else {
-			clients = append(clients, s.open(s.driver, s.endpointsFrom(plan.Node, plan.Role == schedule.Waiter)))
+		case plan.Balanced:
+			clients = append(clients, s.openBalanced(plan.Node))
+		default:
+			endpoints := s.endpointsFrom(plan.Node, plan.Role == schedule.Waiter)
+			clients = append(clients, caseClient{client: s.open(s.driver, endpoints)})
 		}
 	}
 	for i, plan := range s.run.schedule.Acquisitions {
-		if !s.batching || plan.Role != schedule.Holder {
+		copied := s.batching && plan.Role == schedule.Holder && !plan.Balanced
+		if !copied {
 			s.run.starting.Add(1)
 			cases.Go(func() { s.runCase(clients[i], s.lockName(string(plan.Role), i), plan) })
 			continue
@@ -73,8 +78,11 @@ func (s *subject) startCases(cases *sync.WaitGroup) {
 }
 
 // runCase runs one acquisition. A rival waits behind it, and acquires as early as the cluster permits.
-func (s *subject) runCase(c *client, name string, plan schedule.Acquisition) {
-	ready := sync.OnceFunc(s.run.starting.Done)
+func (s *subject) runCase(c caseClient, name string, plan schedule.Acquisition) {
+	ready := sync.OnceFunc(func() {
+		c.startRotation()
+		s.run.starting.Done()
+	})
 	defer ready()
 	lease := s.leaseFor(plan)
 	opts := options{ttl: lease.TTL, windDown: lease.WindDown, wait: plan.Wait, checkEvery: sparseChecks}
@@ -97,17 +105,18 @@ func (s *subject) runCase(c *client, name string, plan schedule.Acquisition) {
 		s.sleep(plan.Start)
 		since := s.run.meter.now()
 		a = c.acquire(name, opts).awaitQueued().exemptFromFIFO()
+		c.startRotation() // before the client's first probe, which must reach another node
 		rival = s.rival(name).awaitQueued().exemptFromFIFO()
 		ready()
 		<-s.run.at(plan.Unblock)
-		s.checkTurn(blocker, a, rival, lease, since)
+		s.record(c.adapt(s.checkTurn(blocker, a, rival, lease, since)))
 	}
 
 	if s.entersDuringFaults(a) {
 		if rival == nil {
 			rival = s.rival(name)
 		}
-		s.checkKept(a, lease, plan.Leave)
+		s.record(c.adapt(s.checkKept(a, lease, plan.Leave)))
 	}
 	// The rival may have overtaken the client, or may wait for a lock that the client could not release.
 	var handover sync.WaitGroup
@@ -146,8 +155,8 @@ func (s *subject) entersDuringFaults(a *acquisition) bool {
 	return closed(a.acquired)
 }
 
-// checkTurn releases the blocker, and records whether the waiter acquires the lock before the rival behind it.
-func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lease, since time.Duration) {
+// checkTurn releases the blocker, and returns whether the waiter acquires the lock before the rival behind it.
+func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lease, since time.Duration) finding {
 	unblocked := s.run.meter.now()
 	blocker.release()
 	select {
@@ -165,11 +174,11 @@ func (s *subject) checkTurn(blocker, waiter, rival *acquisition, lease judge.Lea
 	if !closed(waiter.acquired) {
 		f.violation = fmt.Errorf("the waiter for %s lost its position in %v %s", waiter.Name, waited, waiter.observations().ended.Error)
 	}
-	s.record(f)
+	return f
 }
 
-// checkKept ends a block at the given time of the schedule, and records whether it had kept its lock.
-func (s *subject) checkKept(a *acquisition, lease judge.Lease, until time.Duration) {
+// checkKept ends a block at the given time of the schedule, and returns whether it had kept its lock.
+func (s *subject) checkKept(a *acquisition, lease judge.Lease, until time.Duration) finding {
 	select {
 	case <-s.run.at(until):
 	case <-a.lost:
@@ -193,7 +202,7 @@ func (s *subject) checkKept(a *acquisition, lease judge.Lease, until time.Durati
 		f.violation = fmt.Errorf("%s was acquired at %.1fs and lost at %.1fs, with %+v and a budget of %v: %s",
 			a.Name, s.run.meter.offset(o.acquired.At).Seconds(), confirmed.Seconds(), lease, lease.Budget(), o.ended.Error)
 	}
-	s.record(f)
+	return f
 }
 
 // checkNotRenewed records whether the client still renews the lock of an acquisition that has ended. The lock may remain

@@ -61,6 +61,7 @@ func (r *seedRun) run(t *testing.T, semanode string, drivers []driver.Config, al
 	}
 
 	r.forEachSubject((*subject).runStrandings)
+	r.forEachSubject((*subject).runBurst)
 	r.selectBatching()
 	r.forEachSubject((*subject).holdIdleLocks)
 	if err := r.runFaults(ctx); err != nil {
@@ -169,6 +170,7 @@ type subject struct {
 	run       *seedRun
 	endpoints []string
 	http1     []*proxy.Proxy // in front of the shared proxies, for driver.Config.RejectHTTP2
+	balancers []*balancer
 	findings  []finding      // guarded by mu
 	batching  bool           // the holders renew in batches
 	idle      []*acquisition // see holdIdleLocks
@@ -176,7 +178,7 @@ type subject struct {
 
 // finding is the behavior of a client in one case.
 type finding struct {
-	property  property
+	property  judge.Property
 	applies   func(judge.Measurements) bool // reports whether the contract covers the case
 	violation error                         // nil if the client has kept the property
 }
@@ -205,6 +207,9 @@ func (s *subject) close() {
 	if s.driver != nil {
 		s.driver.Close()
 	}
+	for _, b := range s.balancers {
+		b.proxy.Close()
+	}
 	for _, p := range s.http1 {
 		p.Close()
 	}
@@ -219,9 +224,10 @@ func (s *subject) record(f finding) {
 
 // judge counts the cases, and returns the violations of the contract.
 func (s *subject) judge(m judge.Measurements, r *results) error {
+	r.addStalls(m)
 	errs := []error{context.Cause(s.ctx)}
 	if err := s.checkHistory(); err != nil {
-		errs = append(errs, fmt.Errorf("%s: %w", safety, err))
+		errs = append(errs, fmt.Errorf("%s: %w", safety.Name, err))
 	}
 	for _, f := range s.findings {
 		applies := f.applies == nil || f.applies(m)
@@ -229,7 +235,7 @@ func (s *subject) judge(m judge.Measurements, r *results) error {
 		switch {
 		case f.violation == nil:
 		case applies:
-			errs = append(errs, fmt.Errorf("%s: %w", f.property, f.violation))
+			errs = append(errs, fmt.Errorf("%s: %w", f.property.Name, f.violation))
 		case *explain:
 			s.t.Logf("seed %d: outside the contract: %v", s.run.seed, f.violation)
 		}

@@ -12,6 +12,9 @@ import (
 	"github.com/semanode/sema/internal/network/proxy"
 )
 
+// overlapSlack is the least time between the delayed response to a renewal and the end of the lease that it extends.
+const overlapSlack = 500 * time.Millisecond
+
 func (s *subject) runStrandings() {
 	var all []func()
 	for i, plan := range s.run.schedule.Strandings {
@@ -43,32 +46,39 @@ func (s *subject) strand(c *client, name string, plan schedule.Stranding) {
 	opts := options{ttl: plan.TTL, owner: marked}
 
 	var holder *acquisition
-	if plan.Lease == schedule.Waited {
+	switch plan.Lease {
+	case schedule.Overlapped:
+		lease := s.overlappedLease(plan.TTL)
+		opts.windDown = lease.WindDown
+		delay.Latency = min(plan.Latency, lease.Budget()-overlapSlack)
+		holder = c.acquire(name, opts)
+		holder.awaitEntry(plan.TTL)
+		defer s.injectEverywhere(delay)()
+	case schedule.Waited:
 		blocker := s.rival(name).awaitAcquired()
 		holder = c.acquire(name, opts).awaitQueued().exemptFromFIFO()
 		s.sleep(plan.TTL / 3)
 		defer s.injectEverywhere(delay)()
 		blocker.release()
-	} else {
+	default:
 		defer s.injectEverywhere(delay)()
 		holder = c.acquire(name, opts)
 	}
 	defer holder.leave()
 
-	select {
-	case <-holder.acquired:
-	case <-holder.ended:
-	case <-time.After(plan.TTL): // the client may have given up on the only renewal that could pass
+	reached := holder.awaitEntry(plan.TTL) // the client may have given up on the only renewal that could pass
+	if plan.Lease == schedule.Overlapped {
+		s.record(finding{property: overlap, applies: func(judge.Measurements) bool { return holder.outlivedFirstLease() }})
+	} else {
+		s.record(finding{property: leaseStart, applies: func(judge.Measurements) bool { return reached }})
 	}
-	reached := closed(holder.acquired)
-	s.record(finding{property: leaseStart, applies: func(judge.Measurements) bool { return reached }})
 	if !reached {
 		if *explain {
 			s.t.Logf("seed %d: %s did not enter its block %s", s.run.seed, name, holder.observations().ended.Error)
 		}
 		return
 	}
-	if plan.Lease == schedule.Renewed {
+	if plan.Lease == schedule.Renewed || plan.Lease == schedule.Overlapped {
 		renewals.Store(1)
 	} else {
 		renewals.Store(0)
@@ -77,6 +87,31 @@ func (s *subject) strand(c *client, name string, plan schedule.Stranding) {
 	s.sleep(stopDelay) // time for the holder to check its lock again
 	rival.release()
 	s.record(finding{property: safety})
+}
+
+// awaitEntry waits for the start of the block for a limited time, and reports whether it has started.
+func (a *acquisition) awaitEntry(limit time.Duration) bool {
+	select {
+	case <-a.acquired:
+	case <-a.ended:
+	case <-time.After(limit):
+	}
+	return closed(a.acquired)
+}
+
+// overlappedLease returns a lease whose budget exceeds the renewal interval, which a default wind-down would prevent.
+func (s *subject) overlappedLease(ttl time.Duration) judge.Lease {
+	lease := judge.Lease{TTL: ttl, DriftMargin: s.config.DriftMargin(ttl)}
+	if s.config.WindsDown {
+		lease.WindDown = schedule.MinWindDown
+	}
+	return lease
+}
+
+// outlivedFirstLease reports whether the block relied on a renewal. The acquisition must have ended.
+func (a *acquisition) outlivedFirstLease() bool {
+	o := a.observations()
+	return o.ended.Confirmed > o.acquired.At+a.TTL-a.WindDown
 }
 
 // injectEverywhere applies a fault to the proxies of all nodes.

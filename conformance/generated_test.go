@@ -14,45 +14,56 @@ import (
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/driver"
+	"github.com/semanode/sema/conformance/internal/judge"
 	"github.com/semanode/sema/conformance/internal/schedule"
 )
 
 var (
 	firstSeed     = flag.Uint64("first-seed", 1, "first seed of the scenario Generated")
 	seedCount     = flag.Uint64("seeds", schedule.DefaultSeeds, "number of consecutive seeds of the scenario Generated")
+	extraSeeds    = flag.Uint64("extra-seeds", 2*schedule.DefaultSeeds, "maximum number of further seeds if too few cases were judged")
 	parallelSeeds = flag.Uint("parallel-seeds", 8, "number of seeds that run concurrently")
 	explain       = flag.Bool("explain", false, "log every schedule of Generated, its measurements, and the losses that they excuse")
-	minJudged     = flag.Int("min-judged", 0, "fail unless Generated judges this percentage of each driver's cases of each property")
+	minJudged     = flag.Int("min-judged", 25, "fail unless Generated judges this percentage of each driver's cases of each property "+
+		"(0 by default if there are too few seeds for all themes)")
 )
 
-// property is a part of the lease contract.
-type property string
-
-const (
-	safety         property = "safety"
-	leaseStart     property = "lease start" // the cases of safety that a schedule.Stranding describes
-	noNeedlessLoss property = "no needless loss"
-	fairness       property = "fairness"
-	nothingLeft    property = "nothing left behind"
-	batched        property = "batched" // the holders that are meant to renew in batches, and count as judged if they did
+// The parts of the lease contract, and the kinds of cases that are counted separately so that none goes unjudged.
+var (
+	safety           = judge.Property{Name: "safety", Condition: "the client entered its block"}
+	leaseStart       = judge.Property{Name: "lease start", Condition: "the stranded holder entered its block"}
+	overlap          = judge.Property{Name: "overlap", Condition: "the late response to a renewal extended the lease"}
+	cancellation     = judge.Property{Name: "cancellation", Condition: "a call gave up after it was sent, in a batch if the driver has that feature"}
+	noNeedlessLoss   = judge.Property{Name: "no needless loss", Condition: "every renewal had to fit into its budget"}
+	fairness         = judge.Property{Name: "fairness", Condition: "the waiter had time to move to a working node"}
+	balancedLoss     = judge.Property{Name: "balanced loss", Condition: noNeedlessLoss.Condition}
+	balancedFairness = judge.Property{Name: "balanced fairness", Condition: fairness.Condition + ", and its load balancer selected one"}
+	nothingLeft      = judge.Property{Name: "nothing left behind", Condition: "no earlier renewal could still be in transit"}
+	batched          = judge.Property{Name: "batched", Condition: `the holder renewed in a batch, as the feature "batch" requires`}
 )
 
-var properties = []property{safety, leaseStart, noNeedlessLoss, fairness, nothingLeft, batched}
-
-// results are those of one driver for all seeds.
-type results struct {
-	mu            sync.Mutex
-	cases, judged map[property]int
-	failures      []string
+// commonProperties are those of every driver.
+var commonProperties = []judge.Property{
+	safety, leaseStart, overlap, cancellation, noNeedlessLoss, fairness, balancedLoss, balancedFairness, nothingLeft,
 }
 
-func (r *results) count(p property, judged bool) {
+// results are those of one driver for all seeds. The fields are guarded by mu while seeds are running.
+type results struct {
+	mu       sync.Mutex
+	tally    judge.Tally
+	failures []string
+}
+
+func (r *results) count(p judge.Property, judged bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cases[p]++
-	if judged {
-		r.judged[p]++
-	}
+	r.tally.Count(p, judged)
+}
+
+func (r *results) addStalls(m judge.Measurements) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tally.AddStalls(m)
 }
 
 func (r *results) fail(report string) {
@@ -64,61 +75,93 @@ func (r *results) fail(report string) {
 // testGenerated runs the schedule of each seed with all drivers at once, and reports the results in a subtest for each.
 func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
 	// A seed needs about 2 s of CPU time for each driver. At this pace, two cores have time to spare.
-	const startInterval = 1500 * time.Millisecond // for each driver
+	startInterval := time.Duration(len(drivers)) * 1500 * time.Millisecond
 	all := map[string]*results{}
+	tallies := map[string]*judge.Tally{}
 	for _, d := range drivers {
-		all[d.Name] = &results{cases: map[property]int{}, judged: map[property]int{}}
+		all[d.Name] = &results{}
+		tallies[d.Name] = &all[d.Name].tally
 	}
-	var runs sync.WaitGroup
-	slots := make(chan struct{}, max(1, *parallelSeeds))
-	for i := range *seedCount {
-		slots <- struct{}{}
-		runs.Go(func() {
-			defer func() { <-slots }()
-			r := &seedRun{seed: *firstSeed + i, schedule: schedule.Draw(*firstSeed + i)}
-			if err := r.run(t, semanode, drivers, all); err != nil {
-				t.Errorf("seed %d: %v\n%s\nRepeat with: %s", r.seed, err, r.schedule, repeatCommand(r.seed))
+	plan := judge.Plan{
+		Seeds:      judge.Seeds{First: *firstSeed, Count: *seedCount},
+		ExtraSeeds: *extraSeeds,
+		RoundSize:  schedule.DefaultSeeds,
+		MinPercent: minJudgedPercent(),
+		Properties: commonProperties,
+	}
+	ran := plan.Run(tallies, func(seeds judge.Seeds, names []string) (passed bool) {
+		selected := slices.DeleteFunc(slices.Clone(drivers), func(d driver.Config) bool { return !slices.Contains(names, d.Name) })
+		runSeeds(seeds, startInterval, func(seed uint64) {
+			r := &seedRun{seed: seed, schedule: schedule.Draw(seed)}
+			if err := r.run(t, semanode, selected, all); err != nil {
+				t.Errorf("seed %d: %v\n%s\nRepeat with: %s", seed, err, r.schedule, repeatCommand(seed))
 			}
 		})
-		time.Sleep(time.Duration(len(drivers)) * startInterval)
-	}
-	runs.Wait()
+		violated := slices.ContainsFunc(names, func(name string) bool { return len(all[name].failures) > 0 })
+		return !violated && !t.Failed()
+	})
 
-	printJudged(drivers, all)
+	printJudged(ran, drivers, all)
 	for _, d := range drivers {
 		t.Run(d.Name, all[d.Name].report)
 	}
+}
+
+// minJudgedPercent returns the value of -min-judged. Its default does not apply to a run of a few seeds, because some
+// themes have no cases of a property within the contract.
+func minJudgedPercent() int {
+	explicit := false
+	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "min-judged" })
+	if !explicit && *seedCount < schedule.DefaultSeeds {
+		return 0
+	}
+	return *minJudged
+}
+
+// runSeeds runs seeds concurrently, and waits for them.
+func runSeeds(seeds judge.Seeds, startInterval time.Duration, run func(seed uint64)) {
+	var runs sync.WaitGroup
+	slots := make(chan struct{}, max(1, *parallelSeeds))
+	for i := range seeds.Count {
+		slots <- struct{}{}
+		runs.Go(func() {
+			defer func() { <-slots }()
+			run(seeds.First + i)
+		})
+		time.Sleep(startInterval)
+	}
+	runs.Wait()
 }
 
 func (r *results) report(t *testing.T) {
 	for _, failure := range r.failures {
 		t.Error(failure)
 	}
-	for _, p := range properties {
-		if r.judged[p]*100 < r.cases[p]**minJudged {
-			t.Errorf("%s: judged only %d of %d cases: lower -parallel-seeds, or use an idle machine", p, r.judged[p], r.cases[p])
-		}
+	if err := r.tally.Check(); err != nil {
+		t.Error(err)
 	}
-	if r.cases[batched] > 0 && r.judged[batched] == 0 {
-		t.Errorf(`none of %d holders renewed in a batch, although the driver has the feature "batch"`, r.cases[batched])
-	}
-	if len(r.cases) == 0 {
+	if r.tally.Empty() {
 		t.Skip(`no case ran: the driver needs the feature "ping" (see README.md)`)
 	}
 }
 
 // printJudged prints to standard output, because the log of a passing test is hidden without -v.
-func printJudged(drivers []driver.Config, all map[string]*results) {
+func printJudged(ran judge.Seeds, drivers []driver.Config, all map[string]*results) {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer w.Flush()
-	fmt.Fprintf(w, "Generated: cases judged with -first-seed=%d -seeds=%d\ndriver", *firstSeed, *seedCount)
-	for _, p := range properties {
-		fmt.Fprintf(w, "\t%s", p)
+	fmt.Fprintf(w, "Generated: cases judged with -first-seed=%d -seeds=%d", ran.First, *seedCount)
+	if extra := ran.Count - *seedCount; extra > 0 {
+		fmt.Fprintf(w, " and %d extra seeds", extra)
 	}
+	fmt.Fprint(w, "\nproperty")
 	for _, d := range drivers {
-		fmt.Fprintf(w, "\n%s", d.Name)
-		for _, p := range properties {
-			fmt.Fprintf(w, "\t%d of %d", all[d.Name].judged[p], all[d.Name].cases[p])
+		fmt.Fprintf(w, "\t%s", d.Name)
+	}
+	for _, p := range append(slices.Clone(commonProperties), batched) {
+		fmt.Fprintf(w, "\n%s", p.Name)
+		for _, d := range drivers {
+			judged, cases := all[d.Name].tally.Judged(p)
+			fmt.Fprintf(w, "\t%d of %d", judged, cases)
 		}
 	}
 	fmt.Fprintln(w)

@@ -43,7 +43,7 @@ func (m Measurements) MustKeepLock(l Lease, s Span) bool {
 // SlowestRenewal returns the longest time that the contract allows for a renewal that started in a span. It returns at
 // most the budget.
 func (m Measurements) SlowestRenewal(l Lease, s Span) (longest time.Duration) {
-	sets := subsets(m.Nodes)
+	sets := subsets(len(m.Nodes))
 	for start := s.From; start < s.To+Interval && longest < l.Budget(); start += Interval {
 		// The contract holds for every choice of the working nodes and of the failover's end, so the best one applies.
 		best := l.Budget()
@@ -58,36 +58,41 @@ func (m Measurements) SlowestRenewal(l Lease, s Span) (longest time.Duration) {
 }
 
 // renewalTime returns R + F + k*S, plus the stalls of the driver.
-func (m Measurements) renewalTime(l Lease, start, failover time.Duration, working []Node) time.Duration {
+func (m Measurements) renewalTime(l Lease, start, failover time.Duration, working []int) time.Duration {
 	stalled := m.stalled(Span{start - Spare, start + l.Budget()})
 	after := func(switches int) time.Duration {
 		sent := Span{start + failover, start + failover + time.Duration(switches)*l.switchTime() + stalled}
 		// Connecting takes a round trip. A client may not have replaced a connection that it lost earlier.
 		if switches > 0 || m.disrupted(Span{start - l.TTL, start}) {
-			sent.To += slowest(working, sent)
+			sent.To += m.slowest(working, sent)
 		}
-		return sent.To + slowest(working, sent) - start
+		return sent.To + m.slowest(working, sent) - start
 	}
 	switches := len(m.Nodes) - len(working)
+	// A renewal may use a connection that another try has just opened.
+	switches += m.balancedToOthers(working, Span{start - l.switchTime(), start + l.Budget()})
 	if total := after(switches); failover == 0 && !m.disrupted(Span{start, start + total}) {
 		return total
 	}
 	return after(switches + 1)
 }
 
-// subsets returns all subsets except the empty one.
-func subsets(nodes []Node) (sets [][]Node) {
-	for _, n := range nodes {
+// subsets returns all subsets of the nodes except the empty one.
+func subsets(nodes int) (sets [][]int) {
+	for n := range nodes {
 		for _, set := range sets {
 			sets = append(sets, append(slices.Clone(set), n))
 		}
-		sets = append(sets, []Node{n})
+		sets = append(sets, []int{n})
 	}
 	return sets
 }
 
 // MustKeepPosition reports whether a waiter had to keep its queue position throughout a span.
 func (m Measurements) MustKeepPosition(s Span) bool {
+	if m.balancedToOutage(s) { // the waiter may have needed the detection time twice
+		return false
+	}
 	for at := s.From; at < s.To; at += Interval {
 		if !m.canRejoin(Span{at, min(at+retention, s.To)}) {
 			return false
@@ -165,5 +170,10 @@ func (m Measurements) withoutFailover(p Probe) time.Duration {
 // been sent in that span.
 func (m Measurements) MustBeIdle(s Span) bool {
 	drain := Span{s.From, s.From + DrainTime}
-	return !m.disrupted(s) && slowest(m.Nodes, drain)+m.stalled(drain)+Spare < DrainTime
+	for n := range m.Nodes {
+		if m.slowest([]int{n}, drain)+m.stalled(drain)+Spare >= DrainTime {
+			return false
+		}
+	}
+	return !m.disrupted(s)
 }

@@ -59,6 +59,15 @@ func failover(s Span) condition {
 
 func stall(s Span) condition { return func(m *Measurements) { m.Stalls = append(m.Stalls, s) } }
 
+// balanced adds connections that a load balancer forwarded to some nodes at one time.
+func balanced(at float64, nodes ...int) condition {
+	return func(m *Measurements) {
+		for _, n := range nodes {
+			m.Balanced = append(m.Balanced, Connection{seconds(at), n})
+		}
+	}
+}
+
 func probesEnd(m *Measurements) {
 	for i := range m.Nodes {
 		m.Nodes[i].Probes = m.Nodes[i].Probes[:20*time.Second/Interval]
@@ -108,6 +117,16 @@ func TestContractCoversLockAndPosition(t *testing.T) {
 		{"a short stall of the driver", measure(stall(span(20, 23))), true, true},
 		{"stalls add up", measure(stall(span(20, 23)), stall(span(23.2, 26.4))), false, false},
 		{"a stall adds to a delay", measure(allSlow(always, 3.5), stall(span(20, 23))), false, false},
+		{"balanced to healthy nodes", measure(balanced(20, 0, 1, 2, 0, 1, 2, 0, 1, 2)), true, true},
+		{"balanced to a node long before it fails", measure(balanced(2, 0, 0, 0, 0, 0), outage(late, 0)), true, true},
+		{"balanced to a node just before it fails", measure(balanced(19.5, 0), outage(late, 0)), true, false},
+		{"balanced away from a failed node", measure(outage(late, 0), balanced(23, 1, 2)), true, true},
+		{"balanced to the failed node again", measure(outage(late, 0), balanced(23, 0, 1)), true, false},
+		{"balanced to the failed node three times", measure(outage(late, 0), balanced(23, 0, 0, 0)), true, false},
+		{"balanced to the failed node four times", measure(outage(late, 0), balanced(23, 0, 0, 0, 0)), false, false},
+		{"balanced to a node that has recovered", measure(outage(span(5, 12), 0), balanced(13, 0)), true, true},
+		{"balanced to a failed node afterwards", measure(outage(late, 0), balanced(50, 0, 0, 0, 0)), true, true},
+		{"balanced to a very slow node", measure(slow(always, 9, 0), balanced(23, 0, 0, 0, 0, 0)), false, false},
 		{"missing probes", measure(probesEnd), false, false},
 		{"failed probes", measure(probesFail), false, false},
 	} {
@@ -142,28 +161,56 @@ func TestMustBeIdleAllowsForRenewalsInTransit(t *testing.T) {
 	}
 }
 
-// The judge must allow at least the time that a simulated client needs, which tries one more node after each switch time.
+// randomFaults returns measurements with delays and outages that begin between 10 and 20 s.
+func randomFaults(r *rand.Rand) Measurements {
+	m := measure()
+	for range 1 + r.IntN(6) {
+		from := 10 + 10*r.Float64()
+		nodes := r.Perm(3)[r.IntN(3):]
+		s := span(from, from+10*r.Float64())
+		[]condition{slow(s, 6*r.Float64(), nodes...), outage(s, nodes...)}[r.IntN(2)](&m)
+	}
+	return m
+}
+
+// simulateRenewal returns the time that a correct client needs, at most the budget, and the connections of its tries.
+// The client tries one more node after each switch time.
+func simulateRenewal(m Measurements, start time.Duration, nodeOfTry func(int) int) (needed time.Duration, tries []Connection) {
+	needed = lease.Budget()
+	for try := 0; time.Duration(try)*lease.switchTime() < needed; try++ {
+		c := Connection{start + time.Duration(try)*lease.switchTime(), nodeOfTry(try)}
+		tries = append(tries, c)
+		n := m.Nodes[c.Node]
+		if p := n.Probes[c.At/Interval]; !p.overlapsAny(n.Outages) {
+			needed = min(needed, p.To-start)
+		}
+	}
+	return needed, tries
+}
+
 func TestSlowestRenewalBoundsACorrectClient(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		m := measure()
-		for range 1 + r.IntN(6) {
-			from := 10 + 10*r.Float64()
-			nodes := r.Perm(3)[r.IntN(3):]
-			s := span(from, from+10*r.Float64())
-			[]condition{slow(s, 6*r.Float64(), nodes...), outage(s, nodes...)}[r.IntN(2)](&m)
-		}
+		m := randomFaults(r)
 		for start := 10 * time.Second; start < 25*time.Second; start += 3 * Interval {
-			needed := lease.Budget()
 			order := r.Perm(3)
-			for try := range 7 {
-				n := m.Nodes[order[try%3]]
-				if p := n.Probes[(start+time.Duration(try)*lease.switchTime())/Interval]; !p.overlapsAny(n.Outages) {
-					needed = min(needed, p.To-start)
-				}
-			}
+			needed, _ := simulateRenewal(m, start, func(try int) int { return order[try%3] })
 			if allowed := m.SlowestRenewal(lease, Span{start, start}); allowed < needed {
 				t.Fatalf("seed %d: a renewal at %v needs %v, but is allowed %v\n%s", seed, start, needed, allowed, m)
+			}
+		}
+	}
+}
+
+func TestSlowestRenewalBoundsACorrectClientBehindAnyBalancer(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		m := randomFaults(r)
+		for start := 10 * time.Second; start < 25*time.Second; start += 3 * Interval {
+			needed, tries := simulateRenewal(m, start, func(int) int { return r.IntN(3) })
+			m.Balanced = tries[1:] // the first try uses an old connection
+			if allowed := m.SlowestRenewal(lease, Span{start, start}); allowed < needed {
+				t.Fatalf("seed %d: a renewal with the tries %v needs %v, but is allowed %v\n%s", seed, tries, needed, allowed, m)
 			}
 		}
 	}

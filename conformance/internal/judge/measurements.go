@@ -23,6 +23,8 @@ func (s Span) Length() time.Duration { return s.To - s.From }
 
 func (s Span) String() string { return fmt.Sprintf("%.1f-%.1fs", s.From.Seconds(), s.To.Seconds()) }
 
+func (s Span) contains(at time.Duration) bool { return s.From <= at && at <= s.To }
+
 func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
 
 func (s Span) overlapsAny(others []Span) bool { return slices.ContainsFunc(others, s.overlaps) }
@@ -61,8 +63,9 @@ func (n Node) around(s Span) []Probe {
 }
 
 // slowest returns the longest response time of a request that was sent to any of the nodes in a span.
-func slowest(nodes []Node, sent Span) (longest time.Duration) {
-	for _, n := range nodes {
+func (m Measurements) slowest(nodes []int, sent Span) (longest time.Duration) {
+	for _, i := range nodes {
+		n := m.Nodes[i]
 		probes := n.around(sent)
 		for _, p := range probes {
 			longest = max(longest, p.responseTime())
@@ -74,13 +77,43 @@ func slowest(nodes []Node, sent Span) (longest time.Duration) {
 	return longest
 }
 
-// Measurements describe the conditions under which one driver ran.
+// Connection is a connection that a load balancer has forwarded to a node.
+type Connection struct {
+	At   time.Duration
+	Node int
+}
+
+func (c Connection) String() string { return fmt.Sprintf("node %d at %.1fs", c.Node, c.At.Seconds()) }
+
+// Measurements describe the conditions under which one client ran.
 type Measurements struct {
 	Nodes []Node
 	// Failovers are the periods in which the cluster may have had no leader, whether a fault or the load caused that.
 	Failovers []Span
 	// Stalls are the periods in which the driver or the suite, and thus the proxies, did not run. They do not overlap.
 	Stalls []Span
+	// Balanced are the client's connections through a load balancer. Unlike a client that has the addresses of all nodes,
+	// it cannot keep them away from a node that has failed.
+	Balanced []Connection
+}
+
+// balancedToOthers returns how many connections the load balancer forwarded in a span to other nodes than the given ones.
+func (m Measurements) balancedToOthers(nodes []int, s Span) (count int) {
+	for _, c := range m.Balanced {
+		if s.contains(c.At) && !slices.Contains(nodes, c.Node) {
+			count++
+		}
+	}
+	return count
+}
+
+// balancedToOutage reports whether the load balancer forwarded a connection in a span to a node that had an outage then,
+// or too soon afterwards for the client to have used the connection.
+func (m Measurements) balancedToOutage(s Span) bool {
+	return slices.ContainsFunc(m.Balanced, func(c Connection) bool {
+		firstUse := Span{c.At, c.At + Spare}
+		return s.contains(c.At) && firstUse.overlapsAny(m.Nodes[c.Node].Outages)
+	})
 }
 
 // stalled returns the total length of the stalls that overlap a span.

@@ -13,9 +13,14 @@ const Calm = 3 * time.Second
 // DefaultSeeds is the number of consecutive seeds that cover every theme and every kind of fault.
 const DefaultSeeds = 5
 
+// MinWindDown is the shortest wind-down, because a process needs time to stop on a busy machine.
+const MinWindDown = 1500 * time.Millisecond
+
 const (
 	holders  = 3
 	visitors = 2
+	// burstRounds is how often a burst repeats its three kinds of calls.
+	burstRounds = 8
 )
 
 // themes steer the faults toward the bounds of the contract, which independent faults would rarely come close to.
@@ -35,17 +40,25 @@ var themes = []struct {
 // Draw returns the schedule of a seed.
 func Draw(seed uint64) Schedule {
 	theme := themes[seed%uint64(len(themes))]
-	g := &generator{rand: rand.New(rand.NewPCG(seed, 0)), Schedule: Schedule{Theme: theme.name}}
+	g := &generator{
+		Schedule:  Schedule{Theme: theme.name},
+		rand:      rand.New(rand.NewPCG(seed, 0)),
+		minBudget: theme.minBudget,
+		maxBudget: theme.maxBudget,
+	}
 	theme.faults(g)
 	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.From, b.From) })
-	g.acquisitions(theme.minBudget, theme.maxBudget)
+	g.acquisitions()
 	g.strandings()
+	g.burst()
+	g.balancedAcquisitions()
 	return g.Schedule
 }
 
 type generator struct {
 	Schedule
-	rand *rand.Rand
+	rand                 *rand.Rand
+	minBudget, maxBudget float64 // of the theme
 }
 
 func (g *generator) between(low, high time.Duration) time.Duration {
@@ -144,40 +157,66 @@ func (g *generator) anyFaults() {
 	}
 }
 
-func (g *generator) acquisitions(minBudget, maxBudget float64) {
+func (g *generator) addAcquisition(a Acquisition) {
+	a.Budget = g.seconds(g.minBudget, g.maxBudget)
+	a.WindDown = oneOf(g, 0, g.between(MinWindDown, 4*time.Second), g.seconds(4, 6.5))
+	g.Acquisitions = append(g.Acquisitions, a)
+}
+
+func (g *generator) addHolder(a Acquisition) {
+	a.Role = Holder
+	a.Start = g.between(0, Calm*2/3)
+	a.Leave = g.End() - g.seconds(0, 1)
+	g.addAcquisition(a)
+}
+
+func (g *generator) addWaiter(a Acquisition) {
+	a.Role = Waiter
+	a.Start = g.between(0, Calm/3)
+	a.Leave = g.between(a.Unblock, g.End())
+	g.addAcquisition(a)
+}
+
+func (g *generator) acquisitions() {
 	end := g.End()
-	add := func(a Acquisition) {
-		a.Budget = g.seconds(minBudget, maxBudget)
-		// A process needs time to stop on a busy machine, so there are no very short wind-downs.
-		a.WindDown = oneOf(g, 0, g.seconds(1.5, 4), g.seconds(4, 6.5))
-		g.Acquisitions = append(g.Acquisitions, a)
-	}
 	for i := range holders { // the first has a client of its own at the leader
-		add(Acquisition{
-			Role: Holder, Node: g.rand.IntN(i + 1), SharesClient: i > 1 && oneOf(g, false, true),
-			Start: g.between(0, Calm*2/3), Leave: end - g.seconds(0, 1),
-		})
+		g.addHolder(Acquisition{Node: g.rand.IntN(i + 1), SharesClient: i > 1 && oneOf(g, false, true)})
 	}
 	for range visitors {
 		start := g.between(Calm, end*2/3)
 		unblock := min(end, start+g.seconds(-2, 8))
-		add(Acquisition{
+		g.addAcquisition(Acquisition{
 			Role: Visitor, Node: g.rand.IntN(Nodes), SharesClient: oneOf(g, false, true), Wait: oneOf(g, 0, g.seconds(0.5, 4), g.seconds(4, 10)),
 			Start: start, Unblock: unblock, Leave: g.between(unblock, end),
 		})
 	}
-	addWaiter := func(node int, unblock time.Duration) {
-		add(Acquisition{Role: Waiter, Node: node, Start: g.between(0, Calm/3), Unblock: unblock, Leave: g.between(unblock, end)})
+	g.addWaiter(Acquisition{Node: g.rand.IntN(Nodes), Unblock: g.between(Calm, end)})
+	if outages := g.outages(); len(outages) > 0 {
+		g.addWaitersAt(oneOf(g, outages...), oneOf(g, outages...), false)
 	}
-	// Waiters start at the nodes that fail. One gets its turn just after its node has failed.
-	outages := slices.DeleteFunc(slices.Clone(g.Faults), func(f Fault) bool { return f.Kind == Delay })
-	addWaiter(g.rand.IntN(Nodes), g.between(Calm, end))
-	if len(outages) > 0 {
-		first := oneOf(g, outages...)
-		other := oneOf(g, outages...)
-		addWaiter(first.Node, min(end, first.From+g.seconds(0.8, 1)))
-		addWaiter(other.Node, other.To)
+}
+
+func (g *generator) outages() []Fault {
+	return slices.DeleteFunc(slices.Clone(g.Faults), func(f Fault) bool { return f.Kind == Delay })
+}
+
+// addWaitersAt adds two waiters that start at the nodes of two outages. One gets its turn just after the first outage
+// has begun, and one when the other ends.
+func (g *generator) addWaitersAt(first, other Fault, balanced bool) {
+	g.addWaiter(Acquisition{Node: first.Node, Balanced: balanced, Unblock: min(g.End(), first.From+g.seconds(0.8, 1))})
+	g.addWaiter(Acquisition{Node: other.Node, Balanced: balanced, Unblock: other.To})
+}
+
+// balancedAcquisitions adds the clients behind a load balancer. They start at nodes that fail, if there are any.
+func (g *generator) balancedAcquisitions() {
+	outages := g.outages()
+	if len(outages) == 0 {
+		g.addHolder(Acquisition{Node: g.rand.IntN(Nodes), Balanced: true})
+		return
 	}
+	g.addHolder(Acquisition{Node: oneOf(g, outages...).Node, Balanced: true})
+	// A waiter leaves its node at the first outage, so only that one is certain to affect it.
+	g.addWaitersAt(outages[0], oneOf(g, outages...), true)
 }
 
 func (g *generator) strandings() {
@@ -188,4 +227,23 @@ func (g *generator) strandings() {
 	}
 	// A fast path accepts only a response that is slightly late.
 	g.Strandings = append(g.Strandings, Stranding{First, true, g.seconds(4, 4.5), g.seconds(0.14, 0.21)})
+
+	// This TTL leaves time for the shortest latency and the shortest wind-down.
+	ttl := g.seconds(7.5, 8)
+	g.Strandings = append(g.Strandings, Stranding{Overlapped, oneOf(g, false, true), ttl, g.between(ttl*4/10, ttl*6/10)})
+}
+
+// burst draws rounds of a call that gives up, one for a free lock and one for a busy lock. Even a short run of calls,
+// such as one batch or the burst of a driver that can afford only one round, then has all three kinds.
+func (g *generator) burst() {
+	// The latency exceeds the shortest time limit of a call, and is below the time after which a client tries another node.
+	g.Burst = Burst{Node: g.rand.IntN(Nodes), Latency: g.seconds(1.4, 1.7)}
+	for range burstRounds {
+		busyFirst := oneOf(g, false, true)
+		g.Burst.Calls = append(g.Burst.Calls,
+			Call{Busy: oneOf(g, false, true), GivesUp: true},
+			Call{Busy: busyFirst},
+			Call{Busy: !busyFirst},
+		)
+	}
 }

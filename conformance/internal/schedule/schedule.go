@@ -78,6 +78,7 @@ type Acquisition struct {
 	Role         Role
 	Node         int           // the client's first endpoint
 	SharesClient bool          // uses the client of the previous acquisition instead
+	Balanced     bool          // the client's only endpoint is a load balancer, which selects Node at first
 	Budget       time.Duration // of one renewal; each driver gets the TTL that results in it
 	WindDown     time.Duration // zero is the client's default
 	Wait         time.Duration // zero waits without limit
@@ -95,20 +96,49 @@ const (
 	First   Lease = "first"
 	Renewed Lease = "renewed"
 	Waited  Lease = "waited" // the first lease after a wait of more than a third of the TTL
+
+	// Overlapped is a renewed lease whose response arrives after the next renewal has started.
+	Overlapped Lease = "overlapped"
 )
 
 // Stranding is a holder that gets its lease in a late response, and whose further renewals never arrive. If it counts
-// the lease from that response, it overlaps with the next holder.
+// the lease from that response, or from a later renewal, it overlaps with the next holder.
 type Stranding struct {
 	Lease        Lease
 	Warm         bool // the client has been used before, which enables its fast path
 	TTL, Latency time.Duration
 }
 
-// Schedule is the input of one run. The strandings come first, and all times count from their end.
+// Call is one acquire of a [Burst], for a lock of its own.
+type Call struct {
+	Busy    bool // another client holds the lock
+	GivesUp bool // before the response arrives
+}
+
+func (c Call) String() string {
+	text := "free"
+	if c.Busy {
+		text = "busy"
+	}
+	if c.GivesUp {
+		text += "(gives up)"
+	}
+	return text
+}
+
+// Burst is a number of concurrent acquires by one client, some of which give up while the responses are delayed. If the
+// client then assigns a result to the wrong call, it enters the block of a busy lock.
+type Burst struct {
+	Node    int // the client's first endpoint
+	Latency time.Duration
+	Calls   []Call
+}
+
+// Schedule is the input of one run. The strandings and the burst come first, and all times count from their end.
 type Schedule struct {
 	Theme        string
 	Strandings   []Stranding
+	Burst        Burst
 	Faults       []Fault
 	Acquisitions []Acquisition
 }
@@ -127,6 +157,7 @@ func (s Schedule) String() string {
 	for i, stranding := range s.Strandings {
 		fmt.Fprintf(&b, "stranded-%d: %+v\n", i, stranding)
 	}
+	fmt.Fprintf(&b, "burst: %+v\n", s.Burst)
 	for i, a := range s.Acquisitions {
 		fmt.Fprintf(&b, "%s-%d: %+v\n", a.Role, i, a)
 	}
