@@ -40,8 +40,9 @@ func (t test) invocation(semanode string) invocation {
 	case "go":
 		return goTest(t.place, t.name)
 	case "conformance":
+		// A run that fails because it could judge too few cases has not caught the mutation.
 		return goTest("./conformance", "TestConformance/"+t.name+"/"+t.place,
-			"-drivers", t.place, "-python", python, "-semanode", semanode)
+			"-drivers", t.place, "-python", python, "-semanode", semanode, "-min-judged=0")
 	case "pytest":
 		id := t.place + "::" + t.name
 		return invocation{
