@@ -49,8 +49,12 @@ func (s *scene) newClientIn(d *driver.Driver) *client {
 }
 
 func (s *scene) open(d *driver.Driver, endpoints []string) *client {
+	return s.openWithToken(d, endpoints, "")
+}
+
+func (s *scene) openWithToken(d *driver.Driver, endpoints []string, accessToken string) *client {
 	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
-	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: endpoints}))
+	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: endpoints, AccessToken: accessToken}))
 	return c
 }
 
@@ -104,6 +108,22 @@ func (c *client) acquire(name string, opts options) *acquisition {
 	a.send = func(op protocol.Op) { s.must(c.driver.Send(protocol.Command{Op: op, ID: id})) }
 	s.must(c.driver.Acquire(cmd, a.record))
 	return a
+}
+
+// hold acquires free locks whose names start with the prefix, and waits until it has all of them.
+func (c *client) hold(prefix string, count int, ttl time.Duration) []*acquisition {
+	opts := options{ttl: ttl, tryOnce: true, checkEvery: 500 * time.Millisecond}
+	if c.scene.config.WindsDown {
+		opts.windDown = time.Second // leaves about the same renewal budget as the other clients have
+	}
+	locks := make([]*acquisition, count)
+	for i := range locks {
+		locks[i] = c.acquire(c.scene.uniqueID(prefix), opts)
+	}
+	for _, a := range locks {
+		a.awaitAcquired()
+	}
+	return locks
 }
 
 // burstSize returns the number of acquisitions in a burst.

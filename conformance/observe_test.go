@@ -95,10 +95,24 @@ func (s *scene) requireQueue(period time.Duration, waiters ...*acquisition) {
 	}
 }
 
-// awaitHit waits until a network fault has affected traffic.
-func (s *scene) awaitHit(fault *proxy.Injection) {
+// anyHit reports whether any of the network faults has affected traffic.
+func anyHit(faults []*proxy.Injection) bool {
+	return slices.ContainsFunc(faults, func(f *proxy.Injection) bool { return f.Hits() > 0 })
+}
+
+// watchRequests returns a function that reports whether a request with the text has since reached any of the nodes.
+func watchRequests(text string, at ...*nodes.Node) (seen func() bool) {
+	var counters []*proxy.Injection
+	for _, n := range at {
+		counters = append(counters, n.Proxy.Inject(proxy.Fault{Requests: proxy.Delay, Latency: 0, Containing: text}))
+	}
+	return func() bool { return anyHit(counters) }
+}
+
+// awaitHit waits until any of the network faults has affected traffic.
+func (s *scene) awaitHit(faults ...*proxy.Injection) {
 	s.eventually(func(context.Context) error {
-		if fault.Hits() == 0 {
+		if !anyHit(faults) {
 			return errors.New("the network fault has not affected any traffic")
 		}
 		return nil

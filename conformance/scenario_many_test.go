@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
@@ -51,6 +52,42 @@ func manyLocks(s *scene) {
 	}
 }
 
+// shortFaultOfManyRenewals: a client keeps all of its many locks although the renewals that it sends during a short time
+// hang. If it sends batches, only those hang, as if a proxy blocked them. It then has more locks than it can renew singly.
+func shortFaultOfManyRenewals(s *scene) {
+	const (
+		name      = "many"
+		ttl       = 12 * time.Second
+		faultTime = 2500 * time.Millisecond
+		latency   = 400 * time.Millisecond // below the switch time
+	)
+	batches := s.driver.Supports(protocol.FeatureBatch)
+	if batches {
+		s.must(s.driver.LimitOpenFiles(64)) // leaves the client few connections for single renewals
+	}
+	c := s.newClient()
+	count := c.burstSize()
+	hang := proxy.Fault{Requests: proxy.Stall, Containing: name}
+	if batches {
+		count = 120
+		hang.Containing = "POST /v1/batch"
+	}
+	c.acquire(job, options{}).release() // lets the client detect what the nodes support
+	locks := c.hold(name, count, ttl)
+	stalls := s.measureStalls()
+
+	s.network().Inject(proxy.Fault{Responses: proxy.Delay, Latency: latency})
+	faultEnd := sync.OnceValue(func() time.Time { return time.Now().Add(faultTime) })
+	hang.Spare = func([]byte) bool { return time.Now().After(faultEnd()) }
+	s.awaitHit(s.network().Inject(hang))
+	s.sleep(time.Until(faultEnd()))
+	s.network().Disconnect() // as a proxy does that gives up
+	stalls.requireRenewed(locks...)
+
+	s.network().Heal()
+	stalls.releaseKept(locks...)
+}
+
 // stallResults stalls the responses of all nodes that contain a text or, if the client sends batches, their results.
 // lose waits until a response is stalled or none can follow, and then drops all connections.
 func (s *scene) stallResults(containing string) (lose func(over func() bool)) {
@@ -63,7 +100,7 @@ func (s *scene) stallResults(containing string) (lose func(over func() bool)) {
 	}
 	return func(over func() bool) {
 		s.eventually(func(context.Context) error {
-			if !over() && !slices.ContainsFunc(faults, func(f *proxy.Injection) bool { return f.Hits() > 0 }) {
+			if !over() && !anyHit(faults) {
 				return errors.New("no response was stalled, or the client sends no batches although its driver has that feature")
 			}
 			return nil
@@ -77,12 +114,17 @@ func (s *scene) stallResults(containing string) (lose func(over func() bool)) {
 
 // awaitAllRenewed is like [acquisition.awaitRenewed] for each lock, but polls only one at a time.
 func (s *scene) awaitAllRenewed(locks []*acquisition) {
-	marker := s.rival(job).awaitAcquired()
-	now := s.lockState(job).Holders[0].RenewedAt // by the cluster's clock
-	marker.release()
+	now := s.clusterTime()
 	for _, a := range locks {
 		s.awaitLock(a.Name, "a renewal by "+a.ID, func(l nodes.Lock) bool {
 			return len(l.Holders) == 1 && l.Holders[0].Token == a.token() && l.Holders[0].RenewedAt.After(now)
 		})
 	}
+}
+
+// clusterTime reads the cluster's clock.
+func (s *scene) clusterTime() time.Time {
+	marker := s.rival("clock").awaitAcquired()
+	defer marker.release()
+	return s.lockState(marker.Name).Holders[0].RenewedAt
 }

@@ -4,11 +4,14 @@ package conformance
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/internal/network/proxy"
 )
 
 const (
@@ -37,13 +40,84 @@ func nodeFailure(inject func(*nodes.Cluster, context.Context) error) func(*scene
 	}
 }
 
-// queueAtTarget returns a holder, and a waiter whose request is pending at the target, so that a fault cannot miss it.
+// followerSlowThenPaused: a waiter keeps its queue position if its node slows down before it freezes. A client must not
+// extend its patience with the slow node beyond the time for which the cluster keeps the position.
+func followerSlowThenPaused(s *scene) {
+	// Each step is small enough that the responses never pause for as long as a waiter tolerates.
+	steps := []struct{ latency, duration time.Duration }{
+		{800 * time.Millisecond, 1500 * time.Millisecond},
+		{1800 * time.Millisecond, 2900 * time.Millisecond},
+		{3400 * time.Millisecond, 4500 * time.Millisecond},
+	}
+	blocker, first := s.queueAtTarget()
+	second := s.rival(job).awaitQueued()
+	stalls := s.measureStalls()
+	moved := s.watchForMove()
+
+	var faults []*proxy.Injection
+	for _, step := range steps {
+		faults = append(faults, s.network().Inject(proxy.Fault{Responses: proxy.Delay, Latency: step.latency}))
+		s.sleep(step.duration)
+	}
+	s.awaitHit(faults...)
+	s.must(s.cluster.Pause(s.ctx))
+
+	stalls.requireServedFirst(moved, blocker, first, second)
+}
+
+// followerCannotForward: a waiter keeps its queue position if its node receives the leader's heartbeats, but cannot
+// reach the leader. That node must not report a leader to probes.
+func followerCannotForward(s *scene) {
+	blocker, first := s.queueAtTarget()
+	second := s.rival(job).awaitQueued()
+	stalls := s.measureStalls()
+	moved := s.watchForMove()
+
+	s.awaitHit(s.cluster.BlockForwarding()...)
+
+	stalls.requireServedFirst(moved, blocker, first, second)
+	s.eventually(func(ctx context.Context) error {
+		reports, err := s.cluster.Target().ReportsLeader(ctx)
+		if reports {
+			return errors.New("a follower that cannot forward still reports a leader to probes")
+		}
+		return err
+	})
+}
+
+// watchForMove returns a function that reports whether a marked acquire has since reached another node than the target.
+func (s *scene) watchForMove() (moved func() bool) {
+	return watchRequests(marked, s.cluster.Nodes()[1:]...)
+}
+
+// requireServedFirst requires that the first waiter keeps its position until it has moved to a working node, and that it
+// gets the lock before the second.
+func (m *stallMeter) requireServedFirst(moved func() bool, blocker, first, second *acquisition) {
+	s := m.scene
+	want := []nodes.Waiter{{Owner: first.Owner}, {Owner: second.Owner}}
+	inOrder := func(l nodes.Lock) bool {
+		if !slices.Equal(l.Queue, want) {
+			first.exemptFromFIFO() // the meter judges this failure
+			m.failf("%s lost its queue position: the queue is %v, want %v", first.ID, l.Queue, want)
+		}
+		return true
+	}
+	s.awaitLock(job, first.ID+" at a working node", func(l nodes.Lock) bool { return inOrder(l) && moved() })
+	s.sleep(time.Second) // the request is on its way to the leader
+	s.awaitLock(job, "the same queue", inOrder)
+
+	blocker.release()
+	first.release()
+	second.release()
+}
+
+// queueAtTarget returns a holder, and a marked waiter whose request is pending at the target, so that a fault cannot miss it.
 // A client rightly leaves a first endpoint that is slow to respond, so a busy machine may need several clients.
 func (s *scene) queueAtTarget() (blocker, waiter *acquisition) {
 	const timeToArrive = 3 * time.Second // a client may send a short request before the one that waits
 	s.eventually(func(ctx context.Context) error {
 		blocker = s.rival(job).awaitAcquired()
-		waiter = s.newClient().acquire(job, options{}).awaitQueued()
+		waiter = s.newClient().acquire(job, options{owner: marked}).awaitQueued()
 		ctx, cancel := context.WithTimeout(ctx, timeToArrive)
 		defer cancel()
 		err := poll.Until(ctx, func(ctx context.Context) error {

@@ -16,6 +16,8 @@ type scenario struct {
 	run  func(*scene)
 	// target is the role of the node that faults apply to, in a cluster of three. If empty, the cluster has one node.
 	target nodes.Role
+	// cluster has the optional features of the cluster, such as a load balancer.
+	cluster nodes.Config
 	// requires lists the features without which the scenario is skipped.
 	requires features
 	// expectedFailure describes a known bug that makes the scenario fail. Such a failure is reported as a skip.
@@ -24,18 +26,34 @@ type scenario struct {
 
 type features = []protocol.Feature
 
+var (
+	balanced = nodes.Config{Balanced: true}
+	proxied  = nodes.Config{HTTPProxies: true}
+	guarded  = nodes.Config{AccessTokens: []string{tokenRejectedByOne, tokenRejectedByAll}}
+)
+
 // scenarios lists the slowest first, so that the others run while those wait.
 var scenarios = []scenario{
 	{name: "Certificates", run: certificates, requires: features{protocol.FeatureTLS}},
 	{name: "SlowRenewals", run: slowRenewals},
 	{name: "FullNode", run: fullNode},
 	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},
+	{name: "FollowerSlowThenPaused", run: followerSlowThenPaused, target: nodes.Follower},
 	{name: "LeaderCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Leader},
 	{name: "FollowerCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Follower},
 	{name: "LeaderPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Leader},
 	{name: "FollowerPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Follower},
 	{name: "LeaderKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Leader},
 	{name: "FollowerKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Follower},
+	{name: "BalancedStandby", run: balancedStandby, target: nodes.Follower, cluster: nodes.Config{Balanced: true, Metrics: true}},
+	{name: "BufferedStandby", run: bufferedStandby, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
+	{name: "RejectedToken", run: rejectedToken, target: nodes.Leader, cluster: guarded, requires: features{protocol.FeatureAccessToken}},
+	{name: "ForeignRenewal", run: foreignRenewal(1), cluster: proxied},
+	{name: "ForeignRenewalInBatch", run: foreignRenewal(locksForBatches), cluster: proxied, requires: features{protocol.FeatureBatch}},
+	{name: "ShortFaultOfManyRenewals", run: shortFaultOfManyRenewals},
+	{name: "BalancedFollowerPaused", run: balancedFollowerPaused(false), target: nodes.Follower, cluster: balanced},
+	{name: "BalancedRetryAtPausedFollower", run: balancedFollowerPaused(true), target: nodes.Follower, cluster: balanced},
+	{name: "FollowerCannotForward", run: followerCannotForward, target: nodes.Follower},
 	{name: "RecreatedCluster", run: recreatedCluster},
 	{name: "RestoredCluster", run: restoredCluster},
 	{name: "DeadPooledConnections", run: deadPooledConnections},
@@ -74,6 +92,7 @@ var scenarios = []scenario{
 	{name: "DuplicatedWait", run: duplicatedAcquire(options{})},
 	{name: "DuplicatedTry", run: duplicatedAcquire(options{tryOnce: true})},
 	{name: "DuplicatedResponse", run: duplicatedResponse},
+	{name: "ForeignGrant", run: foreignGrant, cluster: proxied},
 	{name: "ReplayedRequests", run: replayedRequests},
 
 	{name: "CancelAtRandom", run: cancelAtRandom(0), requires: features{protocol.FeatureCancel}},
@@ -102,6 +121,8 @@ const (
 	longTTL = time.Hour
 	// shortTTL is for locks that a scenario lets expire.
 	shortTTL = 4 * time.Second
+	// renewalTTL is for locks that must survive a fault of their renewals. A [stallMeter] judges their loss.
+	renewalTTL = 9 * time.Second
 )
 
 // job is the name of the lock in scenarios that need only one.

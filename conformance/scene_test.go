@@ -61,7 +61,7 @@ func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
 			t.Skipf("not applicable: the driver lacks the feature %q (see README.md)", feature)
 		}
 	}
-	if err := s.try(func() { s.startCluster(sc.target) }); err != nil {
+	if err := s.try(func() { s.startCluster(sc) }); err != nil {
 		t.Fatal(err)
 	}
 
@@ -69,7 +69,11 @@ func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
 		sc.run(s)
 		s.checkNoLeaks()
 	})
-	err = errors.Join(err, s.checkHistory())
+	historyErr := s.checkHistory()
+	if errors.Is(err, errNotJudged) && historyErr == nil {
+		t.Skip(err)
+	}
+	err = errors.Join(err, historyErr)
 	switch bug := sc.expectedFailure; {
 	case bug != "" && err != nil:
 		t.Skipf("expected failure: %s\n%v", bug, err)
@@ -80,14 +84,18 @@ func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
 	}
 }
 
-func (s *scene) startCluster(target nodes.Role) {
-	config := nodes.Config{Semanode: s.semanode, Dir: s.dir, Size: 1, RejectHTTP2: s.config.RejectHTTP2}
-	if target != "" {
+func (s *scene) startCluster(sc scenario) {
+	config := sc.cluster
+	config.Semanode = s.semanode
+	config.Dir = s.dir
+	config.RejectHTTP2 = s.config.RejectHTTP2
+	config.Size = 1
+	if sc.target != "" {
 		config.Size = 3
 	}
 	s.cluster = s.startClusterWith(config)
-	if target != "" {
-		s.must(s.cluster.SelectTarget(s.ctx, target))
+	if sc.target != "" {
+		s.must(s.cluster.SelectTarget(s.ctx, sc.target))
 	}
 }
 

@@ -37,8 +37,9 @@ type Command struct {
 	ID     string `json:"id,omitempty"`     // acquire, release, cancel: identifies the acquisition
 	Client string `json:"client,omitempty"` // open, copy: the new client; acquire, watch: the client to use
 
-	Endpoints []string `json:"endpoints,omitempty"` // open
-	From      string   `json:"from,omitempty"`      // copy: the original client
+	Endpoints   []string `json:"endpoints,omitempty"`   // open
+	AccessToken string   `json:"accessToken,omitempty"` // open; requires FeatureAccessToken
+	From        string   `json:"from,omitempty"`        // copy: the original client
 
 	CA         string `json:"ca,omitempty"`         // open: the path of a CA file, which enables TLS; requires FeatureTLS
 	ServerName string `json:"serverName,omitempty"` // open: the name to verify instead of the endpoint's host
@@ -149,24 +150,25 @@ type Feature string
 
 // The features.
 const (
-	FeatureInProcess  Feature = "in-process"  // the block can check the lock, or is stopped in time even if the client is paused
-	FeatureCancel     Feature = "cancel"      // a pending acquire can be interrupted
-	FeatureSlew       Feature = "slew"        // the driver can slew the clock that the client reads
-	FeatureCopy       Feature = "copy"        // a client can be copied
-	FeatureShare      Feature = "share"       // concurrent blocks can share a lock object
-	FeatureCutoff     Feature = "cutoff"      // the client supports a maximum hold time and reports revocations
-	FeatureMulti      Feature = "multi"       // the client supports multi-locks
-	FeaturePool       Feature = "pool"        // the client can acquire any one member of a pool
-	FeaturePatientTry Feature = "patient-try" // a single try has no time limit while no node responds
-	FeatureWatch      Feature = "watch"       // a watch can be closed while the program continues
-	FeatureBurst      Feature = "burst"       // dozens of concurrent acquisitions are cheap
-	FeatureBatch      Feature = "batch"       // concurrent calls share requests to /v1/batch
-	FeatureOrdered    Feature = "ordered"     // acquires reach the client in the order of their commands
-	FeatureBlocks     Feature = "blocks"      // the block variants and the shutdown command
-	FeaturePing       Feature = "ping"        // the ping command
-	FeatureTLS        Feature = "tls"         // the TLS settings of the open command
-	FeatureWindDown   Feature = "wind-down"   // the client can report a loss early
-	FeaturePromptLoss Feature = "prompt-loss" // after a loss, a block's result does not wait for a slow release
+	FeatureInProcess   Feature = "in-process"   // the block can check the lock, or is stopped in time even if the client is paused
+	FeatureCancel      Feature = "cancel"       // a pending acquire can be interrupted
+	FeatureSlew        Feature = "slew"         // the driver can slew the clock that the client reads
+	FeatureCopy        Feature = "copy"         // a client can be copied
+	FeatureShare       Feature = "share"        // concurrent blocks can share a lock object
+	FeatureCutoff      Feature = "cutoff"       // the client supports a maximum hold time and reports revocations
+	FeatureMulti       Feature = "multi"        // the client supports multi-locks
+	FeaturePool        Feature = "pool"         // the client can acquire any one member of a pool
+	FeaturePatientTry  Feature = "patient-try"  // a single try has no time limit while no node responds
+	FeatureWatch       Feature = "watch"        // a watch can be closed while the program continues
+	FeatureBurst       Feature = "burst"        // dozens of concurrent acquisitions are cheap
+	FeatureBatch       Feature = "batch"        // concurrent calls share requests to /v1/batch
+	FeatureOrdered     Feature = "ordered"      // acquires reach the client in the order of their commands
+	FeatureBlocks      Feature = "blocks"       // the block variants and the shutdown command
+	FeaturePing        Feature = "ping"         // the ping command
+	FeatureTLS         Feature = "tls"          // the TLS settings of the open command
+	FeatureAccessToken Feature = "access-token" // the access token of the open command
+	FeatureWindDown    Feature = "wind-down"    // the client can report a loss early
+	FeaturePromptLoss  Feature = "prompt-loss"  // after a loss, a block's result does not wait for a slow release
 )
 
 // WarningsEnv is set for a driver that must copy its client's warnings to standard error. Others may do so too.

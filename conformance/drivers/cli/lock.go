@@ -36,6 +36,9 @@ func (cli) Close() error { return nil }
 func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 	var stderr strings.Builder
 	cmd := exec.Command(c.semanode, c.args(a.Command)...)
+	if c.open.AccessToken != "" {
+		cmd.Env = append(os.Environ(), "SEMANODE_AUTH_TOKEN="+c.open.AccessToken)
+	}
 	cmd.Stderr = &stderr
 	if c.warnings {
 		cmd.Stderr = io.MultiWriter(&stderr, os.Stderr)

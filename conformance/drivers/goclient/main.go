@@ -26,7 +26,7 @@ func main() {
 		Features: []protocol.Feature{
 			protocol.FeatureInProcess, protocol.FeatureCancel, protocol.FeatureCutoff, protocol.FeatureMulti,
 			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeaturePatientTry,
-			protocol.FeatureTLS,
+			protocol.FeatureTLS, protocol.FeatureAccessToken,
 		},
 		Open: func(open protocol.Command) (protocol.Client, error) {
 			c, err := newClient(open)
@@ -45,7 +45,7 @@ func main() {
 }
 
 func newClient(open protocol.Command) (*client.Client, error) {
-	config := client.Config{Endpoints: open.Endpoints}
+	config := client.Config{Endpoints: open.Endpoints, Token: open.AccessToken}
 	if open.CA != "" {
 		files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: open.CA})
 		if err != nil {

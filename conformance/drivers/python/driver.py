@@ -18,7 +18,7 @@ class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
     features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
-    features += ("ping", "tls")
+    features += ("ping", "tls", "access-token")
     if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
         features += ("batch",)
     if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
@@ -116,7 +116,7 @@ class Driver(abc.ABC):
 
 def _open(command: Command) -> semanode.Client:
     os.environ["SEMANODE_TLS_SERVER_NAME"] = command.get("serverName", "")  # the client has no argument for it
-    return semanode.Client(command["endpoints"], ca=command.get("ca"))
+    return semanode.Client(command["endpoints"], ca=command.get("ca"), token=command.get("accessToken"))
 
 
 def _copy(client: semanode.Client) -> semanode.Client:

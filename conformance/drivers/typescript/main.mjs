@@ -11,6 +11,7 @@ const semanode = await import(pathToFileURL(process.argv[2]).href);
 /**
  * @typedef {InstanceType<typeof semanode.Client>} Client
  * @typedef {import("../../../typescript/dist/index.js").Lock} Lock
+ * @typedef {{ endpoints: string[], ca?: string, serverName?: string, token?: string }} ClientOptions
  * @typedef {object} Acquire The fields of an acquire command. Durations are in microseconds.
  * @property {string} id
  * @property {string} name
@@ -41,6 +42,7 @@ const FEATURES = [
   "ping",
   "wind-down",
   "tls",
+  "access-token",
 ];
 /** Milliseconds between two checks of a held lock, by default. */
 const CHECK_INTERVAL = 10;
@@ -203,10 +205,18 @@ class Acquisition {
   }
 }
 
-/** @type {Record<string, { client: Client, endpoints: string[] }>} */
+/** @type {Record<string, { client: Client, options: ClientOptions }>} */
 const clients = {};
 /** @type {Record<string, Acquisition>} */
 const acquisitions = {};
+
+/**
+ * @param {string} id
+ * @param {ClientOptions} options
+ */
+function open(id, options) {
+  clients[id] = { client: new semanode.Client(options), options };
+}
 
 async function shutDown() {
   await Promise.all(Object.values(clients).map(({ client }) => client.close({ wait: Number.POSITIVE_INFINITY })));
@@ -219,13 +229,16 @@ for await (const line of createInterface({ input: process.stdin })) {
   const command = JSON.parse(line);
   switch (command.op) {
     case "open":
-    case "copy": {
-      // A program copies a client by passing the same options again.
-      const { endpoints } = command.op === "copy" ? clients[command.from] : command;
-      const { ca, serverName } = command;
-      clients[command.client] = { client: new semanode.Client({ endpoints, ca, serverName }), endpoints };
+      open(command.client, {
+        endpoints: command.endpoints,
+        ca: command.ca,
+        serverName: command.serverName,
+        token: command.accessToken,
+      });
       break;
-    }
+    case "copy":
+      open(command.client, clients[command.from].options); // a program copies a client by passing the same options
+      break;
     case "acquire":
       acquisitions[command.id] = new Acquisition();
       void acquisitions[command.id].run(clients[command.client].client, command);

@@ -80,6 +80,12 @@ func (n *Node) Acquire(ctx context.Context, name, owner string) (uint64, error) 
 	}
 }
 
+// Grant acquires a free lock with a TTL of one hour, and returns the body of the response.
+func (n *Node) Grant(ctx context.Context, name, owner string) (body json.RawMessage, err error) {
+	err = n.call(ctx, "acquire", fields{"name": name, "owner": owner, "timeout": "1h"}, &body)
+	return body, err
+}
+
 // Abandon acquires a free lock with the shortest TTL, and never renews or releases it.
 func (n *Node) Abandon(ctx context.Context, name, owner string) error {
 	return n.call(ctx, "acquire", fields{"name": name, "owner": owner, "timeout": "100ms"}, new(struct{}))
@@ -87,7 +93,7 @@ func (n *Node) Abandon(ctx context.Context, name, owner string) error {
 
 // RenewThroughProxy renews a lock once. Unlike all other calls, it is subject to the faults of the client under test.
 func (n *Node) RenewThroughProxy(ctx context.Context, name string, token uint64) error {
-	return n.callAt(ctx, n.Proxy.Addr(), "touch", fields{"name": name, "token": strconv.FormatUint(token, 10)}, nil)
+	return n.callAt(ctx, n.Proxy.Addr(), n.suiteToken, "touch", fields{"name": name, "token": strconv.FormatUint(token, 10)}, nil)
 }
 
 // Release releases a lock. It retries across leader changes, and succeeds if the lock is no longer held.
@@ -149,14 +155,28 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	return status, err
 }
 
+// ReportsLeader reports whether the node's response to a waiter's probe names a leader.
+func (n *Node) ReportsLeader(ctx context.Context) (bool, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.clientAddr+"/v1/get?stale&name=ready", nil)
+	if err != nil {
+		return false, err
+	}
+	resp, err := n.transport.RoundTrip(req)
+	if err != nil {
+		return false, fmt.Errorf("probe %s: %w", n.ID, err)
+	}
+	defer resp.Body.Close()
+	return resp.Header.Get("Sema-Leader") != "none", nil
+}
+
 type fields map[string]any
 
 // call sends one HTTP request directly to the node, bypassing its proxy. It is a GET if request is nil.
 func (n *Node) call(ctx context.Context, path string, request fields, response any) error {
-	return n.callAt(ctx, n.clientAddr, path, request, response)
+	return n.callAt(ctx, n.clientAddr, n.suiteToken, path, request, response)
 }
 
-func (n *Node) callAt(ctx context.Context, addr, path string, request fields, response any) error {
+func (n *Node) callAt(ctx context.Context, addr, accessToken, path string, request fields, response any) error {
 	method := http.MethodGet
 	body := []byte(nil)
 	if request != nil {
@@ -166,6 +186,9 @@ func (n *Node) callAt(ctx context.Context, addr, path string, request fields, re
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
 		return err
+	}
+	if accessToken != "" {
+		req.Header.Set("Authorization", "Bearer "+accessToken)
 	}
 	resp, err := n.transport.RoundTrip(req)
 	if err != nil {

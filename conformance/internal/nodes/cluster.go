@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/semanode/sema/conformance/internal/httpproxy"
 	"github.com/semanode/sema/conformance/internal/poll"
 	"github.com/semanode/sema/conformance/internal/proc"
 	"github.com/semanode/sema/internal/network/loopback"
@@ -39,6 +40,12 @@ type Config struct {
 	// Balanced puts a [Balancer] in front of the nodes. It is the only endpoint, and every node advertises its address,
 	// so that a leader hint cannot lead around it.
 	Balanced bool
+	// HTTPProxies puts a reverse proxy between each node and its proxy for the client under test.
+	HTTPProxies bool
+	// Metrics makes the nodes serve their metrics, which [Cluster.Commands] requires.
+	Metrics bool
+	// AccessTokens, if not empty, turns on access control. Each node accepts these tokens, and one for the suite.
+	AccessTokens []string
 	// Backup is the path of a backup from which to restore the nodes. If it is empty, they start without data.
 	Backup string
 }
@@ -55,14 +62,22 @@ type Node struct {
 	ID string
 	// Proxy carries all traffic between this node and the client under test.
 	Proxy *proxy.Proxy
+	// HTTPProxy is between Proxy and the node. It is nil unless [Config.HTTPProxies] is set.
+	HTTPProxy *httpproxy.Proxy
 
 	clientAddr, raftAddr string // behind the proxies
 	advertised           string // the address in leader hints
+	metricsAddr          string
 	raftProxy            *proxy.Proxy
 	args                 []string // the command line
 	logPath              string
 	process              *proc.Process
 	transport            http.Transport
+
+	// These are empty without access control.
+	accessPath   string
+	suiteToken   string
+	clientTokens []string
 }
 
 // Start starts a cluster and waits until it grants locks. The caller must call Close, unless there is an error.
@@ -81,7 +96,7 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 		n := &Node{ID: fmt.Sprint("n", i+1), clientAddr: loopback.FreeAddr(), raftAddr: loopback.FreeAddr()}
 		n.transport.MaxIdleConnsPerHost = maxIdleConns
 		c.nodes = append(c.nodes, n)
-		if err := n.listen(); err != nil {
+		if err := n.listen(cfg); err != nil {
 			return err
 		}
 		if cfg.RejectHTTP2 {
@@ -134,8 +149,15 @@ func (c *Cluster) checkAdvertised(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) listen() (err error) {
-	if n.Proxy, err = proxy.ListenAndRecord(loopback.FreeAddr(), n.clientAddr); err != nil {
+func (n *Node) listen(cfg Config) (err error) {
+	target := n.clientAddr
+	if cfg.HTTPProxies {
+		if n.HTTPProxy, err = httpproxy.Listen(loopback.FreeAddr(), n.clientAddr); err != nil {
+			return err
+		}
+		target = n.HTTPProxy.Addr()
+	}
+	if n.Proxy, err = proxy.ListenAndRecord(loopback.FreeAddr(), target); err != nil {
 		return err
 	}
 	n.raftProxy, err = proxy.Listen(loopback.FreeAddr(), func(ctx context.Context) (net.Conn, error) {
@@ -160,6 +182,19 @@ func (n *Node) start(ctx context.Context, cfg Config, peers []string) error {
 		"--max-memory", cmp.Or(cfg.MaxMemory, "64MB"),
 	}
 	n.args = append(n.args, member...)
+	if cfg.Metrics {
+		n.metricsAddr = loopback.FreeAddr()
+		n.args = append(n.args, "--metrics-addr", n.metricsAddr)
+	}
+	if len(cfg.AccessTokens) > 0 {
+		n.accessPath = filepath.Join(cfg.Dir, n.ID+".yaml")
+		n.suiteToken = NewAccessToken()
+		n.clientTokens = slices.Clone(cfg.AccessTokens)
+		if err := n.writeAccessFile(); err != nil {
+			return err
+		}
+		n.args = append(n.args, "--access-file", n.accessPath)
+	}
 	return n.run()
 }
 
@@ -181,6 +216,9 @@ func (c *Cluster) Close() {
 			if p != nil {
 				p.Close()
 			}
+		}
+		if n.HTTPProxy != nil {
+			n.HTTPProxy.Close()
 		}
 		n.transport.CloseIdleConnections()
 	}

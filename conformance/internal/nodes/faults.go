@@ -38,6 +38,18 @@ func (c *Cluster) CutOff(ctx context.Context) error {
 	})
 }
 
+// BlockForwarding stalls the connections that the target opens to its peers. Those that the leader opens to it still
+// work, so a follower receives heartbeats but cannot forward. It returns the fault at each peer.
+func (c *Cluster) BlockForwarding() (injections []*proxy.Injection) {
+	fault := proxy.Fault{Requests: proxy.Stall, Responses: proxy.Stall, Conn: c.Target().process.Dialed}
+	for _, peer := range c.nodes[1:] {
+		in := peer.raftProxy.Inject(fault)
+		in.Disconnect() // the leader notices at once, which leaves a waiter the least time to move
+		injections = append(injections, in)
+	}
+	return injections
+}
+
 // The following faults apply to any node, and return a function that ends them. On one node, they must not overlap.
 
 // Crash kills the node with SIGKILL. Until the restart, its proxies close each new connection at once.

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/semanode/sema/conformance/internal/poll"
 )
 
@@ -80,5 +82,10 @@ func (p *Process) Pause(ctx context.Context) error {
 
 // Resume continues a paused process.
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
+
+// LimitOpenFiles lowers the process's limit on open files.
+func (p *Process) LimitOpenFiles(limit uint64) error {
+	return unix.Prlimit(p.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: limit}, nil)
+}
 
 func (p *Process) signal(sig syscall.Signal) error { return syscall.Kill(-p.cmd.Process.Pid, sig) }

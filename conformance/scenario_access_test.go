@@ -1,0 +1,55 @@
+//go:build linux
+
+package conformance
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+var (
+	tokenRejectedByOne = nodes.NewAccessToken()
+	tokenRejectedByAll = nodes.NewAccessToken()
+)
+
+// rejectedToken: a holder keeps its lock if its node rejects its access token while the others accept it, as happens while
+// a new access file is distributed. That node is the leader, so that hints lead back to it. A holder whose token all nodes
+// reject reports the loss.
+func rejectedToken(s *scene) {
+	stalls := s.measureStalls()
+	holder := s.holdAtTarget(tokenRejectedByOne)
+	locked := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold("locked-out", 1, renewalTTL)[0]
+
+	all := s.cluster.Nodes()
+	s.concurrently(
+		func() { s.must(all[0].RejectTokens(s.ctx, tokenRejectedByOne, tokenRejectedByAll)) },
+		func() { s.must(all[1].RejectTokens(s.ctx, tokenRejectedByAll)) },
+		func() { s.must(all[2].RejectTokens(s.ctx, tokenRejectedByAll)) },
+	)
+	rival := s.rival(locked.Name)
+	stalls.requireRenewed(holder)
+	stalls.requireRenewed(holder)
+
+	rival.awaitAcquired()
+	locked.awaitLost().leave().awaitOutcome(protocol.Lost)
+	rival.release()
+	stalls.releaseKept(holder)
+}
+
+// holdAtTarget returns a holder whose client uses only the target. See [scene.queueAtTarget].
+func (s *scene) holdAtTarget(accessToken string) (holder *acquisition) {
+	s.eventually(func(context.Context) error {
+		prefix := s.uniqueID(job)
+		moved := watchRequests(prefix, s.cluster.Nodes()[1:]...)
+		holder = s.openWithToken(s.driver, s.cluster.Endpoints(), accessToken).hold(prefix, 1, renewalTTL)[0]
+		if !moved() {
+			return nil
+		}
+		holder.release()
+		return fmt.Errorf("%s has left its first endpoint, so the fault would miss it", holder.ID)
+	})
+	return holder
+}
