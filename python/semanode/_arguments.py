@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 
 from semanode._errors import InvalidRequest
-from semanode._model import Part
+from semanode._model import EXCLUSIVE, Part, Terms
 
 Seconds = float | timedelta
 """A duration: a number of seconds, or a timedelta."""
@@ -74,7 +74,8 @@ def at_most(value: Seconds | None) -> timedelta:
     """Return a maximum hold time, or zero for none. A computed 0 is rejected, because it would remove the limit."""
     if value is None:
         return timedelta()
-    if (result := duration("at_most", value)) <= timedelta():
+    result = duration("at_most", value)
+    if result <= timedelta():
         raise InvalidRequest(f"at_most must be more than 0, or None, not {value}")
     return result
 
@@ -85,6 +86,16 @@ def also(value: Iterable[Part | str]) -> tuple[Part, ...]:
         raise InvalidRequest(f"also must be a list of names or Part objects, not {type(value).__name__}")
     parts = (item if isinstance(item, Part) else Part(item) for item in value)
     return tuple(Part(text("a name in also", p.name), p.permits, p.weight, p.shared) for p in parts)
+
+
+def terms(
+    permits: int, weight: int, shared: bool, least: Seconds, most: Seconds | None, others: Iterable[Part | str]
+) -> Terms:
+    """Return the sharing options of an acquire. Most acquires have the defaults, which share one object."""
+    has_default_types = type(permits) is type(weight) is type(least) is int and type(others) is tuple
+    if has_default_types and shared is False and (permits, weight, least, most, others) == (1, 1, 0, None, ()):
+        return EXCLUSIVE
+    return Terms(permits, weight, shared, duration("at_least", least), at_most(most), also(others))
 
 
 def one_of(value: Iterable[str]) -> tuple[str, ...]:
@@ -98,6 +109,7 @@ def wait(argument: str, value: Seconds | None) -> float | None:
     """Return a wait in seconds, or None for no limit."""
     if value is None:
         return None
-    if (result := seconds(argument, value)) < 0:
+    result = seconds(argument, value)
+    if result < 0:
         raise InvalidRequest(f"{argument} must be 0 or more, or None, not {value}")
     return result

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -14,14 +13,16 @@ from semanode import _arguments, _decorator, _names, _settings
 from semanode._arguments import Seconds, Time
 from semanode._backend import Backend, Request
 from semanode._blocks import _caller
+from semanode._blocks._caller import Caller
 from semanode._credentials import Path
-from semanode._errors import Denied, InvalidRequest, LockHeld, LockLost, NotHeld, OutcomeUnknown, Unavailable
+from semanode._errors import InvalidRequest, LockLost
 from semanode._history import MAX_PAGE, History, Query, RankBy, Ranking
+from semanode._leases import _operations
 from semanode._leases._closing import Closing
 from semanode._leases._deadline import Deadline
 from semanode._leases._session import Session
 from semanode._lock import Lock, Options
-from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore, Terms, blocker, describe_blocker
+from semanode._model import Change, ClusterStatus, Deadlock, Hold, Part, Semaphore
 from semanode._runtime import _process
 from semanode._runtime._results import Answer, Stream
 from semanode._transport._cluster import Cluster
@@ -30,9 +31,6 @@ F = TypeVar("F", bound=Callable[..., Any])
 Also = Iterable[Part | str] | Callable[..., Iterable[Part | str]]
 
 DEFAULT_TTL = 30
-FIRST_POLL_PAUSE, MAX_POLL_PAUSE = 0.01, 0.5
-REPEATED_REVOKE_PAUSE = 2.0
-"""The pause between polls by revocation, each of which is written to the log and audited."""
 
 
 class Client:
@@ -82,11 +80,14 @@ class Client:
         """Return the session of this process. Those of ancestors are kept so that they are never finalized here."""
         process = _process.current()
         if process not in self._sessions:
-            if isinstance(self._target, _settings.Settings):
-                self._sessions.setdefault(process, Session(cluster := Cluster(self._target), cluster))
-            else:
-                self._sessions.setdefault(process, Session(self._target))
+            self._sessions.setdefault(process, self._new_session())  # another thread may have been faster
         return self._sessions[process]
+
+    def _new_session(self) -> Session:
+        if not isinstance(self._target, _settings.Settings):
+            return Session(self._target)
+        cluster = Cluster(self._target)
+        return Session(cluster, cluster)
 
     def lock(
         self,
@@ -126,17 +127,17 @@ class Client:
             wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
             on_lost: Called with the error, in a thread of its own, when the lock is lost.
         """
-        name, owner = _arguments.text("name", name), _arguments.text("owner", owner or "")
+        name = _arguments.text("name", name)
+        owner = _arguments.text("owner", owner or "")
         if ttl is not None and timeout != DEFAULT_TTL:
             raise InvalidRequest("ttl and timeout are the same setting: to limit the wait, use wait", name=name)
         ttl = _arguments.duration("timeout", timeout) if ttl is None else _arguments.duration("ttl", ttl)
         wind_down = _arguments.seconds("wind_down", wind_down)
         if wind_down and not 0 < wind_down <= ttl.total_seconds() / 2:
             raise InvalidRequest(f"wind_down must be between 0 and half the TTL, not {wind_down:g} s", name=name)
-        if on_lost is not None and (not callable(on_lost) or inspect.iscoroutinefunction(on_lost)):
+        if on_lost is not None and not _is_plain_function(on_lost):
             raise InvalidRequest("on_lost must be a plain function: in a coroutine, use lost.wait_async()", name=name)
-        times = _arguments.duration("at_least", at_least), _arguments.at_most(at_most)
-        request = Request(name, owner, ttl, Terms(permits, weight, shared, *times, _arguments.also(also)))
+        request = Request(name, owner, ttl, _arguments.terms(permits, weight, shared, at_least, at_most, also))
         members = None if one_of is None else _arguments.one_of(one_of)
         return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost, members))
 
@@ -180,7 +181,8 @@ class Client:
             also = _arguments.also(also)
 
         def decorator(function: F) -> F:
-            name_of, also_of = _names.name_function(name, function), _names.parts_function(also, function)
+            name_of = _names.name_function(name, function)
+            also_of = _names.parts_function(also, function)
 
             def lock_for(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Lock:
                 request = replace(template.request, name=_arguments.text("name", name_of(*args, **kwargs)))
@@ -198,7 +200,7 @@ class Client:
 
     def list(self, prefix: str = "", *, line: int = 0) -> Stream[Semaphore]:
         """Iterate over the held or reserved locks whose names begin with `prefix`, in name order."""
-        return Stream(_list(self._session().backend, _arguments.text("prefix", prefix), line))
+        return Stream(_operations.list_all(self._session().backend, _arguments.text("prefix", prefix), line))
 
     def watch(self, prefix: str = "") -> Stream[Change]:
         """Yield the current state of the locks whose names begin with `prefix`, then each change."""
@@ -209,8 +211,9 @@ class Client:
 
         Raises `LockHeld` after `wait` seconds. Another client may acquire the lock at any moment after this returns.
         """
-        name, deadline = _arguments.text("name", name), Deadline.after(_arguments.wait("wait", wait))
-        return Answer(partial(_wait_until_free, self._session().backend, name, deadline))
+        name = _arguments.text("name", name)
+        deadline = Deadline.after(_arguments.wait("wait", wait))
+        return Answer(partial(_operations.wait_until_free, self._session().backend, name, deadline))
 
     def touch_token(self, name: str, token: int) -> Answer[Hold]:
         """Renew the lock with this token once, whichever process acquired it, and return it.
@@ -229,7 +232,7 @@ class Client:
         """
         name = _arguments.text("name", name)
         token = _arguments.token(token)
-        return Answer(partial(_release_token, self._session().backend, name, token))
+        return Answer(partial(_operations.release_token, self._session().backend, name, token))
 
     def force_release(self, name: str, token: int) -> Answer[Hold]:
         """Release another client's lock by its token, and return it. Raises `NotHeld` if it had already ended.
@@ -244,12 +247,10 @@ class Client:
         Raises `NotHeld` if the lock had already ended. Unless `wait` is 0, the call then waits until the holder has
         released the lock or its lease has ended, and raises `LockHeld` after `wait` seconds. None has no limit.
         """
-        name, grace, wait = (
-            _arguments.text("name", name),
-            _arguments.duration("grace", grace),
-            _arguments.wait("wait", wait),
-        )
-        return Answer(partial(_revoke, self._session().backend, name, token, grace, wait))
+        name = _arguments.text("name", name)
+        grace = _arguments.duration("grace", grace)
+        wait = _arguments.wait("wait", wait)
+        return Answer(partial(_operations.revoke, self._session().backend, name, token, grace, wait))
 
     def history(
         self,
@@ -282,8 +283,9 @@ class Client:
             stale: Read the history of any node, which works without a leader but may lack the latest locks.
         """
         query = _query(prefix, exact, at, since, until, token, owner, stale)
-        limit, after = _arguments.positive("limit", limit), _arguments.text("after", after)
-        return Answer(partial(_history, self._session().backend, query, limit, after))
+        limit = _arguments.positive("limit", limit)
+        after = _arguments.text("after", after)
+        return Answer(partial(_operations.read_history, self._session().backend, query, limit, after))
 
     def rank(
         self,
@@ -321,24 +323,18 @@ class Client:
         This is optional. It stops no work and releases no lock, and the client reconnects if it is used again. It does
         not wait for a block that encloses the call, or for one whose thread is blocked in `result()`.
         """
-        caller = _caller.Caller.current()  # a callback or task inherits the entries of another task, which can continue
-        entries = [
-            entry
-            for entry in _caller.in_context()
-            if entry.caller.task in (None, caller.task) or entry.caller.thread is not caller.thread
-        ]
-        enclosing = {entry.lease for entry in entries}
-        return Closing(self._session(), _arguments.wait("wait", wait), enclosing, lambda: _caller.Caller.current()[:2])
+        caller = Caller.current()
+        enclosing = set()
+        for entry in _caller.in_context():
+            # A callback or task inherits the entries of another task in its thread, which can continue.
+            is_other_task = entry.caller.thread is caller.thread and entry.caller.task not in (None, caller.task)
+            if not is_other_task:
+                enclosing.add(entry.lease)
+        return Closing(self._session(), _arguments.wait("wait", wait), enclosing, lambda: Caller.current().runner)
 
 
-async def _list(backend: Backend, prefix: str, line: int) -> AsyncGenerator[Semaphore, None]:
-    after = ""
-    while True:
-        page, after = await backend.list(prefix, after, line)
-        for semaphore in page:
-            yield semaphore
-        if not after:
-            return
+def _is_plain_function(value: object) -> bool:
+    return callable(value) and not inspect.iscoroutinefunction(value)
 
 
 def _query(
@@ -352,7 +348,8 @@ def _query(
     stale: bool,
 ) -> Query:
     if at is None:
-        since, until = _arguments.time("since", since), _arguments.time("until", until)
+        since = _arguments.time("since", since)
+        until = _arguments.time("until", until)
     elif since is None and until is None:
         since = until = _arguments.time("at", at)
     else:
@@ -361,91 +358,3 @@ def _query(
         raise InvalidRequest(f"since ({since}) must not be after until ({until})")
     token = None if token is None else _arguments.positive("token", token)
     return Query(_arguments.text("prefix", prefix), exact, since, until, token, _arguments.text("owner", owner), stale)
-
-
-async def _history(backend: Backend, query: Query, limit: int, after: str) -> History:
-    """Join pages until the limit is reached, because a node may end a page early, even before its first record."""
-    result = await backend.history(query, min(limit, MAX_PAGE), after)
-    while result.next and (left := limit - len(result.records) - len(result.summaries)) > 0:
-        page = await backend.history(query, min(left, MAX_PAGE), result.next)
-        gaps = tuple(dict.fromkeys(result.gaps + page.gaps))
-        result = replace(
-            page, records=result.records + page.records, summaries=result.summaries + page.summaries, gaps=gaps
-        )
-    return result
-
-
-async def _wait_until_free(backend: Backend, name: str, deadline: Deadline) -> None:
-    """Poll, because a watch would need a connection for each waiter and does not report expiry."""
-    pause = FIRST_POLL_PAUSE
-    expiry: dict[Hold, float] = {}  # a renewal changes the Hold
-    while True:
-        sent = backend.clock()
-        try:
-            semaphore = await backend.get(name, 0, deadline.within())
-        except Unavailable:
-            if deadline.passed():
-                raise
-            continue
-        free = semaphore.free
-        if free is None:  # an older node: a lock has expired once it was seen unchanged for its whole lifetime
-            expiry = {hold: expiry.get(hold) or backend.clock() + _lifetime(hold) for hold in semaphore.holders}
-            expired = sum(at <= sent for at in expiry.values())
-            free = expired == semaphore.holding and not semaphore.waiting
-        if free:
-            return
-        if deadline.passed():
-            holder = blocker(semaphore)
-            raise LockHeld(describe_blocker(name, holder), name=name, holder=holder, waiting=semaphore.waiting)
-        await asyncio.sleep(min(pause, deadline.left()))
-        pause = min(2 * pause, MAX_POLL_PAUSE)
-
-
-async def _release_token(backend: Backend, name: str, token: int) -> bool:
-    try:
-        await backend.release(name, token)
-    except NotHeld:
-        return False
-    return True
-
-
-async def _revoke(backend: Backend, name: str, token: int, grace: timedelta, wait: float | None) -> Hold:
-    hold = revoked = await backend.revoke(name, token, grace)
-    if wait == 0:
-        return revoked
-    deadline, pause = Deadline.after(wait), FIRST_POLL_PAUSE
-    while not hold.finished:
-        if deadline.passed():
-            raise LockHeld(f"revoked, but still held by {hold.owner!r}", name=name, holder=hold)
-        await asyncio.sleep(min(pause, deadline.left()))
-        pause = min(2 * pause, MAX_POLL_PAUSE)
-        try:
-            if listed := await _find_holder(backend, name, token, deadline):
-                hold = listed
-            else:  # a repeated revocation changes nothing, and returns the lock
-                hold, pause = await backend.revoke(name, token, grace), REPEATED_REVOKE_PAUSE
-        except NotHeld:
-            break
-        except (Unavailable, OutcomeUnknown):
-            if deadline.passed():
-                raise
-    return revoked
-
-
-async def _find_holder(backend: Backend, name: str, token: int, deadline: Deadline) -> Hold | None:
-    """Return a lock, or raise `NotHeld`. Return None if the caller may not read it, or the list of holders is cut."""
-    try:
-        semaphore = await backend.get(name, 0, deadline.within())
-    except Denied:
-        return None
-    hold = next((hold for hold in semaphore.holders if hold.token == token), None)
-    if hold is None and semaphore.holding == len(semaphore.holders):
-        raise NotHeld("the lock has ended", name=name)
-    return hold
-
-
-def _lifetime(hold: Hold) -> float:
-    """Return the longest time for which a lock can last without a renewal, in seconds."""
-    if hold.expires_at and hold.updated_at:
-        return max(hold.timeout, hold.expires_at - hold.updated_at).total_seconds()
-    return max(hold.timeout, hold.terms.at_least).total_seconds()

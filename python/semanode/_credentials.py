@@ -32,7 +32,9 @@ class Watched(Generic[T]):
     """
 
     def __init__(self, paths: Sequence[Path], read: Callable[[], T], grace: float) -> None:
-        self._paths, self._read, self._grace = paths, read, grace
+        self._paths = paths
+        self._read = read
+        self._grace = grace
         self._version = self._stat()
         self._value = read()
         self._last_valid = _clock.monotonic()
@@ -131,7 +133,8 @@ class _TokenFunction:
                 if self._last is None:
                     raise
                 return self._last
-            self._call, self._started = new, _clock.monotonic()
+            self._call = new
+            self._started = _clock.monotonic()
         call = self._call
         if urgent and self._last:
             with suppress(TimeoutError):
@@ -143,7 +146,8 @@ class _TokenFunction:
 
     def _run(self, call: Promise[str]) -> None:
         try:
-            self._last = token = check_token(self._function())
+            token = check_token(self._function())
+            self._last = token
         except BaseException as error:
             call.reject(error)
         else:

@@ -60,7 +60,8 @@ def decorate(function: F, lock_for: LockFor, *, skip: bool = False) -> F:
     def call(*args: Any, **kwargs: Any) -> Any:
         nonlocal returns_coroutines
         # Outside an event loop, the wrapper may run the coroutine itself, for example with asyncio.run.
-        run = _call_async if returns_coroutines and asyncio._get_running_loop() else _call
+        is_async = returns_coroutines and asyncio._get_running_loop()
+        run = _call_async if is_async else _call
         result = run(lock_for(args, kwargs), function, lambda: function(*args, **kwargs), skip)
         returns_coroutines |= inspect.iscoroutine(result)  # so that later calls do not block the event loop
         return result
@@ -72,8 +73,11 @@ def _call(lock: Lock, function: object, work: Callable[[], Any], skip: bool) -> 
     try:
         with lock:
             entry = lock._entry_of_block(sys._getframe())
-            skip_later, skip = skip, False  # the run has begun, so a LockHeld no longer means that the lock is busy
-            result = _reject_task(function, _reject_generator(function, work()))
+            skip_later = skip
+            skip = False  # the run has begun, so a LockHeld no longer means that the lock is busy
+            result = work()
+            _reject_generator(function, result)
+            _reject_task(function, result)
             if not inspect.iscoroutine(result):
                 return result
             # The coroutine may never be awaited, so it acquires the lock for itself. A release would start the minimum
@@ -95,7 +99,8 @@ async def _call_async(lock: Lock, function: object, work: Callable[[], Any], ski
                 result = await result
             if inspect.iscoroutine(result):
                 return _await_later(lock, function, result, skip)
-            return _reject_generator(function, result)
+            _reject_generator(function, result)
+            return result
     except LockHeld as held:
         if skip and not isinstance(held, SelfDeadlock):
             return None
@@ -107,7 +112,7 @@ async def _await_later(lock: Lock, function: object, work: Coroutine[Any, Any, A
         return await _call_async(lock, function, lambda: work, skip)
 
 
-def _reject_generator(function: object, result: Any) -> Any:
+def _reject_generator(function: object, result: Any) -> None:
     """Raise if a wrapper has passed on the unstarted work of a generator function. A wrapper may also consume it."""
     lazy = result
     if type(result).__module__ == "contextlib" and isinstance(result, _CONTEXT_MANAGERS):
@@ -115,10 +120,9 @@ def _reject_generator(function: object, result: Any) -> Any:
     if inspect.isgenerator(lazy) or inspect.isasyncgen(lazy):
         if any(map(_is_generator_function, _layers(function, closures=True))):
             raise _generator_error(function)
-    return result
 
 
-def _reject_task(function: object, result: Any) -> Any:
+def _reject_task(function: object, result: Any) -> None:
     """Raise if a wrapper has scheduled the coroutine function that it wraps, which would run after the release."""
     if isinstance(result, asyncio.Task) and not result.done():
         code = getattr(result.get_coro(), "cr_code", None)
@@ -127,7 +131,6 @@ def _reject_task(function: object, result: Any) -> Any:
             raise TypeError(
                 f"{_name(function)} starts a task, which would run without the lock: decorate the async def"
             )
-    return result
 
 
 def _layers(function: object, *, closures: bool) -> Iterator[object]:
@@ -147,7 +150,8 @@ def _layers(function: object, *, closures: bool) -> Iterator[object]:
             pending.append(layer.__func__)
         elif not inspect.isroutine(layer):
             pending.append(type(layer).__call__)
-            pending += getattr(layer, "__dict__", {}).values() if closures else ()
+            if closures:
+                pending += getattr(layer, "__dict__", {}).values()
         elif closures:
             for cell in getattr(layer, "__closure__", None) or ():
                 with contextlib.suppress(ValueError):  # the cell is empty

@@ -23,6 +23,9 @@ _SCHEMES = {
 }
 """Whether each scheme selects TLS."""
 _URL_PORTS = {"http": 80, "https": 443}
+_HOST_ALIASES = {"": "127.0.0.1", "localhost.": "localhost"}
+_INVALID_IN_HOST = re.compile(r"""[\s\\?#\[\]"'=,;*]""")
+_PATH = re.compile(r"[\w.~%+/-]*", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,42 +67,56 @@ def parse(text: str) -> Endpoint:
     if "@" in text:  # the message must not repeat a password
         raise InvalidRequest("an endpoint contains @: remove the user name and password, which nodes do not use")
     try:
-        scheme, found, rest = text.strip().partition("://")
-        scheme, rest = (scheme.lower(), rest.removeprefix("/")) if found else ("", scheme)
+        scheme, rest = _split_scheme(text.strip())
         authority, slash, path = rest.partition("/")
-        host, port = _split(authority)
-        if scheme not in _SCHEMES or not re.fullmatch(r"[\w.~%+/-]*", path, re.ASCII):
+        host, port = _split_port(authority)
+        if scheme not in _SCHEMES or not _is_valid_host(host) or not _PATH.fullmatch(path):
             raise ValueError
         number = _URL_PORTS.get(scheme, DEFAULT_PORT) if port is None else _port(port)
     except (ValueError, OSError):
         raise InvalidRequest(f"invalid endpoint {text!r}: use HOST, HOST:PORT or https://HOST:PORT/PATH") from None
-    name, percent, zone = host.partition("%")
-    host = {"": "127.0.0.1", "localhost.": "localhost"}.get(name.lower(), name.lower()) + percent + zone
-    return Endpoint(host, number, _SCHEMES[scheme], (slash + path).rstrip("/"))
+    return Endpoint(_normalize(host), number, _SCHEMES[scheme], (slash + path).rstrip("/"))
 
 
-def _split(authority: str) -> tuple[str, str | None]:
+def _split_scheme(text: str) -> tuple[str, str]:
+    scheme, separator, rest = text.partition("://")
+    if not separator:
+        return "", text
+    return scheme.lower(), rest.removeprefix("/")
+
+
+def _split_port(authority: str) -> tuple[str, str | None]:
     if bracketed := re.fullmatch(r"\[([^]]+)\](?::(.*))?", authority):
-        host, port = bracketed[1], bracketed[2]
-    elif authority.count(":") > 1:
-        # Without brackets, the last group of an IPv6 address is the port if it can hardly be anything else.
-        host, _, port = authority.rpartition(":")
-        if (
-            not is_ip_address(host)
-            or is_ip_address(authority)
-            and not re.fullmatch("[0-9]{4}", port)
-            and "%" not in host
-        ):
-            host, port = authority, None
-    elif ":" in authority:
+        return bracketed[1], bracketed[2]
+    if authority.count(":") > 1:
+        return _split_ipv6(authority)
+    if ":" in authority:
         host, _, port = authority.partition(":")
-    elif authority and not authority.isdecimal():
-        host, port = authority, None
-    else:
+        return host, port
+    if not authority or authority.isdecimal():
         raise ValueError
-    if re.search(r"""[\s\\?#\[\]"'=,;*]""", host) or not host.isprintable() or ":" in host and not is_ip_address(host):
-        raise ValueError
-    return host, port
+    return authority, None
+
+
+def _split_ipv6(authority: str) -> tuple[str, str | None]:
+    """Split an IPv6 address without brackets. Its last group is the port if it can hardly be anything else."""
+    host, _, last = authority.rpartition(":")
+    looks_like_port = not is_ip_address(authority) or re.fullmatch("[0-9]{4}", last) or "%" in host
+    if is_ip_address(host) and looks_like_port:
+        return host, last
+    return authority, None
+
+
+def _is_valid_host(host: str) -> bool:
+    if _INVALID_IN_HOST.search(host) or not host.isprintable():
+        return False
+    return ":" not in host or is_ip_address(host)
+
+
+def _normalize(host: str) -> str:
+    name, percent, zone = host.partition("%")
+    name = name.lower()
+    return _HOST_ALIASES.get(name, name) + percent + zone
 
 
 def _port(text: str) -> int:

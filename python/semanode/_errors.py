@@ -35,7 +35,9 @@ class SemaError(Exception):
 
 
 def _blank(kind: type[SemaError]) -> SemaError:
-    return kind.__new__(kind) if not issubclass(kind, OSError) else OSError.__new__(kind)
+    if issubclass(kind, OSError):
+        return OSError.__new__(kind)
+    return kind.__new__(kind)
 
 
 class LockHeld(SemaError):

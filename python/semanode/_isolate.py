@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from semanode._backend import Outcome, Request
+from semanode._blocks import _acquire
 from semanode._blocks._deadlock import Enclosing
 from semanode._client import Client
 from semanode._errors import OutcomeUnknown, SemaError, Unavailable
@@ -36,25 +37,26 @@ class ReportingLock(Lock):
 
     # The rest runs on the I/O thread.
 
-    async def _acquire(
+    async def _send(
         self, session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]
     ) -> Grant:
         holder = None
         try:  # a try without waiting returns the status that the specification reports
-            while isinstance(result := await session.try_once(request, deadline), Outcome):
+            while True:
+                result = await session.try_once(request, deadline)
+                if not isinstance(result, Outcome):
+                    return result
                 self._report(self._describe(result.status, result.hold))
                 if result.status is Status.OWNED_BY_SOMEONE_ELSE:
                     holder = result.hold
                     break
-            else:
-                return result
         except (Unavailable, OutcomeUnknown) as error:
             if deadline.passed():
                 raise
             self._report(self._describe_error(error))
         reporter = asyncio.create_task(self._keep_reporting(session, request, holder))
         try:
-            return await super()._acquire(session, request, deadline, enclosing)
+            return await _acquire.send(session, request, deadline, enclosing)
         finally:
             reporter.cancel()
 

@@ -7,7 +7,7 @@ import os
 import socket
 import sys
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -17,15 +17,16 @@ from typing import Any, ParamSpec, Protocol, TypeVar, cast
 
 from semanode import _arguments, _decorator
 from semanode._arguments import Seconds
-from semanode._backend import DirectTry, Request
-from semanode._blocks import _caller, _deadlock, _offload, _statement
+from semanode._backend import Request
+from semanode._blocks import _acquire, _caller, _offload, _statement
+from semanode._blocks._acquire import Acquire
 from semanode._blocks._caller import Caller, Entry, Scope
 from semanode._blocks._deadlock import Enclosing
 from semanode._blocks._loss import CancelOnLoss, LossEvent, call_on_loss
 from semanode._blocks._statement import Statement
 from semanode._blocks._watchdog import Watchdog
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
-from semanode._leases import _nesting, _pool
+from semanode._leases import _pool
 from semanode._leases._deadline import Deadline
 from semanode._leases._lease import Lease
 from semanode._leases._renewer import Grant
@@ -56,6 +57,18 @@ class Options:
         if self.one_of is not None:
             _pool.validate(self.request, self.one_of)
 
+    def can_reenter(self, outer: Options) -> bool:
+        """Report whether the grant of an outer entry has everything that these options request."""
+        same_lock = self.request.name == outer.request.name and self.one_of == outer.one_of
+        if not (same_lock and self.reentrant and outer.reentrant):
+            return False
+        wanted = self.request.terms
+        held = outer.request.terms
+        lasts_long_enough = wanted.at_least <= held.at_least
+        ends_soon_enough = not wanted.at_most or timedelta() < held.at_most <= wanted.at_most
+        same_sharing = replace(wanted, at_least=held.at_least, at_most=held.at_most) == held
+        return lasts_long_enough and ends_soon_enough and same_sharing
+
 
 class _Client(Protocol):
     def _session(self) -> Session: ...
@@ -80,14 +93,23 @@ class Lock:
         self._options = options
         self._entries: dict[Entry, CancelOnLoss | None] = {}
         """The active entries, oldest first."""
-        self._outsiders: weakref.WeakSet[Scope] = weakref.WeakSet()
-        """The callers whose last `acquire` failed, or that have released. They must not end another caller's entry."""
 
     def __repr__(self) -> str:
         return f"<Lock {self.name!r}>"
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Lock, (self._client, self._options)
+
+    @property
+    def _outsiders(self) -> weakref.WeakSet[Scope]:
+        """The callers whose last `acquire` failed, or that have released. They must not end another caller's entry.
+
+        Blocks do not need the set, so the first use creates it. `setdefault` gives all threads the same one.
+        """
+        attributes = vars(self)
+        if "_outsider_set" not in attributes:
+            attributes.setdefault("_outsider_set", weakref.WeakSet())
+        return cast("weakref.WeakSet[Scope]", attributes["_outsider_set"])
 
     @property
     def name(self) -> str:
@@ -189,9 +211,13 @@ class Lock:
         cancellation when the function has returned. A function that has not started by then never runs. Raises
         `NotHeld` if the lock is not held, and `LockLost` if a lock is lost before the function has returned.
         """
-        own, caller = self._entry(), Caller.current()
-        # A worker inherits the context of its dispatcher, which includes the permits of other workers.
-        entries = [e for e in _caller.in_context() if e is own or e.enclosing_names or e.caller == caller]
+        own = self._entry()
+        caller = Caller.current()
+        entries = []
+        for entry in _caller.in_context():
+            # A worker inherits the context of its dispatcher, which includes the permits of other workers.
+            if entry is own or entry.enclosing_names or entry.caller == caller:
+                entries.append(entry)
         if own not in entries:
             entries.append(own)
         return await _offload.Work(entries, partial(function, *args, **kwargs)).run()
@@ -244,7 +270,9 @@ class Lock:
             return 0
         if timeout is None:
             return self._options.wait
-        return None if timeout == -1 else _arguments.wait("timeout", timeout)
+        if timeout == -1:
+            return None
+        return _arguments.wait("timeout", timeout)
 
     # Blocks and decorators.
 
@@ -287,11 +315,12 @@ class Lock:
 
     async def _enter_async(self, wait: float | None, frame: FrameType | None) -> None:
         entry = self._new_entry(wait, frame, blocking=False)
-        lease, loop = entry.lease, asyncio.get_running_loop()
+        lease = entry.lease
+        loop = asyncio.get_running_loop()
         try:
             self._open(entry, blocking=False)
             if not lease.acquired.done:
-                lease.acquired.subscribe(lambda: loop.is_closed() and lease.abandon())  # this task will never resume
+                lease.acquired.subscribe(partial(_abandon_if_closed, loop, lease))
                 lease.acquired.start()
                 await self._wait_for(lease)
             self._activate(entry)
@@ -304,75 +333,51 @@ class Lock:
             raise
 
     def _new_entry(self, wait: float | None, frame: FrameType | None, *, blocking: bool) -> Entry:
-        caller, session, request = Caller.current(), self._client._session(), self._options.request
-        if self._options.reentrant:
-            for outer in _caller.in_context():
-                if outer.caller == caller and outer.lease.session is session and self._can_reenter(outer.lock):
-                    return Entry(self, outer.lease, caller, frame, outer.siblings)
-        owner = request.owner or f"{socket.gethostname()}:{os.getpid()}"
-        request = Request(request.name, owner, request.ttl, request.terms, wind_down=self._options.wind_down)
-        commands, deadline = _nesting.enclosing_commands(), Deadline.after(wait)
-        held = _caller.runs_under(caller, blocking=blocking)
-        nested = commands or held or blocking and caller.task
-        enclosing = _deadlock.find_enclosing(caller, request, commands, blocking=blocking) if nested else []
-        members = self._options.one_of or ()
-        pool_check = _deadlock.pool_check(session, caller, request, members, blocking) if members else None
-        tried = DirectTry() if blocking and session.fast_path and not (commands or enclosing or members) else None
+        """Return an entry that shares the lease of an outer one, or else has a new lease that is not acquired yet."""
+        caller = Caller.current()
+        session = self._client._session()
+        options = self._options
+        if options.reentrant and (outer := self._find_outer(caller, session)):
+            return Entry(self, outer.lease, caller, frame, outer.siblings)
 
-        async def acquire() -> Grant:
-            waiting = session.waits.add(request, members)
-            try:
-                return await wait_for_grant()
-            finally:
-                session.waits.remove(waiting)
+        given = options.request
+        owner = given.owner or f"{socket.gethostname()}:{os.getpid()}"
+        request = Request(given.name, owner, given.ttl, given.terms, wind_down=options.wind_down)
+        members = options.one_of or ()
+        lease = Acquire(session, request, wait, members, self._send).new_lease(caller, blocking=blocking)
+        entry = Entry(self, lease, caller, frame, set())
+        if frame or request.terms.permits == 1:  # see Entry.enclosing_names
+            entry.candidates = members
+        lease.on_renewal = Watchdog(entry.siblings, frame).on_renewal
+        return entry
 
-        async def wait_for_grant() -> Grant:
-            declared = request
-            if wait != 0 and (commands or held):
-                declared = await _deadlock.declare(session, request, deadline, commands, held)
-            if pool_check:
-                any_member = partial(_pool.acquire, lease, _pool.queue_request(declared), members, deadline, wait != 0)
-                return await _deadlock.guard(any_member, pool_check, deadline)
-            if tried:
-                return await session.acquire(declared, deadline, tried)
-            return await self._acquire(session, declared, deadline, enclosing)
-
-        lease = Lease(session, request, acquire, tried=tried)
-        siblings: set[Entry] = set()
-        lease.on_renewal = Watchdog(siblings, frame).on_renewal
-        return Entry(
-            self, lease, caller, frame, siblings, candidates=members if frame or request.terms.permits == 1 else ()
-        )
+    def _find_outer(self, caller: Caller, session: Session) -> Entry | None:
+        """Return the entry that a reentrant lock enters again, if the caller has one."""
+        for entry in _caller.in_context():
+            is_own = entry.caller == caller and entry.lease.session is session
+            if is_own and self._options.can_reenter(cast(Lock, entry.lock)._options):
+                return entry
+        return None
 
     def _open(self, entry: Entry, *, blocking: bool) -> None:
         if statement := _statement.starting.pop((self, entry.frame), None):
-            entry.statement, statement.recover = statement, partial(self._recover, entry, blocking)
+            recover = partial(self._recover, entry, blocking)
+            entry.statement = statement
+            statement.recover = recover
         elif entry.frame:  # an explicit `__enter__` in a block: the end of that block would leave this entry instead
             for other in list(self._entries):
                 if other.frame is entry.frame and (statement := other.statement):
                     statement.disarm()
         entry.open()
 
-    def _can_reenter(self, outer: object) -> bool:
-        if not isinstance(outer, Lock) or not outer._options.reentrant:
-            return False
-        if (outer._options.request.name, outer._options.one_of) != (self._options.request.name, self._options.one_of):
-            return False
-        held, wanted = outer._options.request.terms, self._options.request.terms
-        if wanted.at_least > held.at_least or wanted.at_most and not timedelta() < held.at_most <= wanted.at_most:
-            return False
-        return replace(wanted, at_least=held.at_least, at_most=held.at_most) == held
-
-    async def _acquire(
+    def _send(
         self, session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]
-    ) -> Grant:
-        """Acquire on the I/O thread. A subclass may extend this and `_wait_for` to report progress."""
-        if enclosing:
-            return await _deadlock.acquire(session, request, deadline, enclosing)
-        return await session.acquire(request, deadline)
+    ) -> Awaitable[Grant]:
+        """Acquire on the I/O thread. A subclass may replace this and `_wait_for` to report progress."""
+        return _acquire.send(session, request, deadline, enclosing)
 
-    async def _wait_for(self, lease: Lease) -> None:
-        await lease.acquired
+    def _wait_for(self, lease: Lease) -> Awaitable[object]:
+        return lease.acquired
 
     def _activate(self, entry: Entry) -> None:
         lease = entry.lease
@@ -382,7 +387,7 @@ class Lock:
         if self._options.on_lost and len(entry.siblings) == 1:
             call_on_loss(lease, self._options.on_lost)
         if entry.frame:
-            lease.session.blocks[lease] = entry.caller[:2]
+            lease.session.blocks[lease] = entry.caller.runner
         self._entries[entry] = None
         entry.activate()
         if not entry.frame:
@@ -409,7 +414,7 @@ class Lock:
         released = self._leave(entry)
         if cancelled_by_loss and kind in (None, asyncio.CancelledError):
             raise entry.lease.loss()
-        if asyncio._get_running_loop() and _io_thread.can_wait():  # not if the garbage collector closes the coroutine
+        if _caller.running_loop() and _io_thread.can_wait():  # not if the garbage collector closes the coroutine
             await released
         if kind is None and not entry.lease.was_intact:
             raise entry.lease.loss()
@@ -426,12 +431,17 @@ class Lock:
             raise
 
     def _close(self, entry: Entry, *, blocking: bool = False, resume: bool = False) -> Promise[bool]:
-        lease, closed = entry.lease, DONE
-        if entry.close():
-            unused = entry.unused or not lease.grant or not lease.acquired.done
-            closed = lease.abandon() if unused else lease.release(blocking=blocking, resume=resume)
-        elif not any(sibling.frame for sibling in list(entry.siblings)):
-            lease.session.blocks.pop(lease, None)
+        """End an entry. The last one of a lease releases it, or undoes its acquire if no work has run."""
+        lease = entry.lease
+        was_last = entry.close()
+        if not was_last:
+            closed = DONE
+            if not any(sibling.frame for sibling in list(entry.siblings)):
+                lease.session.blocks.pop(lease, None)
+        elif lease.grant and lease.acquired.done and not entry.unused:
+            closed = lease.release(blocking=blocking, resume=resume)
+        else:
+            closed = lease.abandon()
         if statement := entry.statement:
             statement.disarm()
             entry.statement = None  # it refers to the frame
@@ -456,7 +466,8 @@ class Lock:
             if len(self._entries) > 1:
                 _caller.warn_if_inherited(entries[-1])
             return entries[-1]
-        entries, name = list(self._entries), self._options.request.name
+        entries = list(self._entries)
+        name = self._options.request.name
         if not entries:
             raise NotHeld("the lock is not held: enter its block or call acquire() first", name=name)
         if any(entry.lease is not entries[0].lease for entry in entries):
@@ -486,11 +497,20 @@ class Lock:
 
     def _entry_to_end(self, *, blocks: bool) -> Entry:
         """Return the caller's entry, or one that was handed to it. `blocks` permits another caller's block."""
-        entry, scope = self._entry(), Scope.current()
+        entry = self._entry()
         entry = entry.origin or entry
-        if entry.caller != scope.caller and (scope in self._outsiders or entry.frame and not blocks):
+        scope = Scope.current()
+        if entry.caller == scope.caller:
+            return entry
+        is_protected_block = entry.frame and not blocks
+        if is_protected_block or scope in self._outsiders:
             raise NotHeld("another thread or task holds the lock", name=self.name)
         return entry
+
+
+def _abandon_if_closed(loop: asyncio.AbstractEventLoop, lease: Lease) -> None:
+    if loop.is_closed():  # the task that waits for the lease will never resume
+        lease.abandon()
 
 
 def current_lock() -> Lock:

@@ -165,7 +165,8 @@ class DeadlockWaiter:
 
     def __str__(self) -> str:
         holds = f" holds {', '.join(map(repr, self.holds))} and" if self.holds else ""
-        return f"{repr(self.owner) if self.owner else 'another client'}{holds} waits for {self.waiting_for!r}"
+        owner = repr(self.owner) if self.owner else "another client"
+        return f"{owner}{holds} waits for {self.waiting_for!r}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,7 +218,8 @@ def blocker(semaphore: Semaphore) -> Hold | None:
     """Return the holder to name in a refusal. For a name that is only reserved, describe its oldest reservation."""
     if semaphore.holders:
         return next((hold for hold in semaphore.holders if not hold.expired), semaphore.holders[0])
-    for first in semaphore.reservations:
+    if semaphore.reservations:
+        first = semaphore.reservations[0]
         return Hold(semaphore.name, first.owner, 0, timedelta(), created_at=first.since, waiting_for=first.waiting_for)
     return None
 

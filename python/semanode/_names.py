@@ -62,7 +62,8 @@ def _checked(name: str, arguments: object) -> str:
 
 
 def _template(template: str, function: Callable[..., Any]) -> Callable[..., str]:
-    signature, formatter = _signature(function), _Formatter(template)
+    signature = _signature(function)
+    formatter = _Formatter(template)
     for field in _fields(template):
         if re.split(r"[.\[]", field)[0] not in signature.parameters:
             title = getattr(function, "__qualname__", repr(function))
@@ -100,7 +101,9 @@ class _Formatter(string.Formatter):
         self._template = template
 
     def convert_field(self, value: Any, conversion: str | None) -> Any:
-        return self._check(super().convert_field(value, conversion), value) if conversion else value
+        if not conversion:
+            return value
+        return self._check(super().convert_field(value, conversion), value)
 
     def format_field(self, value: Any, format_spec: str) -> str:
         return self._check(format(value, format_spec), value)
@@ -114,7 +117,9 @@ class _Formatter(string.Formatter):
 def _has_default_repr(text: str, source: object) -> bool:
     """Report whether text has the form `<... at 0x...>`, and the number was not copied from a string in `source`."""
     numbers = {match[1] or match[2] for match in _DEFAULT_REPR.finditer(text)}
-    for item in _reachable(source) if numbers else ():
+    if not numbers:
+        return False
+    for item in _reachable(source):
         if issubclass(type(item), str):
             numbers = {number for number in numbers if number not in item}
         elif issubclass(type(item), bytes | bytearray):

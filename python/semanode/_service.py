@@ -162,7 +162,8 @@ class SemaphoreService:
         `timeout` is the TTL, counted from before this call. The lock is not renewed: use `touch_semaphore_async`.
         `at_most` and `also` are those of `Client.lock`. Any name of a multi-lock renews or releases all of them.
         """
-        session, request = self.client._session(), _request(name, owner, timeout, at_most, also)
+        session = self.client._session()
+        request = _request(name, owner, timeout, at_most, also)
         lease = Lease(session, request, partial(_try_once, session, request), renew=False)
         try:
             await lease.acquired.start()
@@ -181,12 +182,14 @@ class SemaphoreService:
 
         After a revocation or the maximum hold time, the error is a `RenewalRejected`: stop, and then release the lock.
         """
-        own = self._own.get(name := _arguments.text("name", name))
+        name = _arguments.text("name", name)
+        own = self._own.get(name)
         if own is None:
             raise _not_acquired(name, "touch")
         since = _clock.now()
         hold = await Answer(partial(own.identity.renew, self._backend, name))
-        if self._own.get(name, own).identity is own.identity:  # otherwise the name was acquired again meanwhile
+        was_acquired_again = self._own.get(name, own).identity is not own.identity
+        if not was_acquired_again:
             self._remember(hold, since, own.identity)
 
     async def release_semaphore_async(self, name: str) -> None:
@@ -194,7 +197,8 @@ class SemaphoreService:
 
         Raises `NotHeld` if another owner holds the semaphore, or if the caller's own lock was lost.
         """
-        own = self._own.get(name := _arguments.text("name", name))
+        name = _arguments.text("name", name)
+        own = self._own.get(name)
         if own is None:
             try:
                 if not (await self.client.get(name)).holding:
@@ -203,7 +207,8 @@ class SemaphoreService:
                 pass
             raise _not_acquired(name, "release")
         released: Promise[None] = Promise()
-        _io_thread.clean_up(partial(self._release, name, own, _clock.now() < own.valid_until, released), CALL_TIME)
+        valid = _clock.now() < own.valid_until
+        _io_thread.clean_up(partial(self._release, name, own, valid, released), CALL_TIME)
         await released
         released.result()
 
@@ -325,24 +330,30 @@ class SemaphoreService:
     def _to_info(self, outcome: Outcome, request: Request | None = None) -> SemaphoreInfo:
         """Convert an outcome. If the holder is unknown, the timestamps are the current time."""
         now = datetime.now(UTC)
-        hold = outcome.hold or Hold(request.name if request else "", "", 0, request.ttl if request else timedelta())
+        hold = outcome.hold or _unknown_holder(request)
         created = hold.created_at or now
+        expires = hold.expires_at or now
+        if hold.never_expires:
+            expires = datetime.max.replace(tzinfo=UTC)
+        is_own = outcome.status is Status.ACQUIRED
         return SemaphoreInfo(
             status=cast(AnyStatus, self._status_enum(SemaphoreStatusEnu[outcome.status.name].value)),
             name=hold.name,
             owner=hold.owner,
             timeout=hold.timeout,
-            expires_at_utc=datetime.max.replace(tzinfo=UTC) if hold.never_expires else hold.expires_at or now,
+            expires_at_utc=expires,
             create_date_utc=created,
             update_date_utc=hold.updated_at or created,
-            token=hold.token if outcome.status is Status.ACQUIRED else 0,
-            parts=hold.parts if request and outcome.status is Status.ACQUIRED else (),
+            token=hold.token if is_own else 0,
+            parts=hold.parts if request and is_own else (),
             cutoff=hold.cutoff,
         )
 
     def _remember(self, hold: Hold, since: float, identity: Identity | None = None) -> None:
         """Record a lock, and occasionally drop the records of locks that were left to expire."""
-        now, ttl, own = _clock.now(), hold.timeout.total_seconds(), self._own
+        now = _clock.now()
+        ttl = hold.timeout.total_seconds()
+        own = self._own
         if len(own) >= self._prune_at:
             for name, old in list(own.items()):
                 if old.forget_after <= now:
@@ -359,16 +370,24 @@ class SemaphoreService:
             self._own[other] = replace(own, also=tuple(n for n in (name, *own.also) if n != other))
 
     def _forget(self, name: str, identity: Identity) -> None:
-        if (own := self._own.get(name)) and own.identity is identity:
+        own = self._own.get(name)
+        if own and own.identity is identity:
             self._own.pop(name, None)
             for other in own.also:
                 self._forget(other, identity)
 
 
 def _request(name: str, owner: str, timeout: timedelta, at_most: Seconds | None, also: Iterable[Part | str]) -> Request:
-    name, owner = _arguments.text("name", name), _arguments.text("owner", owner or "")
+    name = _arguments.text("name", name)
+    owner = _arguments.text("owner", owner or "")
     terms = Terms(at_most=_arguments.at_most(at_most), also=_arguments.also(also))
     return Request(name, owner, _arguments.duration("timeout", timeout), terms)
+
+
+def _unknown_holder(request: Request | None) -> Hold:
+    if request is None:
+        return Hold("", "", 0, timedelta())
+    return Hold(request.name, "", 0, request.ttl)
 
 
 def _not_acquired(name: str, verb: str) -> NotHeld:

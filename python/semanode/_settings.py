@@ -46,13 +46,16 @@ def read(
     plaintext = all(endpoint.tls is False for endpoint in parsed)
     if endpoints is None or not plaintext:
         ca = ca or _variable("SEMANODE_TLS_CA")
-        cert, key = cert or _variable("SEMANODE_TLS_CERT"), key or _variable("SEMANODE_TLS_KEY")
-    if plaintext and (ca or cert or key):
+        cert = cert or _variable("SEMANODE_TLS_CERT")
+        key = key or _variable("SEMANODE_TLS_KEY")
+    has_tls_files = ca or cert or key
+    if plaintext and has_tls_files:
         raise InvalidRequest("ca, cert and key have no effect because all endpoints begin with http://: use https://")
     if key and not cert:
         raise InvalidRequest("key was given without its certificate: pass cert as well")
     if not token and not token_file:
-        token_file, token = _variable("SEMANODE_TOKEN_FILE"), _variable("SEMANODE_AUTH_TOKEN")
+        token_file = _variable("SEMANODE_TOKEN_FILE")
+        token = _variable("SEMANODE_AUTH_TOKEN")
     if token_file or not token:
         token = None
     elif not callable(token):
@@ -70,7 +73,8 @@ def _unquote(value: str) -> str:
     value = value.strip()
     for quotes in ('""', "''", "“”", "‘’"):
         inner = value[1:-1]
-        if len(value) > 1 and value[0] + value[-1] == quotes and not set(inner) & set(quotes):
+        is_quoted = len(value) > 1 and value[0] + value[-1] == quotes
+        if is_quoted and set(inner).isdisjoint(quotes):
             return inner.strip()
     return value
 

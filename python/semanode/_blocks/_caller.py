@@ -6,6 +6,7 @@ import asyncio
 import logging
 import sys
 import threading
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cache
@@ -30,6 +31,9 @@ class _Thread:
 
 _local = _native.local()
 
+running_loop: Callable[[], asyncio.AbstractEventLoop | None] = asyncio._get_running_loop
+"""Returns the caller's event loop, or None. Despite its name, asyncio exports the function."""
+
 
 class Caller(NamedTuple):
     thread: _Thread
@@ -43,12 +47,22 @@ class Caller(NamedTuple):
             thread = _local.thread
         except AttributeError:
             thread = _local.thread = _Thread()
-        getcurrent = getattr(sys.modules.get("greenlet"), "getcurrent", None)
-        greenlet = getcurrent() if getcurrent else None
-        if greenlet is not None and greenlet.parent is None:
-            greenlet = None
-        loop = asyncio._get_running_loop()
-        return Caller(thread, greenlet, asyncio.current_task(loop) if loop else None)
+        loop = running_loop()
+        task = asyncio.current_task(loop) if loop else None
+        return Caller(thread, _current_greenlet(), task)
+
+    @property
+    def runner(self) -> tuple[object, object]:
+        """The thread and the greenlet, which all tasks of an event loop share."""
+        return self.thread, self.greenlet
+
+
+def _current_greenlet() -> object:
+    module = sys.modules.get("greenlet")
+    if module is None or not hasattr(module, "getcurrent"):  # another thread may be importing it
+        return None
+    greenlet = module.getcurrent()
+    return None if greenlet.parent is None else greenlet
 
 
 class Scope:
@@ -59,9 +73,11 @@ class Scope:
 
     @staticmethod
     def current() -> Scope:
-        caller, scope = Caller.current(), _scope.get()
+        caller = Caller.current()
+        scope = _scope.get()
         if scope is None or scope.caller != caller:
-            _scope.set(scope := Scope(caller))
+            scope = Scope(caller)
+            _scope.set(scope)
         return scope
 
 
@@ -111,9 +127,13 @@ class Entry:
 
     def close(self) -> bool:
         """End the entry, and report whether it was the last one of its lease. Concurrent calls may both report True."""
-        self.active, self.frame = False, None
+        self.active = False
+        self.frame = None
         self.caller.thread.task_entries.pop(self, None)
-        if self in _entered.get():
+        entered = _entered.get()
+        if entered == (self,):
+            _entered.set(())
+        elif self in entered:
             _entered.set(tuple(in_context()))
         self.siblings.discard(self)
         return not self.siblings
@@ -125,7 +145,10 @@ def in_context() -> list[Entry]:
     A task inherits the entries of the task that created it. A pooled thread that a framework runs in a new context for
     each request does not see the entries of other requests.
     """
-    entries = [entry for entry in _entered.get() if entry.active]
+    entered = _entered.get()
+    if not entered:
+        return []
+    entries = [entry for entry in entered if entry.active]
     if entries and in_inherited_context():  # a pool thread also works for other callers than the one that started it
         return [entry for entry in entries if entry.caller.thread is Caller.current().thread]
     return entries
@@ -140,7 +163,10 @@ def outlived(lock: object) -> bool:
 
 def in_inherited_context() -> bool:
     """Report whether the caller runs in the context that its thread copied from its creator."""
-    initial = getattr(threading.current_thread(), "_context", None) if THREADS_INHERIT_CONTEXT else None
+    if not THREADS_INHERIT_CONTEXT:
+        return False
+    # No public interface returns that context. Without the attribute, `warn_if_inherited` still reports the mistake.
+    initial = getattr(threading.current_thread(), "_context", None)
     return initial is not None and Scope.current() is initial.get(_scope)
 
 
@@ -156,26 +182,28 @@ def _warn_of_inheritance() -> None:
     _log.log(logging.WARNING, "%s: use Lock.to_thread, pass the token, or set PYTHON_THREAD_INHERIT_CONTEXT=0", text)
 
 
-def runs_under(caller: Caller, *, blocking: bool) -> list[tuple[str, Lease]]:
+def runs_under(caller: Caller, *, blocking: bool) -> Sequence[tuple[str, Lease]]:
     """Return the names that probably stay held while the caller waits, with their leases, outermost first."""
     entries = in_context()
     if blocking and caller.task:  # the wait stops every task of the event loop
-        entries = [
-            entry for entry in list(caller.thread.task_entries) if entry.active and entry not in entries
-        ] + entries
-    return list(dict.fromkeys((name, entry.lease) for entry in entries for name in entry.enclosing_names))
+        stopped = [entry for entry in list(caller.thread.task_entries) if entry.active and entry not in entries]
+        entries = stopped + entries
+    if not entries:
+        return ()
+    held = ((name, entry.lease) for entry in entries for name in entry.enclosing_names)
+    return list(dict.fromkeys(held))
 
 
 def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
     """Return the leases of a name that cannot be released while the caller waits."""
-    entries = [
-        entry
-        for entry in in_context()
-        if name in entry.enclosing_names
-        and entry.caller[:2] == caller[:2]
-        and entry.caller.task in (caller.task, None)  # None: the holder started the caller's event loop
-    ]
+    leases = []
+    for entry in in_context():
+        # A holder without a task has started the caller's event loop.
+        waits_with_caller = entry.caller.runner == caller.runner and entry.caller.task in (caller.task, None)
+        if waits_with_caller and name in entry.enclosing_names:
+            leases.append(entry.lease)
     if blocking and caller.task:  # the wait stops every task of the event loop
-        stopped = list(caller.thread.task_entries)
-        entries += [entry for entry in stopped if name in (*entry.enclosing_names, *entry.candidates)]
-    return list(dict.fromkeys(entry.lease for entry in entries))
+        for entry in list(caller.thread.task_entries):
+            if name in entry.enclosing_names or name in entry.candidates:
+                leases.append(entry.lease)
+    return list(dict.fromkeys(leases))

@@ -22,6 +22,9 @@ from semanode._runtime._timeouts import CHECK_INTERVAL, CHECK_TIME
 CHECK_WAITERS = 100
 """How far into a queue the check looks for a waiting multi-lock."""
 
+Check = Callable[[], Awaitable[SelfDeadlock | None]]
+"""Returns the deadlock in which an acquire waits for its own caller, if there is one."""
+
 
 @dataclass(frozen=True, slots=True)
 class Enclosing:
@@ -45,36 +48,38 @@ class Enclosing:
         return replace(lease.hold, name=part.name, terms=part.terms)
 
     def __contains__(self, hold: Hold) -> bool:
-        key = hold.token, hold.owner, hold.created_at
-        return key[:2] in self.commands or any(
-            key == (lease.hold.token, lease.hold.owner, lease.hold.created_at) for lease in self.leases
-        )
+        if (hold.token, hold.owner) in self.commands:
+            return True
+        return any(_identity(lease.hold) == _identity(hold) for lease in self.leases)
+
+
+def _identity(hold: Hold) -> object:
+    return hold.token, hold.owner, hold.created_at
 
 
 def find_enclosing(caller: Caller, request: Request, commands: Sequence[Command], *, blocking: bool) -> list[Enclosing]:
     """Return the enclosing locks for each name of a request that has any."""
-    found = (
-        Enclosing(
-            part,
-            blocked_by(caller, part.name, blocking=blocking),
-            [(c.token, c.owner) for c in commands if c.name == part.name],
-        )
-        for part in request.parts
-    )
-    return [enclosing for enclosing in found if enclosing]
+    found = []
+    for part in request.parts:
+        leases = blocked_by(caller, part.name, blocking=blocking)
+        own_commands = [(command.token, command.owner) for command in commands if command.name == part.name]
+        if leases or own_commands:
+            found.append(Enclosing(part, leases, own_commands))
+    return found
 
 
-def pool_check(
-    session: Session, caller: Caller, request: Request, members: Sequence[str], blocking: bool
-) -> Callable[[], Awaitable[SelfDeadlock | None]]:
+def pool_check(session: Session, caller: Caller, request: Request, members: Sequence[str], blocking: bool) -> Check:
     """Return a function that checks whether the caller's enclosing locks block a pool's queue, or every member."""
     find = partial(find_enclosing, caller, commands=enclosing_commands(), blocking=blocking)
-    queue, each = find(_pool.queue_request(request)), [find(replace(request, name=name)) for name in members]
+    of_queue = find(_pool.queue_request(request))
+    of_members = [find(replace(request, name=name)) for name in members]
 
     async def check() -> SelfDeadlock | None:
-        if all(each) and all(found := [await _check(session, request, enclosing) for enclosing in each]):
-            return found[0]
-        return await _check(session, request, queue)
+        if all(of_members):
+            deadlocks = [await _check(session, request, enclosing) for enclosing in of_members]
+            if all(deadlocks):
+                return deadlocks[0]
+        return await _check(session, request, of_queue)
 
     return check
 
@@ -90,7 +95,8 @@ async def declare(
     confirmed = await session.nesting.confirm(commands, min(CHECK_TIME, deadline.left() / 2))
     under = [(command.name, command.token) for command in confirmed]
     for name, lease in held:
-        if not lease.lapsed and lease.session.backend.limits is session.backend.limits:  # the endpoints are the same
+        same_endpoints = lease.session.backend.limits is session.backend.limits
+        if same_endpoints and not lease.lapsed:
             under.append((name, lease.hold.token))
     return replace(request, under=tuple(under))
 
@@ -101,15 +107,14 @@ async def acquire(session: Session, request: Request, deadline: Deadline, enclos
     return await guard(partial(session.acquire, request, deadline), check, deadline)
 
 
-async def guard(
-    acquire: Callable[[], Awaitable[Grant]], check: Callable[[], Awaitable[SelfDeadlock | None]], deadline: Deadline
-) -> Grant:
+async def guard(acquire: Callable[[], Awaitable[Grant]], check: Check, deadline: Deadline) -> Grant:
     """Run an acquire, and raise the deadlock instead if `check` finds one."""
     if deadline.passed():
         try:
             return await acquire()
         except LockHeld as held:
-            raise await check() or held from None
+            error = await check() or held
+            raise error from None
 
     deadlock: SelfDeadlock | None = None
     interrupt = asyncio.timeout(None)
@@ -142,28 +147,39 @@ async def _check(session: Session, request: Request, enclosing: Sequence[Enclosi
 async def _check_name(session: Session, request: Request, enclosing: Enclosing) -> SelfDeadlock | None:
     name = enclosing.wanted.name  # a lease of a pool gets its final name with its grant
     leases = [lease for lease in enclosing.leases if lease.grant and not lease.lapsed and name in lease.request.names]
-    if not (enclosing := replace(enclosing, leases=leases)):
+    enclosing = replace(enclosing, leases=leases)
+    if not enclosing:
         return None
     try:
-        try:
-            semaphore = await session.backend.get(name, CHECK_WAITERS if request.terms.also else 0, CHECK_TIME)
-        except Denied:
-            semaphore = Semaphore(name, holding=-1)
-        own = [hold for hold in semaphore.holders if hold in enclosing]
-        if semaphore.holding != len(semaphore.holders):  # the list is incomplete
-            own = await _confirm_by_renewal(session, enclosing)
+        semaphore, own = await _confirm(session, request, enclosing)
     except Exception:  # without a response, only the leases of this client are known to be in this cluster
         semaphore = Semaphore(name)
         own = [enclosing.held_through(lease) for lease in enclosing.leases if lease.session is session]
     if not own:
         return None
+
+    is_only_obstacle = semaphore.holding == len(own) and not semaphore.reserved
     if not fit_together([enclosing.wanted, *(hold.terms for hold in own)]):
         text = "the caller already holds the lock and would wait for itself"
-    elif semaphore.holding == len(own) and not semaphore.reserved and _is_behind_a_waiter(request, semaphore):
+    elif is_only_obstacle and _is_behind_a_waiter(request, semaphore):
         text = "the caller already holds the lock and would queue behind a request that waits for it"
     else:
         return None
     return SelfDeadlock(f"{text} (held by {own[0].owner!r})", name=name, holder=own[0])
+
+
+async def _confirm(session: Session, request: Request, enclosing: Enclosing) -> tuple[Semaphore, list[Hold]]:
+    """Return the state of a name, and those of its enclosing locks that the cluster has."""
+    name = enclosing.wanted.name
+    waiters = CHECK_WAITERS if request.terms.also else 0
+    try:
+        semaphore = await session.backend.get(name, waiters, CHECK_TIME)
+    except Denied:
+        semaphore = Semaphore(name, holding=-1)
+    lists_all_holders = semaphore.holding == len(semaphore.holders)
+    if not lists_all_holders:
+        return semaphore, await _confirm_by_renewal(session, enclosing)
+    return semaphore, [hold for hold in semaphore.holders if hold in enclosing]
 
 
 def _is_behind_a_waiter(request: Request, semaphore: Semaphore) -> bool:

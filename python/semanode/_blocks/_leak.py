@@ -90,16 +90,18 @@ def find_cause(entries: weakref.ref[set[Entry]]) -> str:
 
 def _examine(entry: Entry) -> tuple[Neighborhood, str] | None:
     """Return the surroundings of the object that an entry needs in order to end, and the cause if that is garbage."""
-    statement, frame = entry.statement, entry.frame
+    statement = entry.statement
+    frame = entry.frame
     exit_method = statement.exit_method() if statement else None
     if not exit_method or not frame:
-        target, cause = entry.lock, LOCK
+        cause = LOCK
     elif frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
-        target, cause = exit_method, GENERATOR
+        cause = GENERATOR
     elif frame.f_code.co_flags & inspect.CO_COROUTINE:
-        target, cause = exit_method, COROUTINE
+        cause = COROUTINE
     else:  # a plain function always leaves its block
         return None
+    target = entry.lock if cause is LOCK else exit_method
     # The client's own records refer to tasks and entries, but never resume or release them.
     neighborhood = Neighborhood(
         target, excluded=(Lease, Session, asyncio.AbstractEventLoop), weak=(Caller, CancelOnLoss)

@@ -54,7 +54,9 @@ def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
     """Run the callback in a thread or greenlet of its own, so that it cannot delay any other report."""
 
     def call() -> None:
-        if lease.ended.wait() and lease.ended.result():
+        lease.ended.wait()
+        was_lost = lease.ended.result()
+        if was_lost:
             try:
                 callback(lease.loss())
             except Exception as error:
@@ -76,6 +78,8 @@ def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
 class CancelOnLoss:
     """Cancels the task of an `async with` block when its lock is lost, in the manner of `asyncio.timeout`."""
 
+    __slots__ = ("_armed", "_cancelled", "_earlier_cancellations", "_lease", "_task")
+
     def __init__(self, lease: Lease, task: asyncio.Task[Any]) -> None:
         self._lease = lease
         self._task = task
@@ -86,9 +90,13 @@ class CancelOnLoss:
 
     def disarm(self) -> bool:
         """End the block. Return True if the task was cancelled because of the loss, and for no other reason."""
-        cancelled, self._armed = self._armed and self._cancelled, False
+        cancelled = self._armed and self._cancelled
+        self._armed = False
         self._lease.ended.unsubscribe(self._notify)
-        return cancelled and self._task.uncancel() <= self._earlier_cancellations
+        if not cancelled:
+            return False
+        remaining = self._task.uncancel()
+        return remaining <= self._earlier_cancellations
 
     def _notify(self) -> None:
         if self._lease.ended.result():

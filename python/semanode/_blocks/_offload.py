@@ -7,7 +7,7 @@ import contextvars
 import logging
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import Any, Generic, TypeVar
 
 from semanode._blocks._caller import Caller, Entry, in_inherited_context
@@ -24,7 +24,15 @@ _current: contextvars.ContextVar[Work[Any] | None] = contextvars.ContextVar("sem
 def work_under(lease: Lease) -> Work[Any] | None:
     """Return the work that the calling thread does, if it keeps this lease."""
     work = _current.get()
-    return work if work and lease in work.leases and not in_inherited_context() else None
+    if work is None or lease not in work.leases or in_inherited_context():
+        return None
+    return work
+
+
+def _anyio_shield() -> AbstractContextManager[object]:
+    """Keep anyio from repeating its cancellation in every iteration of the event loop."""
+    scope = getattr(sys.modules.get("anyio"), "CancelScope", None)
+    return scope(shield=True) if scope else nullcontext()
 
 
 class Work(Generic[T]):
@@ -62,13 +70,12 @@ class Work(Generic[T]):
         job.add_done_callback(self._reject_if_dropped)
         cancellation: asyncio.CancelledError | None = None
         while not self._result.done:
-            # anyio would repeat its cancellation in every iteration of the event loop.
-            scope = getattr(sys.modules.get("anyio"), "CancelScope", None) if cancellation else None
             try:
-                with scope(shield=True) if scope else nullcontext():
+                with _anyio_shield() if cancellation else nullcontext():
                     await self._result
             except asyncio.CancelledError as error:
-                cancellation, self._cancelled = error, True
+                cancellation = error
+                self._cancelled = True
                 self._stop()
                 if not self._started:  # the thread sets _started before it reads _cancelled, so it will not begin
                     raise
@@ -81,7 +88,9 @@ class Work(Generic[T]):
 
     def _reject_if_dropped(self, job: asyncio.Future[Any]) -> None:
         """End the wait if the executor was shut down, or broke, before it ran the function."""
-        if error := asyncio.CancelledError() if job.cancelled() else job.exception():
+        if job.cancelled():
+            self._result.reject(asyncio.CancelledError())
+        elif error := job.exception():
             self._result.reject(error)
 
     def _log_error(self) -> None:

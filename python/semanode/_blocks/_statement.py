@@ -3,21 +3,28 @@
 A signal handler can raise before the first line of `__exit__`, where no `try` can catch it. But the interpreter keeps
 the bound `__exit__` for exactly as long as the statement runs, and no traceback refers to it. Each statement therefore
 gets its own, and a weak reference reports its end. Other callers of `__enter__`, such as an ExitStack, are not watched.
+
+No public interface reports the end of a statement, so this relies on bytecode and on reference counts. If either
+differs, no statement is watched. Such a signal then leaves the lock held, which is safe.
 """
 
 from __future__ import annotations
 
-import opcode
+import dis
+import inspect
 import sys
 import weakref
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from functools import partial
 from types import FrameType, MethodType
 from typing import Any, TypeVar, cast
 
 T = TypeVar("T")
 
-_WITH_OPCODES = {opcode.opmap.get(name) for name in ("BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")}
+_WITH_INSTRUCTIONS = ("BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
+_with_opcodes = {dis.opmap[name] for name in _WITH_INSTRUCTIONS if name in dis.opmap}
+"""The instructions with which a statement looks up its exit method. Empty if statements are not watched."""
 
 starting: dict[tuple[object, FrameType | None], Statement] = {}
 """The statements that are about to enter, by lock and frame. The lock removes its statement and sets `recover`."""
@@ -26,9 +33,12 @@ starting: dict[tuple[object, FrameType | None], Statement] = {}
 class Statement:
     """One execution of a `with` or `async with` statement."""
 
+    __slots__ = ("_frame", "_lock", "_references", "outer", "recover")
+
     def __init__(self, lock: object, frame: FrameType) -> None:
-        self._lock, self._frame = lock, frame
-        self._references: list[weakref.ref[Any]] = []
+        self._lock = lock
+        self._frame = frame
+        self._references: tuple[weakref.ref[Any], ...] = ()
         self.recover: Callable[[], object] | None = None
         """Called if the statement ends before `disarm`."""
         self.outer: Collection[object] = ()
@@ -36,8 +46,9 @@ class Statement:
 
     def watch(self, kept: T) -> T:
         """Treat the end of an object as the end of the statement."""
+        ended = self._ended
         # A second pending signal would interrupt the first callback.
-        self._references = [weakref.ref(kept, self._ended), weakref.ref(kept, self._ended)]
+        self._references = (weakref.ref(kept, ended), weakref.ref(kept, ended))
         return kept
 
     def exit_method(self) -> object:
@@ -46,7 +57,12 @@ class Statement:
         return references[0]() if references else None
 
     def disarm(self) -> None:
-        self.recover, self._references = None, []
+        self.recover = None
+        self._references = ()
+
+    def call_async_exit(self, function: Callable[..., T], *error: object) -> T:
+        """Call `__aexit__`. From then on, the statement keeps only the coroutine of this call."""
+        return self.watch(function(self._lock, *error, _from=self))
 
     def _ended(self, _: object) -> None:
         starting.pop((self._lock, self._frame), None)
@@ -57,24 +73,76 @@ class Statement:
 
 
 class _Exit:
+    """A descriptor that gives each statement its own exit method."""
+
     def __init__(self, function: Any) -> None:
         self._function = function
+        self._is_async = inspect.iscoroutinefunction(function)
 
     def __get__(self, lock: object, owner: object = None) -> Any:
         if lock is None:
             return self._function
-        method, frame = MethodType(self._function, lock), sys._getframe().f_back
-        if not frame or frame.f_code.co_code[frame.f_lasti] not in _WITH_OPCODES:
-            return method
+        frame = sys._getframe().f_back if _with_opcodes else None
+        if frame is None or frame.f_code.co_code[frame.f_lasti] not in _with_opcodes:
+            return MethodType(self._function, lock)
+
         statement = Statement(lock, frame)
-        # The interpreter would drop a plain method before the call. `async with` keeps only the call's coroutine.
-        leave = partial(method, _from=statement)
-        bound = leave if method.__name__ == "__exit__" else partial(lambda *error: statement.watch(leave(*error)))
-        statement.watch(bound)
+        # The interpreter would drop a plain method before it calls it, but keeps a partial.
+        if self._is_async:
+            method = partial(statement.call_async_exit, self._function)
+        else:
+            method = partial(self._function, lock, _from=statement)
+        statement.watch(method)
         starting[lock, frame] = statement
-        return bound
+        return method
 
 
 def watched(function: T) -> T:
     """Decorate `__exit__` or `__aexit__`. A statement passes itself as the argument `_from`."""
     return cast(T, _Exit(function))
+
+
+class _Probe:
+    """A context manager that counts the statements whose exit method was still watched when they called it."""
+
+    def __init__(self) -> None:
+        self.watched_exits = 0
+
+    def __enter__(self) -> None:
+        pass
+
+    async def __aenter__(self) -> None:
+        pass
+
+    @watched
+    def __exit__(self, *_: object, _from: Statement | None = None) -> None:
+        self._count(_from)
+
+    @watched
+    async def __aexit__(self, *_: object, _from: Statement | None = None) -> None:
+        self._count(_from)
+
+    async def run_statements(self) -> None:
+        with self:
+            pass
+        async with self:
+            pass
+
+    def _count(self, statement: Statement | None) -> None:
+        if statement and statement.exit_method():
+            self.watched_exits += 1
+
+
+def check_interpreter() -> None:
+    """Stop watching statements unless the interpreter keeps each exit method until it calls it.
+
+    Otherwise a lock could be released while its block runs.
+    """
+    probe = _Probe()
+    with suppress(StopIteration, AttributeError, IndexError):  # the errors come from frames without bytecode
+        probe.run_statements().send(None)
+    if probe.watched_exits != 2:
+        _with_opcodes.clear()
+
+
+check_interpreter()

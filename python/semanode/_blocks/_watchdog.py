@@ -51,7 +51,9 @@ class Watchdog:
             )
 
     def _check_leak(self, lease: Lease, age: float) -> None:
-        search = self._leak_search = self._leak_search or LeakSearch(self._entries)
+        if self._leak_search is None:
+            self._leak_search = LeakSearch(self._entries)
+        search = self._leak_search
         if search.cause:
             self._warned_of_leak = lease.session.leak_warnings.warn(
                 "%r is still being renewed, but this process can no longer release it (%s), because %s",
@@ -71,11 +73,10 @@ def _find_place(start: FrameType) -> tuple[str, int]:
     """Return the file and line of the code that has called this package, directly or through an exit stack."""
     frame: FrameType | None = start
     while frame:
-        package = frame.f_globals.get("__package__")
-        if package == "asyncio":  # the call is a task of its own
+        module = str(frame.f_globals.get("__name__"))
+        if module.startswith("asyncio."):  # the call is a task of its own
             break
-        is_ours = str(package).partition(".")[0] == "semanode"
-        if not is_ours and frame.f_globals.get("__name__") != "contextlib":
+        if not module.startswith("semanode.") and module != "contextlib":
             return frame.f_code.co_filename, frame.f_lineno
         frame = frame.f_back
     return "", 0

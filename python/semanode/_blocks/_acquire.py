@@ -1,0 +1,106 @@
+"""Prepares the acquire of one entry on the caller's thread, and runs it on the I/O thread.
+
+The locks that enclose an acquire depend on the caller's context, which the I/O thread cannot see.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+
+from semanode._backend import DirectTry, Request
+from semanode._blocks import _caller, _deadlock
+from semanode._blocks._caller import Caller
+from semanode._blocks._deadlock import Check, Enclosing
+from semanode._leases import _nesting, _pool
+from semanode._leases._deadline import Deadline
+from semanode._leases._lease import Lease
+from semanode._leases._renewer import Grant
+from semanode._leases._session import Session
+
+Send = Callable[[Session, Request, Deadline, Sequence[Enclosing]], Awaitable[Grant]]
+"""Acquires a request that is not for a pool."""
+
+
+def send(session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]) -> Awaitable[Grant]:
+    """Acquire a lock, but raise `SelfDeadlock` instead of waiting for one that encloses the caller."""
+    if enclosing:
+        return _deadlock.acquire(session, request, deadline, enclosing)
+    return session.acquire(request, deadline)
+
+
+class Acquire:
+    """An acquire that has not started. `new_lease` returns the lease that runs it."""
+
+    __slots__ = (
+        "_commands",
+        "_deadline",
+        "_enclosing",
+        "_held",
+        "_may_wait",
+        "_members",
+        "_pool",
+        "_request",
+        "_send",
+        "_session",
+        "_tried",
+    )
+
+    def __init__(
+        self, session: Session, request: Request, wait: float | None, members: tuple[str, ...], send: Send
+    ) -> None:
+        """If `members` is not empty, the request names the queue of a pool."""
+        self._session = session
+        self._request = request
+        self._deadline = Deadline.after(wait)
+        self._may_wait = wait != 0
+        self._members = members
+        self._send = send
+        self._commands: Sequence[_nesting.Command] = ()
+        """The `semanode lock` commands that run this program."""
+        self._held: Sequence[tuple[str, Lease]] = ()
+        """The caller's other locks, which a wait declares to the leader."""
+        self._enclosing: Sequence[Enclosing] = ()
+        """The commands and locks that have one of the request's own names."""
+        self._pool: tuple[Lease, Check] | None = None
+        self._tried: DirectTry | None = None
+
+    def new_lease(self, caller: Caller, *, blocking: bool) -> Lease:
+        """Look at the caller's context, and return a lease whose job `acquired` has not started."""
+        self._find_enclosing(caller, blocking)
+        needs_checks = self._commands or self._enclosing or self._members
+        if blocking and self._session.fast_path and not needs_checks:
+            self._tried = DirectTry()
+
+        lease = Lease(self._session, self._request, self._run, tried=self._tried)
+        if self._members:
+            self._pool = lease, _deadlock.pool_check(self._session, caller, self._request, self._members, blocking)
+        return lease
+
+    def _find_enclosing(self, caller: Caller, blocking: bool) -> None:
+        self._commands = _nesting.enclosing_commands() or ()
+        self._held = _caller.runs_under(caller, blocking=blocking)
+        stops_other_tasks = blocking and caller.task
+        if self._commands or self._held or stops_other_tasks:
+            self._enclosing = _deadlock.find_enclosing(caller, self._request, self._commands, blocking=blocking)
+
+    async def _run(self) -> Grant:
+        session = self._session
+        request = self._request
+        waiting = session.waits.add(request, self._members)
+        try:
+            is_nested = self._commands or self._held
+            if self._may_wait and is_nested:
+                request = await _deadlock.declare(session, request, self._deadline, self._commands, self._held)
+            if self._pool:
+                return await self._acquire_member(request, *self._pool)
+            if self._tried:
+                return await session.acquire(request, self._deadline, self._tried)
+            return await self._send(session, request, self._deadline, self._enclosing)
+        finally:
+            session.waits.remove(waiting)
+
+    async def _acquire_member(self, request: Request, lease: Lease, check: Check) -> Grant:
+        queue = _pool.queue_request(request)
+        any_member = partial(_pool.acquire, lease, queue, self._members, self._deadline, self._may_wait)
+        return await _deadlock.guard(any_member, check, self._deadline)
