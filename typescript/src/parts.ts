@@ -4,7 +4,8 @@ import type { AcquireFields } from "./protocol.js";
 import type { Part } from "./types.js";
 
 export function partsOf(fields: AcquireFields): Part[] {
-  return [fields, ...(fields.also ?? [])];
+  if (!fields.also) return [fields];
+  return [fields, ...fields.also];
 }
 
 /** Reports whether the parts can hold one name together. The smallest permit limit applies. */

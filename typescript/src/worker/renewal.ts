@@ -3,28 +3,9 @@ import { LockRevokedError, messageOf, NotHeldError } from "../errors.js";
 import { Lease, leaseDuration, lossError } from "../lease.js";
 import { jitter, Tries } from "./retry.js";
 import type { Hold, Session } from "./session.js";
-import { pause, Scope, sleep } from "./sync.js";
-import { MAX_ADVANCE, renewalInterval, renewalSwitchTime, SUSPENSION_CHECK_INTERVAL } from "./timeouts.js";
-
-/** A smaller change in the difference between the clocks is within their resolution. */
-const MIN_SUSPENSION = 15;
-
-/** The function that wakes each running renewal. */
-const running = new Set<() => void>();
-let checking = false;
-
-/** Wakes all renewals after a suspension, for as long as there are any. */
-async function checkForSuspensions(): Promise<void> {
-  checking = true;
-  for (let offset = recentLeaseTime() - monotonic(); running.size > 0; ) {
-    await sleep(SUSPENSION_CHECK_INTERVAL);
-    const current = recentLeaseTime() - monotonic();
-    if (Math.abs(current - offset) < MIN_SUSPENSION) continue;
-    offset = current;
-    for (const wake of running) wake();
-  }
-  checking = false;
-}
+import { addSuspensionListener, removeSuspensionListener } from "./suspension.js";
+import { pause, Scope } from "./sync.js";
+import { MAX_ADVANCE, renewalInterval, renewalSwitchTime } from "./timeouts.js";
 
 /** Reports whether two creation times prove that their grants differ. All clients compare whole milliseconds. */
 function differ(known: Date | undefined, seen: Date | undefined): boolean {
@@ -46,8 +27,11 @@ export class Renewal {
   readonly #ttl: number;
   /** The renewals without a result, oldest first. */
   readonly #pending = new Map<Scope, Tries>();
+  /** When the next renewal starts, as a value of leaseTime. */
   #due: number;
+  /** The cluster has rejected a renewal after a cutoff. */
   #rejected = false;
+  /** Makes the schedule look at the lease and the clock again. */
   #wake: (() => void) | undefined;
 
   /** `since` is a value of leaseTime that is not later than the start of the TTL, or else `confirm` must succeed. */
@@ -66,8 +50,9 @@ export class Renewal {
    */
   async run(scope: Scope, onCutoff: () => void): Promise<void> {
     await this.#schedule(scope, onCutoff);
-    const [tries] = this.#pending.values();
-    if (tries?.any) this.failure = tries.error({}).message;
+    if (this.#pending.size === 0) return;
+    const [oldest] = this.#pending.values();
+    if (oldest?.any) this.failure = oldest.error({}).message;
     this.stop();
   }
 
@@ -75,7 +60,11 @@ export class Renewal {
   async confirm(deadline: number, scope: Scope): Promise<void> {
     const schedule = new Scope();
     void this.#schedule(schedule, () => {});
-    await this.#send(deadline, scope).finally(() => schedule.cancel());
+    try {
+      await this.#send(deadline, scope, new Tries(this.#session.nodes));
+    } finally {
+      schedule.cancel();
+    }
   }
 
   /** Cancels the pending renewals, or those before `newer`. */
@@ -88,8 +77,7 @@ export class Renewal {
 
   async #schedule(scope: Scope, onCutoff: () => void): Promise<void> {
     const wakeUp = () => this.#wake?.();
-    running.add(wakeUp);
-    if (!checking) void checkForSuspensions();
+    addSuspensionListener(wakeUp);
     let notified = false;
     while (!scope.canceled && !this.#rejected) {
       const now = recentLeaseTime();
@@ -99,20 +87,23 @@ export class Renewal {
         onCutoff();
       }
       if (now >= this.#due) void this.#renew(now);
-      const next = Math.min(this.#due, this.lease.deadline, notified ? Number.POSITIVE_INFINITY : this.lease.maximum);
+      let next = Math.min(this.#due, this.lease.deadline);
+      if (!notified) next = Math.min(next, this.lease.maximum);
       await pause(monotonic() + Math.ceil(next - now), scope, (wake) => {
         this.#wake = wake;
       });
     }
-    running.delete(wakeUp);
+    removeSuspensionListener(wakeUp);
   }
 
+  /** Returns when the next renewal is due. The time is rounded down, so that many renewals share a message. */
   #dueAfter(sent: number): number {
     const due = sent + renewalInterval(this.#ttl);
-    return due - (due % Math.min(this.#ttl / 100, MAX_ADVANCE));
+    const step = Math.min(this.#ttl / 100, MAX_ADVANCE);
+    return due - (due % step);
   }
 
-  async #send(deadline: number, scope: Scope, tries = new Tries(this.#session.nodes)): Promise<void> {
+  async #send(deadline: number, scope: Scope, tries: Tries): Promise<void> {
     const options = { deadline, scope, tries, fast: true, switchTime: renewalSwitchTime(this.#ttl) };
     const { name, token } = this.#hold;
     const { cutoff, createdAt } = await this.#session.renew(name, token, options);
@@ -122,7 +113,8 @@ export class Renewal {
   }
 
   async #renew(sent: number): Promise<void> {
-    const [scope, tries] = [new Scope(), new Tries(this.#session.nodes)];
+    const scope = new Scope();
+    const tries = new Tries(this.#session.nodes);
     this.#pending.set(scope, tries);
     this.#due = this.#dueAfter(sent);
     try {
@@ -132,16 +124,22 @@ export class Renewal {
       this.stop(scope);
     } catch (error) {
       if (scope.canceled) return;
-      if (error instanceof NotHeldError) this.lease.end();
-      if (error instanceof LockRevokedError) {
-        this.lease.cutOff(error.reason, 0);
-        this.#rejected = true;
-      }
-      this.failure = messageOf(error);
-      this.#due = Math.min(this.#due, recentLeaseTime() + jitter(renewalSwitchTime(this.#ttl)));
+      this.#noteFailure(error);
     } finally {
       this.#pending.delete(scope);
     }
     this.#wake?.();
+  }
+
+  /** Records why a renewal has failed, and brings the next one forward. */
+  #noteFailure(error: unknown): void {
+    if (error instanceof NotHeldError) this.lease.end();
+    if (error instanceof LockRevokedError) {
+      this.lease.cutOff(error.reason, 0);
+      this.#rejected = true;
+    }
+    this.failure = messageOf(error);
+    const retryAt = recentLeaseTime() + jitter(renewalSwitchTime(this.#ttl));
+    this.#due = Math.min(this.#due, retryAt);
   }
 }

@@ -8,13 +8,15 @@ import { awaitAtMost } from "./sync.js";
 const WARNING_INTERVAL = 5000;
 const MAX_LINGER = 5000;
 
-const lastWarnings = new Map<string, number>();
+const quietUntil = new Map<string, number>();
 const batch: Message[] = [];
 let cleanups = 0;
 
 /** Posts a message, together with the others of this turn of the event loop. */
 export function post(message: Message): void {
-  if (parentPort && batch.push(message) === 1) setImmediate(flush);
+  if (!parentPort) return;
+  batch.push(message);
+  if (batch.length === 1) setImmediate(flush);
 }
 
 /** Posts a message and all earlier ones at once, which saves a turn of the event loop. */
@@ -33,14 +35,16 @@ export function emitWarning(warning: string): void {
 
 /** Emits a process warning, unless one of the same kind was emitted recently. An outage affects many calls at once. */
 export function warn(kind: "acquire" | "deadlock" | "release" | "undo", warning: string): void {
-  if (monotonic() < (lastWarnings.get(kind) ?? 0)) return;
-  lastWarnings.set(kind, monotonic() + WARNING_INTERVAL);
+  if (monotonic() < (quietUntil.get(kind) ?? 0)) return;
+  quietUntil.set(kind, monotonic() + WARNING_INTERVAL);
   emitWarning(warning);
 }
 
 /** Keeps the process alive for a cleanup, but not for as long as an outage may last. */
 export async function linger(cleanup: Promise<unknown>): Promise<void> {
-  if (cleanups++ === 0) post(["busy", true]);
+  cleanups++;
+  if (cleanups === 1) post(["busy", true]);
   await awaitAtMost(MAX_LINGER, cleanup);
-  if (--cleanups === 0) post(["busy", false]);
+  cleanups--;
+  if (cleanups === 0) post(["busy", false]);
 }

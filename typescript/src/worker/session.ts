@@ -2,9 +2,9 @@ import { monotonic } from "../clock.js";
 import { messageOf, NotHeldError } from "../errors.js";
 import type { AttemptKey, Fields } from "../protocol.js";
 import type { Cutoff, HeldPart } from "../types.js";
-import { Attempts } from "./attempts.js";
 import type { Call } from "./call.js";
 import { Cluster } from "./cluster.js";
+import { Attempts } from "./idempotency.js";
 import { Queues } from "./queue.js";
 import { emitWarning, linger, warn } from "./report.js";
 import { Sender } from "./sender.js";
@@ -54,26 +54,32 @@ export class Session extends Cluster {
   /** Releases a lock. It resolves with false only if the cluster had certainly ended the lock before. */
   async release(name: string, token: bigint, ttl: number): Promise<boolean> {
     const within = Math.min(Math.max(ttl, RELEASE_PATIENCE), MAX_RELEASE_TIME);
-    const call = releaseCall(name, { token: String(token) }, this.lanes.releases, within);
+    const call = releaseCall({ name, token: String(token) }, this.lanes.releases, within);
     let intact: boolean | undefined;
     const released = this.send(call).then(
       () => {
         intact = true;
       },
       (error) => {
-        intact = !(error instanceof NotHeldError) || call.maybeApplied === true;
-        if (error instanceof NotHeldError) return;
+        if (error instanceof NotHeldError) {
+          intact = call.maybeApplied === true; // an earlier try may have released the lock
+          return;
+        }
+        intact = true;
         warn("release", `could not release lock ${JSON.stringify(name)}, which will expire: ${messageOf(error)}`);
       },
     );
     await awaitAtMost(RELEASE_PATIENCE, released);
-    if (intact === undefined) warn("release", `could not release lock ${JSON.stringify(name)} yet, still trying`);
-    return intact ?? true;
+    if (intact !== undefined) return intact;
+    warn("release", `could not release lock ${JSON.stringify(name)} yet, still trying`);
+    return true;
   }
 
   /** Removes the queue position or lock of an attempt, retrying for about as long as that lock could last. */
   undo(name: string, key: AttemptKey, lifetime: number, patience = UNDO_PATIENCE): Promise<void> {
-    const undone = this.send(releaseCall(name, key, this.lanes.undos, Math.min(lifetime + CALL_TIME, MAX_UNDO_TIME)))
+    const within = Math.min(lifetime + CALL_TIME, MAX_UNDO_TIME);
+    const call = releaseCall({ name, ...key }, this.lanes.undos, within);
+    const undone = this.send(call)
       .catch((error) => {
         if (error instanceof NotHeldError) return; // the attempt had not acquired the lock
         warn("undo", `could not undo an acquire of ${JSON.stringify(name)}, which will expire: ${messageOf(error)}`);
@@ -84,12 +90,12 @@ export class Session extends Cluster {
   }
 }
 
-function releaseCall(name: string, fields: object, lane: Lane, within: number): Call {
+function releaseCall(fields: Fields & { name: string }, lane: Lane, within: number): Call {
   return {
     method: "POST",
     path: "/v1/release",
-    fields: { name, ...fields },
-    lockName: name,
+    fields,
+    lockName: fields.name,
     lane,
     urgent: true,
     fast: "token" in fields,

@@ -76,9 +76,11 @@ export class Stalls {
     const held = byName(this.#holders);
     for (const [name, [oldest]] of byName(this.#waiters)) {
       const claims = held.get(name) ?? [];
-      if (fit([oldest.part, ...claims.map(({ part }) => part)])) continue;
+      const heldParts = claims.map(({ part }) => part);
+      if (fit([oldest.part, ...heldParts])) continue;
       const stalledFor = (holder: Holder) => now - Math.max(holder.since, oldest.by.since);
-      const holder = claims.find(({ by }) => !by.reported && stalledFor(by) >= STALL_TTLS * by.ttl)?.by;
+      const holders = claims.map(({ by }) => by);
+      const holder = holders.find((each) => !each.reported && stalledFor(each) >= STALL_TTLS * each.ttl);
       if (!holder) continue;
       holder.reported = true;
       this.#quietUntil = now + STALL_WARNING_INTERVAL;

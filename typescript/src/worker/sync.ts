@@ -31,8 +31,12 @@ export function pause(deadline: number, scope?: Scope, subscribe?: (wake: () => 
     };
     const tick = () => {
       const left = deadline - monotonic();
-      if (left <= 0 || scope?.canceled) wake();
-      else if (left < Number.POSITIVE_INFINITY) timer = setTimeout(tick, Math.min(Math.ceil(left), MAX_TIMER));
+      if (left <= 0 || scope?.canceled) {
+        wake();
+      } else if (left < Number.POSITIVE_INFINITY) {
+        // A timer can fire early, and has a maximum duration, so the clock decides.
+        timer = setTimeout(tick, Math.min(Math.ceil(left), MAX_TIMER));
+      }
     };
     if (scope) scope.interrupt = wake;
     tick();
@@ -70,14 +74,17 @@ export class Lane {
     await pause(deadline, scope, (wake) => {
       waiter.wake = wake;
     });
-    return !this.#waiters.delete(waiter);
+    const stillWaiting = this.#waiters.delete(waiter); // `leave` removes the waiter that gets its slot
+    return !stillWaiting;
   }
 
   leave(): void {
     const [next] = this.#waiters;
-    if (next) {
-      this.#waiters.delete(next);
-      next.wake?.();
-    } else this.#free++;
+    if (!next) {
+      this.#free++;
+      return;
+    }
+    this.#waiters.delete(next);
+    next.wake?.();
   }
 }

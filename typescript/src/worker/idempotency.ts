@@ -12,8 +12,12 @@ class Sequence {
   next = 1;
 
   get lowestOpen(): number {
-    const [lowest = this.next] = this.open;
-    return lowest;
+    if (this.open.size === 0) return this.next;
+    return this.open.values().next().value as number;
+  }
+
+  get hasCapacity(): boolean {
+    return this.next - this.lowestOpen < MAX_OPEN;
   }
 }
 
@@ -22,7 +26,7 @@ export class Attempts {
   readonly #sequences: Sequence[] = [];
 
   begin(): AttemptKey {
-    let sequence = this.#sequences.find(({ next, lowestOpen }) => next - lowestOpen < MAX_OPEN);
+    let sequence = this.#sequences.find(({ hasCapacity }) => hasCapacity);
     if (!sequence) {
       // Long waits keep the windows of all client IDs from advancing.
       sequence = new Sequence();
@@ -34,6 +38,7 @@ export class Attempts {
   }
 
   end(key: AttemptKey): void {
-    this.#sequences.find(({ client }) => client === key.client)?.open.delete(Number(key.attempt));
+    const sequence = this.#sequences.find(({ client }) => client === key.client);
+    sequence?.open.delete(Number(key.attempt));
   }
 }
