@@ -14,6 +14,7 @@ import {
 import { delay, fakeNode, NEVER, now } from "./virtual.js";
 
 const { FirstContact } = await import("../dist/esm/worker/contact.js");
+const { queryStatus } = await import("../dist/esm/worker/survey.js");
 const { watch } = await import("../dist/esm/worker/watch.js");
 
 const silentNode = () => fakeNode(() => [NEVER]);
@@ -32,7 +33,7 @@ function clientOf(...nodes) {
 
 const operations = {
   acquire: (session, scope) => startAcquire(session, { wait: 60_000 }, scope),
-  status: (session, scope) => session.status(scope),
+  status: (session, scope) => queryStatus(session, scope),
   watch: (session, scope) => watch(session, "", scope).next(),
 };
 

@@ -17,7 +17,7 @@ import { delay, fakeNode, NEVER, now } from "./virtual.js";
 // These modules must load after the clock has been replaced.
 const { acquireRequest } = await import("../dist/esm/arguments.js");
 const { Acquire } = await import("../dist/esm/worker/acquire.js");
-const { Budget } = await import("../dist/esm/worker/retry.js");
+const { Budget } = await import("../dist/esm/worker/budget.js");
 const { watch } = await import("../dist/esm/worker/watch.js");
 
 const TTL = 3_600_000;

@@ -4,6 +4,9 @@ import { readFileSync } from "node:fs";
 import { disconnect, rejection, Scope, sessionOf, virtual } from "./scripted.js";
 import { fakeNode, NEVER } from "./virtual.js";
 
+// This module must load after the clock has been replaced.
+const { queryStatus } = await import("../dist/esm/worker/survey.js");
+
 const cases = JSON.parse(readFileSync(new URL("../../conformance/status.json", import.meta.url), "utf8"));
 const faults = { down: disconnect, hangs: () => [NEVER], denies: () => rejection(403, "DENIED") };
 
@@ -24,7 +27,7 @@ function parse(view) {
 for (const { name, views, want, warnings } of cases) {
   virtual(`status: ${name}`, async () => {
     const nodes = await Promise.all(views.map((view) => fakeNode(faults[view] ?? (() => [0, 200, parse(view)]))));
-    const { warnings: got = [], ...status } = await sessionOf(...nodes).status(new Scope());
+    const { warnings: got = [], ...status } = await queryStatus(sessionOf(...nodes), new Scope());
     const { warnings: _, ...wanted } = parse(want);
     assert.deepEqual(status, wanted);
     assert.equal(got.length, warnings.length, got.join("\n"));
@@ -35,10 +38,10 @@ for (const { name, views, want, warnings } of cases) {
 }
 
 virtual("status throws the rejection if no node reports", async () => {
-  await assert.rejects(sessionOf(await fakeNode(faults.denies)).status(new Scope()), { name: "DeniedError" });
+  await assert.rejects(queryStatus(sessionOf(await fakeNode(faults.denies)), new Scope()), { name: "DeniedError" });
 });
 
 virtual("status waits for a busy node", async () => {
   const view = parse("c n1=leader/1");
-  assert.deepEqual(await sessionOf(await fakeNode(() => [7000, 200, view])).status(new Scope()), view);
+  assert.deepEqual(await queryStatus(sessionOf(await fakeNode(() => [7000, 200, view])), new Scope()), view);
 });

@@ -16,6 +16,8 @@ const ERROR = 8;
 export const MAX_CALL_SIZE = 4096;
 const MAX_TEXT = 512;
 const MAX_COUNT = 10_000;
+const TOKEN = /^[1-9]\d{0,17}$/;
+const MILLISECONDS = /^\d{1,12}ms$/;
 
 const STATUSES = [undefined, "ACQUIRED", "RELEASED_IN_THE_MEAN_TIME", "OWNED_BY_SOMEONE_ELSE", "FORCED_RELEASED"];
 const CUTOFFS = [undefined, "maximum", "revoked"];
@@ -30,45 +32,76 @@ export type Request = Partial<AcquireFields & AttemptKey> & { name: string; toke
 
 /** Returns the kind of call for a POST request, or undefined if it needs the HTTP API. */
 export function kindOf(path: string, request: Request, waits: boolean): number | undefined {
+  if (request.name.length > MAX_TEXT) return undefined;
   if (path === "/v1/acquire") {
-    const { name, owner = "", also, permits = 0, weight = 0 } = request;
-    const fits = Math.max(name.length, owner.length) <= MAX_TEXT && Math.max(permits, weight) <= MAX_COUNT;
-    const times = [request.timeout, request.atLeast, request.atMost];
-    if (fits && !also && times.every((time = "0ms") => /^\d{1,12}ms$/.test(time))) return waits ? WAIT : ACQUIRE;
-  } else if (request.token && /^[1-9]\d{0,17}$/.test(request.token) && request.name.length <= MAX_TEXT) {
-    return path === "/v1/touch" ? TOUCH : path === "/v1/release" ? RELEASE : undefined;
+    if (!optionsFit(request)) return undefined;
+    return waits ? WAIT : ACQUIRE;
   }
+  if (!TOKEN.test(request.token ?? "")) return undefined;
+  if (path === "/v1/touch") return TOUCH;
+  if (path === "/v1/release") return RELEASE;
   return undefined;
+}
+
+function optionsFit({ owner = "", also, permits = 0, weight = 0, timeout, atLeast, atMost }: Request): boolean {
+  if (also || owner.length > MAX_TEXT) return false;
+  if (permits > MAX_COUNT || weight > MAX_COUNT) return false;
+  return timeFits(timeout) && timeFits(atLeast) && timeFits(atMost);
+}
+
+function timeFits(time: string | undefined): boolean {
+  return time === undefined || MILLISECONDS.test(time);
 }
 
 /** Writes the request of a Call. `clientId` is what the node derives from the request's `client`, in hex. */
 export function writeRequest(out: Writer, kind: number, request: Request, clientId: string): void {
   const start = out.begin(kind);
   out.bytes(1, request.name);
-  if (request.token) out.uint(2, BigInt(request.token));
-  else {
+  if (request.token) {
+    out.uint(2, BigInt(request.token));
+  } else {
     out.bytes(2, request.owner ?? "");
-    const attempt = out.begin(4);
-    out.bytes(1, clientId, "hex").uint(2, Number(request.attempt));
-    out.uint(3, request.lowestOpen ?? 0).end(attempt);
-    out.uint(5, Number(kind === WAIT));
+    writeAttempt(out, request, clientId);
+    if (kind === WAIT) out.uint(5, 1); // report the queue position
     writeOptions(out, request);
   }
   out.end(start);
 }
 
+function writeAttempt(out: Writer, { attempt, lowestOpen = 0 }: Request, clientId: string): void {
+  const start = out.begin(4);
+  out.bytes(1, clientId, "hex");
+  out.uint(2, Number(attempt));
+  out.uint(3, lowestOpen);
+  out.end(start);
+}
+
 /** Writes the TTL in the innermost message that has options, so that a node cannot ignore them. */
-function writeOptions(out: Writer, { timeout, permits = 0, weight = 0, shared, atLeast, atMost }: Request): Writer {
-  const milliseconds = (text = "0") => Number.parseInt(text, 10);
-  if (!(permits || weight || shared || atLeast || atMost)) return out.duration(3, milliseconds(timeout));
+function writeOptions(out: Writer, { timeout, permits = 0, weight = 0, shared, atLeast, atMost }: Request): void {
+  const ttl = milliseconds(timeout);
+  const hasOptions = permits || weight || shared || atLeast || atMost;
+  if (!hasOptions) {
+    out.duration(3, ttl);
+    return;
+  }
   const terms = out.begin(6);
-  out.uint(2, permits).uint(3, weight);
-  out.uint(4, shared ? 1 : 0).duration(5, milliseconds(atLeast));
+  out.uint(2, permits);
+  out.uint(3, weight);
+  if (shared) out.uint(4, 1);
+  out.duration(5, milliseconds(atLeast));
   if (atMost) {
     const extra = out.begin(6);
-    out.duration(1, milliseconds(timeout)).duration(2, milliseconds(atMost)).end(extra);
-  } else out.duration(1, milliseconds(timeout));
-  return out.end(terms);
+    out.duration(1, ttl);
+    out.duration(2, milliseconds(atMost));
+    out.end(extra);
+  } else {
+    out.duration(1, ttl);
+  }
+  out.end(terms);
+}
+
+function milliseconds(text = "0"): number {
+  return Number.parseInt(text, 10);
 }
 
 /** What the HTTP API would have responded. Without a body, the request must be repeated there. */
@@ -96,17 +129,23 @@ export function translate(answer: Message, kind: number, name: string): Translat
   const status = STATUSES[info?.number(1) ?? 0];
   if (!info || !status) return { status: 500 };
   if (status !== "ACQUIRED") return { status: 409, body: refusal(info, name, status) };
-  return info.number(5) ? { status: 200, body: hold(info, name) } : { status: 500 };
+  const hasToken = info.number(5) !== 0;
+  return hasToken ? { status: 200, body: hold(info, name) } : { status: 500 };
 }
 
 function translateError(status: Message | undefined): Translation {
-  const any = status?.messages(3).find((detail) => detail.text(1).endsWith("/sema.v1.ErrorDetail"));
-  const detail = any?.message(2);
-  const code = ERROR_CODES[detail?.number(1) ?? 0];
-  if (!status || !detail || !code) return { status: 500, rejected: REJECTIONS.includes(detail?.number(1) ?? 0) };
-  const reason = detail.number(6) ? (CUTOFFS[detail.number(6)] ?? "revoked") : undefined;
-  const message = code === "NOT_HELD" ? NOT_HELD : status.text(2);
-  return { status: code === "NOT_HELD" ? 409 : 503, body: { error: { code, message, reason } } };
+  const details = status?.messages(3).find((any) => any.text(1).endsWith("/sema.v1.ErrorDetail"));
+  const detail = details?.message(2);
+  if (!status || !detail) return { status: 500, rejected: false };
+  const code = ERROR_CODES[detail.number(1)];
+  if (!code) return { status: 500, rejected: REJECTIONS.includes(detail.number(1)) };
+  const reason = detail.number(6) ? cutoffReason(detail.number(6)) : undefined;
+  if (code === "NOT_HELD") return { status: 409, body: { error: { code, message: NOT_HELD, reason } } };
+  return { status: 503, body: { error: { code, message: status.text(2), reason } } };
+}
+
+function cutoffReason(number: number): string {
+  return CUTOFFS[number] ?? "revoked";
 }
 
 function hold(info: Message, name: string): Fields {
@@ -118,10 +157,17 @@ function hold(info: Message, name: string): Fields {
     name: info.text(2) || name,
     token,
     createdAt: info.date(7),
-    slots: sharing?.message(1)?.number(4) ? [] : (sharing?.text(4) || "0").split(",").map(Number),
+    slots: slotsOf(sharing),
     fence: sharing?.text(5) || String(token),
-    cutoff: cutoff && { reason: CUTOFFS[cutoff.number(1)] ?? "revoked", renewableFor: cutoff.time(3) },
+    cutoff: cutoff && { reason: cutoffReason(cutoff.number(1)), renewableFor: cutoff.time(3) },
   };
+}
+
+function slotsOf(sharing: Message | undefined): number[] {
+  const isShared = sharing?.message(1)?.number(4);
+  if (isShared) return [];
+  const slots = sharing?.text(4);
+  return slots ? slots.split(",").map(Number) : [0];
 }
 
 function refusal(info: Message | undefined, name: string, status: string): Fields {

@@ -54,7 +54,8 @@ export class FirstContact {
   }
 
   noteCall(): void {
-    if (!this.#settled) this.#timer ??= setTimeout(() => this.#report(), FIRST_CONTACT_TIME).unref();
+    if (this.#settled || this.#timer) return;
+    this.#timer = setTimeout(() => this.#report(), FIRST_CONTACT_TIME).unref();
   }
 
   /** Records the start of a try. `noteResponse` or `noteError` must follow. */
@@ -72,11 +73,18 @@ export class FirstContact {
     this.#openTries--;
     const message = messageOf(error);
     const fromNode = error instanceof Failure ? error.fromNode : !TLS_REQUIRED.test(message);
+    if (fromNode) {
+      this.noteResponse();
+      return;
+    }
     const abandoned = message === TIMED_OUT || message === CANCELED;
-    if (fromNode) this.noteResponse();
-    else if (!abandoned) this.#causes.set(node, explain(message));
+    if (!abandoned) {
+      this.#causes.set(node, explain(message));
+      return;
+    }
     // A call that is canceled at once is no evidence against the node.
-    else if (monotonic() - began >= SCOUT_DELAY && !this.#causes.has(node)) this.#causes.set(node, SILENT);
+    const hadTime = monotonic() - began >= SCOUT_DELAY;
+    if (hadTime && !this.#causes.has(node)) this.#causes.set(node, SILENT);
   }
 
   #report(): void {

@@ -28,18 +28,29 @@ export class Credentials {
   async refresh(deadline: number): Promise<void> {
     const { tokenFile, ca, cert } = this.#settings;
     if (!tokenFile && !ca && !cert) return;
-    const loaded = () => (!tokenFile || this.token) && (!(ca || cert) || this.context);
-    if (!this.#loading && monotonic() - this.#started > MAX_AGE) {
-      this.#started = monotonic();
-      this.#loading = Promise.allSettled([this.#loadToken(), this.#loadTls()]).then((results) => {
-        this.#loading = undefined;
-        const failed = results.find((result) => result.status === "rejected");
-        if (failed) this.#failure = failed.reason.code ?? messageOf(failed.reason);
-      });
+    if (!this.#loading && monotonic() - this.#started > MAX_AGE) this.#loading = this.#load();
+    if (this.#loading) {
+      const until = this.#isLoaded() ? this.#started + RELOAD_PATIENCE : deadline;
+      await awaitAtMost(until - monotonic(), this.#loading);
     }
-    const until = loaded() ? this.#started + RELOAD_PATIENCE : deadline;
-    if (this.#loading) await awaitAtMost(until - monotonic(), this.#loading);
-    if (!loaded()) throw new UnauthenticatedError(`cannot load the token file or the TLS files: ${this.#failure}`);
+    if (!this.#isLoaded()) {
+      throw new UnauthenticatedError(`cannot load the token file or the TLS files: ${this.#failure}`);
+    }
+  }
+
+  #isLoaded(): boolean {
+    const { tokenFile, ca, cert } = this.#settings;
+    if (tokenFile && !this.token) return false;
+    const needsContext = Boolean(ca || cert);
+    return !needsContext || this.context !== undefined;
+  }
+
+  async #load(): Promise<void> {
+    this.#started = monotonic();
+    const results = await Promise.allSettled([this.#loadToken(), this.#loadTls()]);
+    this.#loading = undefined;
+    const failed = results.find((result) => result.status === "rejected");
+    if (failed) this.#failure = failed.reason.code ?? messageOf(failed.reason);
   }
 
   async #loadToken(): Promise<void> {
@@ -47,11 +58,17 @@ export class Credentials {
   }
 
   async #loadTls(): Promise<void> {
-    const read = (source?: string) => (source && !isPem(source) ? readFile(source).then(decodePem) : source);
-    const [ca, cert, key] = await Promise.all([this.#settings.ca, this.#settings.cert, this.#settings.key].map(read));
+    const sources = [this.#settings.ca, this.#settings.cert, this.#settings.key];
+    const [ca, cert, key] = await Promise.all(sources.map(readPem));
     const pem = [ca, cert, key].join("");
     if (pem === this.#pem) return;
     this.context = secureContext({ ca, cert, key });
     this.#pem = pem;
   }
+}
+
+/** Returns the PEM text of a setting, which is either that text or a path. */
+async function readPem(source: string | undefined): Promise<string | undefined> {
+  if (!source || isPem(source)) return source;
+  return decodePem(await readFile(source));
 }

@@ -1,6 +1,8 @@
 export const REFUSED = "connection refused";
 export const TIMED_OUT = "no response in time";
 export const CANCELED = "canceled";
+export const NO_ADDRESS = "no address";
+export const UNRESOLVED = "cannot resolve the host name";
 export const HTTP1_REQUIRED = "the HTTP API requires HTTP/1.1: configure the proxy to use HTTP/2 only for gRPC";
 
 /** One try has failed, and another one may succeed. */

@@ -10,27 +10,41 @@ export async function waitUntilFree(session: Session, name: string, wait: number
   const until = monotonic() + wait;
   const left = () => until - monotonic();
   for (let pause = FIRST_PAUSE; ; pause = Math.min(2 * pause, MAX_FREE_POLL_PAUSE)) {
+    const limit = wait > 0 ? Math.min(Math.max(left(), SWITCH_TIME), CALL_TIME) : CALL_TIME;
     try {
-      const { free, holders, holding, waiting } = (await session.send({
-        method: "GET",
-        path: "/v1/get",
-        fields: { name },
-        scope,
-        lockName: name,
-        lane: session.lanes.polls,
-        deadline: monotonic() + (wait > 0 ? Math.min(Math.max(left(), SWITCH_TIME), CALL_TIME) : CALL_TIME),
-        accept: (body, status) => status === 200 && Array.isArray(body.holders),
-      })) as unknown as LockState;
-      const live = holders.filter(({ expired }) => !expired);
-      // Older nodes do not report `free`.
-      if (free ?? (holding === holders.length - live.length && !waiting)) return;
-      if (left() <= 0) {
-        const message = `lock ${JSON.stringify(name)} is ${live[0] ? `held by ${JSON.stringify(live[0].owner)}` : "not free"}`;
-        throw new LockHeldError(message, { lockName: name, holder: live[0], waiting });
-      }
+      const state = await get(session, name, monotonic() + limit, scope);
+      if (isFree(state)) return;
+      if (left() <= 0) throw heldError(name, state);
     } catch (error) {
-      if (!(error instanceof UnavailableError) || left() <= 0) throw error;
+      const mayRetry = error instanceof UnavailableError && left() > 0;
+      if (!mayRetry) throw error;
     }
     await sleep(Math.min(pause, left()), scope);
   }
+}
+
+async function get(session: Session, name: string, deadline: number, scope: Scope): Promise<LockState> {
+  const body = await session.send({
+    method: "GET",
+    path: "/v1/get",
+    fields: { name },
+    scope,
+    lockName: name,
+    lane: session.lanes.polls,
+    deadline,
+    accept: (body, status) => status === 200 && Array.isArray(body.holders),
+  });
+  return body as unknown as LockState;
+}
+
+function isFree({ free, holders, holding, waiting }: LockState): boolean {
+  const allExpired = holding === holders.filter(({ expired }) => expired).length;
+  const seemsFree = allExpired && !waiting;
+  return free ?? seemsFree; // older nodes do not report `free`
+}
+
+function heldError(name: string, { holders, waiting }: LockState): LockHeldError {
+  const holder = holders.find(({ expired }) => !expired);
+  const state = holder ? `held by ${JSON.stringify(holder.owner)}` : "not free";
+  return new LockHeldError(`lock ${JSON.stringify(name)} is ${state}`, { lockName: name, holder, waiting });
 }

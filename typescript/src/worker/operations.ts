@@ -11,6 +11,7 @@ import { waitUntilFree } from "./free.js";
 import { post, postNow } from "./report.js";
 import type { Hold, Session } from "./session.js";
 import type { Sessions } from "./sessions.js";
+import { queryStatus } from "./survey.js";
 import { Scope, sleep } from "./sync.js";
 import { CALL_TIME } from "./timeouts.js";
 import { watch } from "./watch.js";
@@ -121,7 +122,7 @@ export class Operations {
         session.disconnect();
         return undefined;
       case "status":
-        return session.status(scope);
+        return queryStatus(session, scope);
       case "watch":
         return this.#nextChange(session, operation);
       case "call":

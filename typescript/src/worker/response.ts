@@ -11,6 +11,7 @@ import {
 } from "../errors.js";
 import { lossError } from "../lease.js";
 import type { Fields } from "../protocol.js";
+import { parse } from "./decode.js";
 import { Failure, HTTP1_REQUIRED } from "./failure.js";
 
 /** The error codes that are final. A request that gets one has had no effect. */
@@ -27,45 +28,11 @@ const ERRORS = new Map<unknown, typeof SemaError>([
   ["METHOD_NOT_ALLOWED", UpgradingError],
 ]);
 
-const UNITS: Record<string, number> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1, us: 1e-3, µs: 1e-3, ns: 1e-6 };
+/** The other error codes that mean that a request had no effect, unless it was waiting in a queue. */
+const WITHOUT_EFFECT = ["NOT_LEADER", "OVERLOADED", "CLOSED"];
 
-function toDuration(text: string): number {
-  const parts = [...text.matchAll(/([\d.]+)(h|ms|m|s|us|µs|ns)/g)];
-  return parts.reduce((sum, [, number, unit = ""]) => sum + Number(number) * (UNITS[unit] ?? 0), 0);
-}
-
-function fieldsOf(convert: (text: string) => unknown, keys: string) {
-  return keys.split(" ").map((key) => [key, convert] as const);
-}
-
-/** The string fields that have another type in the client's API. */
-const CONVERSIONS = new Map([
-  ...fieldsOf(BigInt, "token holderToken firstToken lastToken"),
-  ...fieldsOf(toDuration, "timeout holderTimeout atLeast atMost renewableFor expiresIn waited held duration"),
-  ...fieldsOf((text) => new Date(text), "expiresAt createdAt updatedAt grantedAt since at from to"),
-  ...fieldsOf((text) => new Date(text), "holderExpiresAt holderCreatedAt holderUpdatedAt blockedUntil"),
-]);
-
-function decode(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(decode);
-  if (typeof value !== "object" || value === null) return value;
-  const result: Fields = {};
-  for (const [key, field] of Object.entries(value)) {
-    const convert = typeof field === "string" && CONVERSIONS.get(key);
-    // Only a grant has a token next to its status.
-    const name = key === "timeout" ? "ttl" : key === "holderToken" && !("status" in value) ? "token" : key;
-    if (key !== "__proto__") result[name] = convert ? convert(field) : decode(field);
-  }
-  return result;
-}
-
-function parse(text: string): Fields | undefined {
-  try {
-    return Object(decode(JSON.parse(text)));
-  } catch {
-    return undefined;
-  }
-}
+/** How an older node rejects the options that it does not have. */
+const UNKNOWN_OPTION = /(no|unknown) field "(atMost|also)"/;
 
 export interface Expectation {
   /** The lock, for error messages. */
@@ -94,26 +61,46 @@ export function interpretBody(
   expected: Expectation,
   text = "",
 ): Fields {
-  const { code, message, reason } = Object(body?.error);
-  // An empty 415 comes from a node's gRPC server.
-  if (code === "HTTP1_REQUIRED" || (status === 415 && !text))
-    throw new Failure(HTTP1_REQUIRED, { maybeApplied: false });
-  if (typeof code !== "string" || typeof message !== "string") {
-    if (body && expected.accept(body, status)) return body;
-    throw new Failure(`invalid response with HTTP status ${status}: ${JSON.stringify(text.slice(0, 80))}`);
+  const error = Object(body?.error);
+  const isFromGrpcServer = status === 415 && !text;
+  if (isFromGrpcServer || error.code === "HTTP1_REQUIRED") throw new Failure(HTTP1_REQUIRED, { maybeApplied: false });
+  if (typeof error.code === "string" && typeof error.message === "string") {
+    throw toError(error, parseRetryAfter(retryHeader), expected);
   }
-  const { lockName } = expected;
-  const retryAfter = /^\d{1,9}$/.test(retryHeader ?? "") ? Number(retryHeader) * 1000 : 0;
+  if (body && expected.accept(body, status)) return body;
+  throw new Failure(`invalid response with HTTP status ${status}: ${JSON.stringify(text.slice(0, 80))}`);
+}
+
+function parseRetryAfter(seconds = ""): number {
+  return /^\d{1,9}$/.test(seconds) ? Number(seconds) * 1000 : 0;
+}
+
+interface NodeError {
+  code: string;
+  message: string;
+  reason?: unknown;
+}
+
+/** Returns a SemaError if the call must end, and a Failure if another try may succeed. */
+function toError({ code, message, reason }: NodeError, retryAfter: number, { lockName, waits }: Expectation): Error {
   const type = ERRORS.get(code);
-  if (type === NotHeldError && reason) throw lossError(lockName ?? "", reason === "maximum" ? reason : "revoked");
-  if (code === "NO_SUCH_PATH" || (code === "INVALID" && /(no|unknown) field "(atMost|also)"/.test(message))) {
-    throw new UpgradingError(`the node does not support the request: upgrade all nodes (${message})`, { lockName });
+  if (!type) {
+    const maybeApplied = waits === true || !WITHOUT_EFFECT.includes(code);
+    return new Failure(`${code}: ${message}`, { maybeApplied, fault: faultOf(code), retryAfter, fromNode: true });
   }
-  if (type) throw new type(message, { ...(lockName && { lockName }), ...(retryAfter && { retryAfter }) });
-  throw new Failure(`${code}: ${message}`, {
-    maybeApplied: expected.waits === true || !["NOT_LEADER", "OVERLOADED", "CLOSED"].includes(code),
-    fault: code === "CLOSED" ? "node" : code === "OVERLOADED" ? "cluster" : "request",
-    retryAfter,
-    fromNode: true,
-  });
+  if (type === NotHeldError && reason) return lossError(lockName ?? "", reason === "maximum" ? "maximum" : "revoked");
+  const lacksOption = code === "INVALID" && UNKNOWN_OPTION.test(message);
+  if (lacksOption || code === "NO_SUCH_PATH") {
+    return new UpgradingError(`the node does not support the request: upgrade all nodes (${message})`, { lockName });
+  }
+  const details: { lockName?: string; retryAfter?: number } = {};
+  if (lockName) details.lockName = lockName;
+  if (retryAfter) details.retryAfter = retryAfter;
+  return new type(message, details);
+}
+
+function faultOf(code: string): Failure["fault"] {
+  if (code === "CLOSED") return "node";
+  if (code === "OVERLOADED") return "cluster";
+  return "request";
 }

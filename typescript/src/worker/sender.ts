@@ -1,4 +1,5 @@
-// Decides when each try of a call starts. A late try is followed by another and stays open: the first result counts.
+// Decides when each try of a call starts. Every node accepts every call, so a failed try moves on to the next node.
+// A late try is followed by another and stays open: the first result counts.
 
 import { monotonic } from "../clock.js";
 import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError } from "../errors.js";
@@ -6,14 +7,19 @@ import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { Failure, TIMED_OUT } from "./failure.js";
-import type { Try } from "./nodes.js";
+import { HttpTry } from "./http-try.js";
 import { Backoff, Tries } from "./retry.js";
+import { StreamTry } from "./stream-try.js";
+import type { Route } from "./streams.js";
 import { pause, Scope, sleep } from "./sync.js";
-import * as timeouts from "./timeouts.js";
+import { MAX_PAUSE, MAX_RETRY_AFTER, MIN_SWITCH_TIME, SWITCH_TIME, TRY_TIME } from "./timeouts.js";
+import type { Try } from "./try.js";
 
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
 const MAX_LATE_PER_CALL = 16;
 const MAX_LATE = 128;
+
+type Result = { body: Fields } | { error: unknown };
 
 /** Sends one call. */
 export class Sender {
@@ -24,12 +30,16 @@ export class Sender {
   readonly #scope = new Scope();
   /** The tries without a result, each with the timer that closes it if it is late. */
   readonly #open = new Map<Try, NodeJS.Timeout | undefined>();
-  #result: { body: Fields } | { error: unknown } | undefined;
+  #result: Result | undefined;
 
   constructor(cluster: Cluster, call: Call) {
     this.#cluster = cluster;
     this.#call = call;
     this.#tries = call.tries ?? new Tries(cluster.nodes);
+  }
+
+  get #isRenewal(): boolean {
+    return this.#call.switchTime !== undefined;
   }
 
   async run(): Promise<Fields> {
@@ -42,6 +52,7 @@ export class Sender {
       if (!this.#scope.canceled) this.#result = { error };
     }
     for (const open of this.#open.keys()) this.#abandon(open);
+
     if (!this.#result) {
       scope.check();
       throw this.#tries.error(this.#call);
@@ -53,112 +64,176 @@ export class Sender {
 
   /** Makes one try, and returns when the call has a result or the next try is due. */
   async #next(): Promise<void> {
-    const [cluster, call, tries, scope] = [this.#cluster, this.#call, this.#tries, this.#scope];
-    await cluster.transport.credentials.refresh(call.deadline);
-    scope.check();
-    const route = call.fast && !tries.any ? cluster.streams.route(call) : undefined;
-    let current = route && this.#track(cluster.tryOnStream(route, call));
-    const lane = route?.preferred ? undefined : call.lane;
-    if (lane && !(await lane.enter(call.deadline, scope))) return;
-    try {
-      // A stream may have opened while the call waited for a connection.
-      if (lane && !route && call.fast && !tries.any && cluster.streams.route(call)) return;
-      if (!route?.preferred) {
-        const node = await cluster.nodes.pick(tries.failed);
-        scope.check();
-        for (const open of this.#open.keys()) this.#noteEffect(open.sent());
-        current = node && this.#track(cluster.tryOverHttp(node, call, tries.any));
-        if (current) cluster.scout.watch(current);
+    const { lane, deadline } = this.#call;
+    await this.#cluster.transport.credentials.refresh(deadline);
+    this.#scope.check();
+
+    const route = this.#route();
+    let current = route && this.#startOnStream(route);
+    if (route?.preferred) {
+      await this.#awaitSwitch(current);
+    } else {
+      if (lane && !(await lane.enter(deadline, this.#scope))) return;
+      try {
+        // A stream may have opened while the call waited for a connection.
+        if (lane && !route && this.#route()) return;
+        current = await this.#startOverHttp();
+        await this.#awaitSwitch(current);
+      } finally {
+        lane?.leave();
       }
-      if (current) await this.#awaitSwitch(current);
-    } finally {
-      lane?.leave();
     }
-    if (!scope.canceled) await this.#pauseAfter(current);
+    if (!this.#scope.canceled) await this.#pauseAfter(current);
   }
 
-  async #awaitSwitch(current: Try): Promise<void> {
-    while (!this.#scope.canceled && !current.failure) {
-      const due = Math.min(this.#switchAt(current), this.#call.deadline);
-      if (monotonic() >= due) return;
-      await pause(due, this.#scope, (wake) => {
+  /** Returns the route for the next try, if that can use a stream. */
+  #route(): Route | undefined {
+    if (!this.#call.fast || this.#tries.any) return undefined;
+    return this.#cluster.streams.route(this.#call);
+  }
+
+  #startOnStream(route: Route): Try {
+    return this.#track(new StreamTry(this.#cluster.streams, route, this.#call));
+  }
+
+  /** Resolves with undefined if no node has an address. */
+  async #startOverHttp(): Promise<Try | undefined> {
+    const cluster = this.#cluster;
+    const node = await cluster.nodes.pick(this.#tries.failed);
+    this.#scope.check();
+    for (const open of this.#open.keys()) this.#noteEffect(open.sent);
+    if (!node) return undefined;
+    const started = new HttpTry(cluster, node, this.#call, this.#tries.any);
+    if (started.isLongWait) cluster.prober.watch(started, this.#call.lockName ?? "", this.#tries.any);
+    cluster.scout.watch(started);
+    return this.#track(started);
+  }
+
+  /** Returns when the call has a result, or when the try has failed or is late. */
+  async #awaitSwitch(current: Try | undefined): Promise<void> {
+    while (current && !current.failure && !this.#scope.canceled) {
+      const lateAt = Math.min(this.#lateAt(current), this.#call.deadline);
+      if (monotonic() >= lateAt) return;
+      await pause(lateAt, this.#scope, (wake) => {
         current.wake = wake;
       });
     }
   }
 
   /** Returns the time at which a try is late. It leaves another try time before the deadline. */
-  #switchAt({ node, began, wait, sent, downloading }: Try): number {
+  #lateAt({ node, began, wait, sent, downloading }: Try): number {
     const { switchTime, deadline, waits, exempt } = this.#call;
     if (switchTime) return began + switchTime;
     if (downloading) return deadline;
-    const due = began + (sent() ? wait : 0);
-    const limit = Math.min(timeouts.SWITCH_TIME, Math.max(timeouts.MIN_SWITCH_TIME, (deadline - due) / 2));
+
+    const due = sent ? began + wait : began;
+    const halfOfRest = (deadline - due) / 2;
+    const limit = Math.min(SWITCH_TIME, Math.max(MIN_SWITCH_TIME, halfOfRest));
     if (exempt) return due + limit;
+
+    let extended = Math.min(due + node.latency.extend(limit), deadline - limit);
     // A new waiter may have a position already, so it stays only while the node responds to other calls.
-    const silent = waits ? node.latency.lastResponse + timeouts.SWITCH_TIME : deadline;
-    return Math.max(due + limit, Math.min(due + node.latency.extend(limit), deadline - limit, silent));
+    if (waits) extended = Math.min(extended, node.latency.lastResponse + SWITCH_TIME);
+    return Math.max(due + limit, extended);
   }
 
+  /** Records why a try had no result, and waits until the next may start. */
   async #pauseAfter(last: Try | undefined): Promise<void> {
-    const [call, tries, now] = [this.#call, this.#tries, monotonic()];
-    const { node, began = now, failure = new Failure(TIMED_OUT) } = last ?? {};
-    if (Math.min(now, call.waitUntil ?? 0) - began > timeouts.MAX_PAUSE) tries.backoff = new Backoff();
-    let time = tries.note(node, failure, call.waits ? timeouts.MAX_PAUSE : timeouts.MAX_RETRY_AFTER, began);
-    time = last && this.#open.has(last) ? 0 : Math.min(time, call.deadline - now);
-    for (const [open, timer] of this.#open) if (!timer) this.#leaveOpen(open);
-    if (!call.exempt && !(call.waits && (call.maybeApplied || last?.sent()))) {
-      return await this.#cluster.budget.sleep(time, call.deadline, this.#scope, call.urgent);
+    const call = this.#call;
+    const failure = last?.failure ?? new Failure(TIMED_OUT);
+    const time = this.#noteFailure(last, failure);
+    for (const [open, timer] of this.#open) {
+      if (!timer) this.#leaveOpen(open);
+    }
+
+    const mayBeQueued = call.maybeApplied || last?.sent;
+    const keepsPosition = call.waits && mayBeQueued;
+    if (!call.exempt && !keepsPosition) {
+      await this.#cluster.budget.sleep(time, call.deadline, this.#scope, call.urgent);
+      return;
     }
     // Holders and waiters pause only before they return to a node, unless the whole cluster is overloaded.
-    const since = failure.fault === "cluster" || !node ? now : tries.roundBegan;
-    await sleep(Math.min(time, since + (call.switchTime ?? timeouts.SWITCH_TIME) - now), this.#scope);
+    const now = monotonic();
+    const noNodeCanServe = failure.fault === "cluster" || !last;
+    const since = noNodeCanServe ? now : this.#tries.roundBegan;
+    const latest = since + (call.switchTime ?? SWITCH_TIME);
+    await sleep(Math.min(time, latest - now), this.#scope);
   }
 
+  /** Returns the backoff before the next try. */
+  #noteFailure(last: Try | undefined, failure: Failure): number {
+    const { waits, waitUntil = 0, deadline } = this.#call;
+    const now = monotonic();
+    const began = last?.began ?? now;
+    const waited = Math.min(now, waitUntil) - began;
+    if (waited > MAX_PAUSE) this.#tries.backoff = new Backoff();
+
+    const time = this.#tries.note(last?.node, failure, waits ? MAX_PAUSE : MAX_RETRY_AFTER, began);
+    const isLate = last && this.#open.has(last);
+    return isLate ? 0 : Math.min(time, deadline - now);
+  }
+
+  /** Keeps a late try open for its response, and other calls away from connections that may hang too. */
   #leaveOpen(late: Try): void {
-    const { switchTime, lane } = this.#call;
-    const { lateTries, transport } = this.#cluster;
     this.#call.waitUntil = 0; // open waits of one attempt keep superseding each other, so the next ones are short
-    late.suspect?.();
-    transport.discardIdle(late.node);
-    // Waiters with a reserved connection are limited in number, so each may keep one try.
-    const fits = switchTime || lateTries.size < MAX_LATE || (!lane && this.#open.size === 1);
-    const lifetime = fits && this.#open.size <= MAX_LATE_PER_CALL ? late.wait + timeouts.TRY_TIME : 0;
-    const timer = setTimeout(() => this.#abandon(late), Math.max(0, late.began + lifetime - monotonic()));
+    late.suspect();
+    this.#cluster.transport.discardIdle(late.node);
+
+    const lifetime = this.#mayKeepLateTry() ? late.wait + TRY_TIME : 0;
+    const left = Math.max(0, late.began + lifetime - monotonic());
+    const timer = setTimeout(() => this.#abandon(late), left);
     this.#open.set(late, timer);
-    if (!switchTime) lateTries.add(late);
+    if (!this.#isRenewal) this.#cluster.lateTries.add(late);
+  }
+
+  #mayKeepLateTry(): boolean {
+    if (this.#open.size > MAX_LATE_PER_CALL) return false;
+    if (this.#isRenewal || this.#cluster.lateTries.size < MAX_LATE) return true;
+    // Waiters with a reserved connection are limited in number, so each may keep one try.
+    return !this.#call.lane && this.#open.size === 1;
   }
 
   #track(started: Try): Try {
     this.#open.set(started, undefined);
     started.response.then(
-      (body) => {
-        if (this.#result || !this.#forget(started)) return;
-        this.#cluster.nodes.preferred = started.leader ?? started.node;
-        this.#result = { body };
-        this.#scope.cancel();
-      },
-      (error) => this.#result || (this.#forget(started) && this.#fail(started, error)),
+      (body) => this.#onSuccess(started, body),
+      (error) => this.#onError(started, error),
     );
     return started;
   }
 
-  #fail(failed: Try, error: unknown): void {
-    // Another node may accept what this one rejects, and so may the open tries of a renewal.
-    if (error instanceof Failure || (this.#call.switchTime && this.#open.size > 0 && !isConclusive(error))) {
-      failed.failure = error instanceof Failure ? error : new Failure(messageOf(error));
-      this.#noteEffect(failed.failure.maybeApplied);
-      failed.wake?.();
-    } else {
-      if (this.#call.exempt && !isConclusive(error)) this.#cluster.nodes.avoid(failed.node);
-      this.#result = { error };
-      this.#scope.cancel();
+  #onSuccess(succeeded: Try, body: Fields): void {
+    if (this.#result || !this.#forget(succeeded)) return;
+    this.#cluster.nodes.preferred = succeeded.leader ?? succeeded.node;
+    this.#finish({ body });
+  }
+
+  #onError(failed: Try, error: unknown): void {
+    if (this.#result || !this.#forget(failed)) return;
+    if (error instanceof Failure) {
+      this.#noteEffect(error.maybeApplied);
+      failed.fail(error);
+      return;
     }
+    // Another node may accept what this one rejects, and so may the open tries of a renewal.
+    const mayDiffer = !isConclusive(error);
+    if (mayDiffer && this.#isRenewal && this.#open.size > 0) {
+      this.#noteEffect(true);
+      failed.fail(new Failure(messageOf(error)));
+      return;
+    }
+    if (mayDiffer && this.#call.exempt) this.#cluster.nodes.avoid(failed.node);
+    this.#finish({ error });
+  }
+
+  #finish(result: Result): void {
+    this.#result = result;
+    this.#scope.cancel();
   }
 
   #abandon(open: Try): void {
     this.#forget(open);
-    this.#noteEffect(open.sent());
+    this.#noteEffect(open.sent);
     open.abort();
   }
 
@@ -170,11 +245,14 @@ export class Sender {
   }
 
   #noteEffect(possible: boolean): void {
-    this.#call.maybeApplied ||= possible && this.#call.method === "POST";
+    if (possible && this.#call.method === "POST") this.#call.maybeApplied = true;
   }
 }
 
-const isConclusive = (error: unknown) => error instanceof NotHeldError || error instanceof LockRevokedError;
+/** Reports whether an error is a decision of the cluster, which every node would return. */
+function isConclusive(error: unknown): boolean {
+  return error instanceof NotHeldError || error instanceof LockRevokedError;
+}
 
 /** A rejected try does not prove that another try had no effect. */
 function afterRetry(error: unknown, { maybeApplied, lockName }: Call): unknown {

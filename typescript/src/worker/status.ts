@@ -15,11 +15,20 @@ function hasNotJoined({ nodes }: ClusterStatus): boolean {
 
 /** Reports whether two statuses describe the same member. Older nodes report only its ID. */
 function sameMember(a: NodeStatus, b: NodeStatus): boolean {
-  return a.member && b.member ? a.member === b.member : a.id === b.id;
+  if (a.member && b.member) return a.member === b.member;
+  return a.id === b.id;
+}
+
+function hasMember(view: ClusterStatus, node: NodeStatus): boolean {
+  return view.nodes.some((member) => sameMember(member, node));
+}
+
+function isRunning(view: ClusterStatus, id: string | undefined): boolean {
+  return reached(view).some((node) => node.id === id);
 }
 
 function sameMembers(a: ClusterStatus, b: ClusterStatus): boolean {
-  return ids(a.nodes) === ids(b.nodes) && a.nodes.every((node) => b.nodes.some((other) => sameMember(node, other)));
+  return ids(a.nodes) === ids(b.nodes) && a.nodes.every((node) => hasMember(b, node));
 }
 
 /** Corrects the view of an older node, which reports any process with a member's ID as that member. */
@@ -34,46 +43,82 @@ function markEmptyDisks(view: ClusterStatus): ClusterStatus {
   return { ...view, nodes };
 }
 
+function sameCluster(views: ClusterStatus[], { clusterId }: ClusterStatus): ClusterStatus[] {
+  return views.filter((view) => view.clusterId === clusterId);
+}
+
+/** Returns the first of the views that rank highest. */
+function bestOf(views: ClusterStatus[]): ClusterStatus {
+  const endpoints = (view: ClusterStatus) => (view.clusterId ? sameCluster(views, view).length : 0);
+  const term = (view: ClusterStatus) => view.term;
+  const reachedNodes = (view: ClusterStatus) => reached(view).length;
+  const versions = (view: ClusterStatus) => view.nodes.filter((node) => node.version).length;
+  return views.reduce((best, view) => {
+    for (const measure of [endpoints, term, reachedNodes, versions]) {
+      const lead = measure(view) - measure(best);
+      if (lead > 0) return view;
+      if (lead < 0) return best;
+    }
+    return best;
+  });
+}
+
+/** Adds the members that only other views of the same cluster have reached. */
+function complete(best: ClusterStatus, related: ClusterStatus[]): ClusterStatus {
+  const joined = related.filter((view) => !hasNotJoined(view));
+  const running = new Map<string, NodeStatus>();
+  for (const node of [...joined, best].flatMap(reached)) {
+    if (hasMember(best, node)) running.set(node.id, node);
+  }
+  return { ...best, nodes: best.nodes.map((node) => running.get(node.id) ?? node) };
+}
+
+/** Returns why a view differs from the best one, as the rest of a sentence about its node. */
+function disagreement(view: ClusterStatus, best: ClusterStatus): string | undefined {
+  if (!view.clusterId) return "belongs to no cluster: it has lost its disk, or waits for a new cluster to form";
+  if (view.clusterId !== best.clusterId) {
+    const risk = "two clients could hold the same lock, so correct the endpoints";
+    return `belongs to another cluster, ${view.clusterId}: ${risk}`;
+  }
+  if (view !== best && hasNotJoined(view)) return "is not a member: it has lost its disk, or waits to be added";
+  if (!sameMembers(view, best)) return "has a different list of members: it is behind, or was removed";
+  return undefined;
+}
+
+/** Returns which running members a view has not reached, as the rest of a sentence about its node. */
+function missedMembers(view: ClusterStatus, best: ClusterStatus, completed: ClusterStatus): string | undefined {
+  if (view.clusterId !== best.clusterId) return undefined;
+  const missed = view.nodes.filter((node) => node.error && hasMember(best, node) && isRunning(completed, node.id));
+  if (missed.length === 0) return undefined;
+  const causes = missed.map((node) => `${node.id} (${node.error})`);
+  return `cannot reach running nodes on their Raft ports: ${causes.join(", ")}`;
+}
+
+/** Returns the warnings of the running nodes. The best view lacks those of the nodes that it cannot reach. */
+function nodeWarnings(completed: ClusterStatus, related: ClusterStatus[]): Set<string> {
+  const warnings = new Set(completed.warnings);
+  for (const warning of related.flatMap((view) => view.warnings ?? [])) {
+    const [id] = warning.split(": "); // a node's own warnings start with its ID
+    if (isRunning(completed, id)) warnings.add(warning);
+  }
+  return warnings;
+}
+
 /** Returns the best view, completed from other views of the same cluster. Both maps are by endpoint. */
 export function combine(reported: Map<string, ClusterStatus>, failures: Map<string, string>): ClusterStatus {
   const views = new Map([...reported].map(([endpoint, view]) => [endpoint, markEmptyDisks(view)]));
   const all = [...views.values()];
-  const sameCluster = (view: ClusterStatus) => all.filter((other) => other.clusterId === view.clusterId);
-  const endpoints = (view: ClusterStatus) => (view.clusterId ? sameCluster(view).length : 0);
-  const versions = (view: ClusterStatus) => view.nodes.filter((node) => node.version).length;
-  const compare = (a: ClusterStatus, b: ClusterStatus) =>
-    endpoints(a) - endpoints(b) ||
-    a.term - b.term ||
-    reached(a).length - reached(b).length ||
-    versions(a) - versions(b);
-  const best = all.reduce((a, b) => (compare(a, b) < 0 ? b : a));
-  const joined = sameCluster(best).filter((view) => !hasNotJoined(view));
-  const isMember = (node: NodeStatus) => best.nodes.some((member) => sameMember(member, node));
-  const reports = [...joined, best].flatMap(reached).filter(isMember);
-  const running = new Map(reports.map((node) => [node.id, node]));
-  const nodes = best.nodes.map((node) => running.get(node.id) ?? node);
-  const isRunning = (id?: string) => nodes.some((node) => node.id === id && !node.error);
+  const best = bestOf(all);
+  const related = sameCluster(all, best);
+  const completed = complete(best, related);
+
   const warnings = [...failures].map(([endpoint, why]) => `cannot query ${endpoint} (${why})`);
   for (const [endpoint, view] of views) {
-    const missed = view.nodes.filter((node) => node.error && isMember(node) && isRunning(node.id));
-    const who = `${reached(view).length === 1 ? ids(reached(view)) : "the node"} at ${endpoint}`; // it reaches itself
-    if (!view.clusterId) {
-      warnings.push(`${who} belongs to no cluster: it has lost its disk, or waits for a new cluster to form`);
-    } else if (view.clusterId !== best.clusterId) {
-      const risk = "two clients could hold the same lock, so correct the endpoints";
-      warnings.push(`${who} belongs to another cluster, ${view.clusterId}: ${risk}`);
-    } else if (view !== best && hasNotJoined(view)) {
-      warnings.push(`${who} is not a member: it has lost its disk, or waits to be added`);
-    } else if (!sameMembers(view, best)) {
-      warnings.push(`${who} has a different list of members: it is behind, or was removed`);
-    }
-    if (missed.length > 0 && view.clusterId === best.clusterId) {
-      const causes = missed.map((node) => `${node.id} (${node.error})`).join(", ");
-      warnings.push(`${who} cannot reach running nodes on their Raft ports: ${causes}`);
+    const subject = reached(view).length === 1 ? ids(reached(view)) : "the node"; // every node reaches itself
+    for (const problem of [disagreement(view, best), missedMembers(view, best, completed)]) {
+      if (problem) warnings.push(`${subject} at ${endpoint} ${problem}`);
     }
   }
-  // A node's own warnings start with its ID. The best view lacks those of the nodes that it cannot reach.
-  const own = sameCluster(best).flatMap((view) => view.warnings?.filter((w) => isRunning(w.split(": ")[0])) ?? []);
-  warnings.push(...new Set([...(best.warnings ?? []), ...own]));
-  return { ...best, nodes, ...(warnings.length > 0 && { warnings }) };
+  warnings.push(...nodeWarnings(completed, related));
+  return warnings.length > 0 ? { ...completed, warnings } : completed;
 }

@@ -2,82 +2,108 @@ import { monotonic } from "../clock.js";
 import { LimitReachedError, SemaError } from "../errors.js";
 import type { Change } from "../types.js";
 import type { Cluster } from "./cluster.js";
-import { CANCELED, Failure } from "./failure.js";
-import { type Exchange, MAX_BODY } from "./http.js";
+import type { Exchange } from "./exchange.js";
+import { CANCELED, Failure, NO_ADDRESS } from "./failure.js";
+import { Lines } from "./lines.js";
+import type { Node } from "./nodes.js";
 import { interpret } from "./response.js";
 import { jitter, Tries } from "./retry.js";
 import type { Scope } from "./sync.js";
 import { CALL_TIME, MAX_PAUSE, MAX_RETRY_AFTER, MAX_WATCH_SILENCE } from "./timeouts.js";
 
+const NEVER = Number.POSITIVE_INFINITY;
+
 /** Yields the events of a watch. Once it has delivered the whole state, it fails over without a time limit. */
 export async function* watch(cluster: Cluster, prefix: string, scope: Scope): AsyncGenerator<Change, never> {
-  const target = `/v1/watch?${new URLSearchParams({ prefix })}`;
   let tries = new Tries(cluster.nodes);
   let deadline = monotonic() + CALL_TIME;
   for (;;) {
     await cluster.transport.credentials.refresh(monotonic() + CALL_TIME);
     const node = await cluster.nodes.pick(tries.failed);
-    let delivered = Number.POSITIVE_INFINITY;
-    let began: number | undefined;
+    let firstEvent = NEVER;
     try {
       scope.check();
-      if (!node) throw new Failure("no address");
-      const exchange = cluster.transport.open(node, { method: "GET", target });
-      exchange.limit(tries.limit(node));
-      began = monotonic();
-      cluster.contact.noteTry();
-      for await (const change of events(exchange, scope)) {
-        cluster.contact.noteResponse();
-        if (delivered === Number.POSITIVE_INFINITY && tries.any) cluster.budget.earn();
-        delivered = Math.min(delivered, monotonic());
-        if (change.synced) deadline = Number.POSITIVE_INFINITY;
+      if (!node) throw new Failure(NO_ADDRESS);
+      for await (const change of watchNode(cluster, node, prefix, tries.limit(node), scope)) {
+        if (firstEvent === NEVER) {
+          firstEvent = monotonic();
+          if (tries.any) cluster.budget.earn();
+        }
+        if (change.synced) deadline = NEVER;
         yield change;
       }
-      throw new Failure("the node ended the watch");
     } catch (error) {
-      if (node && began !== undefined) cluster.contact.noteError(node, error, began);
       scope.check();
-      if (error instanceof Failure) {
-        // A short connection counts toward the backoff, because each one resends the whole state.
-        if (monotonic() - delivered > MAX_PAUSE) tries = new Tries(cluster.nodes);
-        const pause = tries.note(node, error, MAX_RETRY_AFTER);
-        if (monotonic() + pause >= deadline) throw tries.error({});
-        await cluster.budget.sleep(pause, deadline, scope);
-      } else if (error instanceof LimitReachedError && error.retryAfter && deadline === Number.POSITIVE_INFINITY) {
-        // All watchers of a failed node arrive at the others at the same time.
-        await cluster.budget.sleep(Math.min(error.retryAfter, MAX_RETRY_AFTER) + jitter(MAX_PAUSE), deadline, scope);
-      } else throw error;
+      // A short connection counts toward the backoff, because each one resends the whole state.
+      const lasted = monotonic() - firstEvent > MAX_PAUSE;
+      if (lasted && error instanceof Failure) tries = new Tries(cluster.nodes);
+      await cluster.budget.sleep(pauseAfter(error, node, tries, deadline), deadline, scope);
     }
   }
 }
 
-/** Yields the server-sent events of one connection. It reads only as fast as the consumer. */
-async function* events(exchange: Exchange, scope: Scope): AsyncGenerator<Change, void> {
+/** Returns the pause before the next connection. It throws if the watch must end. */
+function pauseAfter(error: unknown, node: Node | undefined, tries: Tries, deadline: number): number {
+  if (error instanceof Failure) {
+    const pause = tries.note(node, error, MAX_RETRY_AFTER);
+    if (monotonic() + pause >= deadline) throw tries.error({});
+    return pause;
+  }
+  // All watchers of a failed node arrive at the others at the same time.
+  const wasSynced = deadline === NEVER;
+  if (wasSynced && error instanceof LimitReachedError && error.retryAfter) {
+    return Math.min(error.retryAfter, MAX_RETRY_AFTER) + jitter(MAX_PAUSE);
+  }
+  throw error;
+}
+
+/** Yields the events of one connection, which always ends with an error. */
+async function* watchNode(
+  { transport, contact }: Cluster,
+  node: Node,
+  prefix: string,
+  limit: number,
+  scope: Scope,
+): AsyncGenerator<Change, never> {
+  const exchange = transport.open(node, { method: "GET", target: `/v1/watch?${new URLSearchParams({ prefix })}` });
+  const began = monotonic();
+  exchange.limit(limit);
   scope.interrupt = () => exchange.abort(CANCELED);
+  contact.noteTry();
   try {
-    const response = await exchange.response;
-    const { statusCode = 0, headers } = response;
-    if (statusCode !== 200)
-      interpret(statusCode, headers["retry-after"], await exchange.read(response), { accept: () => false });
-    let rest = "";
-    for await (const chunk of response.setEncoding("utf8") as AsyncIterable<string>) {
-      exchange.limit();
-      rest += chunk;
-      if (rest.length > MAX_BODY) throw new Failure("an event is too large");
-      const lines = chunk.includes("\n") ? rest.split("\n") : [rest];
-      rest = lines.pop() ?? "";
-      // A node sends the data of each event on one line.
-      for (const line of lines) {
-        if (line.startsWith("event: error")) throw new Failure("the node ended the watch with an error");
-        if (!line.startsWith("data:")) continue;
-        const body = interpret(200, undefined, line.slice("data:".length), { accept: () => true });
-        yield { restart: false, semaphores: [], ended: [], synced: false, ...body };
-      }
-      exchange.limit(MAX_WATCH_SILENCE);
+    for await (const change of events(exchange)) {
+      contact.noteResponse();
+      yield change;
     }
-  } catch (error) {
-    throw error instanceof SemaError || error instanceof Failure ? error : exchange.failure(error);
+    throw new Failure("the node ended the watch");
+  } catch (cause) {
+    const isConverted = cause instanceof SemaError || cause instanceof Failure;
+    const error = isConverted ? cause : exchange.failure(cause);
+    contact.noteError(node, error, began);
+    throw error;
   } finally {
     exchange.close();
+  }
+}
+
+/** Yields the server-sent events of a response. It reads only as fast as the consumer. */
+async function* events(exchange: Exchange): AsyncGenerator<Change, void> {
+  const response = await exchange.response;
+  const { statusCode = 0, headers } = response;
+  if (statusCode !== 200) {
+    const text = await exchange.read(response);
+    interpret(statusCode, headers["retry-after"], text, { accept: () => false }); // throws
+  }
+  const lines = new Lines();
+  for await (const chunk of response.setEncoding("utf8") as AsyncIterable<string>) {
+    exchange.limit(); // the consumer may take any time
+    // A node sends the data of each event on one line.
+    for (const line of lines.push(chunk)) {
+      if (line.startsWith("event: error")) throw new Failure("the node ended the watch with an error");
+      if (!line.startsWith("data:")) continue;
+      const body = interpret(200, undefined, line.slice("data:".length), { accept: () => true });
+      yield { restart: false, semaphores: [], ended: [], synced: false, ...body };
+    }
+    exchange.limit(MAX_WATCH_SILENCE);
   }
 }

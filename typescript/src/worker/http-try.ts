@@ -1,0 +1,95 @@
+import type { IncomingMessage } from "node:http";
+import { monotonic } from "../clock.js";
+import type { Fields } from "../protocol.js";
+import type { Call } from "./call.js";
+import type { FirstContact } from "./contact.js";
+import type { Exchange } from "./exchange.js";
+import { Failure, TIMED_OUT } from "./failure.js";
+import type { Transport } from "./http.js";
+import type { Node } from "./nodes.js";
+import { interpret } from "./response.js";
+import type { Streams } from "./streams.js";
+import { FIRST_PROBE_AFTER, SHORT_WAIT } from "./timeouts.js";
+import { Try } from "./try.js";
+
+/** The parts of a Cluster that a try uses. */
+interface Context {
+  readonly transport: Transport;
+  readonly contact: FirstContact;
+  readonly streams: Streams;
+}
+
+/** A try over HTTP/1.1. */
+export class HttpTry extends Try {
+  readonly response: Promise<Fields>;
+  readonly #call: Call;
+  readonly #exchange: Exchange;
+
+  constructor({ transport, contact, streams }: Context, node: Node, call: Call, isRetry: boolean) {
+    super(node);
+    const { method, path, under } = call;
+    const fields: Fields = { ...call.fields };
+    if (call.waits) {
+      // A retry waits longer, in case the cluster was too slow for the first try.
+      const shortest = isRetry ? 2 * SHORT_WAIT : SHORT_WAIT;
+      const left = (call.waitUntil ?? 0) - this.began;
+      this.wait = Math.ceil(Math.max(left, shortest));
+      fields.wait = `${this.wait}ms`;
+    }
+    if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
+
+    const noteSuccess = streams.noteRequest(node, fields.client);
+    this.#call = call;
+    this.#exchange = transport.open(node, {
+      method,
+      target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
+      body: method === "POST" ? JSON.stringify(fields) : undefined,
+      under,
+      untilQueued: call.waits && call.fast,
+    });
+    contact.noteTry();
+    this.response = this.#receive(contact, noteSuccess);
+  }
+
+  get sent(): boolean {
+    return this.#exchange.sent;
+  }
+
+  /** The response comes too late to show whether the node works. */
+  get isLongWait(): boolean {
+    return this.wait > FIRST_PROBE_AFTER;
+  }
+
+  abort(): void {
+    this.#exchange.abort(TIMED_OUT);
+  }
+
+  async #receive(contact: FirstContact, noteSuccess: (clientId: unknown) => void): Promise<Fields> {
+    const exchange = this.#exchange;
+    try {
+      const response = await exchange.response;
+      this.#noteHead(response);
+      const text = await exchange.read(response);
+      const body = interpret(response.statusCode ?? 0, response.headers["retry-after"], text, this.#call);
+      contact.noteResponse();
+      noteSuccess(response.headers["sema-client-id"]);
+      return body;
+    } catch (error) {
+      contact.noteError(this.node, error, this.began);
+      // After an invalid response, the connection may be out of step with its requests.
+      if (error instanceof Failure && error.fault === "node") exchange.discard();
+      throw error;
+    } finally {
+      exchange.close();
+    }
+  }
+
+  #noteHead({ statusCode = 0, headers }: IncomingMessage): void {
+    this.downloading = this.#call.method === "GET";
+    this.node.leader = headers["sema-leader"];
+    // A node without a leader is slow too, but waiting for it does not help. A stale get is fast under any load.
+    const isStale = Boolean((this.#call.fields as Fields).stale);
+    const showsLoad = !this.isLongWait && statusCode < 500 && !isStale;
+    if (showsLoad) this.node.latency.record(monotonic() - this.began - this.wait);
+  }
+}

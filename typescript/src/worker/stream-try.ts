@@ -1,0 +1,35 @@
+import { monotonic } from "../clock.js";
+import type { Fields } from "../protocol.js";
+import type { Call } from "./call.js";
+import type { Request } from "./calls.js";
+import { interpretBody } from "./response.js";
+import type { Route, Streams } from "./streams.js";
+import { Try } from "./try.js";
+
+/** A try on an Exchange stream. A wait ends as soon as it has a queue position, so it needs no sign of life. */
+export class StreamTry extends Try {
+  readonly response: Promise<Fields>;
+  readonly sent = true;
+  readonly #stream: Route["stream"];
+  readonly #id: number;
+
+  constructor(streams: Streams, { stream, kind, clientId }: Route, call: Call) {
+    super(stream.node);
+    const { id, answer } = stream.send(kind, call.fields as Request, clientId);
+    this.#stream = stream;
+    this.#id = id;
+    this.response = answer.then(({ status, body, leader }) => {
+      if (status < 500) this.node.latency.record(monotonic() - this.began);
+      if (leader) this.leader = streams.findLeader(leader);
+      return interpretBody(status, undefined, body, call);
+    });
+  }
+
+  abort(): void {
+    this.#stream.cancel(this.#id);
+  }
+
+  override suspect(): void {
+    this.#stream.suspect(this.began);
+  }
+}

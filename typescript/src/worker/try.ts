@@ -1,0 +1,39 @@
+import { monotonic } from "../clock.js";
+import type { Fields } from "../protocol.js";
+import type { Failure } from "./failure.js";
+import type { Node } from "./nodes.js";
+
+/** One request of a call to one node. It has no time limit of its own. */
+export abstract class Try {
+  readonly node: Node;
+  readonly began = monotonic();
+  /** How long the node may hold the request back. */
+  wait = 0;
+  /** The body of a read is arriving, and may be large. */
+  downloading = false;
+  /** The node to which this one has forwarded the request, if the client can use it. */
+  leader: Node | undefined;
+  /** Why the next try is due. This one may still get a response. */
+  failure: Failure | undefined;
+  /** Wakes the call that waits for this try. */
+  wake: (() => void) | undefined;
+
+  abstract readonly response: Promise<Fields>;
+  /** The request has left the client, so it may take effect. */
+  abstract readonly sent: boolean;
+
+  constructor(node: Node) {
+    this.node = node;
+  }
+
+  abstract abort(): void;
+
+  /** Keeps later calls away from the connection, if they would share it. */
+  suspect(): void {}
+
+  /** Makes the next try due. */
+  fail(failure: Failure): void {
+    this.failure = failure;
+    this.wake?.();
+  }
+}
