@@ -1,14 +1,28 @@
 // The timeouts and pauses of all requests, in milliseconds. See "Lease contract" in docs/guarantees.md.
+// A value that depends on another is written as a formula, and a plain number is independent of the others.
+
+// Base values. The Python client has the same ones.
 
 /** The time limit of a call, apart from its wait. */
 export const CALL_TIME = 10_000;
-/** Another try follows one that has no response after this time. */
+/** How long a response may take before the next try goes to another node. The earlier try stays open. */
 export const SWITCH_TIME = 2000;
+/** How long the cluster keeps the queue position of a disconnected waiter. */
+const POSITION_LIFETIME = 5000;
+/** When a node sends the first heartbeat of a wait, and the time between the later ones. */
+export const FIRST_HEARTBEAT_AFTER = 250;
+export const HEARTBEAT_INTERVAL = 1000;
+/** The time between the comments that a node sends on an idle watch. */
+const WATCH_KEEPALIVE_INTERVAL = 15_000;
+/** The shortest wait that is sent. Without any wait, a refusal would end the attempt and its queue position. */
+export const SHORT_WAIT = 50;
+
+// Calls.
+
+/** The switch time shrinks to this for a short TTL, or if a call has little time left. */
 export const MIN_SWITCH_TIME = 100;
-/** A first endpoint without a response is pinged after this time, and the other endpoints after twice this time. */
-export const SCOUT_DELAY = 250;
-/** The longest switch time at a busy node, for calls that keep neither a lock nor a queue position. */
-export const MAX_SWITCH_TIME = 8000;
+/** The switch time grows to this at a busy node, which leaves a call the time for one more try. */
+export const MAX_SWITCH_TIME = CALL_TIME - SWITCH_TIME;
 /** How long a try stays open for a late response, apart from its wait. */
 export const TRY_TIME = 15_000;
 /** How long a slow response outweighs faster ones, and how long it counts if no other follows. */
@@ -17,7 +31,12 @@ export const LATENCY_LIFETIME = 30_000;
 /** The pauses between failed tries. */
 export const FIRST_PAUSE = 25;
 export const MAX_PAUSE = 1000;
-export const MAX_RETRY_AFTER = 5000;
+/** The longest pause that a Retry-After header can add, so that the call has time to try again. */
+export const MAX_RETRY_AFTER = CALL_TIME / 2;
+/** A first endpoint without a response is pinged after this time, and the other endpoints after twice this time. */
+export const SCOUT_DELAY = 250;
+
+// Renewals.
 
 export const renewalInterval = (ttl: number): number => ttl / 3;
 export const renewalSwitchTime = (ttl: number): number => Math.min(Math.max(ttl / 15, MIN_SWITCH_TIME), SWITCH_TIME);
@@ -26,28 +45,43 @@ export const MAX_ADVANCE = 100;
 /** Timers stop during a suspension, so the clocks are compared this often. */
 export const SUSPENSION_CHECK_INTERVAL = 1000;
 
-/** The shortest wait that is sent. Without any wait, a refusal would end the attempt and its queue position. */
-export const SHORT_WAIT = 50;
+// Waiters.
+
+/** A waiter leaves a node after this time without a sign of life. The rest is for the short wait that repeats it. */
+export const MAX_SILENCE = POSITION_LIFETIME - SWITCH_TIME - 2 * SHORT_WAIT;
+/** How late a sign of life may be. */
+export const WAITER_SWITCH_TIME = MAX_SILENCE - HEARTBEAT_INTERVAL;
+/** Probes replace the heartbeats of a node that sends none. */
+export const PROBE_INTERVAL = HEARTBEAT_INTERVAL;
+/** The first heartbeat has time to arrive, and then saves the probes. A shorter wait needs no sign of life. */
+export const FIRST_PROBE_AFTER = 2 * FIRST_HEARTBEAT_AFTER;
+/** The pause of a waiter without a connection of its own. It leaves a switch time for the next sign of life. */
+export const POLL_INTERVAL = MAX_SILENCE - SWITCH_TIME;
+/** A heartbeat that arrives this long before the result was not buffered. */
+export const HEARTBEAT_LEAD = 100;
+/** How long a waiter expects no heartbeats from an endpoint that has led to an older node or a buffering proxy. */
+export const HEARTBEAT_DISTRUST_TIME = 60_000;
 /** A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue. */
 export const MAX_WAIT_PER_REQUEST = 20_000;
-/** The pause between a waiter's probes or polls, so that it leaves a frozen node within 3 s. Its position lasts 5 s. */
-export const POLL_INTERVAL = 3000 - SWITCH_TIME - 2 * SHORT_WAIT;
-export const FIRST_PROBE_AFTER = 500;
 /** How long after the end of a wait the response may arrive. */
 export const RESPONSE_TIME = 500;
-/** The time that even the shortest wait has for connecting and for its response. */
-export const MIN_ACQUIRE_TIME = 1000;
+/** The time that even the shortest wait has: one round trip to connect, and one for its response. */
+export const MIN_ACQUIRE_TIME = 2 * RESPONSE_TIME;
 /** If the last response is late, a refusal from this long before the end of the wait is the result. */
 export const MAX_REFUSAL_AGE = 2000;
+/** The longest pause between the polls of `waitUntilFree`. */
 export const MAX_FREE_POLL_PAUSE = 500;
-/** A watch has failed if it is silent for this long. Nodes send a comment every 15 s. */
-export const MAX_WATCH_SILENCE = 20_000;
 
-/** How long a caller waits for a release or an undo, which then continues in the background. */
+// Cleanup.
+
+/** How long a caller waits for a release or an undo. */
 export const RELEASE_PATIENCE = 5000;
 export const UNDO_PATIENCE = 1000;
+/** How long either continues in the background. */
 export const MAX_RELEASE_TIME = 60_000;
 export const MAX_UNDO_TIME = 600_000;
+
+// Warnings.
 
 /** A client without any response warns after this time. It lets a call reach the node after a silent one. */
 export const FIRST_CONTACT_TIME = SWITCH_TIME + 250;
@@ -55,6 +89,10 @@ export const FIRST_CONTACT_TIME = SWITCH_TIME + 250;
 export const STALL_CHECK_INTERVAL = 1000;
 export const STALL_WARNING_INTERVAL = 60_000;
 
+// Connections and credentials.
+
+/** A watch has failed if it is silent for this long, which allows for a comment that is 5 s late. */
+export const MAX_WATCH_SILENCE = WATCH_KEEPALIVE_INTERVAL + 5000;
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
 export const IDLE_TIME = 50_000;
 /** The pause after a stream has failed. It doubles while none can be established, as behind an HTTP/1.1 proxy. */
