@@ -29,8 +29,8 @@ type check struct {
 }
 
 // Unready returns human-readable reasons why the node should not receive requests now, or none if
-// it is ready. A node is not ready if it is not a voter, has no leader, lags too far behind, has a
-// stalled disk or is shutting down. After a start, it lags until it has applied every entry that was
+// it is ready. A node is not ready if it is not a voter, has no leader or cannot forward to it, lags too far
+// behind, has a stalled disk or is shutting down. After a start, it lags until it has applied every entry that was
 // committed at that time. Unready does not block.
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
@@ -111,8 +111,11 @@ func (n *Node) checkVoter() check {
 
 func (n *Node) checkLeader() check {
 	c := check{name: "leader"}
-	if leader, _ := n.watcher.get(); leader.ID == "" {
+	leader, _ := n.watcher.get()
+	if leader.ID == "" {
 		c.problem = "no leader: check that a majority of the nodes is running and reachable from this node"
+	} else if n.cannotForward(leader) {
+		c.problem = cannotForwardProblem
 	}
 	return c
 }

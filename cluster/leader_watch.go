@@ -16,9 +16,10 @@ import (
 type leaderWatcher struct {
 	wakeup chan struct{} // signals that the leader may have changed
 
-	mu      sync.Mutex
-	leader  sema.Leader   // as last seen
-	changed chan struct{} // closed and replaced when leader changes
+	mu          sync.Mutex
+	leader      sema.Leader   // as last seen
+	changed     chan struct{} // closed and replaced when leader changes
+	respondedAt time.Time     // when leader last responded to a poll, or else when it became known
 }
 
 func newLeaderWatcher() *leaderWatcher {
@@ -36,6 +37,7 @@ func (w *leaderWatcher) set(leader sema.Leader) {
 	defer w.mu.Unlock()
 	if leader != w.leader {
 		w.leader = leader
+		w.respondedAt = time.Now()
 		close(w.changed)
 		w.changed = make(chan struct{})
 	}
@@ -45,6 +47,20 @@ func (w *leaderWatcher) get() (leader sema.Leader, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.leader, w.changed
+}
+
+// responded records that the leader has responded to a poll.
+func (w *leaderWatcher) responded() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.respondedAt = time.Now()
+}
+
+// sinceResponse returns how long the current leader has not responded to a poll.
+func (w *leaderWatcher) sinceResponse() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.respondedAt)
 }
 
 // AwaitLeader implements [transport.Leaders].
@@ -77,6 +93,7 @@ func (n *Node) watchLeader(ctx context.Context) {
 	n.raft.RegisterObserver(observer) // never deregistered: Raft holds the observer lock while it syncs the log, so that could block
 	lastAddr := ""                    // the Raft address of the last leader
 	last := ""
+	cutOff := false // this node cannot forward to the leader
 	absent := time.After(n.absentLeaderTimeout())
 	isMember := false // as of the start of absent; until then, joinCluster logs why the node is waiting
 	for {
@@ -96,7 +113,12 @@ func (n *Node) watchLeader(ctx context.Context) {
 			}
 			lastAddr = leader.RaftAddr
 		}
-		n.setServing(leader.ID != "")
+		wasCutOff := cutOff
+		cutOff = n.cannotForward(leader)
+		if cutOff && !wasCutOff {
+			n.log.Warn(cannotForwardProblem, "leader", leader.ID, "raftAddr", leader.RaftAddr)
+		}
+		n.setServing(leader.ID != "" && !cutOff)
 		switch {
 		case leader.ID != "":
 			last = leader.ID
@@ -152,6 +174,7 @@ func (n *Node) pollLeader(ctx context.Context) {
 			again.Stop()
 		default:
 			again.Reset(n.pollLeaderOnce(ctx, leader))
+			n.watcher.wake() // the result of cannotForward may have changed
 		}
 		select {
 		case <-ctx.Done():
@@ -170,6 +193,7 @@ func (n *Node) pollLeaderOnce(ctx context.Context, leader sema.Leader) time.Dura
 	if err != nil { // these calls also detect a stalled connection before a client's request needs it
 		return min(n.cfg.ElectionTimeout, commitProgressPeriod)
 	}
+	n.watcher.responded()
 	n.recordClientAddr(st.ID, st.GRPCAddr)
 	if !st.Leader { // it was just elected, and its commit index is not final yet
 		return n.cfg.ElectionTimeout / 8

@@ -194,7 +194,7 @@ func untilStopped(err error) error {
 func (s *Server) Waits() (now, most uint64) { return s.waits.Read() }
 
 // SetServing sets the health status of the sema.v1.Sema service, which is healthy while a leader is
-// known. The server itself (service "") is healthy whenever it responds.
+// reachable. The server itself (service "") is healthy whenever it responds.
 func (s *Server) SetServing(serving bool) {
 	state := healthv1.HealthCheckResponse_NOT_SERVING
 	if serving {
