@@ -45,10 +45,11 @@ type caller struct {
 type kind int
 
 const (
-	readCall  kind = iota
-	writeCall      // changes state and returns promptly
-	renewCall      // a writeCall that keeps a lock
-	waitCall       // changes state and may block in the queue
+	readCall    kind = iota
+	writeCall        // changes state and returns promptly
+	renewCall        // a writeCall that keeps a lock
+	releaseCall      // a writeCall that frees a lock or undoes an acquire
+	waitCall         // changes state and may block in the queue
 )
 
 var _ wire.Backend = (*caller)(nil)
@@ -155,7 +156,7 @@ func (c *caller) ReleaseStrict(ctx context.Context, req wire.ReleaseRequest) (re
 func (c *caller) release(ctx context.Context, req wire.ReleaseRequest) (released, maybeApplied bool, err error) {
 	call := newCall(wire.Call{Method: wire.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 	defer calls.Put(call)
-	maybeApplied, err = c.do(ctx, writeCall, call, nil)
+	maybeApplied, err = c.do(ctx, releaseCall, call, nil)
 	return call.Released, maybeApplied, err
 }
 
@@ -219,10 +220,14 @@ func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeAppli
 		leader, sent, err := try(ctx, n, t.maybeApplied)
 		if err == nil {
 			t.responded()
+			t.avoidRejecting(n)
 			c.nodes.succeeded(n, leader)
 			return t.maybeApplied, nil
 		}
 		again, err := t.handleFailure(ctx, n, err, sent)
+		if err == nil {
+			err = t.finalRejection()
+		}
 		if err != nil {
 			return t.maybeApplied, err
 		}

@@ -46,22 +46,29 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 	c.first.expect()
 	results := make(chan *hedgedTry)
 	open := map[*node]int{}
+	pending := 0          // the sum of open
 	var latest *hedgedTry // nil once it has failed
 	for next := time.Now(); ; {
 		select {
 		case try := <-results:
 			if try.err == nil {
 				c.first.settle()
+				t.avoidRejecting(try.node)
 				c.nodes.succeeded(try.node, try.leader)
 				c.nodes.stopRedialing()
 				return nil
 			}
-			if open[try.node]--; try == latest {
+			open[try.node]--
+			pending--
+			if try == latest {
 				latest = nil
 			}
 			t.tried = slices.DeleteFunc(t.tried, func(n *node) bool { return n == try.node })
 			c.nodes.markHealthy(try.node) // the result replaces the suspicion
 			again, err := t.handleFailure(ctx, try.node, try.err, try.sent)
+			if err == nil && pending == 0 { // an open try may still succeed
+				err = t.finalRejection()
+			}
 			if err != nil {
 				return err
 			}
@@ -91,7 +98,9 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 		if err != nil {
 			return t.finalError(err)
 		}
-		if open[n]++; newRound {
+		open[n]++
+		pending++
+		if newRound {
 			t.tried = nil
 		}
 		try := &hedgedTry{node: n, due: time.Now().Add(switchTime)}

@@ -49,7 +49,7 @@ type node struct {
 	extra      *node     // likewise; see extraConnection
 	retired    bool      // the connection is being closed
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
-	hungUntil  time.Time // the node did not respond to calls; avoid it until this time or until it responds
+	hungUntil  time.Time // the node ignored or alone rejected calls; avoid it until this time or until one succeeds
 }
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }

@@ -122,6 +122,10 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 	k.mu.Unlock()
 	resp, err := k.send(ctx, locks, began, target)
 	k.mu.Lock()
+	if errors.Is(err, sema.ErrDenied) { // must not hold up the other locks
+		k.retrySoon(locks...)
+		return nil
+	}
 	if err != nil {
 		k.batch = minBatch
 		k.retrySoon(locks...)
@@ -132,6 +136,7 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 	if failpoint.On(failpoint.LateLease) {
 		resp.sent = now
 	}
+	var denied []*renewal
 	for i, r := range resp.locks {
 		switch outcome := resp.outcomes[i]; {
 		case outcome.Err == nil && lease.OtherGrant(r.createdAt, outcome.CreatedAt):
@@ -154,12 +159,13 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 		case errors.Is(outcome.Err, sema.ErrNotHeld):
 			r.lease.MarkGone(sema.ErrLost)
 			k.removeLocked(r)
-		case errors.Is(outcome.Err, sema.ErrDenied): // must not hold up the other locks
-			k.retrySoon(r)
+		case errors.Is(outcome.Err, sema.ErrDenied):
+			denied = append(denied, r)
 		default:
 			again = append(again, r)
 		}
 	}
+	k.renewDenied(ctx, denied)
 	again = append(again, resp.omitted...)
 	k.retrySoon(again...) // in case this heartbeat ends first
 	took := now.Sub(began)
@@ -171,6 +177,19 @@ func (k *keepAlive) renew(ctx context.Context, locks []*renewal) (again []*renew
 		k.minTimeLeft = min(took, 2*target) * time.Duration(k.batch) / time.Duration(before) * 5 / 4
 	}
 	return again
+}
+
+// renewDenied renews the locks that a node has denied while it accepted others. They get a request of their own, which
+// can try the other nodes without holding up the remaining locks. k.mu must be held.
+func (k *keepAlive) renewDenied(ctx context.Context, locks []*renewal) {
+	if len(locks) == 0 {
+		return
+	}
+	k.running.Go(func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.renew(ctx, locks) // it schedules a retry of those that fail
+	})
 }
 
 // retrySoon schedules an early heartbeat for locks whose renewal has failed. k.mu must be held.
@@ -194,7 +213,6 @@ type renewalResponse struct {
 // may be the reason why it is slow.
 func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.Time, target time.Duration) (first renewalResponse, err error) {
 	var once sync.Once
-	var invalid error
 	limit := len(locks)
 	err = k.caller.hedge(ctx, semav1.Sema_TouchAll_FullMethodName, func() (rpcFunc, time.Duration) {
 		try := renewalResponse{sent: boottime.Now()}
@@ -220,13 +238,29 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 		}
 		return func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
 			resp, err := sc.TouchAll(ctx, wire.TouchAllToWire(req), opts...)
-			if err == nil {
-				once.Do(func() { first = try; first.outcomes, invalid = outcomesOf(resp, len(try.locks)) })
+			if err != nil {
+				return err
 			}
-			return err
+			if try.outcomes, err = outcomesOf(resp, len(try.locks)); err != nil {
+				return err
+			}
+			if allDenied(try.outcomes) {
+				return sema.ErrDenied // another node may accept them
+			}
+			once.Do(func() { first = try })
+			return nil
 		}, switchTime
 	})
-	return first, cmp.Or(err, invalid)
+	return first, err
+}
+
+func allDenied(outcomes []wire.TouchOutcome) bool {
+	for _, outcome := range outcomes {
+		if !errors.Is(outcome.Err, sema.ErrDenied) {
+			return false
+		}
+	}
+	return true
 }
 
 // resize adjusts the batch limit after a request completed n locks. It scales n to the target

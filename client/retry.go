@@ -32,6 +32,7 @@ type retryState struct {
 	failingSince time.Time // the first backoff; zero before it
 	tried        []*node   // nodes that failed in the current round through the endpoints
 	lastErrors   []EndpointError
+	rejected     accessRejections
 
 	rejections  int       // consecutive rejections by an intermediary; see countRejection
 	lastUnknown *node     // the last node that returned "outcome unknown"
@@ -61,13 +62,8 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 	if errors.Is(err, sema.ErrClosed) && t.nodes.local { // there is no other node
 		action = giveUp
 	}
-	if action == giveUp {
-		if t.kind != readCall && t.maybeApplied {
-			err = &sema.OutcomeUnknownError{Cause: err}
-		} else if !apierror.Documented(err) {
-			err = &NoLeaderError{Endpoints: t.lastErrors, Cause: err}
-		}
-		return false, err
+	if action == giveUp && !t.mayBeAcceptedElsewhere(err) {
+		return false, t.giveUpError(err)
 	}
 	t.record(ctx, n.addr, err)
 	if t.kind == waitCall && applied {
@@ -77,6 +73,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		traceFailedTry(ctx, n, err)
 	}
 	t.log.Debug("try failed", "endpoint", n.addr, "sent", sent, "error", err)
+	if action == giveUp {
+		return t.recordRejection(n, err), nil
+	}
 	if t.countRejection(err) {
 		return false, t.finalError(rejectionError(err))
 	}
@@ -111,6 +110,17 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 	}
 	t.hops++
 	return true, nil
+}
+
+// giveUpError returns the error for a call that ends because a retry cannot fix err.
+func (t *retryState) giveUpError(err error) error {
+	if t.kind != readCall && t.maybeApplied {
+		return &sema.OutcomeUnknownError{Cause: err}
+	}
+	if !apierror.Documented(err) {
+		return &NoLeaderError{Endpoints: t.lastErrors, Cause: err}
+	}
+	return err
 }
 
 // recordWaitFailure updates the state for avoidsCutOff.
@@ -246,7 +256,7 @@ func classify(err error, sent bool) (action retryAction, applied bool) {
 		return tryAnother, false
 	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated),
 		errors.Is(err, sema.ErrLimit), errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
-		return giveUp, false // all nodes would return the same error
+		return giveUp, false // but see mayBeAcceptedElsewhere
 	}
 	st, ok := status.FromError(err)
 	if !ok {
