@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -85,11 +84,12 @@ func (c *caller) touchHedged(ctx context.Context, req wire.TouchRequest, ttl tim
 	var first sync.Once
 	rpc := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
 		call := wire.Call{Method: wire.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt}
-		resp := call.Unary(ctx, sc, nil, opts...)
-		if resp.Err == nil {
-			first.Do(func() { info = resp.Info })
+		call.Answer = call.Unary(ctx, sc, nil, opts...)
+		if err := verify(&call); err != nil {
+			return err
 		}
-		return resp.Err
+		first.Do(func() { info = call.Info })
+		return nil
 	}
 	err = c.hedge(ctx, semav1.Sema_Touch_FullMethodName, func() (rpcFunc, time.Duration) { return rpc, retry.SwitchTime(ttl) })
 	return info, err
@@ -118,18 +118,21 @@ func (c *caller) Wait(ctx context.Context, req wire.AcquireRequest, onPosition f
 }
 
 func (c *caller) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
-	resp, _, err := unary(ctx, c, renewCall, wire.TouchAllToWire(req), semav1.SemaClient.TouchAll)
+	resp, _, err := unary(ctx, c, renewCall, wire.TouchAllToWire(req), touchAll)
 	if err != nil {
 		return nil, err
 	}
-	return outcomesOf(resp, len(req.Holds))
+	return wire.OutcomesFromWire(resp), nil
 }
 
-func outcomesOf(resp *semav1.TouchAllResponse, want int) ([]wire.TouchOutcome, error) {
-	if got := len(resp.GetOutcomes()); got != want {
-		return nil, fmt.Errorf("got %d results for %d renewals: %w", got, want, sema.ErrOutcomeUnknown)
+// touchAll calls TouchAll, and checks that the response has one outcome for each lock. Outcomes have neither names nor
+// tokens, so only their creation times identify them further; see [lease.OtherGrant].
+func touchAll(sc semav1.SemaClient, ctx context.Context, m *semav1.TouchAllRequest, opts ...grpc.CallOption) (*semav1.TouchAllResponse, error) {
+	resp, err := sc.TouchAll(ctx, m, opts...)
+	if err == nil && len(resp.GetOutcomes()) != len(m.GetHolds()) {
+		return nil, errWrongResponse
 	}
-	return wire.OutcomesFromWire(resp), nil
+	return resp, err
 }
 
 // Release treats "not held" and "already free" as success if an earlier try may have been applied,
@@ -314,7 +317,9 @@ func (c *caller) send(ctx context.Context, n *node, kind kind, call *wire.Call, 
 			now := time.Now()
 			deadline = now.Add(c.timeLimit(ctx, n, now))
 		}
-		return n.stream.DoUntil(ctx, call, deadline, onPosition)
+		sent = n.stream.DoUntil(ctx, call, deadline, onPosition)
+		n.discardIfWrong(verify(call))
+		return sent
 	}
 	rpc := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
 		if call.Method == wire.MethodSwap {
@@ -322,7 +327,7 @@ func (c *caller) send(ctx context.Context, n *node, kind kind, call *wire.Call, 
 		} else {
 			call.Answer = call.Unary(ctx, sc, onPosition, opts...)
 		}
-		return call.Err
+		return verify(call)
 	}
 	leader, sent, _ := c.call(ctx, n, kind, rpc)
 	call.Leader = leader
@@ -370,6 +375,7 @@ func (c *caller) callUnlimited(ctx context.Context, n *node, kind kind, rpc rpcF
 		opts = append(opts, grpc.Header(&header))
 	}
 	if err := rpc(ctx, n.client, opts...); err != nil {
+		n.discardIfWrong(err)
 		return "", watched.Maybe() || n.conn == nil, wire.ErrorFromStatus(err)
 	}
 	if values := header[wire.LeaderKey]; len(values) > 0 {

@@ -237,13 +237,11 @@ func (k *keepAlive) send(ctx context.Context, locks []*renewal, began boottime.T
 			limit = minBatch
 		}
 		return func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
-			resp, err := sc.TouchAll(ctx, wire.TouchAllToWire(req), opts...)
+			resp, err := touchAll(sc, ctx, wire.TouchAllToWire(req), opts...)
 			if err != nil {
 				return err
 			}
-			if try.outcomes, err = outcomesOf(resp, len(try.locks)); err != nil {
-				return err
-			}
+			try.outcomes = wire.OutcomesFromWire(resp)
 			if allDenied(try.outcomes) {
 				return sema.ErrDenied // another node may accept them
 			}

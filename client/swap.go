@@ -2,12 +2,10 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"google.golang.org/grpc"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -36,9 +34,6 @@ func (c *caller) Swap(ctx context.Context, req wire.SwapRequest) (wire.SwapResul
 	}
 	if _, err := c.do(ctx, kind, call, nil); err != nil {
 		return wire.SwapResult{}, err
-	}
-	if got, want := len(call.Swapped.Keys), len(req.Steps); got != want {
-		return wire.SwapResult{}, fmt.Errorf("got %d results for %d names: %w", got, want, sema.ErrOutcomeUnknown)
 	}
 	return *call.Swapped, nil
 }
