@@ -14,6 +14,8 @@ POSITION_LIFETIME = 5.0
 """How long the cluster keeps the queue position of a disconnected waiter."""
 HEARTBEAT_INTERVAL = 1.0
 """The time between the heartbeats that a node sends during a wait."""
+FIRST_HEARTBEAT_AFTER = 0.25
+"""The time from the request to the first of them."""
 SHORT_WAIT = 0.05
 """The shortest wait that is sent. Without a wait, a refusal would end the attempt and its queue position."""
 
@@ -54,8 +56,8 @@ WAITER_SWITCH_TIME = MAX_SILENCE - HEARTBEAT_INTERVAL
 """How late a sign of life, or the response to a wait, may be."""
 PROBE_INTERVAL = HEARTBEAT_INTERVAL
 """Probes replace the heartbeats of a node that sends none."""
-FIRST_PROBE_AFTER = 0.5
-"""A shorter wait needs no sign of life other than its response."""
+FIRST_PROBE_AFTER = 2 * FIRST_HEARTBEAT_AFTER
+"""A heartbeat arrives earlier, and saves the probe. A shorter wait needs no sign of life but its response."""
 POLL_INTERVAL = HEARTBEAT_INTERVAL
 """The pause of a waiter that has no connection of its own. Each response is a sign of life."""
 NESTED_POLL_INTERVAL = 0.5

@@ -4,7 +4,7 @@ A silent node may be frozen or only slow. Once a try is overdue, the next one th
 one stays open. The first final response ends the call.
 
 `Failover.send` is the entry point, and `_Retries` is the loop of one call. `_router` chooses the node of each try,
-`_tries` sends and tracks the tries, and `_probes` detects the failure of a node at which a request waits.
+`_tries` sends and tracks the tries, and `_long_wait` determines when a waiter leaves its node.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from semanode._settings import Settings
 from semanode._transport._batch import ITEM_FORMATS, Batcher, Item, Lane
 from semanode._transport._call import Call, Failed
 from semanode._transport._direct import Direct
+from semanode._transport._long_wait import LongWait
 from semanode._transport._nodes import Node
 from semanode._transport._probes import Prober
 from semanode._transport._router import Rotation, Router
@@ -153,6 +154,7 @@ class _Retries(Generic[T]):
         self._was_applied = was_applied
         self._rotation = Rotation(failover.router, call)
         self._tries = OpenTries(call, wait_until)
+        self._overdue_at: set[Node] = set()
 
     async def run(self, first: Item | None = None) -> T:
         """Return the result of the call. `first` is a try that has already been added to a batch."""
@@ -236,7 +238,11 @@ class _Retries(Generic[T]):
 
     def _new_try(self, node: Node | None) -> Try:
         call = self._call
-        latest = Try(node, self._wait_until)
+        latest: Try
+        if node and self._wait_until - _clock.monotonic() > _timeouts.FIRST_PROBE_AFTER:
+            latest = LongWait(node, self._wait_until, self._failover.prober, tolerates_delay=node in self._overdue_at)
+        else:
+            latest = Try(node, self._wait_until)
         expected = max(latest.began, self._wait_until)
         latest.due = expected + self._failover.switch_time(node, call, self._deadline - expected)
         # A full node must not end a call that another node can serve.
@@ -254,7 +260,7 @@ class _Retries(Generic[T]):
             return self._failover.batcher.submit(Lane(node, call.slots, tuple(headers.items())), latest, call)
         if call.renewal:  # its try keeps its slot while it is overdue, so that it is never evicted
             return asyncio.create_task(latest.send(call, headers, _timeouts.MAX_TRY_TIME, call.slots))
-        task = asyncio.create_task(self._send(latest, headers))
+        task = asyncio.create_task(latest.send(call, headers, _timeouts.MAX_TRY_TIME))
         if len(self._nodes) > 1 and self._nodes.none_responded():
             self._failover.scout.watch_first(task, latest, call.name, headers)
         return task
@@ -268,16 +274,6 @@ class _Retries(Generic[T]):
             return self._failover.batcher.submit(Lane(node, slots, tuple(headers.items())), latest, self._call)
         slot = self._failover.limits.borrow(slots)
         return asyncio.create_task(latest.send(self._call, headers, _timeouts.MAX_TRY_TIME, slot))
-
-    async def _send(self, latest: Try, headers: dict[str, str]) -> T:
-        node = latest.node
-        if not node or latest.wait_until - latest.began <= _timeouts.FIRST_PROBE_AFTER:
-            return await latest.send(self._call, headers, _timeouts.MAX_TRY_TIME)
-        self._failover.prober.add(node, latest.leave, self._call.name)
-        try:
-            return await latest.send(self._call, headers, _timeouts.MAX_TRY_TIME)
-        finally:
-            self._failover.prober.remove(node, latest.leave)
 
     async def _follow(self, task: asyncio.Future[T], latest: Try) -> _Setback | None:
         failure = await self._tries.follow(task, latest)
@@ -306,6 +302,7 @@ class _Retries(Generic[T]):
 
     def _leave_open(self, node: Node, task: asyncio.Future[T], failure: Failed) -> None:
         """Let an overdue try wait for a late response, without delaying the next try."""
+        self._overdue_at.add(node)
         if failure.avoid:
             node.origin.close_idle()  # they may hang too
             if isinstance(task, Item):
@@ -330,8 +327,8 @@ class _Retries(Generic[T]):
 
     def _avoid_silent_nodes(self) -> None:
         """Keep the request that follows an interrupted wait away from nodes whose sign of life is late."""
-        cutoff = _clock.monotonic() - _timeouts.PROBE_INTERVAL - _timeouts.SHORT_WAIT
+        cutoff = _clock.monotonic() - _timeouts.HEARTBEAT_INTERVAL - _timeouts.SHORT_WAIT
         for each in self._tries.open.values():
-            if each.node and max(each.began, each.node.shared.probe_returned) < cutoff:
+            if each.node and each.silent_since() < cutoff:
                 self._nodes.avoid(each.node)
                 each.node.origin.close_idle()

@@ -14,6 +14,7 @@ from semanode._runtime._retry import Latency
 from semanode._settings import Settings
 from semanode._transport._batch_support import BatchSupport
 from semanode._transport._first_contact import FirstContact
+from semanode._transport._heartbeats import HeartbeatTrust
 from semanode._transport._http import Origin
 from semanode._transport._resolve import Addresses
 from semanode._transport._response import Head
@@ -40,6 +41,7 @@ class Node:
     first_contact: FirstContact
     latency: Latency = field(default_factory=Latency)
     batches: BatchSupport = field(default_factory=BatchSupport)
+    heartbeats: HeartbeatTrust = field(default_factory=HeartbeatTrust)
     leader: str | None = None
     """Its latest Sema-Leader header, which is empty for an older node. None until it has responded."""
     hints_after: float = -math.inf

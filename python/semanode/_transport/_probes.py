@@ -1,4 +1,4 @@
-"""Probes the nodes at which requests wait. A wait has no response that shows that its node hangs or has no leader."""
+"""Probes a node for the waits that get no heartbeats from it. `_long_wait` uses the results as signs of life."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ class Prober:
         returned = _clock.monotonic()
         if previous:  # if its connection hangs, those of the waits may hang too
             await asyncio.wait([previous], timeout=_timeouts.MAX_SILENCE)
-        node.shared.note_probe(probe.began, returned)
+        node.shared.note_probe(probe.admitted, returned)
 
     def _request(self, name: str, reports_leader: bool) -> Call[int]:
         """Choose a probe. A node without the Sema-Leader header shows its leader only by a request that is logged."""

@@ -9,14 +9,7 @@ from typing import Any, Generic, TypeVar
 
 from semanode._errors import LimitReached, NotHeld, SemaError
 from semanode._runtime import _clock
-from semanode._runtime._timeouts import (
-    CALL_TIME,
-    FIRST_PROBE_AFTER,
-    MAX_SILENCE,
-    MAX_TRY_TIME,
-    SWITCH_TIME,
-    WAITER_SWITCH_TIME,
-)
+from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
 from semanode._transport._call import Call, Failed, decode, read_result
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError, Response
@@ -56,17 +49,19 @@ class Try:
         if self.changed and not self.changed.done():
             self.changed.set_result(None)
 
-    def leave(self) -> None:
-        """Make a wait overdue. It keeps its minimum time, because all nodes may be without a leader."""
-        self.due = min(self.due, self.began + WAITER_SWITCH_TIME)
-        self.wake()
+    # `LongWait` overrides the next three methods.
 
     def switch_at(self) -> float:
-        """Return when the next try must start. During a wait, each successful probe postpones that."""
-        if not self.node or self.wait_until <= self.began:
-            return self.due
-        probed = max(self.node.shared.probe_returned, self.node.probe_skipped)
-        return min(self.due, max(self.began + WAITER_SWITCH_TIME, probed + MAX_SILENCE))
+        """Return when the try is overdue, so that the next one must start."""
+        return self.due
+
+    def silent_since(self) -> float:
+        """Return when the try began, or when its latest sign of life arrived."""
+        return self.began
+
+    def replaces_earlier_tries(self) -> bool:
+        """Report whether the try is a wait that works. Waits with the same attempt displace each other at the leader."""
+        return False
 
     async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot | None = None) -> T:
         """Send the try as a request of its own. `within` limits connecting, and the response after the wait."""
@@ -92,8 +87,12 @@ class Try:
         request = node.origin.request(call.method, call.target(), headers, body, connect=within, respond=wait + within)
         async with request as reply:
             self._note_head(node, call, reply, wait)
-            text = await reply.read(CALL_TIME)
-        return self.settle(call, *decode(reply, text, call))
+            status, content, retry_after = await self._read(reply, call, within)
+        return self.settle(call, status, content, retry_after)
+
+    async def _read(self, reply: Response, call: Call[Any], within: float) -> tuple[int, object, str]:
+        """Return the status, body and Retry-After of the response."""
+        return decode(reply, await reply.read(CALL_TIME), call)
 
     def _note_head(self, node: Node, call: Call[Any], reply: Response, wait: float) -> None:
         self.leader = node.note(reply)
@@ -181,8 +180,7 @@ class OpenTries(Generic[T]):
 
     def _cancel_obsolete(self, latest: Try) -> None:
         """Close the earlier tries that are too old, or that a working wait has replaced."""
-        # Waits with the same attempt displace each other at the leader.
-        replaced = self._call.wait and latest.node and latest.node.shared.probe_sent > latest.began
+        replaced = latest.replaces_earlier_tries()
         for task, earlier in self.open.items():
             if earlier is latest:
                 continue

@@ -1,0 +1,161 @@
+"""Detects that the node of a waiting acquire has frozen, in time for the waiter to keep its queue position.
+
+A frozen node closes no connection, so a long wait needs signs of life. They come from one of two sources:
+
+- Heartbeats, which the node writes into the response to the wait itself.
+- Probes, which are separate requests (see `_probes`). They serve older nodes, and proxies that buffer the response.
+  Behind a load balancer they may reach another node, so they count only where no heartbeat can be expected.
+
+After `MAX_SILENCE` without a sign of life, `LongWait.switch_at` has passed and the try is overdue. The loop in
+`_failover` then sends the same attempt to the next node, or on a new connection if there is only one address. The
+leader recognizes the attempt, and the waiter keeps its position. The overdue try stays open until the new one has had
+a sign of life, in case its node was only slow.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from typing import Any, TypeVar
+
+from semanode._runtime import _clock
+from semanode._runtime._timeouts import FIRST_HEARTBEAT_AFTER, HEARTBEAT_INTERVAL, MAX_SILENCE, WAITER_SWITCH_TIME
+from semanode._transport import _heartbeats
+from semanode._transport._call import Call
+from semanode._transport._nodes import Node
+from semanode._transport._probes import Prober
+from semanode._transport._response import Response
+from semanode._transport._tries import Slot, Try
+
+T = TypeVar("T")
+
+HEARTBEAT_LEAD = 0.1
+"""A heartbeat was not buffered if it arrives this many seconds before the result."""
+
+
+class LongWait(Try):
+    """A try that waits for longer than `FIRST_PROBE_AFTER`."""
+
+    node: Node
+
+    def __init__(self, node: Node, wait_until: float, prober: Prober, *, tolerates_delay: bool) -> None:
+        """With `tolerates_delay`, the call has left this node before and found no faster one."""
+        super().__init__(node, wait_until)
+        self._prober = prober
+        self._tolerates_delay = tolerates_delay
+        self._uses_probes = not node.heartbeats.trusted
+        """This ends with the first heartbeat."""
+        self._first_sign_time = WAITER_SWITCH_TIME
+        """How long the first sign of life may take."""
+        if tolerates_delay and self._uses_probes:
+            self._first_sign_time = node.latency.extend(WAITER_SWITCH_TIME)
+        self._start = self.began
+        """When the request was written, or when the try began if it is still connecting."""
+        self._heartbeats = 0
+        self._last_heartbeat = -math.inf
+        """When it arrived."""
+        self._lead_timer: asyncio.TimerHandle | None = None
+        self._streamed = False
+        """Its heartbeats arrive on time."""
+
+    # When to leave the node.
+
+    def switch_at(self) -> float:
+        """Return when the try is overdue. Each sign of life postpones that, up to the end of the wait."""
+        earliest = self._start + self._first_sign_time
+        return min(self.due, max(earliest, self._known_alive_at() + MAX_SILENCE))
+
+    def _known_alive_at(self) -> float:
+        """Return the time of the latest sign of life.
+
+        A sign counts from when it was sent. Signs that take long would otherwise still arrive after the node has
+        frozen, and use up the lifetime of the position. If all nodes are that slow, the waiter has to stay at one.
+        """
+        sent, arrived = self._latest_sign()
+        alive = arrived if self._tolerates_delay else sent
+        if self._uses_probes:
+            return max(alive, self.node.probe_skipped)
+        return alive
+
+    def _latest_sign(self) -> tuple[float, float]:
+        """Return when the latest sign of life was sent, and when it arrived."""
+        if self._uses_probes:
+            return self.node.shared.probe_sent, self.node.shared.probe_returned
+        scheduled = self._start + FIRST_HEARTBEAT_AFTER + (self._heartbeats - 1) * HEARTBEAT_INTERVAL
+        return min(scheduled, self._last_heartbeat), self._last_heartbeat
+
+    def silent_since(self) -> float:
+        _, arrived = self._latest_sign()
+        return max(self._start, arrived)
+
+    def replaces_earlier_tries(self) -> bool:
+        if self._uses_probes:
+            return self.node.shared.probe_sent > self._start
+        return self._heartbeats > 0
+
+    def _leave(self) -> None:
+        """Leave a node without a leader. The try keeps its minimum time, because all nodes may be without one."""
+        self.due = min(self.due, self._start + WAITER_SWITCH_TIME)
+        self.wake()
+
+    # The request and its response.
+
+    async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot | None = None) -> T:
+        if self._uses_probes:
+            self._prober.add(self.node, self._leave, call.name)
+        try:
+            return await super().send(call, headers | _heartbeats.REQUEST_HEADERS, within, slot)
+        finally:
+            self._prober.remove(self.node, self._leave)
+            if self._lead_timer:
+                self._lead_timer.cancel()
+
+    def mark_sent(self, call: Call[Any]) -> None:
+        super().mark_sent(call)
+        self._start = _clock.monotonic()
+
+    async def _read(self, reply: Response, call: Call[Any], within: float) -> tuple[int, object, str]:
+        if _heartbeats.has_heartbeats(reply):
+            deadline = max(self._start, self.wait_until) + within
+            status, body, retry_after = await _heartbeats.read_stream(reply, deadline, self._note_heartbeat)
+        else:
+            status, body, retry_after = await super()._read(reply, call, within)
+        missed_heartbeats = not self._streamed and _clock.monotonic() - self._start > HEARTBEAT_INTERVAL
+        if missed_heartbeats and _is_from_node(status, body):  # an older node, or a proxy that buffers
+            self.node.heartbeats.lose()
+        return status, body, retry_after
+
+    def _note_heartbeat(self, has_leader: bool) -> None:
+        self._heartbeats += 1
+        self._last_heartbeat = _clock.monotonic()
+        if self._heartbeats == 1:
+            self._note_first_heartbeat()
+        if not has_leader:
+            self._leave()
+
+    def _note_first_heartbeat(self) -> None:
+        self._uses_probes = False
+        self._prober.remove(self.node, self._leave)
+        self.node.first_contact.note_response()
+        self._first_sign_time = WAITER_SWITCH_TIME
+        elapsed = self._last_heartbeat - self._start
+        if elapsed > WAITER_SWITCH_TIME:  # every wait that expects a heartbeat would be overdue
+            self.node.heartbeats.lose()
+            self.node.latency.record(elapsed - FIRST_HEARTBEAT_AFTER)
+        else:
+            self._lead_timer = asyncio.get_running_loop().call_later(HEARTBEAT_LEAD, self._note_streamed)
+        self.wake()
+
+    def _note_streamed(self) -> None:
+        self._streamed = True
+        self.node.heartbeats.gain()
+
+
+def _is_from_node(status: int, body: object) -> bool:
+    """Report whether a response is the result of an acquire or a node's error, and not a proxy's error page."""
+    if not isinstance(body, dict):
+        return False
+    error = body.get("error")
+    if isinstance(error, dict):
+        return "code" in error
+    return status in (200, 409)

@@ -1,0 +1,394 @@
+"""A waiter leaves a failed node in time, also behind a load balancer, and an idle one causes few replicated commands."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import math
+import socket
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from virtual import NEVER, Warnings, connected, in_virtual_time, now
+
+import semanode
+from semanode._backend import Attempt, Request
+from semanode._transport import _heartbeats
+
+REFUSAL = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a"}
+DISPLACED = 504, {"error": {"code": "OUTCOME_UNKNOWN", "message": "a later request has replaced this one"}}
+STREAM_HEAD = b"Content-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n"
+END = b"0\r\n\r\n"
+
+
+def chunk(data: bytes) -> bytes:
+    return b"%x\r\n%s\r\n" % (len(data), data)
+
+
+def line(message: object) -> bytes:
+    return json.dumps(message).encode() + b"\n"
+
+
+@dataclass
+class Leader:
+    """The lock is always held, and has one waiter."""
+
+    waits: list[tuple[float, Member]] = field(default_factory=list)
+    """The time and node of each acquire that has reached the leader."""
+    displaced: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def wait(self, member: Member, seconds: float) -> tuple[int, object]:
+        self.waits.append((now(), member))
+        self.displaced.set()
+        self.displaced = displaced = asyncio.Event()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(displaced.wait(), seconds)
+            return DISPLACED
+        return REFUSAL
+
+    @property
+    def member(self) -> Member:
+        """The node that has the wait."""
+        return self.waits[-1][1]
+
+
+@dataclass(eq=False)
+class Member:
+    """A node that forwards waits to the leader."""
+
+    leader: Leader
+    kind: str = "current"
+    """Or "older", which sends no heartbeats, or "buffered", whose proxy holds them back until the result."""
+    delay: float = 0
+    """The time that its output takes to reach the client."""
+    frozen: bool = False
+    has_leader: bool = True
+    probes: int = 0
+    stream: Callable[[], bytes] | None = None
+    """Returns the body of the response to a wait, instead of the usual one."""
+
+    async def serve(self, sock: socket.socket) -> None:
+        reader, writer = await asyncio.open_connection(sock=sock)
+        responses = []
+        in_transit: list[bytes] = []
+
+        def deliver() -> None:
+            if not writer.is_closing():
+                writer.write(in_transit.pop(0))  # timers for the same time may fire in any order
+
+        def write(data: bytes) -> None:
+            if not self.frozen:
+                in_transit.append(data)
+                asyncio.get_running_loop().call_later(self.delay, deliver)
+
+        with suppress(EOFError, OSError):
+            while True:
+                head = await reader.readuntil(b"\r\n\r\n")
+                body = await reader.readexactly(int(head.partition(b"Content-Length: ")[2] or 0))
+                if not self.frozen:
+                    responses.append(asyncio.create_task(self._respond(head, json.loads(body or b"{}"), write)))
+        for response in responses:
+            response.cancel()
+        writer.close()
+
+    def _head(self, status: int) -> bytes:
+        return b"HTTP/1.1 %d X\r\nSema-Leader: %s\r\n" % (status, b"other" if self.has_leader else b"none")
+
+    def _plain(self, status: int, body: object) -> bytes:
+        return self._head(status) + b"Content-Length: %d\r\n\r\n%s" % (len(line(body)), line(body))
+
+    async def _respond(self, head: bytes, fields: dict[str, Any], write: Callable[[bytes], None]) -> None:
+        if b"/v1/acquire" not in head:
+            self.probes += head.startswith(b"GET")
+            write(self._plain(200, {"name": "a", "released": True}))
+            return
+        result = asyncio.ensure_future(self.leader.wait(self, int(fields["wait"].removesuffix("ms")) / 1000))
+        await asyncio.wait([result], timeout=0.25)
+        if result.done() or self.kind == "older" or b"Sema-Heartbeat: 1\r\n" not in head:
+            write(self._plain(*await result))
+            return
+        write(self._head(200) + STREAM_HEAD)  # even a proxy that buffers the body may pass on the head
+        if self.stream:
+            for byte in self.stream():
+                write(chunk(bytes([byte])))
+                await asyncio.sleep(1e-5)
+            write(END)
+            return
+        held_back = b""
+        while not result.done():
+            heartbeat = chunk(line({"leader": self.has_leader}))
+            if self.kind == "buffered":
+                held_back += heartbeat
+            else:
+                write(heartbeat)
+            await asyncio.wait([result], timeout=1)
+        status, body = result.result()
+        write(held_back + chunk(line({"status": status, "body": body})) + END)
+
+
+class Address:
+    """An endpoint that gives each new connection to the next of its nodes."""
+
+    handshake = 0.0
+
+    def __init__(self, *members: Member) -> None:
+        self.rotation = itertools.cycle(members)
+        self.connections: list[asyncio.Task[None]] = []
+
+    async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        ours, theirs = socket.socketpair()
+        self.connections.append(asyncio.create_task(next(self.rotation).serve(ours)))
+        return await asyncio.open_connection(sock=theirs)
+
+
+def cluster_of(*kinds: str) -> tuple[Leader, list[Member]]:
+    leader = Leader()
+    return leader, [Member(leader, kind) for kind in kinds]
+
+
+def addresses_of(members: list[Member], *, balanced: bool) -> list[Address]:
+    return [Address(*members)] if balanced else [Address(member) for member in members]
+
+
+@asynccontextmanager
+async def standby(*addresses: Any) -> AsyncIterator[asyncio.Task[Any]]:
+    async with connected(*addresses) as backend:
+        waiter = asyncio.create_task(semanode.Client(backend=backend).lock("a").acquire_async())
+        try:
+            yield waiter
+        finally:
+            assert waiter.cancel(), "the wait has ended"
+            await asyncio.wait([waiter])
+
+
+async def assert_leaves(leader: Leader, failed: Member, within: float) -> None:
+    await asyncio.sleep(within + 1e-6)
+    assert leader.member is not failed
+
+
+balancing = pytest.mark.parametrize("balanced", [False, True], ids=["endpoints", "balancer"])
+
+
+@balancing
+@pytest.mark.parametrize("after", [0.3, 1.24, 1.26, 10, 19.9, 20.1, 45])
+@in_virtual_time
+async def test_waiter_leaves_a_frozen_node_without_probes(balanced: bool, after: float) -> None:
+    leader, members = cluster_of("current", "current", "current")
+    async with standby(*addresses_of(members, balanced=balanced)):
+        await asyncio.sleep(after)
+        frozen = leader.member
+        assert all(member is frozen for _, member in leader.waits), "the waiter left a healthy node"
+        frozen.frozen = True
+        pings = sum(member.probes for member in members)
+        await assert_leaves(leader, frozen, 2.9)
+        await asyncio.sleep(10)
+        assert sum(member.probes for member in members) == pings <= 1
+
+
+@in_virtual_time
+async def test_wait_that_is_sent_to_a_frozen_node_is_repeated_whatever_probes_would_show() -> None:
+    leader, (first, second, healthy) = cluster_of("current", "current", "current")
+    balancer = Address(first)
+    async with standby(balancer):
+        await asyncio.sleep(5)
+        first.frozen = second.frozen = True
+        balancer.rotation = itertools.chain([second], itertools.repeat(healthy))
+        await assert_leaves(leader, first, 2.9 + 1.9)
+
+
+@in_virtual_time
+async def test_overdue_wait_is_closed_once_its_repeat_has_a_heartbeat() -> None:
+    _, members = cluster_of("current", "current")
+    async with standby(balancer := Address(*members)):
+        await asyncio.sleep(5)
+        members[0].frozen = True
+        await asyncio.sleep(2.9 + 0.25)
+        assert [connection.done() for connection in balancer.connections] == [True, False]
+
+
+@in_virtual_time
+async def test_repeat_does_not_use_an_idle_connection() -> None:
+    leader, (frozen, healthy) = cluster_of("current", "current")
+    balancer = Address(frozen)
+    async with connected(balancer) as backend:
+        await asyncio.gather(*(backend.undo("a", Attempt("c", 1, 1)) for _ in range(5)))
+        request = Request("a", "me", timedelta(seconds=30))
+        waiter = asyncio.create_task(backend.acquire(request, Attempt("c", 1, 1), 20))
+        await asyncio.sleep(5)
+        frozen.frozen = True
+        balancer.rotation = itertools.repeat(healthy)
+        await assert_leaves(leader, frozen, 2.9)
+        await waiter
+
+
+@pytest.mark.parametrize("kind", ["current", "older", "buffered"])
+@in_virtual_time
+async def test_waiter_leaves_a_node_without_a_leader(kind: str) -> None:
+    leader, members = cluster_of(kind, kind)
+    async with standby(*addresses_of(members, balanced=False)):
+        await asyncio.sleep(10)
+        members[0].has_leader = False
+        await assert_leaves(leader, members[0], 1)
+
+
+@in_virtual_time
+async def test_waiter_does_not_hurry_between_nodes_without_a_leader() -> None:
+    leader, members = cluster_of("current", "current", "current")
+    for member in members:
+        member.has_leader = False
+    async with standby(Address(*members)):
+        await asyncio.sleep(18)
+        assert len(leader.waits) == 10
+
+
+@pytest.mark.parametrize("kind", ["older", "buffered"])
+@pytest.mark.parametrize("after", [5, 20.1, 45])
+@in_virtual_time
+async def test_probes_replace_missing_heartbeats(kind: str, after: float) -> None:
+    leader, members = cluster_of(kind, kind)
+    async with standby(*addresses_of(members, balanced=False)):
+        await asyncio.sleep(after)
+        assert len(leader.waits) == math.ceil(after / 20), "the waiter left a healthy node"
+        members[0].frozen = True
+        await assert_leaves(leader, members[0], 2.9)
+
+
+@in_virtual_time
+async def test_buffered_heartbeat_of_a_short_wait_earns_no_trust() -> None:
+    leader, members = cluster_of("buffered")
+    async with connected(Address(*members)) as backend:
+        for number, wait in enumerate([0.8, 20], 1):
+            await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", number, 1), wait)
+    assert len(leader.waits) == 2
+
+
+@pytest.mark.parametrize("kind", ["current", "older", "buffered"])
+@in_virtual_time
+async def test_waiter_leaves_a_slow_node_before_it_freezes(kind: str) -> None:
+    """Each step is too small for a gap of 2.9 s. A sign that takes 3.4 s would hide a freeze for 6.3 s."""
+    leader, members = cluster_of(kind, kind)
+    async with standby(*addresses_of(members, balanced=False)):
+        for members[0].delay in 0, 0.8, 1.8:
+            await asyncio.sleep(3)
+        assert len(leader.waits) == 1
+        members[0].delay = 3.4
+        await assert_leaves(leader, members[0], 2.9)
+
+
+@balancing
+@pytest.mark.parametrize("delay", [2.5, 5])
+@in_virtual_time
+async def test_waiter_settles_if_all_nodes_become_slow(balanced: bool, delay: float) -> None:
+    leader, members = cluster_of("current", "current", "current")
+    async with standby(*addresses_of(members, balanced=balanced)):
+        await asyncio.sleep(5)
+        for member in members:
+            member.delay = delay
+        await asyncio.sleep(100)
+        stays = [later - earlier for (earlier, _), (later, _) in itertools.pairwise(leader.waits)]
+        assert sum(stay for stay in stays if stay > 10) > 40
+
+
+@pytest.mark.parametrize("kind", ["current", "older", "buffered"])
+@in_virtual_time
+async def test_idle_standby_sends_one_wait_in_20_seconds(kind: str) -> None:
+    leader, members = cluster_of(kind, kind, kind)
+    async with standby(Address(*members)):
+        await asyncio.sleep(199)
+        assert len(leader.waits) == 10
+
+
+@pytest.mark.parametrize("other", ["older", "buffered"])
+@pytest.mark.parametrize("period", [1, 2, 3])
+@in_virtual_time
+async def test_mixed_versions_cost_one_repeat_per_minute(other: str, period: int) -> None:
+    """The kind of node changes between requests, as behind a balancer that routes each request on its own."""
+    leader, (member,) = cluster_of("current")
+    kinds = itertools.cycle(["current"] * period + [other] * period)
+    async with standby(Address(member)):
+        for _ in range(30):
+            member.kind = next(kinds)
+            await asyncio.sleep(19.99 if not now() else 20)
+        assert 30 < len(leader.waits) <= 30 + now() / 60
+
+
+@in_virtual_time
+async def test_trust_returns_after_an_upgrade() -> None:
+    leader, (member, healthy) = cluster_of("older", "current")
+    balancer = Address(member)
+    async with standby(balancer):
+        await asyncio.sleep(30)
+        member.kind = "current"
+        await asyncio.sleep(89.9)
+        member.delay = NEVER  # the next request reaches the leader, and gets no heartbeat
+        balancer.rotation = itertools.repeat(healthy)
+        await assert_leaves(leader, member, 2.9)
+
+
+@in_virtual_time
+async def test_heartbeat_counts_as_the_first_contact(warnings: Warnings) -> None:
+    _, members = cluster_of("current")
+    async with standby(Address(*members)):
+        await asyncio.sleep(10)
+    assert not warnings
+
+
+def grant(token: int) -> bytes:
+    body = {"status": "ACQUIRED", "name": "a", "owner": "me", "token": str(token), "timeout": "30s"}
+    return line({"status": 200, "body": body})
+
+
+async def tokens_from(*bodies: bytes, calls: int = 1) -> tuple[list[int], int]:
+    """Respond to waits with these streams. Return the tokens that the calls get, and the number of connections."""
+    _, (member,) = cluster_of("current")
+    member.stream = iter(bodies).__next__
+    tokens = []
+    async with connected(address := Address(member)) as backend:
+        for number in range(1, calls + 1):
+            outcome = await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", number, 1), 20)
+            tokens.append(outcome.hold.token)
+    return tokens, len(address.connections)
+
+
+@in_virtual_time
+async def test_stream_may_have_unknown_lines_and_keeps_its_connection() -> None:
+    start = b'{"leader":true,"more":1}\n{"other":1}\n'
+    assert await tokens_from(start + grant(1), start + grant(2), calls=2) == ([1, 2], 1)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        b"",
+        b'{"leader":true}\n',
+        grant(1).rstrip(),
+        grant(1) + grant(1),
+        grant(1) + b"{",
+        b"<html>\n" + grant(1),
+        b"[]\n" + grant(1),
+        b'{"status":200}\n',
+        b'{"status":"200","body":{}}\n',
+        b" " * 300 + grant(1),
+    ],
+)
+@in_virtual_time
+async def test_invalid_stream_is_a_failed_try(body: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_heartbeats, "MAX_BODY", 200)
+    assert await tokens_from(body, grant(2)) == ([2], 2)
+
+
+@in_virtual_time
+async def test_second_copy_of_a_streamed_grant_is_rejected() -> None:
+    assert await tokens_from(grant(1), grant(1), grant(2), calls=2) == ([1, 2], 2)
+
+
+@in_virtual_time
+async def test_streamed_error_keeps_its_status_and_retry_after() -> None:
+    with pytest.raises(semanode.LimitReached) as error:
+        await tokens_from(line({"status": 429, "body": {"error": {"code": "LIMIT", "message": ""}}, "retryAfter": 3}))
+    assert error.value.retry_after == timedelta(seconds=3)
