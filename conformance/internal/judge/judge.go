@@ -23,6 +23,8 @@ const (
 	detection = 3 * time.Second
 	// maxFailover is the longest failover across which a waiter is judged.
 	maxFailover = 4 * time.Second
+	// maxBalancedResponseTime is the response time of a node from which a waiter that is balanced to it is not judged.
+	maxBalancedResponseTime = time.Second
 )
 
 // Lease holds the parameters of a lock.
@@ -90,8 +92,10 @@ func subsets(nodes int) (sets [][]int) {
 
 // MustKeepPosition reports whether a waiter had to keep its queue position throughout a span.
 func (m Measurements) MustKeepPosition(s Span) bool {
-	if m.balancedToOutage(s) { // the waiter may have needed the detection time twice
-		return false
+	for _, c := range m.Balanced {
+		if c.At <= s.To && !m.servesWaiter(c) {
+			return false
+		}
 	}
 	for at := s.From; at < s.To; at += Interval {
 		if !m.canRejoin(Span{at, min(at+retention, s.To)}) {
@@ -99,6 +103,18 @@ func (m Measurements) MustKeepPosition(s Span) bool {
 		}
 	}
 	return true
+}
+
+// servesWaiter reports whether a load balancer has selected a node that works and responds quickly. At any other, a
+// waiter may need the detection time again, and a late heartbeat makes it fall back to probes, which can reach any node.
+func (m Measurements) servesWaiter(c Connection) bool {
+	n := m.Nodes[c.Node]
+	firstUse := Span{c.At, c.At + Spare}
+	probes := n.around(firstUse)
+	if probes == nil || firstUse.overlapsAny(n.Outages) {
+		return false
+	}
+	return !slices.ContainsFunc(probes, func(p Probe) bool { return m.withoutFailover(p) >= maxBalancedResponseTime })
 }
 
 // canRejoin reports whether a waiter that was disconnected at the start of a span had to repeat its request in time.

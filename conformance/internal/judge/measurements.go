@@ -107,15 +107,6 @@ func (m Measurements) balancedToOthers(nodes []int, s Span) (count int) {
 	return count
 }
 
-// balancedToOutage reports whether the load balancer forwarded a connection in a span to a node that had an outage then,
-// or too soon afterwards for the client to have used the connection.
-func (m Measurements) balancedToOutage(s Span) bool {
-	return slices.ContainsFunc(m.Balanced, func(c Connection) bool {
-		firstUse := Span{c.At, c.At + Spare}
-		return s.contains(c.At) && firstUse.overlapsAny(m.Nodes[c.Node].Outages)
-	})
-}
-
 // stalled returns the total length of the stalls that overlap a span.
 func (m Measurements) stalled(s Span) (total time.Duration) {
 	for _, stall := range m.Stalls {
