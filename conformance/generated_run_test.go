@@ -208,7 +208,7 @@ func (s *subject) close() {
 		s.driver.Close()
 	}
 	for _, b := range s.balancers {
-		b.proxy.Close()
+		b.close()
 	}
 	for _, p := range s.http1 {
 		p.Close()
