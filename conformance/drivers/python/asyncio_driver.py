@@ -44,8 +44,10 @@ class AsyncioDriver(Driver):
         asyncio.run_coroutine_threadsafe(_watch(client), self._loop).result()
 
     def _start(self, acquisition: Acquisition) -> None:
-        leave = self._leave[acquisition.id] = asyncio.Event()
-        task = self._tasks[acquisition.id] = self._loop.create_task(_run(acquisition, leave))
+        leave = asyncio.Event()
+        task = self._loop.create_task(_run(acquisition, leave))
+        self._leave[acquisition.id] = leave
+        self._tasks[acquisition.id] = task
         # A callback also covers a task that is cancelled before its first step.
         task.add_done_callback(lambda _: _report(acquisition, task))
 
@@ -58,25 +60,35 @@ async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
     background = None
     async with acquisition.lock:
         if acquisition.block == "reentering":
-            with suppress(semanode.SelfDeadlock):
-                async with acquisition.lock:
-                    raise AssertionError("the lock was granted within itself")
+            await _reenter(acquisition.lock)
         if acquisition.block == "background":
             background = asyncio.create_task(_work_in_background(acquisition))
         acquisition.entered()
         try:
-            while not leave.is_set():
-                acquisition.check()  # only records the time: after a loss, the client has to cancel this task
-                await asyncio.sleep(acquisition.interval)
-        except asyncio.CancelledError:
-            if acquisition.block == "graceful":
-                acquisition.stopping()
-                await leave.wait()
-            raise
+            await _work(acquisition, leave)
         finally:
             acquisition.leaving()
     if background:
         await background
+
+
+async def _reenter(lock: semanode.Lock) -> None:
+    """Wait for a lock under itself, until the client reports the deadlock."""
+    with suppress(semanode.SelfDeadlock):
+        async with lock:
+            raise AssertionError("the lock was granted within itself")
+
+
+async def _work(acquisition: Acquisition, leave: asyncio.Event) -> None:
+    try:
+        while not leave.is_set():
+            acquisition.check()  # only records the time: after a loss, the client has to cancel this task
+            await asyncio.sleep(acquisition.interval)
+    except asyncio.CancelledError:
+        if acquisition.block == "graceful":
+            acquisition.stopping()
+            await leave.wait()
+        raise
 
 
 async def _work_in_background(acquisition: Acquisition) -> None:

@@ -11,22 +11,29 @@ from typing import Any
 import semanode
 
 import clock
-from protocol import Acquisition, Command, commands, emit
+from protocol import Acquisition, Command, commands, emit, seconds
+
+
+def _shared_features() -> tuple[str, ...]:
+    """Return the features of both drivers. An older package lacks some of them."""
+    features = ["in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch", "ping"]
+    features += ["tls", "access-token"]
+    if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
+        features.append("batch")
+    lock_parameters = inspect.signature(semanode.Client.lock).parameters
+    if "wind_down" in lock_parameters:
+        features.append("wind-down")
+    if "one_of" in lock_parameters:
+        features.append("pool")
+    if hasattr(semanode, "Part"):  # one release added both
+        features += ["cutoff", "multi"]
+    return tuple(features)
 
 
 class Driver(abc.ABC):
     """Executes commands on the main thread. A subclass decides where blocks run."""
 
-    features: tuple[str, ...] = ("in-process", "slew", "copy", "share", "burst", "prompt-loss", "blocks", "watch")
-    features += ("ping", "tls", "access-token")
-    if importlib.util.find_spec("semanode._transport") or importlib.util.find_spec("semanode._batch"):
-        features += ("batch",)
-    if "wind_down" in inspect.signature(semanode.Client.lock).parameters:
-        features += ("wind-down",)
-    if "one_of" in inspect.signature(semanode.Client.lock).parameters:
-        features += ("pool",)
-    if hasattr(semanode, "Part"):  # earlier packages lack both features
-        features += ("cutoff", "multi")
+    features: tuple[str, ...] = _shared_features()
 
     def __init__(self) -> None:
         self._clients: dict[str, semanode.Client] = {}
@@ -66,8 +73,9 @@ class Driver(abc.ABC):
                 case "copy":
                     self._clients[command["client"]] = _copy(self._clients[command["from"]])
                 case "acquire":
-                    self._acquisitions.append(Acquisition(command, self._lock(command)))
-                    self.start(self._acquisitions[-1])
+                    acquisition = Acquisition(command, self._lock(command))
+                    self._acquisitions.append(acquisition)
+                    self.start(acquisition)
                 case "release":
                     self.release(command["id"])
                 case "cancel":
@@ -93,25 +101,34 @@ class Driver(abc.ABC):
         os._exit(0)
 
     def _lock(self, command: Command) -> semanode.Lock:
-        optional: dict[str, Any] = {}
-        if "atMost" in command:
-            optional["at_most"] = command["atMost"] / 1e6
-        if "windDown" in command:
-            optional["wind_down"] = command["windDown"] / 1e6
-        if "oneOf" in command:
-            optional["one_of"] = command["oneOf"]
-        if "also" in command:
-            optional["also"] = [semanode.Part(**part) for part in command["also"]]
-        lock = self._clients[command["client"]].lock(
-            command["name"],
-            owner=command["owner"],
-            timeout=command["ttl"] / 1e6,
-            wait=command["wait"] / 1e6 if "wait" in command else None,
-            permits=command.get("permits", 1),
-            at_least=command.get("atLeast", 0) / 1e6,
-            **optional,
-        )
-        return self._shared_locks.setdefault(command["object"], lock) if "object" in command else lock
+        """Return a new lock object, or the one that an earlier acquire with the same `object` has used."""
+        client = self._clients[command["client"]]
+        lock = client.lock(command["name"], **_lock_options(command))
+        if "object" in command:
+            return self._shared_locks.setdefault(command["object"], lock)
+        return lock
+
+
+def _lock_options(command: Command) -> dict[str, Any]:
+    """Return the keyword arguments for `Client.lock`. Those that an older package lacks are omitted unless needed."""
+    options: dict[str, Any] = {
+        "owner": command["owner"],
+        "timeout": seconds(command["ttl"]),
+        "wait": None,
+        "permits": command.get("permits", 1),
+        "at_least": seconds(command.get("atLeast", 0)),
+    }
+    if "wait" in command:
+        options["wait"] = seconds(command["wait"])
+    if "atMost" in command:
+        options["at_most"] = seconds(command["atMost"])
+    if "windDown" in command:
+        options["wind_down"] = seconds(command["windDown"])
+    if "oneOf" in command:
+        options["one_of"] = command["oneOf"]
+    if "also" in command:
+        options["also"] = [semanode.Part(**part) for part in command["also"]]
+    return options
 
 
 def _open(command: Command) -> semanode.Client:

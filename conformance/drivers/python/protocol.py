@@ -33,6 +33,11 @@ def emit(event: str, **fields: object) -> None:
         print(json.dumps({"event": event, **fields}), flush=True)
 
 
+def seconds(microseconds: int) -> float:
+    """Convert a duration of a command."""
+    return microseconds / 1e6
+
+
 class Acquisition:
     """Observes one acquire and its block, and reports them to the suite."""
 
@@ -40,7 +45,7 @@ class Acquisition:
         self.id: str = command["id"]
         self.lock = lock
         self.block: str = command.get("block", "")
-        self.interval: float = max(command.get("checkEvery", 0) / 1e6, CHECK_INTERVAL)
+        self.interval: float = max(seconds(command.get("checkEvery", 0)), CHECK_INTERVAL)
         self._is_lost: Callable[[], bool] = self._check_fails
         self._confirmed = 0
         self._left = 0

@@ -19,7 +19,8 @@ class ThreadsDriver(Driver):
         self._shutdown = threading.Event()
 
     def start(self, acquisition: Acquisition) -> None:
-        leave = self._leave[acquisition.id] = threading.Event()
+        leave = threading.Event()
+        self._leave[acquisition.id] = leave
         threading.Thread(target=self._run, args=(acquisition, leave), daemon=True).start()
 
     def release(self, id: str) -> None:
@@ -39,8 +40,7 @@ class ThreadsDriver(Driver):
         try:
             with acquisition.lock:
                 if acquisition.block == "reentering":
-                    with suppress(semanode.SelfDeadlock), acquisition.lock:
-                        raise AssertionError("the lock was granted within itself")
+                    _reenter(acquisition.lock)
                 if acquisition.block == "background":
                     background.start()
                 acquisition.entered()
@@ -48,22 +48,29 @@ class ThreadsDriver(Driver):
                 acquisition.leaving()
         except Exception as error:
             acquisition.ended(error)
-        else:
-            if background.is_alive():
-                background.join()
-            acquisition.ended(None)
+            return
+        if background.is_alive():
+            background.join()
+        acquisition.ended(None)
 
     def _work(self, acquisition: Acquisition, leave: threading.Event) -> None:
         """Return normally even after a loss, so that the end of the block has to report it too."""
-        while acquisition.check():
+        while True:
+            if not acquisition.check():
+                acquisition.lost()
+                break
             if self._shutdown.is_set():
                 acquisition.stopping()
                 break
             if leave.wait(acquisition.interval):
-                return
-        else:
-            acquisition.lost()
+                break
         leave.wait()
+
+
+def _reenter(lock: semanode.Lock) -> None:
+    """Wait for a lock under itself, until the client reports the deadlock."""
+    with suppress(semanode.SelfDeadlock), lock:
+        raise AssertionError("the lock was granted within itself")
 
 
 def _work_in_background(acquisition: Acquisition) -> None:

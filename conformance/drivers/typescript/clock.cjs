@@ -39,7 +39,12 @@ function slew(ppm) {
 // These are the clocks that the client reads. Both return seconds.
 for (const source of [process, os]) {
   const read = source.uptime;
-  source.uptime = () => read() - Number(Atomics.store(cells, OBSERVED_LAG, lag())) / 1e6;
+  source.uptime = () => {
+    const uptime = read();
+    const behind = lag();
+    Atomics.store(cells, OBSERVED_LAG, behind);
+    return uptime - Number(behind) / 1e6;
+  };
 }
 
 // The client starts its thread without the program's preloads, so this file adds itself.

@@ -82,6 +82,29 @@ const signalChecks = [
 let signalBlocks = 0;
 
 /**
+ * Returns a function that checks a lock by its signal, in another way than for the previous block.
+ * @param {AbortSignal} signal
+ */
+function nextSignalCheck(signal) {
+  const check = signalChecks[signalBlocks % signalChecks.length];
+  signalBlocks++;
+  return () => check(signal);
+}
+
+/**
+ * Resolves when a block's next check is due.
+ * @param {Acquire} command
+ */
+async function pauseBetweenChecks({ block, checkEvery }) {
+  if (block === "signal") {
+    await setImmediate();
+    blockEventLoop(CHECK_INTERVAL); // after a pause, the check then runs before any message from the client
+  } else {
+    await sleep(milliseconds(checkEvery) ?? CHECK_INTERVAL);
+  }
+}
+
+/**
  * Waits for a lock under itself, and resolves when the client rejects that.
  * @param {Client} client
  * @param {string} name
@@ -161,34 +184,48 @@ class Acquisition {
    * @param {Acquire} command
    * @param {Lock} lock
    */
-  async #block(client, { id, name, block, checkEvery }, { token, signal, check }) {
+  async #block(client, command, lock) {
+    const { id, name, block } = command;
+    const { token, signal } = lock;
     if (block === "reentering") await reenter(client, name);
     if (block === "background") this.#background = this.#workInBackground(signal);
-    if (block === "signal") check = signalChecks[signalBlocks++ % signalChecks.length].bind(null, signal);
+    const check = block === "signal" ? nextSignalCheck(signal) : lock.check;
     emit("acquired", { id, token: String(token), at: clock.now() });
-    const notified = () => emit(block === "graceful" ? "stopping" : "lost", { id });
-    if (signal.aborted) notified();
-    else signal.addEventListener("abort", notified);
-    while (!this.#leave) {
-      const now = clock.now(); // read first, so that a delay cannot make a correct client look late
-      try {
-        check();
-        this.#confirmed = now;
-      } catch (error) {
-        if (!(error instanceof semanode.LockLostError)) throw error;
-      }
-      if (block === "signal") {
-        await setImmediate();
-        blockEventLoop(CHECK_INTERVAL); // after a pause, the check then runs before any message from the client
-      } else await sleep(milliseconds(checkEvery) ?? CHECK_INTERVAL);
+
+    const notification = block === "graceful" ? "stopping" : "lost";
+    const notify = () => emit(notification, { id });
+    if (signal.aborted) {
+      notify();
+    } else {
+      signal.addEventListener("abort", notify);
     }
-    signal.removeEventListener("abort", notified); // the release aborts the signal too
+    while (!this.#leave) {
+      this.#confirm(check);
+      await pauseBetweenChecks(command);
+    }
+    signal.removeEventListener("abort", notify); // the release aborts the signal too
     this.#left = clock.now();
+  }
+
+  /**
+   * Records the time if the lock is still held.
+   * @param {() => void} check
+   */
+  #confirm(check) {
+    const now = clock.now(); // read first, so that a delay cannot make a correct client look late
+    try {
+      check();
+      this.#confirmed = now;
+    } catch (error) {
+      if (!(error instanceof semanode.LockLostError)) throw error;
+    }
   }
 
   /** @param {AbortSignal} signal */
   async #workInBackground(signal) {
-    for (let now = clock.now(); !signal.aborted; now = clock.now()) {
+    while (true) {
+      const now = clock.now(); // read before the check, as in #confirm
+      if (signal.aborted) return;
       this.#confirmed = now;
       await sleep(CHECK_INTERVAL);
     }
@@ -219,7 +256,8 @@ function open(id, options) {
 }
 
 async function shutDown() {
-  await Promise.all(Object.values(clients).map(({ client }) => client.close({ wait: Number.POSITIVE_INFINITY })));
+  const closing = Object.values(clients).map(({ client }) => client.close({ wait: Number.POSITIVE_INFINITY }));
+  await Promise.all(closing);
   await setImmediate(); // reports the acquisitions that have just ended
   process.exit(0);
 }
