@@ -71,6 +71,18 @@ func TestPythonMultiLocks(t *testing.T) {
 	})
 }
 
+// TestPythonPickles checks that this package and that of the latest release load each other's pickles.
+func TestPythonPickles(t *testing.T) {
+	t.Parallel()
+	addr := startOpenNode(t, current)
+	released := latest.pythonPath(t)
+	for _, p := range []struct{ from, to string }{{released, currentPythonPath}, {currentPythonPath, released}} {
+		file := filepath.Join(t.TempDir(), "objects.pickle")
+		command(t, python, pythonArgs("pickles.py", p.from, "dump", file, addr)...)
+		command(t, python, pythonArgs("pickles.py", p.to, "load", file, addr)...)
+	}
+}
+
 // TestForwardingPython runs program.py with the released package against a follower.
 func TestForwardingPython(t *testing.T) {
 	t.Parallel()

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from semanode._backend import Outcome, Request
-from semanode._blocks import _acquire
+from semanode._blocks import _pending
 from semanode._blocks._deadlock import Enclosing
 from semanode._client import Client
 from semanode._errors import OutcomeUnknown, SemaError, Unavailable
@@ -56,7 +56,7 @@ class ReportingLock(Lock):
             self._report(self._describe_error(error))
         reporter = asyncio.create_task(self._keep_reporting(session, request, holder))
         try:
-            return await _acquire.send(session, request, deadline, enclosing)
+            return await _pending.send(session, request, deadline, enclosing)
         finally:
             reporter.cancel()
 

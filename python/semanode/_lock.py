@@ -18,11 +18,11 @@ from typing import Any, ParamSpec, Protocol, TypeVar, cast
 from semanode import _arguments, _decorator
 from semanode._arguments import Seconds
 from semanode._backend import Request
-from semanode._blocks import _acquire, _caller, _offload, _statement
-from semanode._blocks._acquire import Acquire
+from semanode._blocks import _caller, _offload, _pending, _statement
 from semanode._blocks._caller import Caller, Entry, Scope
 from semanode._blocks._deadlock import Enclosing
 from semanode._blocks._loss import CancelOnLoss, LossEvent, call_on_loss
+from semanode._blocks._pending import PendingAcquire
 from semanode._blocks._statement import Statement
 from semanode._blocks._watchdog import Watchdog
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
@@ -344,7 +344,7 @@ class Lock:
         owner = given.owner or f"{socket.gethostname()}:{os.getpid()}"
         request = Request(given.name, owner, given.ttl, given.terms, wind_down=options.wind_down)
         members = options.one_of or ()
-        lease = Acquire(session, request, wait, members, self._send).new_lease(caller, blocking=blocking)
+        lease = PendingAcquire(session, request, wait, members, self._send).new_lease(caller, blocking=blocking)
         entry = Entry(self, lease, caller, frame, set())
         if frame or request.terms.permits == 1:  # see Entry.enclosing_names
             entry.candidates = members
@@ -374,7 +374,7 @@ class Lock:
         self, session: Session, request: Request, deadline: Deadline, enclosing: Sequence[Enclosing]
     ) -> Awaitable[Grant]:
         """Acquire on the I/O thread. A subclass may replace this and `_wait_for` to report progress."""
-        return _acquire.send(session, request, deadline, enclosing)
+        return _pending.send(session, request, deadline, enclosing)
 
     def _wait_for(self, lease: Lease) -> Awaitable[object]:
         return lease.acquired

@@ -19,7 +19,7 @@ from scripted import Server, error
 from support import PATIENCE, eventually, wait_until
 
 import semanode
-from semanode._leases._attempts import Attempts
+from semanode._attempts import Attempts
 from semanode._runtime import _clock, _io_thread, _timeouts
 from semanode._transport import _direct
 from semanode._transport._failover import Failover

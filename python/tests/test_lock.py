@@ -19,7 +19,7 @@ from nodes import Nodes
 from support import PATIENCE, Network, cut, eventually, held_elsewhere, no_fault, once, started, wait_until
 
 import semanode
-from semanode._leases._attempts import MAX_OPEN, Attempts
+from semanode._attempts import MAX_OPEN, Attempts
 from semanode._runtime import _clock
 
 # The lease.

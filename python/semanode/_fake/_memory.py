@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from operator import attrgetter
 from typing import NoReturn
 
+from semanode._attempts import MAX_OPEN
 from semanode._backend import Attempt, Outcome, Renewal, Request, validate_text
 from semanode._errors import InvalidRequest, NotHeld, RenewalRejected
 from semanode._fake import _memory_reports
@@ -26,7 +27,6 @@ from semanode._fake._semaphore import (
     validate,
 )
 from semanode._history import EndCause, History, HistoryGap, HistoryRecord, Query, RankBy, Ranking
-from semanode._leases._attempts import MAX_OPEN
 from semanode._model import (
     Change,
     ClusterStatus,

@@ -17,10 +17,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Protocol
 
+from semanode._attempts import Attempts
 from semanode._backend import Attempt, Backend, DirectTry, Outcome, Request
 from semanode._errors import LockHeld, LockRevoked, NotHeld, OutcomeUnknown, RenewalRejected, SemaError, Unavailable
 from semanode._leases import _queue, _renewer
-from semanode._leases._attempts import Attempts
 from semanode._leases._cluster_wait import ClusterWait
 from semanode._leases._deadline import Deadline, timeout_at
 from semanode._leases._nesting import NestedWait, Nesting

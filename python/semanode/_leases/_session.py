@@ -6,10 +6,10 @@ import asyncio
 import logging
 from collections.abc import Awaitable
 
+from semanode._attempts import Attempts
 from semanode._backend import Attempt, Backend, DirectTry, FastPath, Outcome, Request
 from semanode._leases import _queue
 from semanode._leases._acquire import Acquire
-from semanode._leases._attempts import Attempts
 from semanode._leases._deadline import Deadline
 from semanode._leases._nesting import Nesting
 from semanode._leases._renewer import Grant

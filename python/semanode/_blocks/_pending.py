@@ -29,7 +29,7 @@ def send(session: Session, request: Request, deadline: Deadline, enclosing: Sequ
     return session.acquire(request, deadline)
 
 
-class Acquire:
+class PendingAcquire:
     """An acquire that has not started. `new_lease` returns the lease that runs it."""
 
     __slots__ = (
