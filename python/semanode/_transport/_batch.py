@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 from collections import OrderedDict
-from contextlib import AsyncExitStack, ExitStack
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -25,8 +27,14 @@ from semanode._transport._tries import Try
 
 MAX_CALLS = 256
 ITEM_FORMATS = {
-    f"/v1/{method}": b'{"method":"%s","request":%%s}' % method.encode() for method in ("acquire", "touch", "release")
+    "/v1/acquire": b'{"method":"acquire","request":%s}',
+    "/v1/touch": b'{"method":"touch","request":%s}',
+    "/v1/release": b'{"method":"release","request":%s}',
 }
+_TIMERS_PER_SECOND = 32
+
+Result = tuple[int, object, str]
+"""The status, body and Retry-After of one call."""
 
 
 class Lane(NamedTuple):
@@ -49,9 +57,7 @@ class Item(asyncio.Future[Any]):
         if self.done():
             return super().cancel(msg)  # which marks an error as retrieved
         self.this.wake()
-        self.group.items.pop(self, None)
-        if not self.group.items:
-            self.group.task.cancel()
+        self.group.withdraw(self)
         return super().cancel(msg)
 
     def fail(self, error: Exception) -> None:
@@ -72,6 +78,29 @@ class _Group:
     task: asyncio.Task[None] = field(init=False)
     items: OrderedDict[Item, None] = field(default_factory=OrderedDict)
     slot: ExitStack | None = None
+    """Frees a request's share of the connections before the request ends."""
+
+    def add(self, item: Item) -> None:
+        self.items[item] = None
+        item.group = self
+
+    def withdraw(self, item: Item) -> None:
+        self.items.pop(item, None)
+        if not self.items:
+            self.task.cancel()
+
+    @contextmanager
+    def ending_all_tries(self) -> Iterator[None]:
+        """Pass an error of the block to all open tries, and leave none of them open."""
+        try:
+            yield
+        except Exception as error:
+            for item in list(self.items):
+                item.fail(error)
+        finally:
+            while self.items:  # `Limits` may have cancelled the task to free its connection
+                item, _ = self.items.popitem()
+                item.cancel()
 
 
 class Batcher:
@@ -83,15 +112,19 @@ class Batcher:
         self._alarms = Alarms()
 
     def submit(self, lane: Lane, this: Try, call: Call[Any]) -> Item:
+        """Queue a try, and return its future result."""
         item = Item()
-        item.this, item.call = this, call
+        item.this = this
+        item.call = call
         self._enqueue(lane, item)
         return item
 
     async def wait(self, item: Item, limit: float) -> None:
         """Wait for a try that was just submitted. The limit is rounded down, so that concurrent tries share a timer."""
-        wake, item.this.changed = item.this.wake, asyncio.Future()
-        self._alarms.set(wake, (_clock.now() + limit) * 32 // 1 / 32)
+        deadline = math.floor((_clock.now() + limit) * _TIMERS_PER_SECOND) / _TIMERS_PER_SECOND
+        wake = item.this.wake
+        item.this.changed = asyncio.Future()
+        self._alarms.set(wake, deadline)
         try:
             await item.this.changed
         finally:
@@ -99,132 +132,209 @@ class Batcher:
 
     def give_up_slot(self, item: Item) -> None:
         """Free the share of an overdue try for the next one. Its request stays open."""
-        if slot := item.group.slot:
-            slot.close()
-            self._limits.add_overdue(item.group.task)
-        else:
+        group = item.group
+        if group.slot:
+            group.slot.close()
+            self._limits.add_overdue(group.task)
+        else:  # it is still queued
             item.cancel()
 
     def _enqueue(self, lane: Lane, item: Item) -> None:
-        if not (queue := self._queues.get(lane)) or not queue.items:
+        queue = self._queues.get(lane)
+        if queue is None or not queue.items:  # the task of an empty queue was cancelled, or has moved on to a request
             queue = self._queues[lane] = _Group()
-            self._start(lane, queue)
-        queue.items[item], item.group = None, queue
+            self._start_sender(lane, queue)
+        queue.add(item)
 
-    def _start(self, lane: Lane, queue: _Group) -> None:
-        def forget(_: object) -> None:
+    def _start_sender(self, lane: Lane, queue: _Group) -> None:
+        def forget_if_empty(_: object) -> None:
             if not queue.items and self._queues.get(lane) is queue:
                 del self._queues[lane]
 
         queue.task = asyncio.create_task(self._send_next(lane, queue))
-        queue.task.add_done_callback(forget)
+        queue.task.add_done_callback(forget_if_empty)
 
     async def _send_next(self, lane: Lane, queue: _Group) -> None:
-        node, request = lane.node, _Group()
+        """Wait for a share of the connections, and send one request with the tries that are queued by then."""
+        node = lane.node
         async with AsyncExitStack() as stack:
-            if lane.slots is node.shared.renewals:
-                await stack.enter_async_context(self._limits.borrow(lane.slots))
-            else:
-                await lane.slots.acquire()
-                request.slot = stack.enter_context(ExitStack())
-                request.slot.callback(lane.slots.release)
-            batch = len(queue.items) > (2 if node.batches.suspect else 1) and node.accepts_batches()
-            control = batch and node.batches.needs_control()
-            request.task, now = queue.task, _clock.monotonic()
-            for _ in range(min(len(queue.items), MAX_CALLS) if batch and not control else 1):
-                item, _ = queue.items.popitem(last=not isinstance(lane.slots, asyncio.Semaphore))
-                request.items[item], item.group, item.this.admitted = None, request, now
+            slot = await self._take_slot(lane, stack)
+            may_batch = len(queue.items) >= node.batches.min_calls() and node.accepts_batches()
+            is_control = may_batch and node.batches.needs_control()
+            max_calls = MAX_CALLS if may_batch and not is_control else 1
+
+            request = _take_tries(lane, queue, max_calls)
+            request.task = queue.task
+            request.slot = slot
             if queue.items:
-                self._start(lane, queue)
-            try:
+                self._start_sender(lane, queue)
+
+            with request.ending_all_tries():
                 if len(request.items) > 1:
                     await self._send_batch(lane, request)
                 else:
-                    result = await item.this.send(item.call, dict(lane.headers), MAX_TRY_TIME)
-                    item.succeed(result)
-                    if control:
+                    await _send_single(lane, request)
+                    if is_control:
                         node.batches.control_succeeded()
-            except Exception as error:
-                for item in list(request.items):
-                    item.fail(error)
-            finally:
-                while request.items:  # the task may have been evicted
-                    request.items.popitem()[0].cancel()
+
+    async def _take_slot(self, lane: Lane, stack: AsyncExitStack) -> ExitStack | None:
+        """Take a share of the connections until `stack` is closed. Return a way to free it earlier, if there is one."""
+        if lane.slots is lane.node.shared.renewals:
+            await stack.enter_async_context(self._limits.borrow(lane.slots))
+            return None
+        await lane.slots.acquire()
+        slot = stack.enter_context(ExitStack())
+        slot.callback(lane.slots.release)
+        return slot
 
     async def _send_batch(self, lane: Lane, request: _Group) -> None:
-        node, began, size = lane.node, _clock.monotonic(), 0
-        sent: list[Item] = []
-
-        def requeue(item: Item) -> None:
-            del request.items[item]
-            self._enqueue(lane, item)
+        node = lane.node
+        began = _clock.monotonic()
+        batch = _Batch()
 
         def body() -> bytes:
-            nonlocal size
-            parts: list[bytes] = []
-            limit = node.batches.max_bytes()
-            for item in list(request.items):
-                try:
-                    part = ITEM_FORMATS[item.call.path] % item.call.body(0)
-                except Exception as error:  # an invalid argument must not fail the other calls
-                    item.fail(error)
-                    continue
-                if parts and size + len(part) > limit:
-                    requeue(item)
-                    continue
-                size += len(part)
-                item.this.mark_sent(item.call)
-                parts.append(part)
-                sent.append(item)
-            return b'{"calls":[%s]}' % b",".join(parts)
+            self._fill(batch, lane, request)
+            return batch.encode()
 
         try:
             async with node.origin.request(
                 "POST", "/v1/batch", dict(lane.headers), body, connect=MAX_TRY_TIME, respond=MAX_TRY_TIME
-            ) as reply:
-                results = _read_results(reply.status, await reply.read(CALL_TIME), len(sent))
-                best = min((status for status, _, _ in results), default=reply.status)
-                reply.unique = best == 200
+            ) as response:
+                text = await response.read(CALL_TIME)
+                results = batch.read_results(response.status, text)
+                response.unique = any(status == 200 for status, _, _ in results)
         except HTTPError as error:
-            node.batches.suspect |= error.sent
+            if error.sent:
+                node.batches.suspect = True
             raise Failed.of(error) from error
+
         if results:
-            node.batches.accept()
-            node.note(reply)
-            if best < 500:
-                node.latency.record(_clock.monotonic() - began)
-            if not sent[0].call.renewal:
-                self._limits.note_batch(len(sent))
-            for item, result in zip(sent, results, strict=True):
-                try:
-                    if not item.done():
-                        item.succeed(item.this.settle(item.call, *result))
-                except (Failed, SemaError) as error:
-                    item.fail(error)
-        elif sent:
-            failure = _read_failure(reply)
-            for item in sent:
-                item.call.unsettled -= not failure.maybe_applied
-            if reply.status in (401, 408, 429, 500) or reply.status > 501:  # a single call might have failed too
-                node.batches.suspect |= failure.maybe_applied or reply.status < 500
-                raise failure
-            node.batches.reject(size // 2 if reply.status == 413 and len(sent) > 2 else 0)
-            for item in list(request.items):
-                requeue(item)
+            self._note_success(node, response, batch, results, began)
+            _deliver(batch.items, results)
+        elif batch.items:
+            self._handle_rejection(lane, request, batch, response)
+
+    def _fill(self, batch: _Batch, lane: Lane, request: _Group) -> None:
+        """Add the open tries of a request to its batch, and queue those again that exceed the size limit."""
+        max_bytes = lane.node.batches.max_bytes()
+        for item in list(request.items):
+            try:
+                part = ITEM_FORMATS[item.call.path] % item.call.body(0)
+            except Exception as error:  # an invalid argument must not fail the other calls
+                item.fail(error)
+                continue
+            if batch.items and batch.size + len(part) > max_bytes:
+                self._requeue(lane, item)
+            else:
+                item.this.mark_sent(item.call)
+                batch.add(item, part)
+
+    def _requeue(self, lane: Lane, item: Item) -> None:
+        del item.group.items[item]
+        self._enqueue(lane, item)
+
+    def _note_success(self, node: Node, response: Response, batch: _Batch, results: list[Result], began: float) -> None:
+        node.batches.accept()
+        node.note(response)
+        # A node without a leader is slow too, but waiting for it does not help.
+        if any(status < 500 for status, _, _ in results):
+            node.latency.record(_clock.monotonic() - began)
+        if not batch.items[0].call.renewal:
+            self._limits.note_batch(len(batch.items))
+
+    def _handle_rejection(self, lane: Lane, request: _Group, batch: _Batch, response: Response) -> None:
+        """Raise `Failed` if a single call might have failed too. Otherwise queue the tries again, for other requests."""
+        support = lane.node.batches
+        failure = _read_failure(response)
+        if not failure.maybe_applied:
+            for item in batch.items:
+                item.call.unsettled -= 1
+
+        if _may_be_transient(response.status):
+            is_outage_of_node = response.status >= 500 and not failure.maybe_applied
+            if not is_outage_of_node:
+                support.suspect = True
+            raise failure
+
+        if response.status == 413 and len(batch.items) > 2:
+            support.reject(max_bytes=batch.size // 2)
+        else:
+            support.reject()
+        for item in list(request.items):
+            self._requeue(lane, item)
 
 
-def _read_results(status: int, text: bytes, count: int) -> list[tuple[int, object, str]]:
-    """Return the status, body and Retry-After of each call, or nothing if the response has anything else."""
+class _Batch:
+    """The body of a request to /v1/batch."""
+
+    def __init__(self) -> None:
+        self.items: list[Item] = []
+        """The tries in the order of the results. One that is cancelled after it was sent keeps its position."""
+        self.size = 0
+        self._parts: list[bytes] = []
+
+    def add(self, item: Item, part: bytes) -> None:
+        self.items.append(item)
+        self.size += len(part)
+        self._parts.append(part)
+
+    def encode(self) -> bytes:
+        return b'{"calls":[%s]}' % b",".join(self._parts)
+
+    def read_results(self, status: int, text: bytes) -> list[Result]:
+        """Return one result for each try, or nothing if the response has anything else."""
+        if status != 200:
+            return []
+        try:
+            results = [_read_result(result) for result in json.loads(text)["results"]]
+        except (ValueError, LookupError, TypeError):
+            return []
+        if len(results) != len(self.items):
+            return []
+        return results
+
+
+def _take_tries(lane: Lane, queue: _Group, max_calls: int) -> _Group:
+    """Move tries from a queue to a new request, in the order in which the lane admits single requests."""
+    newest_first = not isinstance(lane.slots, asyncio.Semaphore)
+    now = _clock.monotonic()
+    request = _Group()
+    for _ in range(min(len(queue.items), max_calls)):
+        item, _ = queue.items.popitem(last=newest_first)
+        item.this.admitted = now
+        request.add(item)
+    return request
+
+
+async def _send_single(lane: Lane, request: _Group) -> None:
+    (item,) = request.items
+    result = await item.this.send(item.call, dict(lane.headers), MAX_TRY_TIME)
+    item.succeed(result)
+
+
+def _deliver(items: list[Item], results: list[Result]) -> None:
+    for item, result in zip(items, results, strict=True):
+        if item.done():  # it was cancelled
+            continue
+        try:
+            item.succeed(item.this.settle(item.call, *result))
+        except (Failed, SemaError) as error:
+            item.fail(error)
+
+
+def _read_result(result: Any) -> Result:
+    return int(result["status"]), result["body"], str(result.get("retryAfter", ""))
+
+
+def _may_be_transient(status: int) -> bool:
+    """Report whether an outage, an overload or a change of credentials can explain a status."""
+    return status in (401, 408, 429, 500) or status > 501
+
+
+def _read_failure(response: Response) -> Failed:
+    """Interpret a response without results."""
     try:
-        results = [(int(r["status"]), r["body"], str(r.get("retryAfter", ""))) for r in json.loads(text)["results"]]
-    except (ValueError, LookupError, TypeError):
-        return []
-    return results if status == 200 and len(results) == count else []
-
-
-def _read_failure(reply: Response) -> Failed:
-    try:
-        read_response(reply, reply.body, Call("POST", "/v1/batch", {}, len))
+        read_response(response, response.body, Call("POST", "/v1/batch", {}, len))
     except SemaError as error:
         return Failed(str(error), maybe_applied=False)
     except Failed as failure:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 from semanode._runtime import _clock, _timeouts
 
 MAX_BATCH_BYTES = 255 << 10
@@ -14,28 +16,46 @@ class BatchSupport:
     def __init__(self) -> None:
         self.suspect = False
         """A batch has failed in a way that an outage would explain too."""
-        self._control = False
-        self._limit, self._until, self._pause = 0, float("-inf"), _timeouts.MIN_BATCH_PAUSE
+        self._control_is_latest = False
+        """No batch has followed the latest control."""
+        self._max_bytes = 0
+        """The size limit during the pause. Zero turns batches off."""
+        self._pause_ends = -math.inf
+        self._next_pause = _timeouts.MIN_BATCH_PAUSE
 
     def max_bytes(self) -> int:
-        return self._limit if _clock.monotonic() < self._until else MAX_BATCH_BYTES
+        """Return the size limit of the next batch, which is zero while batches are off."""
+        if _clock.monotonic() < self._pause_ends:
+            return self._max_bytes
+        return MAX_BATCH_BYTES
+
+    def min_calls(self) -> int:
+        """Return the number of queued calls that a batch needs. A control takes one of them."""
+        return 3 if self.suspect else 2
 
     def needs_control(self) -> bool:
-        """Report whether a single call should precede the next batch. If only that succeeds, the route is at fault."""
-        self._control = self.suspect and not self._control
-        return self._control
+        """Report whether the next request should be a control: a single call that is sent just before a batch.
+
+        If only the control succeeds, the node works and its batches do not.
+        """
+        self._control_is_latest = self.suspect and not self._control_is_latest
+        return self._control_is_latest
 
     def control_succeeded(self) -> None:
-        if self.suspect and not self._control:  # otherwise no batch has followed it
+        if self.suspect and not self._control_is_latest:
             self.reject()
 
     def accept(self) -> None:
+        """Record that a batch has succeeded. That ends a pause, but does not disprove a size limit."""
         self.suspect = False
-        if not self._limit:
-            self._until, self._pause = float("-inf"), _timeouts.MIN_BATCH_PAUSE
+        if self._max_bytes == 0:
+            self._pause_ends = -math.inf
+            self._next_pause = _timeouts.MIN_BATCH_PAUSE
 
-    def reject(self, limit: int = 0) -> None:
+    def reject(self, max_bytes: int = 0) -> None:
         """Limit the size of batches for a time that doubles with each rejection."""
-        if limit < self.max_bytes():
-            self._limit, self._until = limit, _clock.monotonic() + self._pause
-            self._pause = min(2 * self._pause, _timeouts.MAX_BATCH_PAUSE)
+        if max_bytes >= self.max_bytes():  # a concurrent batch has already had the same result
+            return
+        self._max_bytes = max_bytes
+        self._pause_ends = _clock.monotonic() + self._next_pause
+        self._next_pause = min(2 * self._next_pause, _timeouts.MAX_BATCH_PAUSE)
