@@ -66,7 +66,7 @@ async def test_each_call_of_a_batch_gets_its_own_result() -> None:
 
     def reply(_: str, fields: dict[str, Any]) -> Reply:
         assert fields.get("retry", False) == (fields["name"] == "4" and "4" not in replies)
-        return replies.pop(fields["name"], (0, 200, success(0)[2] | {"name": fields["name"]}))
+        return replies.pop(fields["name"], success(0))
 
     async with connected(only := FakeNode(reply, leader="self")) as backend:
         await backend.release("a", 1)

@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time
+from virtual import NEVER, FakeNode, Reply, Template, connected, in_virtual_time
 
 import semanode
 from semanode._leases import _renewer
@@ -52,7 +52,7 @@ class Recreated:
             return delay, 200, {"name": name, "holders": [lock | {"holderToken": "7"}], "holding": 1, "waiting": 0}
         if operation == "acquire" and name in self.busy:
             return delay, 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": name}
-        return delay, 200, lock | {"status": "ACQUIRED", "token": "7"}
+        return delay, 200, Template(lock, status="ACQUIRED", token="7")
 
     def count(self, operation: str) -> int:
         """Return the number of requests that named the token."""
@@ -252,6 +252,7 @@ async def test_service_neither_renews_nor_releases_another_grant(adopted: bool) 
             await service.release_semaphore_async("b")
         assert (cluster.count("touch"), cluster.count("release")) == (3, 0)
 
+        cluster.extra = {}
         await service.acquire_semaphore_async("a", "me", TIMEOUT)
         await service.touch_semaphore_async("a")
         await service.release_semaphore_async("a")

@@ -168,7 +168,7 @@ async def test_older_node_causes_an_upgrade_error(field: str, options: dict, tex
 
 async def test_acquire_that_the_node_cuts_off_is_undone_and_not_repeated() -> None:
     cut_off = 410, {"error": {"code": "ATTEMPT_FINISHED", "message": "too late", "reason": "revoked"}}
-    async with ScriptedNode(cut_off, (200, {})) as node, semanode.Client(node.address) as client:
+    async with ScriptedNode(cut_off, (200, {"released": True})) as node, semanode.Client(node.address) as client:
         with pytest.raises(semanode.LockRevoked):
             await client.lock("a").acquire_async()
         await eventually(lambda: len(node.requests) == 2, "the undo")

@@ -36,8 +36,13 @@ def granted(token: int = 7, **fields: object) -> bytes:
     return http(200, {"status": "ACQUIRED", "name": "a", "token": str(token), "timeout": "30s", **fields})
 
 
+def released(token: int, name: str = "a") -> bytes:
+    return http(200, {"name": name, "token": str(token), "released": True})
+
+
 REFUSED = http(409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a", "holder": "other"})
-RELEASED, NOT_HELD = http(200, {"released": True}), http(*error(409, "NOT_HELD"))
+RELEASED, NOT_HELD = released(7), http(*error(409, "NOT_HELD"))
+UNDONE = http(200, {"name": "a", "released": True})
 CLOSE, SILENCE = b"close", b""
 FAILURES = {
     "closed": CLOSE,
@@ -46,6 +51,9 @@ FAILURES = {
     "chunked": b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
     "not HTTP": b"hello\r\n\r\n",
     "two responses": granted(1) + granted(2),
+    "grant of another lock": granted(name="b"),
+    "grant to another owner": granted(owner="other"),
+    "release of another token": released(8),
 }
 
 
@@ -121,7 +129,7 @@ def test_default_lock_does_not_use_the_io_thread(
 
 
 async def test_connection_is_reused_until_the_peer_closes_it(general: list[str]) -> None:
-    async with scripted(granted(1), RELEASED, granted(2), RELEASED, granted(3), RELEASED) as (node, client):
+    async with scripted(granted(1), released(1), granted(2), released(2), granted(3), released(3)) as (node, client):
         assert [await asyncio.to_thread(cycle, client) for _ in range(2)] == [1, 2]
         assert node.connections == 1
         node.writers[0].write(granted(99))
@@ -140,7 +148,7 @@ async def test_failed_acquire_is_repeated_with_the_same_key(failure: bytes, gene
 
 
 async def test_silent_node_is_left_to_the_io_thread(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
-    async with scripted(granted(1), RELEASED, SILENCE, granted(2), RELEASED) as (node, client):
+    async with scripted(granted(1), released(1), SILENCE, granted(2), released(2)) as (node, client):
         await asyncio.to_thread(cycle, client)
         receive = _direct.BlockingConnection._receive
 
@@ -155,13 +163,17 @@ async def test_silent_node_is_left_to_the_io_thread(monkeypatch: pytest.MonkeyPa
 
 
 async def test_repeated_response_is_not_taken_for_a_grant() -> None:
-    async with scripted(granted(1), granted(1), granted(2), RELEASED, http(200, {"name": "a"})) as (_, client):
+    async with scripted(granted(1), granted(1), granted(2), released(2), released(1)) as (_, client):
 
-        def nested() -> int:
-            with client.lock("a", ttl=3600):
-                return cycle(client, "b")
+        def take_two_permits() -> list[int]:
+            locks = [client.lock("a", ttl=3600, permits=2) for _ in range(2)]
+            assert all(lock.acquire() for lock in locks)
+            tokens = [lock.token for lock in locks]
+            for lock in reversed(locks):
+                lock.release()
+            return tokens
 
-        assert await asyncio.to_thread(nested) == 2
+        assert await asyncio.to_thread(take_two_permits) == [1, 2]
 
 
 async def test_refusal_is_final_without_a_wait(general: list[str]) -> None:
@@ -186,7 +198,7 @@ async def test_rejection_is_reported_as_having_no_effect() -> None:
 
 
 async def test_rejected_retry_undoes_the_first_try() -> None:
-    async with scripted(CLOSE, http(*error(403, "DENIED")), RELEASED) as (node, client):
+    async with scripted(CLOSE, http(*error(403, "DENIED")), UNDONE) as (node, client):
         with pytest.raises(semanode.Denied):
             await asyncio.to_thread(cycle, client)
         await eventually(lambda: not _io_thread.loop().cleanups, "the undo has finished")
@@ -287,7 +299,7 @@ def test_interrupted_request_leaves_nothing_locked(exception: type[BaseException
         return asyncio.run_coroutine_threadsafe(coroutine, _io_thread.loop()).result()
 
     previous = signal.signal(signal.SIGUSR1, handler)
-    node = call(Node(*before, interrupt, RELEASED).__aenter__())
+    node = call(Node(*before, interrupt, RELEASED if before else UNDONE).__aenter__())
     try:
         with semanode.Client(f"127.0.0.1:{node.port}") as client:
             with pytest.raises(exception):
@@ -339,12 +351,12 @@ async def test_close_does_not_depend_on_finalizers(in_use: bool, monkeypatch: py
     connections, connect = [], _direct._Route.connect
     monkeypatch.setattr(_direct._Route, "connect", lambda *args: connections.append(connect(*args)) or connections[-1])
 
-    def released() -> bytes:
+    def close_and_release() -> bytes:
         if in_use:
             client.close(wait=0).result()
         return RELEASED
 
-    async with scripted(granted(), released) as (_, client):
+    async with scripted(granted(), close_and_release) as (_, client):
         await asyncio.to_thread(cycle, client)
         await client.close()
         assert [connection._socket.fileno() for connection in connections] == [-1]

@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 import pytest
 from support import LONG
-from virtual import NEVER, FakeNode, Reply, connected, in_virtual_time, no_leader, now, success
+from virtual import NEVER, FakeNode, Reply, Template, connected, in_virtual_time, no_leader, now, success
 
 import semanode
 from semanode._backend import Renewal
@@ -61,7 +61,7 @@ def node(**replies: Callable[[], Reply]) -> FakeNode:
 
 
 def refusal(delay: float) -> Reply:
-    return delay, 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a"}
+    return delay, 409, Template(status="OWNED_BY_SOMEONE_ELSE", name="a")
 
 
 def rejection(delay: float, status: int = 429, code: str = "LIMIT") -> Reply:

@@ -25,7 +25,7 @@ from semanode.testing import FakeCluster
 
 FILE_LIMIT = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (%d, %d))"
 REFUSED = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a", "holder": "other"}
-GRANTED = 200, {"status": "ACQUIRED", "name": "a", "owner": "me", "token": "7", "timeout": "30s"}
+GRANTED = 200, {"status": "ACQUIRED", "name": "a", "token": "7", "timeout": "30s"}
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="counts the files in /proc")
 
@@ -285,7 +285,10 @@ async def test_waiter_keeps_its_position_at_a_full_node() -> None:
 
 async def test_new_waiter_at_a_full_node_is_rejected_and_undone() -> None:
     """An older node may have queued the request that it rejects."""
-    async with ScriptedNode(error(429, "LIMIT"), (200, {})) as node, semanode.Client(node.address) as client:
+    async with (
+        ScriptedNode(error(429, "LIMIT"), (200, {"released": True})) as node,
+        semanode.Client(node.address) as client,
+    ):
         with pytest.raises(semanode.LimitReached):
             await client.lock("a").acquire_async()
         await eventually(lambda: not semanode._runtime._io_thread.loop().cleanups, "the undo has finished")

@@ -74,6 +74,16 @@ def recorded_warnings() -> Iterator[Warnings]:
         yield seen
 
 
+class Template(dict[str, object]):
+    """A result into which a `FakeNode` copies what a real node echoes from the request."""
+
+    def fill(self, operation: str, fields: dict[str, Any]) -> dict[str, object]:
+        echo = {key: fields[key] for key in ("name", "owner", "token", "also") if key in fields}
+        if operation == "release":
+            return {**echo, "released": True}
+        return {**self, **echo}
+
+
 @dataclass
 class FakeNode:
     reply: Callable[[str, dict[str, Any]], Reply]
@@ -94,15 +104,21 @@ class FakeNode:
         if operation == "stale" and not self.leader:
             return self.ping, 400, {"error": {"code": "INVALID", "message": 'unknown field "stale"'}}
         if operation != "batch":
-            return self.reply(operation, fields)
+            return self._reply_to(operation, fields)
         if not self.leader:
             return self.ping, 404, {"error": {"code": "NO_SUCH_PATH", "message": "no such path"}}
         calls = fields["calls"]
         assert len(calls) <= 256 and len({call["method"] for call in calls}) == 1
         if reply := self.proxy(calls):
             return reply
-        replies = [self.reply(call["method"], call["request"]) for call in calls]
+        replies = [self._reply_to(call["method"], call["request"]) for call in calls]
         return max(r[0] for r in replies), 200, {"results": [{"status": r[1], "body": r[2]} for r in replies]}
+
+    def _reply_to(self, operation: str, fields: dict[str, Any]) -> Reply:
+        delay, status, body = self.reply(operation, fields)
+        if isinstance(body, Template):
+            body = body.fill(operation, fields)
+        return delay, status, body
 
     def times(self, operation: str) -> list[float]:
         return [at for at, requested in self.requests if requested == operation]
@@ -184,7 +200,7 @@ async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
 
 
 def success(delay: float) -> Reply:
-    return delay, 200, {"status": "ACQUIRED", "name": "a", "owner": "me", "token": str(next(serial)), "timeout": "30s"}
+    return delay, 200, Template(status="ACQUIRED", name="a", owner="me", token=str(next(serial)), timeout="30s")
 
 
 def no_leader(delay: float = 0) -> Reply:

@@ -20,7 +20,7 @@ from semanode._runtime import _clock
 from semanode._runtime._alarms import Alarms
 from semanode._runtime._limits import Limits, Slots
 from semanode._runtime._timeouts import CALL_TIME, MAX_TRY_TIME
-from semanode._transport._call import Call, Failed, read_response
+from semanode._transport._call import Call, Failed, Mismatch, read_response, verify
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError, Response
 from semanode._transport._tries import Try
@@ -202,6 +202,7 @@ class Batcher:
             ) as response:
                 text = await response.read(CALL_TIME)
                 results = batch.read_results(response.status, text)
+                _verify_all(batch.items, results)
                 response.unique = any(status == 200 for status, _, _ in results)
         except HTTPError as error:
             if error.sent:
@@ -310,6 +311,18 @@ async def _send_single(lane: Lane, request: _Group) -> None:
     (item,) = request.items
     result = await item.this.send(item.call, dict(lane.headers), MAX_TRY_TIME)
     item.succeed(result)
+
+
+def _verify_all(items: list[Item], results: list[Result]) -> None:
+    """Fail the whole request, which closes its connection, if any result belongs to another call.
+
+    The other results may be misplaced too, and an error or a grant with the same name would not show that.
+    """
+    try:
+        for item, (status, body, _) in zip(items, results, strict=False):  # a rejected batch has no results
+            verify(item.call, status, body)
+    except Mismatch as error:
+        raise HTTPError(str(error), sent=True) from error
 
 
 def _deliver(items: list[Item], results: list[Result]) -> None:

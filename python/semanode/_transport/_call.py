@@ -77,7 +77,8 @@ class Call(Generic[T]):
     @property
     def keeps_claim(self) -> bool:
         """Whether a delay could cost a lock or a queue position."""
-        return self.exempt or self.wait > 0 and self.maybe_applied
+        may_be_queued = self.wait > 0 and self.maybe_applied
+        return self.exempt or may_be_queued
 
     def target(self) -> str:
         return self.path if self.writes or not self.fields else f"{self.path}?{urlencode(self.fields)}"
@@ -87,6 +88,10 @@ class Call(Generic[T]):
         if not self.writes:
             return b""
         return encode_json(self.fields).encode()
+
+    def matches(self, result: dict[str, Any]) -> bool:
+        """Report whether a result echoes what the request has sent. Only the calls in `_lock_calls` compare anything."""
+        return True
 
     def nodes(self) -> list[str]:
         """Describe the nodes that were tried. The one that responded is last."""
@@ -141,6 +146,13 @@ class Failed(Exception):
     def of(err: HTTPError) -> Failed:
         text = next((hint for sign, hint in _TLS_HINTS.items() if sign in str(err)), str(err))
         return Failed(text, maybe_applied=err.sent, stale=err.stale)
+
+
+class Mismatch(Failed):
+    """A response belongs to another request. The outcome of the try is unknown, and its connection must be closed."""
+
+    def __init__(self) -> None:
+        super().__init__("the response belongs to another request: check the proxies", maybe_applied=True)
 
 
 HTTP1_REQUIRED = "the HTTP API requires HTTP/1.1: configure the proxy to use HTTP/2 only for gRPC"
@@ -199,34 +211,68 @@ def read_response(response: Head, text: bytes, call: Call[T]) -> T:
 
 def read_result(call: Call[T], status: int, body: Any, retry_after: str) -> T:
     """Interpret a response. Only a node's response counts, because a proxy cannot know the outcome."""
-    if status == 415 and (not body or "HTTP1_REQUIRED" in str(body)):  # an empty one comes from a node's gRPC server
+    if status == 415 and _demands_http1(body):
         raise Failed(HTTP1_REQUIRED, maybe_applied=False)
     try:
-        if status == 200 or status == 409 and "error" not in body:
-            return _wire.read(body, call.read)
-        code, message = str(body["error"]["code"]), str(body["error"]["message"])
+        if _is_result(status, body):
+            result = _wire.read(body, call.read)
+            verify(call, status, body)
+            return result
+        error = _to_error(call, body["error"], retry_after)
     except (ValueError, LookupError, TypeError) as err:
         why = f"HTTP status {status} with a body that is not from a node: {str(body)[:80]!r}"
         raise Failed(why, maybe_applied=True) from err
-    after = int(retry_after) if retry_after.isdecimal() and len(retry_after) < 10 else 0
+    raise error  # outside the `try`, because some of these errors are ValueErrors too
+
+
+def verify(call: Call[Any], status: int, body: Any) -> None:
+    """Raise `Mismatch` if a response is the result of another request. Errors echo nothing, so they always pass."""
+    if _is_result(status, body) and not call.matches(body):
+        raise Mismatch
+
+
+def _is_result(status: int, body: object) -> bool:
+    """Report whether a response is a success or the refusal of an acquire, and not an error."""
+    if not isinstance(body, dict):
+        return False
+    if status == 409:
+        return "error" not in body
+    return status == 200
+
+
+def _demands_http1(body: object) -> bool:
+    return not body or "HTTP1_REQUIRED" in str(body)  # an empty body comes from a node's gRPC server
+
+
+def _to_error(call: Call[Any], error: dict[str, Any], retry_after: str) -> SemaError | Failed:
+    """Convert a node's error. A `SemaError` ends the call."""
+    code = str(error["code"])
+    message = str(error["message"])
+    pause = _parse_retry_after(retry_after)
     if code == "LIMIT":
-        raise LimitReached(message, name=call.name, retry_after=timedelta(seconds=after) if after else None)
-    if code in ("NOT_HELD", "ATTEMPT_FINISHED") and (reason := body["error"].get("reason")):
-        raise RenewalRejected(message, name=call.name, reason=_wire.to_reason(reason))
-    if feature := _unsupported_feature(code, message, call):
-        hint = f"the node does not support {feature}: upgrade all nodes of the cluster"
-        raise Upgrading(hint, name=call.name)
+        return LimitReached(message, name=call.name, retry_after=timedelta(seconds=pause) if pause else None)
+    if code in ("NOT_HELD", "ATTEMPT_FINISHED") and error.get("reason"):
+        return RenewalRejected(message, name=call.name, reason=_wire.to_reason(error["reason"]))
+    feature = _unsupported_feature(code, message, call)
+    if feature:
+        return Upgrading(f"the node does not support {feature}: upgrade all nodes of the cluster", name=call.name)
     if code in _ERRORS:
-        raise _ERRORS[code](message, name=call.name)
+        return _ERRORS[code](message, name=call.name)
     no_effect = code in ("NOT_LEADER", "OVERLOADED", "CLOSED") and not call.wait  # a waiter may be in the queue
-    raise Failed(
+    return Failed(
         f"{code}: {message}",
         maybe_applied=not no_effect,
         avoid=code == "CLOSED",
         everywhere=code == "OVERLOADED",
-        retry_after=after,
+        retry_after=pause,
         from_node=True,
     )
+
+
+def _parse_retry_after(header: str) -> int:
+    """Return the seconds in a Retry-After header, or 0 if it has anything else."""
+    is_number = header.isdecimal() and len(header) < 10
+    return int(header) if is_number else 0
 
 
 def _unsupported_feature(code: str, message: str, call: Call[Any]) -> str:

@@ -1,6 +1,7 @@
 """The calls that acquire, renew and release a lock.
 
 Every lock needs them, so they format their JSON as text, which takes a fraction of the time of the general encoder.
+Each of them also recognizes its own result, so that the result of another request never starts or extends a lease.
 """
 
 from __future__ import annotations
@@ -46,6 +47,17 @@ class AcquireCall(Call[Outcome]):
             members += ',"retry":true'
         return f"{{{members}}}".encode()
 
+    def matches(self, result: dict[str, Any]) -> bool:
+        request = self._request
+        if "released" in result:
+            return False
+        if result.get("status") != "ACQUIRED":
+            blocking_name = result.get("name")  # any name of a multi-lock
+            return not blocking_name or blocking_name in request.names
+        if request.owner and not _echoes(result, "owner", request.owner):
+            return False
+        return _echoes(result, "name", request.name) and _other_names(result) == request.names[1:]
+
 
 class TokenCall(Call[T]):
     """A renewal or release of the lock with a token."""
@@ -58,6 +70,12 @@ class TokenCall(Call[T]):
 
     def body(self, wait: float) -> bytes:
         return f'{{"name":{encode_json(self.name)},"token":"{self._token}"}}'.encode()
+
+    def matches(self, result: dict[str, Any]) -> bool:
+        is_release = self.path == "/v1/release"
+        if is_release != ("released" in result):
+            return False
+        return _echoes(result, "name", self.name) and _echoes(result, "token", self._token)
 
 
 class UndoCall(Call[int]):
@@ -73,6 +91,25 @@ class UndoCall(Call[int]):
             "lowestOpen": attempt.lowest_open,
         }
         super().__init__("POST", "/v1/release", fields, len, name)
+
+    def matches(self, result: dict[str, Any]) -> bool:
+        is_release_by_attempt = "released" in result and "token" not in result
+        return is_release_by_attempt and _echoes(result, "name", self.name)
+
+
+def _echoes(result: dict[str, Any], key: str, sent: str) -> bool:
+    """Report whether a field has the value that was sent. A field that the node omits is not compared."""
+    return key not in result or result[key] == sent
+
+
+def _other_names(grant: dict[str, Any]) -> tuple[object, ...]:
+    """Return the names of a multi-lock after the first. A malformed list has none."""
+    if "also" not in grant:
+        return ()
+    try:
+        return tuple(part["name"] for part in grant["also"])
+    except (KeyError, TypeError):
+        return ()
 
 
 @lru_cache(maxsize=64)

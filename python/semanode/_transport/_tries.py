@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 from semanode._errors import LimitReached, NotHeld, SemaError
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
-from semanode._transport._call import Call, Failed, decode, read_result
+from semanode._transport._call import Call, Failed, Mismatch, decode, read_result
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError, Response
 
@@ -111,6 +111,10 @@ class Try:
         """Interpret the response to the try, and record whether it may have taken effect."""
         try:
             result = read_result(call, status, body, retry_after)
+        except Mismatch:
+            if self.node:
+                self.node.origin.close_idle()  # the connection of the response is among them
+            raise
         except Failed as failure:
             if not failure.maybe_applied:
                 call.unsettled -= 1
