@@ -18,6 +18,7 @@ from unittest.mock import patch
 
 from semanode import _settings
 from semanode._runtime import _clock, _io_thread, _limits, _log, _process, _retry
+from semanode._runtime._loop import Loop
 from semanode._transport import _http
 from semanode._transport._cluster import Cluster
 from semanode._transport._response import HTTPError
@@ -31,7 +32,7 @@ NEVER = 2.0 * MAX_TIME
 serial = itertools.count(1)
 
 
-class VirtualLoop(_io_thread._Loop):
+class VirtualLoop(Loop):
     """Advances its clock whenever no socket is ready. A socket pair delivers data at once, so none is in transit."""
 
     def __init__(self) -> None:

@@ -55,7 +55,7 @@ class Relay:
     def __init__(self, library: Library) -> None:
         self.process = _process.current()
         self._library = library
-        self._reader, self._writer = (_native.Socket(fileno=end.detach()) for end in socket.socketpair())
+        self._reader, self._writer = _native.socket_pair()
         self._inbox: deque[Callable[[], object]] = deque()
         self._users = 0
         self._running = False
@@ -97,12 +97,8 @@ class Relay:
                     break
                 with suppress(BlockingIOError):
                     self._reader.recv(4096)
-                while self._inbox:
-                    self._inbox[0]()
-                    self._inbox.popleft()
-                with suppress(IndexError):
-                    while True:
-                        self._library.spawn(_deferred.popleft())
+                self._run_inbox()
+                self._spawn_deferred()
             self._running = False
         except BaseException as error:
             self._running = False
@@ -112,13 +108,24 @@ class Relay:
                 self._start()
             raise
 
+    def _run_inbox(self) -> None:
+        while self._inbox:
+            self._inbox[0]()
+            self._inbox.popleft()  # only now, so that the next greenlet repeats an interrupted call
+
+    def _spawn_deferred(self) -> None:
+        with suppress(IndexError):  # the relays of other threads take functions too
+            while True:
+                self._library.spawn(_deferred.popleft())
+
 
 def relay(library: Library) -> Relay:
     """Return the relay of the calling thread."""
     global _last_relay
     own: Relay | None = getattr(_thread, "relay", None)
     if own is None or own.process != _process.current():
-        own = _thread.relay = Relay(library)
+        own = Relay(library)
+        _thread.relay = own
     _last_relay = own
     return own
 

@@ -12,6 +12,7 @@ import builtins
 import encodings.idna  # noqa: F401, otherwise the I/O thread would import it for the first host name
 import importlib
 import importlib.util
+import socket
 import sys
 import threading
 import weakref
@@ -27,7 +28,9 @@ def _private_copy(name: str, **imports: ModuleType) -> ModuleType:
     module = importlib.util.module_from_spec(spec)
 
     def import_module(name: str, *args: Any) -> ModuleType:
-        return imports.get(name) or __import__(name, *args)
+        if name in imports:
+            return imports[name]
+        return __import__(name, *args)
 
     if imports:
         vars(module)["__builtins__"] = {**vars(builtins), "__import__": import_module}
@@ -66,10 +69,16 @@ class Socket(_Socket):
         sockets.add(self)
 
 
+def socket_pair() -> tuple[Socket, Socket]:
+    """Return two connected sockets. Only the `socket` module can create them on Windows too."""
+    first, second = socket.socketpair()
+    return Socket(fileno=first.detach()), Socket(fileno=second.detach())
+
+
 def close_sockets() -> None:
     """Close the sockets that a forked child inherited, so that nodes notice when the parent exits."""
-    for socket in list(sockets):
-        socket.close()
+    for inherited in list(sockets):
+        inherited.close()
 
 
 def start_thread(function: Callable[[], object]) -> None:

@@ -1,0 +1,157 @@
+"""The event loop of the I/O thread. It uses only the public interface of asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import logging
+import sys
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVarTuple
+
+from semanode._runtime import _clock, _log, _native
+from semanode._runtime._alarms import Alarms
+from semanode._runtime._timeouts import SWEEP_INTERVAL
+
+Ts = TypeVarTuple("Ts")
+Function = Callable[[], object]
+
+
+class _Selector(_native.selectors.DefaultSelector):
+    """Records whether its loop is waiting for a socket or a timer."""
+
+    sleeping = False
+
+    def select(self, timeout: float | None = None) -> Any:
+        self.sleeping = timeout is None or timeout > 0
+        try:
+            return super().select(timeout)
+        finally:
+            self.sleeping = False
+
+
+class Loop(asyncio.SelectorEventLoop):
+    """An event loop that ignores the program's loop policy, monkey patches and frozen clocks.
+
+    Any thread may call `submit`, `defer` and `withdraw`. They wake the loop through sockets of its own: under gevent
+    and eventlet those of asyncio are cooperative, and other threads cannot safely write to them.
+    """
+
+    def __init__(self) -> None:
+        self.selector = _Selector()
+        super().__init__(self.selector)
+        self.set_debug(False)
+        self.thread_id = 0
+        self.tasks: set[asyncio.Task[None]] = set()
+        """The tasks of running jobs. asyncio keeps only weak references to them."""
+        self.cleanups: set[Any] = set()
+        """The jobs for which an exiting process waits."""
+        self.alarms = Alarms()
+        """One for each lease that is being renewed."""
+
+        self._deferred: dict[Function, float] = {}
+        self._sweeping = False
+
+        self._inbox: deque[Function] = deque()
+        self._wakeups = 0
+        self._woken_after = -1
+        """The value of `_wakeups` before the latest write. While they are equal, a wakeup is on its way."""
+        self._reader, self._writer = _native.socket_pair()
+        # The reader, and all that it starts, would otherwise inherit the context variables of the first caller.
+        contextvars.Context().run(self.add_reader, self._reader.fileno(), self._run_inbox)
+
+    def run(self) -> None:
+        """The main function of the I/O thread."""
+        self.thread_id = _native.get_ident()
+        self.run_forever()
+        self.close()
+
+    def close(self) -> None:
+        super().close()
+        self._reader.close()
+        self._writer.close()
+
+    def time(self) -> float:
+        return _clock.monotonic()
+
+    def default_exception_handler(self, context: dict[str, Any]) -> None:
+        _log.log(logging.ERROR, "internal error: %s", context["message"], error=context.get("exception"))
+
+    def is_idle(self) -> bool:
+        """Report whether the I/O thread sleeps in its selector, with nothing to run."""
+        return self.selector.sleeping and not self._inbox
+
+    def can_wait(self) -> bool:
+        """Report whether the caller may wait for the I/O thread.
+
+        It must not if it is a finalizer that runs on that thread, or after the interpreter has stopped the thread.
+        """
+        return not sys.is_finalizing() and self.thread_id != _native.get_ident()
+
+    # Calls from other threads.
+
+    def submit(self, function: Function) -> None:
+        """Run a function on the I/O thread, without the caller's context variables. Functions run in order."""
+        self._inbox.append(function)
+        wakeups = self._wakeups
+        if wakeups != self._woken_after:  # a burst of calls needs only one write
+            with suppress(OSError):  # a full socket is readable already, and a closed one has no loop
+                self._writer.send(b"\0")
+            self._woken_after = wakeups  # recorded last, because a signal handler may prevent the write
+
+    def _run_inbox(self) -> None:
+        # The order matters. A function that arrives after the count has changed causes another write, and one that
+        # arrives before is included in the length.
+        with suppress(BlockingIOError):
+            self._reader.recv(4096)
+        self._wakeups += 1
+        for _ in range(len(self._inbox)):
+            function = self._inbox.popleft()
+            try:
+                function()
+            except BaseException as error:  # nothing would wake the loop for the rest
+                self.call_exception_handler({"message": "a submitted function failed", "exception": error})
+
+    def call_soon_threadsafe(
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: contextvars.Context | None = None
+    ) -> asyncio.Handle:
+        """Pass the calls of asyncio, and of code that works with any loop, to `submit`."""
+        if self.is_closed():
+            raise RuntimeError("Event loop is closed")
+        handle = asyncio.Handle(callback, args, self, context)
+
+        def run() -> None:
+            if not handle.cancelled():
+                callback(*args)
+
+        self.submit(partial(context.run, run) if context is not None else run)
+        return handle
+
+    # Calls that are usually withdrawn before they are due.
+
+    def defer(self, function: Function, delay: float) -> None:
+        """Run a function on the I/O thread after a delay. A series of calls wakes the thread once per sweep."""
+        self._deferred[function] = self.time() + delay
+        if not self._sweeping:
+            self.submit(self._schedule_sweep)
+
+    def withdraw(self, function: Function) -> bool:
+        """Cancel a deferred function. Report whether it was still pending, in which case it never runs."""
+        return self._deferred.pop(function, None) is not None
+
+    def _schedule_sweep(self) -> None:
+        if not self._sweeping:
+            self._sweeping = True
+            self.call_later(SWEEP_INTERVAL, self._sweep)
+
+    def _sweep(self) -> None:
+        self._sweeping = False  # cleared first, so that a concurrent `defer` is never missed
+        now = self.time()
+        for function, due in self._deferred.copy().items():
+            if due <= now and self.withdraw(function):
+                self.call_soon(function)
+        if self._deferred:
+            self._schedule_sweep()
