@@ -39,14 +39,21 @@ class Attempts:
         self._available: list[_Sequence] = []
 
     def begin(self) -> Attempt:
-        taken = [sequence := self._take()]
-        while sequence.next - sequence.lowest_open() >= MAX_OPEN:  # long waits keep a window from advancing
-            taken.append(sequence := self._take())
-        number = sequence.next
+        full: list[_Sequence] = []
+        while True:
+            sequence = self._take()
+            lowest_open = sequence.lowest_open()
+            if sequence.next - lowest_open < MAX_OPEN:
+                break
+            full.append(sequence)  # a long wait keeps its window from advancing
+
+        attempt = Attempt(sequence.client, sequence.next, lowest_open)
         sequence.next += 1
-        sequence.open[number] = None
-        attempt = Attempt(sequence.client, number, sequence.lowest_open())
-        self._available.extend(reversed(taken))
+        sequence.open[attempt.number] = None
+
+        self._available.append(sequence)
+        while full:
+            self._available.append(full.pop())
         return attempt
 
     def _take(self) -> _Sequence:

@@ -37,12 +37,15 @@ class Request:
     @property
     def parts(self) -> tuple[Part, ...]:
         """All names with their modes, in the order in which the cluster reserves them."""
-        return Part(self.name, self.terms.permits, self.terms.weight, self.terms.shared), *self.terms.also
+        first = Part(self.name, self.terms.permits, self.terms.weight, self.terms.shared)
+        return (first, *self.terms.also)
 
     @property
     def names(self) -> tuple[str, ...]:
         """The names of `parts`."""
-        return (self.name, *(part.name for part in self.terms.also)) if self.terms.also else (self.name,)
+        if not self.terms.also:
+            return (self.name,)
+        return tuple(part.name for part in self.parts)
 
     def is_part_of(self, deadlock: Deadlock) -> bool:
         """Report whether a deadlock has a waiter with the owner, a name and an enclosing lock of this request."""
@@ -197,7 +200,8 @@ class Backend(Protocol):
 
 def common_prefix(names: Sequence[str]) -> str:
     """Return the longest prefix with which a watch or query covers all names."""
-    prefix, last = min(names, default=""), max(names, default="")
+    prefix = min(names, default="")
+    last = max(names, default="")
     while not last.startswith(prefix):
         prefix = prefix[:-1]
     return prefix
@@ -209,7 +213,8 @@ def validate_text(field: str, text: str, longest: int) -> None:
         size = len(text.encode())
     except UnicodeEncodeError:
         size = 0
-    if not 1 <= size <= longest or any(unicodedata.category(c) == "Cc" for c in text):
+    has_control_character = any(unicodedata.category(character) == "Cc" for character in text)
+    if not 1 <= size <= longest or has_control_character:
         raise InvalidRequest(
             f"invalid {field} {text[:64]!r}: must be 1 to {longest} bytes of UTF-8 without control characters"
         )

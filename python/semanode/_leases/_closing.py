@@ -19,8 +19,10 @@ class Closing(Answer[None]):
         self, session: Session, wait: float | None, enclosing: Container[object], runner: Callable[[], object]
     ) -> None:
         """`enclosing` has the leases of the caller's blocks. `runner` returns the current thread and greenlet."""
-        self._session, self._deadline = session, Deadline.after(wait)
-        self._enclosing, self._runner = enclosing, runner
+        self._session = session
+        self._deadline = Deadline.after(wait)
+        self._enclosing = enclosing
+        self._runner = runner
         self._blocked: object = None
         """The thread and greenlet that wait in `result`, for example in a signal handler."""
         super().__init__(self._close)
@@ -30,9 +32,10 @@ class Closing(Answer[None]):
         super().result()
 
     async def _close(self) -> None:
-        while not self._deadline.passed() and any(
-            lease not in self._enclosing and runner != self._blocked
-            for lease, runner in self._session.blocks.copy().items()
-        ):
+        while not self._deadline.passed() and self._has_running_block():
             await asyncio.sleep(POLL_INTERVAL)
         await self._session.backend.close()
+
+    def _has_running_block(self) -> bool:
+        blocks = self._session.blocks.copy()  # other threads change it
+        return any(lease not in self._enclosing and runner != self._blocked for lease, runner in blocks.items())

@@ -30,7 +30,9 @@ class Identity:
     @property
     def replaced(self) -> bool:
         """Whether the token belongs to another grant now."""
-        return self._replaced or bool(self.lease and self.lease.replaced)
+        if self.lease and self.lease.replaced:
+            return True
+        return self._replaced
 
     def compare(self, hold: Hold) -> None:
         """Record the cluster's description of the lock with this token. Any thread may call this."""

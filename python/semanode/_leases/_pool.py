@@ -34,7 +34,8 @@ heads: set[tuple[Backend, int]] = set()
 def validate(request: Request, members: Sequence[str]) -> None:
     if not 1 <= len(members) <= MAX_MEMBERS:
         raise InvalidRequest(f"one_of must have 1 to {MAX_MEMBERS} members, not {len(members)}", name=request.name)
-    if len({request.name, *members}) <= len(members):
+    names = [request.name, *members]
+    if len(set(names)) < len(names):
         raise InvalidRequest("the names in one_of must differ from the queue and from each other", name=request.name)
     if request.terms.also:
         raise InvalidRequest("one_of cannot be combined with also", name=request.name)
@@ -49,25 +50,18 @@ def queue_request(request: Request) -> Request:
 
 async def acquire(lease: Lease, queue: Request, members: Sequence[str], deadline: Deadline, waits: bool) -> Grant:
     """Acquire a member, and make it the subject of `lease.request`. A failure or cancellation leaves nothing behind."""
-    session, backend = lease.session, lease.session.backend
     while True:
-        head = await (session.acquire(queue, deadline) if waits else _try_queue(session, queue, deadline))
-        if head.renewer:
-            head.renewer.cancel()
-        heads.add((backend, token := head.hold.token))
-        renewals = asyncio.create_task(_renew(backend, queue.name, head.hold))
-        hints = Hints(backend, members)
+        if waits:
+            queue_lock = await lease.session.acquire(queue, deadline)
+        else:
+            queue_lock = await _try_queue(lease.session, queue, deadline)
+        head = _Head(lease, queue_lock, members, deadline, waits)
         try:
-            if grant := await _poll(lease, hints, deadline, waits, renewals):
-                return grant
-        finally:  # this must not suspend, because nothing would renew or undo the grant meanwhile
-            gone = renewals.done() and not renewals.cancelled() and renewals.result()
-            renewals.cancel()
-            hints.close()
-            heads.discard((backend, token))
-            if not gone:  # otherwise the token may belong to another grant
-                patience = min(_timeouts.UNDO_PATIENCE, deadline.within())
-                lease.cleanup = _io_thread.clean_up(partial(_release, backend, queue.name, token), patience)
+            grant = await head.find_member()
+        finally:
+            head.leave()  # this must not suspend, because nothing would renew or undo the grant meanwhile
+        if grant:
+            return grant
 
 
 async def _try_queue(session: Session, queue: Request, deadline: Deadline) -> Grant:
@@ -80,39 +74,76 @@ async def _try_queue(session: Session, queue: Request, deadline: Deadline) -> Gr
     return await session.acquire(queue, replace(deadline, wait=deadline.wait + _timeouts.QUEUE_GRACE))
 
 
-async def _poll(
-    lease: Lease, hints: Hints, deadline: Deadline, waits: bool, renewals: asyncio.Task[bool]
-) -> Grant | None:
-    """Try the members until one is granted. Return None if the queue lock is lost."""
-    queue, pause = lease.request.name, 0.0
-    latest: SemaError = LockHeld("the wait ended in the queue of the pool", name=queue)
-    while True:
-        async with aclosing(hints.round(pause)) as names:
-            async for name in names:
-                if waits and deadline.within() <= _timeouts.RESPONSE_TIME:  # a cut-off try looks like an outage
-                    raise latest
-                if renewals.done():
-                    return None
-                request = replace(lease.request, name=name)
-                try:
-                    grant = await lease.session.acquire(request, replace(deadline, wait=0))
-                except LockHeld as held:
-                    latest = LockHeld(f"found no free member: {held}", name=queue, holder=held.holder)
-                    if waits:
-                        hints.start()
-                except (Unavailable, OutcomeUnknown) as error:
-                    if deadline.passed():
-                        raise
-                    _log.log(logging.WARNING, "still trying to acquire a member of %r: %s", queue, latest := error)
-                else:
-                    lease.request = request
-                    return grant
-        if deadline.passed():
-            raise latest
-        pause = min(_timeouts.POOL_POLL_INTERVAL, deadline.left())
+class _Head:
+    """The caller that holds the queue lock. It renews that lock until `leave` is called."""
+
+    def __init__(
+        self, lease: Lease, queue_lock: Grant, members: Sequence[str], deadline: Deadline, waits: bool
+    ) -> None:
+        self._lease = lease
+        self._backend = lease.session.backend
+        self._queue = lease.request.name
+        self._token = queue_lock.hold.token
+        self._deadline = deadline
+        self._waits = waits
+        self._hints = Hints(self._backend, members)
+        self._failure: SemaError = LockHeld("the wait ended in the queue of the pool", name=self._queue)
+        """The error to raise if the time is up."""
+
+        if queue_lock.renewer:
+            queue_lock.renewer.cancel()
+        heads.add((self._backend, self._token))
+        self._renewals = asyncio.create_task(_renew_queue_lock(self._backend, self._queue, queue_lock.hold))
+
+    async def find_member(self) -> Grant | None:
+        """Try the members in rounds until one is granted. Return None if the queue lock is lost."""
+        pause = 0.0
+        while True:
+            async with aclosing(self._hints.round(pause)) as names:
+                async for name in names:
+                    too_late_for_a_try = self._deadline.within() <= _timeouts.RESPONSE_TIME
+                    if self._waits and too_late_for_a_try:  # a cut-off try looks like an outage
+                        raise self._failure
+                    if self._renewals.done():
+                        return None
+                    if grant := await self._try_member(name):
+                        return grant
+            if self._deadline.passed():
+                raise self._failure
+            pause = min(_timeouts.POOL_POLL_INTERVAL, self._deadline.left())
+
+    async def _try_member(self, name: str) -> Grant | None:
+        request = replace(self._lease.request, name=name)
+        try:
+            grant = await self._lease.session.acquire(request, replace(self._deadline, wait=0))
+        except LockHeld as held:
+            self._failure = LockHeld(f"found no free member: {held}", name=self._queue, holder=held.holder)
+            if self._waits:
+                self._hints.start()
+            return None
+        except (Unavailable, OutcomeUnknown) as error:
+            if self._deadline.passed():
+                raise
+            self._failure = error
+            _log.log(logging.WARNING, "still trying to acquire a member of %r: %s", self._queue, error)
+            return None
+        self._lease.request = request
+        return grant
+
+    def leave(self) -> None:
+        """Release the queue lock in the background."""
+        has_result = self._renewals.done() and not self._renewals.cancelled()
+        is_gone = has_result and self._renewals.result()
+        self._renewals.cancel()
+        self._hints.close()
+        heads.discard((self._backend, self._token))
+        if is_gone:  # the token may belong to another grant
+            return
+        release = partial(_release_queue_lock, self._backend, self._queue, self._token)
+        self._lease.cleanup = _io_thread.clean_up(release, min(_timeouts.UNDO_PATIENCE, self._deadline.within()))
 
 
-async def _renew(backend: Backend, name: str, head: Hold) -> bool:
+async def _renew_queue_lock(backend: Backend, name: str, head: Hold) -> bool:
     """Renew the queue lock until it is lost. Return True if the cluster no longer has it."""
     state = Renewal(_timeouts.renewal_switch_time(_timeouts.QUEUE_TTL))
     while True:
@@ -128,7 +159,7 @@ async def _renew(backend: Backend, name: str, head: Hold) -> bool:
                 return True
 
 
-async def _release(backend: Backend, name: str, token: int) -> None:
+async def _release_queue_lock(backend: Backend, name: str, token: int) -> None:
     try:
         with suppress(NotHeld):
             await backend.release(name, token, _timeouts.QUEUE_TTL)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from semanode._backend import Request
 from semanode._runtime import _clock
@@ -21,10 +21,7 @@ class Waits:
 
     def add(self, request: Request, members: Sequence[str]) -> Wait:
         """Record the start of an acquire, which the caller must `remove`. `members` are those of a pool."""
-        if members:
-            wait = Wait({(name, request.terms.shared) for name in members})
-        else:
-            wait = Wait({(part.name, part.shared) for part in request.parts})
+        wait = Wait(_keys(request, members))
         now = _clock.now()
         for key in wait.keys:
             self._since.setdefault(key, {})[wait] = now
@@ -32,8 +29,9 @@ class Waits:
 
     def remove(self, wait: Wait) -> None:
         for key in wait.keys:
-            del self._since[key][wait]
-            if not self._since[key]:
+            waits = self._since[key]
+            del waits[wait]
+            if not waits:
                 del self._since[key]
 
     def oldest_behind(self, held: Request) -> tuple[float, str]:
@@ -53,5 +51,13 @@ class Wait:
 
     __slots__ = ("keys",)
 
-    def __init__(self, keys: set[_Key]) -> None:
+    def __init__(self, keys: Collection[_Key]) -> None:
         self.keys = keys
+
+
+def _keys(request: Request, members: Sequence[str]) -> Collection[_Key]:
+    if members:
+        return {(name, request.terms.shared) for name in members}
+    if request.terms.also:
+        return {(part.name, part.shared) for part in request.parts}
+    return [(request.name, request.terms.shared)]

@@ -9,7 +9,7 @@ from semanode._runtime import _clock
 
 
 class Alarms:
-    """It belongs to one event loop."""
+    """A set of callbacks, each with one time. It belongs to one event loop."""
 
     def __init__(self) -> None:
         self._times: dict[Callable[[], None], float] = {}
@@ -28,17 +28,20 @@ class Alarms:
             self._sleep(when)
 
     def clear(self, callback: Callable[[], None]) -> None:
-        if (when := self._times.pop(callback, None)) is not None:
-            del self._callbacks[when][callback]
-            if not self._callbacks[when]:
-                del self._callbacks[when]
-                self._timers.pop(when).cancel()
+        when = self._times.pop(callback, None)
+        if when is None:
+            return
+        callbacks = self._callbacks[when]
+        del callbacks[callback]
+        if not callbacks:
+            del self._callbacks[when]
+            self._timers.pop(when).cancel()
 
     def _sleep(self, when: float) -> None:
         self._timers[when] = asyncio.get_running_loop().call_later(_clock.timer_delay(when), self._check, when)
 
     def _check(self, when: float) -> None:
-        self._sleep(when)
+        self._sleep(when)  # first, because a callback that clears the last alarm cancels this timer
         if _clock.now() >= when:
             for callback in list(self._callbacks[when]):
                 callback()

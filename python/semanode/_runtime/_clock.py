@@ -28,11 +28,12 @@ if sys.platform == "linux":
         """
         global _suspended
         while True:
-            before, boottime = monotonic(), _boottime()
-            if abs(boottime - before - _suspended) < 2 * _PRECISION:
+            before = monotonic()
+            suspended = _boottime() - before
+            if abs(suspended - _suspended) < 2 * _PRECISION:
                 return _raw() + _suspended
             if monotonic() - before <= _PRECISION:  # otherwise this thread was preempted between the readings
-                _suspended = boottime - before
+                _suspended = suspended
 
 elif sys.platform == "darwin":
     monotonic = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
@@ -47,4 +48,6 @@ def timer_delay(until: float) -> float:
     Timers stop during a suspension, and NTP may slow them by a tenth.
     """
     left = max(0.0, until - now())
-    return min(1.0, left * 0.9 if left > 0.01 else left)
+    if left <= 0.01:
+        return left
+    return min(1.0, left * 0.9)

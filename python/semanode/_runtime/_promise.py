@@ -36,13 +36,16 @@ class Promise(Generic[T]):
     def resolve(self, value: T) -> None:
         """Set the result, unless there is one."""
         if not self.done:
-            self._value, self.done = value, True
-            self._notify()
+            self._value = value
+            self.done = True  # set last, because other threads read the result as soon as they see it
+            if self._callbacks:
+                self._notify()
 
     def reject(self, error: BaseException) -> None:
         """Set an error as the result, unless there is a result."""
         if not self.done:
-            self._error, self.done = error, True
+            self._error = error
+            self.done = True
             self._notify()
 
     def result(self) -> T:
@@ -75,14 +78,21 @@ class Promise(Generic[T]):
         if timeout is not None:
             timeout = min(max(0.0, timeout), threading.TIMEOUT_MAX)
         if library := _green.library():
-            relay, event = _green.relay(library), library.event()
-            with relay.running():
-                self._block(lambda: relay.post(event.set), lambda: event.wait(timeout))
+            self._block_greenlet(library, timeout)
         else:
-            gate = _native.allocate_lock()
-            gate.acquire()
-            self._block(gate.release, lambda: _acquire(gate, math.inf if timeout is None else timeout))
+            self._block_thread(math.inf if timeout is None else timeout)
         return self.done
+
+    def _block_greenlet(self, library: _green.Library, timeout: float | None) -> None:
+        relay = _green.relay(library)
+        event = library.event()
+        with relay.running():
+            self._block(wake=lambda: relay.post(event.set), sleep=lambda: event.wait(timeout))
+
+    def _block_thread(self, timeout: float) -> None:
+        gate = _native.allocate_lock()
+        gate.acquire()
+        self._block(wake=gate.release, sleep=lambda: _acquire(gate, timeout))
 
     def _block(self, wake: Callback, sleep: Callback) -> None:
         try:
@@ -97,7 +107,8 @@ class Promise(Generic[T]):
         future: asyncio.Future[None] = loop.create_future()
         waker = getattr(_local, "waker", None)
         if not waker or waker.loop is not loop:
-            waker = _local.waker = _Waker(loop)
+            waker = _Waker(loop)
+            _local.waker = waker
         wake = partial(waker.wake, future)
         try:
             self.subscribe(wake)
@@ -108,7 +119,8 @@ class Promise(Generic[T]):
 
 def _acquire(gate: LockType, timeout: float) -> None:
     """The main thread wakes every second, because a signal that arrives just before a wait does not interrupt it."""
-    step = 1 if _native.get_ident() == threading.main_thread().ident else threading.TIMEOUT_MAX
+    is_main_thread = _native.get_ident() == threading.main_thread().ident
+    step = 1 if is_main_thread else threading.TIMEOUT_MAX
     while not gate.acquire(True, min(timeout, step)) and timeout > step:
         timeout -= step
 
@@ -123,21 +135,25 @@ class _Waker:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self._futures: deque[asyncio.Future[None]] = deque()
-        self._drains, self._requested = 0, (-1, 0)
+        self._drains = 0
+        self._requested = (-1, 0)
+        """The number of drains and the second at the time of the latest request."""
 
     def wake(self, future: asyncio.Future[None]) -> None:
         self._futures.append(future)
-        if (state := (self._drains, int(_clock.monotonic()))) != self._requested:
-            with suppress(RuntimeError):  # the loop is closed
-                for _ in range(2):
-                    self.loop.call_soon_threadsafe(self._drain)
-            self._requested = state
+        state = (self._drains, int(_clock.monotonic()))
+        if state == self._requested:  # a drain is on its way
+            return
+        with suppress(RuntimeError):  # the loop is closed
+            self.loop.call_soon_threadsafe(self._drain)
+            self.loop.call_soon_threadsafe(self._drain)
+        self._requested = state
 
     def _drain(self) -> None:
         self._drains += 1
         while self._futures:
             _finish(self._futures[0])
-            self._futures.popleft()
+            self._futures.popleft()  # only now, so that the second drain repeats an interrupted step
 
 
 def _finish(future: asyncio.Future[None]) -> None:

@@ -104,8 +104,10 @@ class Stream(Generic[T]):
     def _pending_step(self) -> Job[T]:
         if self._step and self._step.inherited:
             raise RuntimeError("this iterator belongs to the parent process: create a new one after the fork")
-        if not self._closed and (self._step is None or self._consumed):
-            self._step, self._consumed = Job(self._items.__anext__).start(), False
+        needs_step = self._step is None or self._consumed
+        if needs_step and not self._closed:
+            self._step = Job(self._items.__anext__).start()
+            self._consumed = False
         if self._closed or not self._step:  # read after the step has started, so that a concurrent close is not missed
             self.close()
             raise StopAsyncIteration
