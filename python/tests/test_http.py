@@ -103,7 +103,7 @@ async def test_closed_idle_connection_is_replaced() -> None:
     async with serving(responding(LENGTH, then_close=True)) as (origin, server):
         await fetch(origin)
         async with asyncio.timeout(10):
-            while not origin._idle[0].reader.at_eof():
+            while not origin._pool._idle[0].reader.at_eof():
                 await asyncio.sleep(0)
         assert await fetch(origin) == (200, b"hello")
         assert server.connections == 2
@@ -239,6 +239,19 @@ async def test_connection_with_unread_data_is_not_reused() -> None:
     async with serving(responding(LENGTH + stale)) as (origin, server):
         assert [await fetch(origin) for _ in range(2)] == [(200, b"hello")] * 2
         assert server.connections == 2
+
+
+@pytest.mark.parametrize("attribute", ["_missing", "_limit"], ids=["removed", "of another type"])
+async def test_no_connection_is_reused_if_the_buffer_of_asyncio_changes(
+    attribute: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_response, "_BUFFER_ATTRIBUTE", attribute)
+    async with serving(responding(LENGTH + LENGTH.replace(b"hello", b"stale"))) as (origin, server):
+        assert [await fetch(origin) for _ in range(2)] == [(200, b"hello")] * 2
+        assert server.connections == 2
+    async with serving(responding(LENGTH[:-1])) as (origin, _):
+        with pytest.raises(HTTPError, match="no response in time|incomplete response"):
+            await fetch(origin, body=0.05)
 
 
 async def test_header_with_a_line_break_is_rejected() -> None:

@@ -21,6 +21,7 @@ from semanode._runtime import _clock, _io_thread, _limits, _log, _process, _retr
 from semanode._runtime._loop import Loop
 from semanode._transport import _http
 from semanode._transport._cluster import Cluster
+from semanode._transport._connections import Connection
 from semanode._transport._response import HTTPError
 
 Warnings = list[tuple[float, str]]
@@ -182,12 +183,12 @@ def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[
 
 @asynccontextmanager
 async def connected(*nodes: FakeNode) -> AsyncIterator[Cluster]:
-    async def connect(origin: _http.Origin, within: float) -> _http._Connection:
+    async def connect(origin: _http.Origin, within: float) -> Connection:
         node = nodes[origin._port - 1]
         await asyncio.sleep(min(within, node.handshake))
         if within < node.handshake:
             raise HTTPError("connection timed out", sent=False)
-        return _http._Connection(*await node.connect())
+        return Connection(*await node.connect())
 
     backend = Cluster(_settings.read([f"127.0.0.1:{port + 1}" for port in range(len(nodes))]))
     with patch.object(_http.Origin, "_connect", connect):

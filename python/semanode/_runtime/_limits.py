@@ -7,6 +7,7 @@ neither delay renewals and releases nor use up the files of the process.
 from __future__ import annotations
 
 import asyncio
+import math
 import sys
 import weakref
 from collections import OrderedDict
@@ -43,14 +44,16 @@ class NewestFirst:
             await turn
         except asyncio.CancelledError:
             self._waiting.pop(turn, None)
-            if not turn.cancelled():
+            if not turn.cancelled():  # the slot arrived together with the cancellation
                 self.release()
             raise
 
     def release(self) -> None:
         while self._waiting:
-            if not (turn := self._waiting.popitem()[0]).done():
-                return turn.set_result(None)
+            turn, _ = self._waiting.popitem()
+            if not turn.done():
+                turn.set_result(None)
+                return
         self._free += 1
 
     __aenter__ = acquire
@@ -69,8 +72,9 @@ class SharedNode:
     renewals: NewestFirst
     """For the tries of renewals that already have an open try."""
     probes: asyncio.Semaphore
-    probe_sent: float = float("-inf")
-    probe_returned: float = float("-inf")
+    """For probes and pings."""
+    probe_sent: float = -math.inf
+    probe_returned: float = -math.inf
     """The times of the latest successful probe."""
 
     def note_probe(self, sent: float, returned: float) -> None:
@@ -82,28 +86,35 @@ class Limits:
     """The shares add up to less than half of the open file limit. They stop growing at a limit of 4,096 files."""
 
     def __init__(self, open_files: int) -> None:
-        def share(of_1024: int) -> int:
-            return max(2, of_1024 * min(open_files, 4096) // 1024)
-
-        self.max_waits = share(192)
+        self._open_files = min(open_files, 4096)
+        self.max_waits = self._share(192)
         self.waits = 0
         """The number of waiters that have a connection of their own."""
-        self.renewals = NewestFirst(share(32))
-        self.releases = asyncio.Semaphore(share(64))
-        self.undos = asyncio.Semaphore(share(16))
-        self.calls = asyncio.Semaphore(share(64))
+        self.renewals = NewestFirst(self._share(32))
+        self.releases = asyncio.Semaphore(self._share(64))
+        self.undos = asyncio.Semaphore(self._share(16))
+        self.calls = asyncio.Semaphore(self._share(64))
         """For all other short requests."""
-        self.polls = asyncio.Semaphore(share(32))
+        self.polls = asyncio.Semaphore(self._share(32))
         """The part of `calls` that waiters without a connection may use."""
-        self.max_direct = share(32)
+
+        # The following kinds of connections have one share together. Idle ones give way first, then overdue ones.
+        self._max_spare = self._share(128)
+        self.max_direct = self._share(32)
         self.direct: weakref.WeakSet[object] = weakref.WeakSet()
-        """The connections that the program's own threads use. They count as idle."""
-        self._max_idle = share(128)
-        self._idle: OrderedDict[Callable[[], None], None] = OrderedDict()
+        """The connections that the program's own threads use."""
+        self._borrowed = 0
+        """The slots of `SharedNode`s that are in use."""
         self._overdue: dict[asyncio.Future[Any], None] = {}
-        self._borrowed, self._share = 0, share
+        self._idle: OrderedDict[Callable[[], None], None] = OrderedDict()
+        """The function that closes each idle connection, oldest first."""
+
         self._nodes: weakref.WeakValueDictionary[str, SharedNode] = weakref.WeakValueDictionary()
-        self._burst_ends = float("-inf")
+        self._burst_ends = -math.inf
+
+    def _share(self, of_1024: int) -> int:
+        """Scale a number of connections from an open file limit of 1,024 to the actual one."""
+        return max(2, of_1024 * self._open_files // 1024)
 
     def note_batch(self, calls: int) -> None:
         if calls >= MIN_BURST:
@@ -115,8 +126,9 @@ class Limits:
 
     def node(self, name: str, count: int) -> SharedNode:
         """Return the state of one of `count` nodes."""
-        new = SharedNode(NewestFirst(self._share(60 // count)), asyncio.Semaphore(self._share(10)))
-        return self._nodes.setdefault(name, new)
+        renewals = NewestFirst(self._share(60 // count))
+        probes = asyncio.Semaphore(self._share(10))
+        return self._nodes.setdefault(name, SharedNode(renewals, probes))
 
     @asynccontextmanager
     async def borrow(self, slots: Slots) -> AsyncIterator[None]:
@@ -140,15 +152,17 @@ class Limits:
         task.add_done_callback(lambda _: self._overdue.pop(task, None))
         self._evict()
 
-    def _evict(self) -> None:
-        room = max(0, self._max_idle - len(self.direct) - self._borrowed)
-        while len(self._overdue) > room:
-            self._overdue.popitem()[0].cancel()  # the newest, because the oldest is closest to its response
-        while len(self._idle) + len(self._overdue) > room:
-            self._idle.popitem(last=False)[0]()
-
     def remove_idle(self, close: Callable[[], None]) -> None:
         self._idle.pop(close, None)
+
+    def _evict(self) -> None:
+        capacity = max(0, self._max_spare - len(self.direct) - self._borrowed)
+        while len(self._overdue) > capacity:
+            newest, _ = self._overdue.popitem()  # the oldest is closest to its response
+            newest.cancel()
+        while len(self._idle) + len(self._overdue) > capacity:
+            close_oldest, _ = self._idle.popitem(last=False)
+            close_oldest()
 
 
 _shared: weakref.WeakValueDictionary[Hashable, Limits] = weakref.WeakValueDictionary()
@@ -159,7 +173,8 @@ def shared(cluster: Hashable) -> Limits:
     key = asyncio.get_running_loop(), cluster
     limits = _shared.get(key)
     if limits is None:
-        limits = _shared[key] = Limits(_open_file_limit())
+        limits = Limits(_open_file_limit())
+        _shared[key] = limits
     return limits
 
 

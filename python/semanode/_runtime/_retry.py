@@ -37,7 +37,8 @@ class Backoff:
         self._limit = FIRST_PAUSE
 
     def next(self) -> float:
-        pause, self._limit = _random.uniform(0, self._limit), min(2 * self._limit, MAX_PAUSE)
+        pause = _random.uniform(0, self._limit)
+        self._limit = min(2 * self._limit, MAX_PAUSE)
         return pause
 
 
@@ -45,18 +46,21 @@ class Budget:
     """Paces the retries of one client. Apart from the constructor, it belongs to one event loop."""
 
     def __init__(self) -> None:
-        self._tokens, self._updated = float(BURST), -math.inf
+        self._tokens = float(BURST)
+        self._updated = -math.inf
         self._waiting: OrderedDict[asyncio.Future[None], None] = OrderedDict()
         self._timer: asyncio.TimerHandle | None = None
 
     async def sleep(self, pause: float, deadline: float, *, urgent: bool = False) -> None:
         """Sleep before a retry, and then wait briefly for the budget. An urgent retry goes before all others."""
         loop = asyncio.get_running_loop()
-        latest = loop.time() + min(jitter(MAX_PAUSE), (deadline - loop.time()) / 2)
+        left = deadline - loop.time()
+        latest = loop.time() + min(jitter(MAX_PAUSE), left / 2)  # then the retry goes ahead without the budget
         await asyncio.sleep(pause)
         turn: asyncio.Future[None] = loop.create_future()
         self._waiting[turn] = None
-        self._waiting.move_to_end(turn, last=not urgent)
+        if urgent:
+            self._waiting.move_to_end(turn, last=False)
         try:
             self._distribute()
             if not turn.done():
@@ -71,10 +75,13 @@ class Budget:
     def _distribute(self, credit: int = 0) -> None:
         loop = asyncio.get_running_loop()
         now = loop.time()
-        self._tokens, self._updated = min(BURST, self._tokens + (now - self._updated) * RATE + credit), now
+        accrued = (now - self._updated) * RATE
+        self._tokens = min(BURST, self._tokens + accrued + credit)
+        self._updated = now
         while self._waiting and self._tokens >= 1:
             self._tokens -= 1
-            self._waiting.popitem(last=False)[0].set_result(None)
+            turn, _ = self._waiting.popitem(last=False)
+            turn.set_result(None)
         if self._timer:
             self._timer.cancel()
         self._timer = loop.call_later(1 / RATE, self._distribute) if self._waiting else None
@@ -84,12 +91,14 @@ class Latency:
     """The slowest recent response of one node. Without it, a busy cluster would get every call several times."""
 
     def __init__(self) -> None:
-        self.peak, self._at = 0.0, -math.inf
+        self.peak = 0.0
+        self._at = -math.inf
 
     def record(self, elapsed: float) -> None:
         now = asyncio.get_running_loop().time()
         if elapsed >= self.peak or now - self._at > PEAK_TIME:
-            self.peak, self._at = elapsed, now
+            self.peak = elapsed
+            self._at = now
 
     def extend(self, limit: float) -> float:
         """Return a time limit, raised if the node has been too slow for it."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 from contextlib import suppress
 
@@ -25,7 +26,7 @@ class Addresses:
         self.known = [] if self._is_name else [host]
         self.lookup: asyncio.Future[None] | None = None
         """The lookup in progress."""
-        self.started = float("-inf")
+        self.started = -math.inf
         """When the last lookup started."""
 
     def refresh(self, max_age: float) -> None:
@@ -33,23 +34,26 @@ class Addresses:
         if not self._is_name or self.lookup:
             return
         loop = asyncio.get_running_loop()
-        if loop.time() - self.started >= max_age:
-            self.started = loop.time()
-            with suppress(RuntimeError):  # no thread can be started, for example while the process exits
-                _native.start_hidden_thread(self._look_up, (loop,))
-                self.lookup = loop.create_future()
+        if loop.time() - self.started < max_age:
+            return
+        self.started = loop.time()
+        with suppress(RuntimeError):  # no thread can be started, for example while the process exits
+            _native.start_hidden_thread(self._look_up, (loop,))
+            self.lookup = loop.create_future()
 
     def _look_up(self, loop: asyncio.AbstractEventLoop) -> None:
         found: list[str] = []
         with suppress(OSError, UnicodeError):
-            found = [str(info[4][0]) for info in _native.getaddrinfo(self._host, None, 0, socket.SOCK_STREAM)]
+            entries = _native.getaddrinfo(self._host, None, 0, socket.SOCK_STREAM)
+            found = [str(socket_address[0]) for *_, socket_address in entries]
         with suppress(RuntimeError):  # the loop is closed
             loop.call_soon_threadsafe(self._finish, found)
 
     def _finish(self, found: list[str]) -> None:
         if found:  # after a failed lookup, the last known addresses stay
             kept = [address for address in self.known if address in found]
-            self.known = list(dict.fromkeys([*kept, *found]))[:MAX_ADDRESSES]
+            in_stable_order = list(dict.fromkeys([*kept, *found]))
+            self.known = in_stable_order[:MAX_ADDRESSES]
         assert self.lookup
         self.lookup.set_result(None)
         self.lookup = None

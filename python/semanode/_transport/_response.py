@@ -8,7 +8,7 @@ import os
 import re
 import ssl
 from collections.abc import Iterator, Mapping
-from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import lru_cache
 
 MAX_HEAD = 64 << 10
@@ -17,6 +17,7 @@ MAX_BODY = 64 << 20
 """The size limit for a body that is read whole. A page of a list with long queues can have several megabytes."""
 REFUSED = os.strerror(errno.ECONNREFUSED).lower()
 """The text of the error for a refused connection."""
+_BUFFER_ATTRIBUTE = "_buffer"
 
 
 class HTTPError(Exception):
@@ -56,8 +57,10 @@ def _parse_head(head: bytes) -> tuple[int, Mapping[str, str], bool, int | None]:
         raise Malformed(f"{line[:40]!r}")
     headers = _read_headers(fields)
     keep_alive = version == "HTTP/1.1" and "close" not in headers.get("connection", "").lower()
-    length = None if "transfer-encoding" in headers else headers.get("content-length")
-    return int(rest[:3]), headers, keep_alive, None if length is None else _read_size(length, 10)
+    length = None
+    if "content-length" in headers and "transfer-encoding" not in headers:
+        length = _read_size(headers["content-length"], 10)
+    return int(rest[:3]), headers, keep_alive, length
 
 
 class Response(Head):
@@ -78,8 +81,9 @@ class Response(Head):
         if self.ended or self._chunked:
             return
         self._left = self.length
-        self.keep_alive &= self._left is not None
-        self.ended = self._left == 0
+        self.ended = self.length == 0
+        if self.length is None:
+            self.keep_alive = False
 
     async def read_some(self, within: float) -> bytes:
         """Return the next piece of the body as soon as it arrives, or b"" at the end."""
@@ -89,50 +93,71 @@ class Response(Head):
 
     async def read(self, within: float) -> bytes:
         """Return the whole body."""
-        pieces, size = [], 0
-        arrived = not self._chunked and self._left is not None and self._left <= buffered(self._reader)
-        limit: AbstractAsyncContextManager[object] = nullcontext()
-        if not arrived:
-            limit = asyncio.timeout(within)
         with as_http_error(begun=True):
-            async with limit:
-                while piece := await self._read_some():
-                    size += len(piece)
-                    if size > MAX_BODY:
-                        raise Malformed(f"the body has more than {MAX_BODY} bytes")
-                    pieces.append(piece)
-        self.body = b"".join(pieces)
+            if self._has_arrived():  # the usual case needs no timer
+                self.body = await self._read_all()
+            else:
+                async with asyncio.timeout(within):
+                    self.body = await self._read_all()
         return self.body
+
+    def _has_arrived(self) -> bool:
+        if self._chunked or self._left is None:
+            return False
+        available = buffered(self._reader)
+        return available is not None and available >= self._left
+
+    async def _read_all(self) -> bytes:
+        pieces = []
+        size = 0
+        while piece := await self._read_some():
+            size += len(piece)
+            if size > MAX_BODY:
+                raise Malformed(f"the body has more than {MAX_BODY} bytes")
+            pieces.append(piece)
+        return b"".join(pieces)
 
     async def _read_some(self) -> bytes:
         if self._chunked and self._left == 0 and not self.ended:
-            self._left = _read_size((await self._read_line()).partition(";")[0], 16)
-            if self._left == 0:
-                while await self._read_line():
-                    pass  # trailers
-                self.ended = True
+            await self._begin_chunk()
         if self.ended:
             return b""
-        piece = await self._reader.read(MAX_HEAD if self._left is None else min(self._left, MAX_HEAD))
         if self._left is None:
+            piece = await self._reader.read(MAX_HEAD)
             self.ended = not piece
             return piece
+        piece = await self._reader.read(min(self._left, MAX_HEAD))
         if not piece:
             raise EOFError
         self._left -= len(piece)
-        if self._left == 0 and not self._chunked:
+        if self._left > 0:
+            return piece
+        if not self._chunked:
             self.ended = True
-        elif self._left == 0 and await self._read_line():
+        elif await self._read_line():
             raise Malformed("a chunk is longer than its declared size")
         return piece
+
+    async def _begin_chunk(self) -> None:
+        size, _, _extensions = (await self._read_line()).partition(";")
+        self._left = _read_size(size, 16)
+        if self._left == 0:
+            while await self._read_line():
+                pass  # trailers
+            self.ended = True
 
     async def _read_line(self) -> str:
         return (await self._reader.readuntil(b"\r\n"))[:-2].decode("latin-1")
 
 
-def buffered(reader: asyncio.StreamReader) -> int:
-    """Return the number of bytes that can be read without waiting."""
-    return len(reader._buffer)  # type: ignore[attr-defined]
+def buffered(reader: asyncio.StreamReader) -> int | None:
+    """Return the number of bytes that can be read without waiting, or None if that is unknown.
+
+    asyncio has no public interface for this. If its private buffer changes, every read gets a timer and no connection
+    is reused, which is slower but safe.
+    """
+    buffer = getattr(reader, _BUFFER_ATTRIBUTE, None)
+    return len(buffer) if isinstance(buffer, bytearray) else None
 
 
 def _read_headers(lines: list[str]) -> dict[str, str]:
@@ -141,13 +166,15 @@ def _read_headers(lines: list[str]) -> dict[str, str]:
         name, colon, value = line.partition(":")
         if not colon:
             raise Malformed(f"invalid header {line[:40]!r}")
-        name, value = name.strip().lower(), value.strip()
+        name = name.strip().lower()
+        value = value.strip()
         headers[name] = f"{headers[name]}, {value}" if name in headers else value
     return headers
 
 
 def _read_size(text: str, base: int) -> int:
-    if not re.fullmatch("[0-9]{1,15}" if base == 10 else "[0-9A-Fa-f]{1,15}", text.strip()):
+    digits = "[0-9]{1,15}" if base == 10 else "[0-9A-Fa-f]{1,15}"
+    if not re.fullmatch(digits, text.strip()):
         raise Malformed(f"invalid length {text[:40]!r}")
     return int(text, base)
 
@@ -166,7 +193,7 @@ def as_http_error(*, begun: bool = False, stale: bool = False) -> Iterator[None]
         raise HTTPError(f"invalid HTTP/1.1 response: {err}", sent=True) from err
 
 
-def describe(err: Exception) -> str:
+def describe(err: BaseException) -> str:
     """Describe a connection error."""
     if isinstance(err, ssl.SSLCertVerificationError):
         return f"invalid certificate: {err.verify_message}"

@@ -18,9 +18,11 @@ class Scout:
     """It runs one search at a time, and belongs to one event loop."""
 
     def __init__(self, nodes: Nodes, limits: Limits) -> None:
-        self._nodes, self._limits = nodes, limits
+        self._nodes = nodes
+        self._limits = limits
         self._search: asyncio.Task[None] | None = None
         self._first_tries: dict[asyncio.Future[Any], Try] = {}
+        """The open tries of a client that has had no response yet."""
 
     def stop(self) -> None:
         if self._search:
@@ -28,58 +30,68 @@ class Scout:
 
     def follow_hint(self, node: Node, name: str, headers: dict[str, str]) -> None:
         """Prefer the leader that a node has named, once that leader has responded to this client."""
+        leader = self._nodes.hinted_by(node)
+        if not leader or _process.is_uwsgi_master():  # no task may outlast a call there
+            return
+        leader.ignore_hints()
+        self.stop()
+        self._first_tries.clear()
+        self._search = asyncio.create_task(self._confirm(leader, name, headers))
 
-        async def confirm(leader: Node) -> None:
-            if await self._ping(leader, name, headers) == "self":
-                self._nodes.prefer(leader)
+    async def _confirm(self, leader: Node, name: str, headers: dict[str, str]) -> None:
+        if await self._ping(leader, name, headers) == "self":
+            self._nodes.prefer(leader)
 
-        if (leader := self._nodes.hinted_by(node)) and not _process.is_uwsgi_master():
-            leader.ignore_hints()
-            self.stop()
-            self._first_tries.clear()
-            self._search = asyncio.create_task(confirm(leader))
-
-    def watch_first(self, task: asyncio.Future[Any], this: Try, name: str, headers: dict[str, str]) -> None:
+    def watch_first(self, task: asyncio.Future[Any], first_try: Try, name: str, headers: dict[str, str]) -> None:
         """Make a try of a new client overdue early if its node is silent while another one responds."""
+        if first_try.node and not self._first_tries:
+            self._search = asyncio.create_task(self._compare(first_try.node, name, headers))
+        self._first_tries[task] = first_try
+        task.add_done_callback(self._forget)
 
-        def forget(_: object) -> None:
-            if self._first_tries.pop(task, None) and not self._first_tries:
-                self.stop()
-
-        if this.node and not self._first_tries:
-            self._search = asyncio.create_task(self._compare(this.node, name, headers))
-        self._first_tries[task] = this
-        task.add_done_callback(forget)
+    def _forget(self, task: asyncio.Future[Any]) -> None:
+        if task not in self._first_tries:  # the search now follows a hint
+            return
+        del self._first_tries[task]
+        if not self._first_tries:
+            self.stop()
 
     async def _compare(self, first: Node, name: str, headers: dict[str, str]) -> None:
+        """Ping the first node, and then the others. Move to one that responds clearly before the first."""
+
         async def challenge(other: Node) -> None:
             began = _clock.monotonic()
-            if await self._ping(other, name, headers) not in (None, "none"):
-                await asyncio.sleep((_clock.monotonic() - began) / 2)  # on a slow link, response times vary more
-                if not own.done() and first.leader is None:
-                    self._nodes.prefer(other)
-                    for each in self._first_tries.values():
-                        if each.node is first:
-                            each.due = _clock.monotonic()
-                            each.wake()
-                    self.stop()
+            if await self._ping(other, name, headers) in (None, "none"):
+                return
+            await asyncio.sleep((_clock.monotonic() - began) / 2)  # on a slow link, response times vary more
+            if not first_ping.done() and first.leader is None:
+                self._move(first, other)
 
         await asyncio.sleep(_timeouts.FIRST_PING_AFTER)
         async with asyncio.TaskGroup() as pings:
-            own = pings.create_task(self._ping(first, name, headers))  # the try may be silent because it waits
+            first_ping = pings.create_task(self._ping(first, name, headers))  # the try may be silent because it waits
             await asyncio.sleep(_timeouts.PING_HEAD_START)
-            if not own.done():
+            if not first_ping.done():
                 for other in self._nodes.in_order(first)[1:]:
                     pings.create_task(challenge(other))
+
+    def _move(self, silent: Node, other: Node) -> None:
+        self._nodes.prefer(other)
+        for each in self._first_tries.values():
+            if each.node is silent:
+                each.due = _clock.monotonic()
+                each.wake()
+        self.stop()
 
     async def _ping(self, node: Node, name: str, headers: dict[str, str]) -> str | None:
         """Return a node's Sema-Leader header, which is empty for an older node, or None if it does not respond."""
         if "Authorization" in headers and not node.confidential:
             return None
-        this, slot = Try(node), self._limits.borrow(node.shared.probes)
+        ping = Try(node)
+        slot = self._limits.borrow(node.shared.probes)
         try:
             with suppress(SemaError):  # a rejection is a response too
-                await this.send(stale_get(name), headers, _timeouts.CALL_TIME, slot)
+                await ping.send(stale_get(name), headers, _timeouts.CALL_TIME, slot)
         except (Failed, UnicodeEncodeError):
             return None
-        return this.leader
+        return ping.leader
