@@ -16,6 +16,7 @@ export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   }
   callbacks.add(callback);
   return () => {
-    if (callbacks.delete(callback) && callbacks.size === 0) signal.removeEventListener("abort", notify);
+    if (!callbacks.delete(callback)) return;
+    if (callbacks.size === 0) signal.removeEventListener("abort", notify);
   };
 }

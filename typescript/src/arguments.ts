@@ -6,10 +6,25 @@ import type { LockOptions, Part } from "./types.js";
 
 const DEFAULT_TTL = 30_000;
 const PART_OPTIONS = ["name", "permits", "weight", "shared"];
-const LOCK_OPTIONS = "owner ttl wait signal permits weight shared atLeast atMost also windDown rejectNested".split(" ");
+const LOCK_OPTIONS = [
+  "owner",
+  "ttl",
+  "wait",
+  "signal",
+  "permits",
+  "weight",
+  "shared",
+  "atLeast",
+  "atMost",
+  "also",
+  "windDown",
+  "rejectNested",
+];
 
 function invalid(argument: string, expected: string, value: unknown): InvalidRequestError {
-  const actual = typeof value === "number" || value === null ? value : typeof value;
+  // Other values may be secret or long, so the message names only their type.
+  const printable = typeof value === "number" || value === null;
+  const actual = printable ? value : typeof value;
   return new InvalidRequestError(`${argument} must be ${expected}, not ${actual}`);
 }
 
@@ -52,8 +67,9 @@ export function time(argument: string, value: Date | undefined): string | undefi
 }
 
 function count(argument: string, value: number | undefined): number | undefined {
+  if (value === undefined) return undefined;
   // Nodes would treat 0 as the default, 1.
-  if (value === undefined || (Number.isInteger(value) && value > 0)) return value;
+  if (Number.isInteger(value) && value > 0) return value;
   throw invalid(argument, "an integer of 1 or more", value);
 }
 
@@ -79,10 +95,17 @@ export function acquireRequest(
   defaultWait: number,
 ): AcquireRequest {
   checkOptions(options, LOCK_OPTIONS);
-  const { owner = defaultOwner, wait = defaultWait, ttl = DEFAULT_TTL, atLeast = 0, atMost, also = [] } = options;
-  const { windDown = 0 } = options;
+  const fields = acquireFields(name, options, defaultOwner);
+  const { wait = defaultWait, ttl = DEFAULT_TTL, atLeast = 0, windDown = 0 } = options;
+  checkWindDown(windDown, ttl);
+  return { fields, ttl: ttl - windDown, wait: waitLimit(wait), lifetime: Math.max(ttl, atLeast), under: "" };
+}
+
+function acquireFields(name: string, options: LockOptions, defaultOwner: string): AcquireFields {
+  const { owner = defaultOwner, ttl = DEFAULT_TTL, atLeast = 0, atMost, also = [] } = options;
   // Nodes would treat 0 as the default TTL, or as no maximum.
-  if (ttl === 0 || atMost === 0) throw invalid(ttl ? "atMost" : "ttl", "more than 0", 0);
+  if (ttl === 0) throw invalid("ttl", "more than 0", 0);
+  if (atMost === 0) throw invalid("atMost", "more than 0", 0);
   if (!Array.isArray(also)) throw invalid("also", "an array", also);
   checkFlag("rejectNested", options.rejectNested);
   const fields = part(name, options) as AcquireFields;
@@ -91,17 +114,21 @@ export function acquireRequest(
   if (atLeast !== 0) fields.atLeast = duration("atLeast", atLeast);
   if (atMost !== undefined) fields.atMost = duration("atMost", atMost);
   if (also.length > 0) fields.also = also.map(furtherPart);
-  if (typeof windDown !== "number" || !(windDown >= 0 && windDown <= ttl / 2)) {
-    throw invalid("windDown", "between 0 and half the TTL", windDown);
-  }
-  return { fields, ttl: ttl - windDown, wait: waitLimit(wait), lifetime: Math.max(ttl, atLeast), under: "" };
+  return fields;
+}
+
+function checkWindDown(windDown: number, ttl: number): void {
+  const valid = typeof windDown === "number" && windDown >= 0 && windDown <= ttl / 2;
+  if (!valid) throw invalid("windDown", "between 0 and half the TTL", windDown);
 }
 
 export function checkWork(work: unknown, extra: unknown): void {
-  if (typeof work !== "function" || (extra && work !== extra)) {
+  const followedByArgument = Boolean(extra) && work !== extra;
+  if (typeof work !== "function" || followedByArgument) {
     throw new InvalidRequestError("withLock takes a name, optional options and a function, in this order");
   }
-  if ((work as { [Symbol.toStringTag]?: string })[Symbol.toStringTag]?.endsWith("GeneratorFunction")) {
+  const kind = (work as { [Symbol.toStringTag]?: string })[Symbol.toStringTag];
+  if (kind?.endsWith("GeneratorFunction")) {
     throw new InvalidRequestError("a generator would run after withLock has released the lock: call lock() inside it");
   }
 }

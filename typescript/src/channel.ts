@@ -8,6 +8,7 @@ import type { Command } from "./protocol.js";
 
 const SIZE = 65_536;
 const POLL_INTERVAL = 10;
+const RESOLVED = Promise.resolve();
 
 // The cells of the header, which precedes the text.
 const END = 0; // the length of the text; the writer raises it, and the reader resets it to 0
@@ -17,7 +18,13 @@ const HEADER_SIZE = 8;
 /** A message to the worker thread: a wake-up, or the memory that replaces a full one. */
 export type Wakeup = SharedArrayBuffer | 0;
 
-function view(memory: SharedArrayBuffer): { header: Int32Array; text: Buffer } {
+interface View {
+  header: Int32Array;
+  /** The commands, each preceded by a comma. */
+  text: Buffer;
+}
+
+function view(memory: SharedArrayBuffer): View {
   return { header: new Int32Array(memory, 0, 2), text: Buffer.from(memory, HEADER_SIZE) };
 }
 
@@ -31,22 +38,34 @@ export class CommandWriter {
   }
 
   write(command: Command): void {
-    const json = `,${JSON.stringify(command)}`;
+    const newMemory = this.#append(`,${JSON.stringify(command)}`);
+    this.#batched++;
+    const beginsBatch = this.#batched === 1;
+    // Fake timers may replace queueMicrotask and nextTick, but not promises.
+    if (beginsBatch) void RESOLVED.then(this.#endBatch);
+    if (beginsBatch || newMemory) {
+      Atomics.store(this.#memory.header, OPEN, 1);
+      this.#wake(newMemory ?? 0);
+    }
+  }
+
+  /** Appends to the text. If the memory is full, it returns the one that replaces it, which the reader must be sent. */
+  #append(json: string): SharedArrayBuffer | undefined {
     const maxBytes = 3 * json.length;
-    let fresh: Wakeup = 0;
+    let newMemory: SharedArrayBuffer | undefined;
     for (;;) {
       const { header, text } = this.#memory;
       const end = Atomics.load(header, END);
       if (end + maxBytes > text.length) {
-        fresh = new SharedArrayBuffer(HEADER_SIZE + Math.max(SIZE, maxBytes));
-        this.#memory = view(fresh);
-      } else if (Atomics.compareExchange(header, END, end, end + text.write(json, end)) === end) break;
+        newMemory = new SharedArrayBuffer(HEADER_SIZE + Math.max(SIZE, maxBytes));
+        this.#memory = view(newMemory);
+        continue;
+      }
+      // The bytes are written before END publishes them. If the reader has reset END meanwhile, they are written again.
+      const written = text.write(json, end);
+      const published = Atomics.compareExchange(header, END, end, end + written) === end;
+      if (published) return newMemory;
     }
-    // Fake timers may replace queueMicrotask and nextTick, but not promises.
-    if (++this.#batched === 1) void Promise.resolve().then(this.#endBatch);
-    else if (!fresh) return;
-    Atomics.store(this.#memory.header, OPEN, 1);
-    this.#wake(fresh);
   }
 
   readonly #endBatch = (): void => {
@@ -59,6 +78,7 @@ export class CommandWriter {
 export class CommandReader {
   readonly #run: (command: Command) => void;
   #memory = view(new SharedArrayBuffer(HEADER_SIZE));
+  /** The position of the first unread command. */
   #start = 0;
   #poll: NodeJS.Timeout | undefined;
 
@@ -77,16 +97,22 @@ export class CommandReader {
 
   #read(): void {
     const { header, text } = this.#memory;
-    if (Atomics.load(header, OPEN)) {
-      this.#poll ??= setTimeout(() => {
-        this.#poll = undefined;
-        this.#read();
-      }, POLL_INTERVAL);
-    }
+    // OPEN is read before END, so that a command that this read misses is followed by a poll or a wake-up.
+    if (Atomics.load(header, OPEN)) this.#schedulePoll();
     const end = Atomics.load(header, END);
     if (end === this.#start) return;
-    const commands: Command[] = JSON.parse(`[${text.toString("utf8", this.#start + 1, end)}]`);
-    this.#start = Atomics.compareExchange(header, END, end, 0) === end ? 0 : end;
+    const json = text.toString("utf8", this.#start + 1, end); // without the first comma
+    const commands: Command[] = JSON.parse(`[${json}]`);
+    // The text can start over only if the writer has appended nothing meanwhile.
+    const reset = Atomics.compareExchange(header, END, end, 0) === end;
+    this.#start = reset ? 0 : end;
     for (const command of commands) this.#run(command);
+  }
+
+  #schedulePoll(): void {
+    this.#poll ??= setTimeout(() => {
+      this.#poll = undefined;
+      this.#read();
+    }, POLL_INTERVAL);
   }
 }

@@ -13,7 +13,8 @@ export class SemaError extends Error {
   /** Returns the error for `JSON.stringify`, with tokens as strings. */
   toJSON(): Record<string, unknown> {
     const fields = Object.assign({ name: this.name, message: this.message }, this);
-    return JSON.parse(JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? String(value) : value)));
+    const json = JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? String(value) : value));
+    return JSON.parse(json);
   }
 
   /** Also matches the errors of another copy of the package, as when a program loads it as ESM and as CommonJS. */
@@ -126,7 +127,8 @@ export function packError(error: unknown): PackedError {
 }
 
 export function unpackError({ name, message, details }: PackedError): SemaError {
-  return new classes[name as keyof typeof classes](message, details);
+  const ErrorClass = classes[name as keyof typeof classes];
+  return new ErrorClass(message, details);
 }
 
 export function messageOf(error: unknown): string {

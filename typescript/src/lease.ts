@@ -50,7 +50,10 @@ export class Lease {
   }
 
   static until(deadline: number): Lease {
-    if (slabUsed === slab.byteLength) [slab, slabUsed] = [new SharedArrayBuffer(SLAB_SIZE), 0];
+    if (slabUsed === slab.byteLength) {
+      slab = new SharedArrayBuffer(SLAB_SIZE);
+      slabUsed = 0;
+    }
     const lease = Lease.at(slab, slabUsed);
     slabUsed += LEASE_SIZE;
     lease.cells[DEADLINE] = toCell(deadline);
@@ -62,7 +65,8 @@ export class Lease {
   }
 
   get maximum(): number {
-    return this.#load(MAXIMUM) || Number.POSITIVE_INFINITY;
+    const maximum = this.#load(MAXIMUM);
+    return maximum === 0 ? Number.POSITIVE_INFINITY : maximum;
   }
 
   /** Whether the cluster no longer has the lock. A release could then only free another grant with the same token. */
@@ -81,6 +85,7 @@ export class Lease {
       const deadline = Atomics.load(this.cells, DEADLINE);
       if (deadline < 0n) return true;
       if (now < deadline) return false;
+      // The exchange fails if the worker thread has just extended the lease, so the next round reads the result.
       Atomics.compareExchange(this.cells, DEADLINE, deadline, -deadline);
     }
   }
@@ -88,8 +93,12 @@ export class Lease {
   /** Returns the first reason why the holder must stop, if there is one. */
   loss(now = leaseTime()): Loss | undefined {
     const ended = this.ended(now);
-    const revoked = this.#load(REVOKED);
-    if (this.maximum <= Math.min(now, this.deadline, revoked || now)) {
+    const revokedAt = this.#load(REVOKED);
+    const revoked = revokedAt !== 0;
+    // The maximum is the reason only if it has passed before a lapse or a revocation.
+    let reliedUntil = Math.min(now, this.deadline);
+    if (revoked) reliedUntil = Math.min(reliedUntil, revokedAt);
+    if (this.maximum <= reliedUntil) {
       Atomics.store(this.cells, MAXIMUM, LONG_AGO);
       return "maximum";
     }
@@ -103,23 +112,32 @@ export class Lease {
 
   extend(deadline: number): void {
     const old = Atomics.load(this.cells, DEADLINE);
-    if (deadline > old && !this.ended(leaseTime()))
-      Atomics.compareExchange(this.cells, DEADLINE, old, toCell(deadline));
+    if (deadline <= old) return;
+    if (this.ended(leaseTime())) return;
+    // The exchange fails if the holder's thread has seen the lease end since `old` was read.
+    Atomics.compareExchange(this.cells, DEADLINE, old, toCell(deadline));
   }
 
   /** Records a cutoff from a response that has just arrived. An unknown reason counts as a revocation. */
   cutOff(reason: CutoffReason, renewableFor: number): void {
     const now = leaseTime();
     if (this.loss(now)) return;
-    if (reason !== "maximum") Atomics.store(this.cells, REVOKED, toCell(now));
-    else if (renewableFor === 0) Atomics.store(this.cells, MAXIMUM, LONG_AGO);
-    else Atomics.store(this.cells, MAXIMUM, toCell(Math.min(this.maximum, now + renewableFor)));
+    if (reason !== "maximum") {
+      Atomics.store(this.cells, REVOKED, toCell(now));
+    } else if (renewableFor === 0) {
+      Atomics.store(this.cells, MAXIMUM, LONG_AGO);
+    } else {
+      const maximum = Math.min(this.maximum, now + renewableFor);
+      Atomics.store(this.cells, MAXIMUM, toCell(maximum));
+    }
   }
 
   /** Records that the cluster has ended the lock. */
   end(): void {
+    // GONE is written first, so that a thread that sees the lease end also sees why.
     Atomics.compareExchange(this.cells, GONE, 0n, ENDED);
-    Atomics.store(this.cells, DEADLINE, -toCell(Math.min(this.deadline, leaseTime())));
+    const endedAt = Math.min(this.deadline, leaseTime());
+    Atomics.store(this.cells, DEADLINE, -toCell(endedAt));
   }
 
   /** Records that the token belongs to another grant. */
@@ -147,7 +165,8 @@ const descriptions: Record<Loss, string> = {
 };
 
 export function lossError(lockName: string, loss: Loss, detail?: string): LockLostError {
-  const message = `lock ${JSON.stringify(lockName)} ${descriptions[loss]}${detail ? `: ${detail}` : ""}`;
+  let message = `lock ${JSON.stringify(lockName)} ${descriptions[loss]}`;
+  if (detail) message += `: ${detail}`;
   if (loss === "maximum" || loss === "revoked") return new LockRevokedError(message, { lockName, reason: loss });
   return new LockLostError(message, { lockName });
 }

@@ -54,7 +54,10 @@ export class HeldLock implements Lock {
   #released: Promise<void> | undefined;
 
   constructor(grant: Grant, fields: AcquireFields, send: SendRelease) {
-    ({ name: this.name, slots: this.slots, fence: this.fence } = grant.parts[0]);
+    const first = grant.parts[0];
+    this.name = first.name;
+    this.slots = first.slots;
+    this.fence = first.fence;
     this.token = grant.token;
     this.parts = grant.parts;
     this.#fields = fields;
@@ -90,7 +93,8 @@ export class HeldLock implements Lock {
 
   async [Symbol.asyncDispose](): Promise<void> {
     // The caller of an earlier release has already received its error.
-    await (this.#released?.catch(() => {}) ?? this.end());
+    if (this.#released) await this.#released.catch(() => {});
+    else await this.end();
   }
 
   /** Is like `release`, but the caller must handle the result. */
@@ -98,18 +102,23 @@ export class HeldLock implements Lock {
     const now = recentLeaseTime();
     const lost = this.loss(undefined, now); // its listeners may release the lock
     if (this.#released) return this.#released;
-    const [began, deadline] = [monotonic(), this.#lease.deadline];
+    const began = monotonic();
+    const { deadline } = this.#lease;
+
+    // The lock counts as released before its signal aborts, and the signal aborts before the release is sent.
     let settle!: (error?: unknown) => void;
     this.#released = new Promise((resolve, reject) => {
-      settle = (error) => (error ? reject(error) : resolve());
+      settle = (error) => {
+        if (error) reject(error);
+        else resolve();
+      };
     });
     if (!lost) this.#abort();
     // A lease usually ends in an outage, in which the release would keep the caller waiting in vain.
-    else if (this.#lease.ended(now)) settle(lost);
+    if (lost && this.#lease.ended(now)) settle(lost);
+
     const finish = (intact: boolean) => {
-      if (!intact) this.lose(lossError(this.name, this.#lease.replaced ? "replaced" : "gone"));
-      // `now` may have missed a suspension, and an unconfirmed release also counts as intact.
-      else if (recentLeaseTime() - (monotonic() - began) >= deadline) this.lose(lossError(this.name, "lapsed"));
+      this.#noteRelease(intact, began, deadline);
       settle(this.#error);
     };
     try {
@@ -121,10 +130,23 @@ export class HeldLock implements Lock {
     return this.#released;
   }
 
-  /** Returns the error if the lock is lost, after consulting the lease. */
+  /** Records a loss that only the release has shown. The release began at the monotonic time `began`. */
+  #noteRelease(intact: boolean, began: number, deadline: number): void {
+    if (!intact) {
+      this.lose(lossError(this.name, this.#lease.replaced ? "replaced" : "gone"));
+      return;
+    }
+    // The check before the release may have missed a suspension, and an unconfirmed release also counts as intact.
+    const beganInLeaseTime = recentLeaseTime() - (monotonic() - began);
+    if (beganInLeaseTime >= deadline) this.lose(lossError(this.name, "lapsed"));
+  }
+
+  /** Returns the error if the lock is lost, after consulting the lease. `detail` explains a lapse. */
   loss(detail?: string, now?: number): LockLostError | undefined {
-    const loss = this.held && this.#lease.loss(now);
-    if (loss) this.lose(lossError(this.name, loss, loss === "lapsed" ? detail : undefined));
+    if (!this.held) return this.#error;
+    const loss = this.#lease.loss(now);
+    if (loss === "lapsed") this.lose(lossError(this.name, loss, detail));
+    else if (loss) this.lose(lossError(this.name, loss));
     return this.#error;
   }
 

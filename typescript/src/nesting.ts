@@ -27,7 +27,9 @@ export function enclosing(): Enclosing[] {
 }
 
 export function runUnder<T>(entry: Enclosing, work: (lock: HeldLock) => T): T {
-  return storage.run([...enclosing().filter(({ finished }) => !finished), entry], work, entry.lock);
+  const entries = enclosing().filter(({ finished }) => !finished);
+  entries.push(entry);
+  return storage.run(entries, work, entry.lock);
 }
 
 /** Returns the Sema-Under header. If the locks exceed its limits, the innermost are kept. */
@@ -47,7 +49,9 @@ export function checkNested(outer: Enclosing[], fields: AcquireFields, reject: b
   for (const part of partsOf(fields)) {
     const sameName = (entry: Enclosing) => partsOf(entry.fields).filter(({ name }) => name === part.name);
     const holder = outer.findLast((entry) => sameName(entry).length > 0);
-    if (!holder || fit([part, ...outer.flatMap(sameName)])) continue;
+    if (!holder) continue;
+    const heldParts = outer.flatMap(sameName);
+    if (fit([part, ...heldParts])) continue;
     const message =
       `lock ${JSON.stringify(part.name)} is requested inside a withLock call that holds it: ` +
       "locks are not reentrant, so pass the held lock to the inner code";

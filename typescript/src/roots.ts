@@ -7,7 +7,8 @@ const store = tls as { getCACertificates?(): string[]; setDefaultCACertificates?
 
 /** Returns the CAs that this thread trusts, including those of --use-system-ca and tls.setDefaultCACertificates. */
 export function defaultRoots(): readonly string[] | undefined {
-  return store.setDefaultCACertificates && store.getCACertificates?.();
+  if (!store.setDefaultCACertificates) return undefined;
+  return store.getCACertificates?.();
 }
 
 export function adoptRoots(roots: readonly string[]): void {

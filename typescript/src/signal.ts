@@ -29,6 +29,8 @@ Object.setPrototypeOf(prototype, nativePrototype);
 /** Returns a controller whose signal calls `refresh` before it reports its state. */
 export function liveController(refresh: () => void): AbortController {
   const controller = new Controller();
-  Object.setPrototypeOf(controller.signal, prototype)[REFRESH] = refresh;
+  const signal: LiveSignal = controller.signal;
+  Object.setPrototypeOf(signal, prototype);
+  signal[REFRESH] = refresh;
   return controller;
 }

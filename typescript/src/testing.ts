@@ -1,5 +1,5 @@
 // A real one-node cluster for testing code that takes locks.
-import { spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { Client, type ClientOptions } from "./index.js";
@@ -56,7 +56,8 @@ const portAttempts = 5;
  */
 export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const { binary = process.env.SEMANODE || "semanode", flags = [], timeout = 30_000 } = options;
-  if (!(timeout > 0 && timeout < 2 ** 31)) throw new RangeError(`timeout must be 1 to 2^31-1 ms, not ${timeout}`);
+  const validTimeout = timeout > 0 && timeout < 2 ** 31;
+  if (!validTimeout) throw new RangeError(`timeout must be 1 to 2^31-1 ms, not ${timeout}`);
   for (let attempt = 1; ; attempt++) {
     const raft = await freeAddress();
     const addresses = ["--grpc-addr", "127.0.0.1:0", "--raft-addr", raft, "--peers", `test=${raft}`];
@@ -70,8 +71,10 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
       );
     }
     // Another process can take the Raft port before the node listens on it.
-    if (attempt === portAttempts || !/address already in use|Only one usage/.test(started.log)) {
-      throw new Error(`cannot start ${binary}: ${started.log.trim() || "it exited without a message"}`);
+    const portTaken = /address already in use|Only one usage/.test(started.log);
+    if (!portTaken || attempt === portAttempts) {
+      const reason = started.log.trim() || "it exited without a message";
+      throw new Error(`cannot start ${binary}: ${reason}`);
     }
   }
 }
@@ -105,7 +108,6 @@ async function launch(timeout: number, command: string[]): Promise<TestNode | { 
     detached: true, // survives a signal to the test's process group
     windowsHide: true,
   });
-  const handles = [child, child.stdin as Socket, child.stdout as Socket, child.stderr as Socket];
   const closed = once(child, "close");
   let log = "";
   child.stderr.setEncoding("utf8").on("data", (text) => {
@@ -121,6 +123,12 @@ async function launch(timeout: number, command: string[]): Promise<TestNode | { 
   });
   const address = await Promise.race([ready, closed]);
   if (typeof address !== "string") return { log };
+  return testNode(child, address, closed);
+}
+
+/** Returns the handle of a node that is ready. `closed` resolves when its supervisor has exited. */
+function testNode(child: ChildProcessWithoutNullStreams, address: string, closed: Promise<unknown>): TestNode {
+  const handles = [child, child.stdin as Socket, child.stdout as Socket, child.stderr as Socket];
   for (const handle of handles) handle.unref();
 
   const clients: Client[] = [];
@@ -134,7 +142,10 @@ async function launch(timeout: number, command: string[]): Promise<TestNode | { 
       await closed;
     }
   }
-  const stopOnce = () => (stopping ??= stop());
+  function stopOnce(): Promise<void> {
+    stopping ??= stop();
+    return stopping;
+  }
   return {
     endpoints: [address],
     client(options) {

@@ -16,11 +16,13 @@ export type Receiver = (outcome: Outcome, value: unknown) => void;
 interface Thread {
   readonly worker: Worker;
   readonly commands: CommandWriter;
+  /** The settings of the latest operation, which later operations need not repeat. */
   settings?: string;
   /** The memory of the leases in the following grants. */
   slab?: SharedArrayBuffer;
   /** A cleanup is running in the background. */
   busy?: boolean;
+  /** The thread keeps the process alive. */
   referenced: boolean;
   /** The ID of the idle command, if no operation has followed it. */
   idle: number;
@@ -79,25 +81,37 @@ export function drop(id: number): void {
   updateLifetime();
 }
 
+/** Keeps the process alive while the thread has work, and offers the thread to exit once it has no client either. */
 function updateLifetime(): void {
   if (!current) return;
   const needed = receivers.size > 0 || current.busy === true;
-  if (needed !== current.referenced) current.worker[needed ? "ref" : "unref"]();
-  current.referenced = needed;
-  if (needed || clients > 0 || current.idle) return;
-  current.idle = newId();
-  current.commands.write({ idle: current.idle });
+  setReferenced(current, needed);
+  const unused = !needed && clients === 0;
+  if (unused && !current.idle) {
+    current.idle = newId();
+    current.commands.write({ idle: current.idle });
+  }
 }
 
-function spawn(): Thread {
+function setReferenced(thread: Thread, referenced: boolean): void {
+  if (referenced === thread.referenced) return;
+  if (referenced) thread.worker.ref();
+  else thread.worker.unref();
+  thread.referenced = referenced;
+}
+
+function startWorker(): Worker {
   // The program's loaders and preloads could fail in this thread, or install fake timers and HTTP mocks in it.
   const { NODE_OPTIONS: _, ...env } = process.env;
-  let worker: Worker;
   try {
-    worker = new Worker(workerSource, { eval: true, execArgv: [], env, name: "semanode" });
+    return new Worker(workerSource, { eval: true, execArgv: [], env, name: "semanode" });
   } catch (cause) {
     throw new UnavailableError(`cannot start the client's worker thread: ${messageOf(cause)}`, { cause });
   }
+}
+
+function spawn(): Thread {
+  const worker = startWorker();
   const commands = new CommandWriter((message) => worker.postMessage(message));
   if (roots) commands.write({ roots });
   const thread: Thread = { worker, commands, referenced: true, idle: 0 };
@@ -114,24 +128,41 @@ function spawn(): Thread {
     if (current !== thread) return;
     current = undefined;
     const error = packError(new OutcomeUnknownError(`the client's worker thread has exited: ${failure}`));
-    for (const id of [...receivers.keys()]) dispatch(thread, ["failed", error, id]);
+    for (const id of [...receivers.keys()]) deliver(thread, "failed", error, id);
   });
   return thread;
 }
 
 function dispatch(thread: Thread, message: Message): void {
-  if (message[0] === "warning") process.emitWarning(message[1], "SemaWarning");
-  else if (message[0] === "busy") thread.busy = message[1];
-  else if (message[0] === "slab") thread.slab = message[1];
-  else if (message[0] === "idle") {
-    if (message[1] !== thread.idle || clients > 0) return;
-    thread.commands.write({ exit: true });
-    current = undefined;
-  } else {
-    const [outcome, value, id] = message;
-    const receive = receivers.get(id);
-    if (outcome === "granted") (value as Grant).slab = thread.slab as SharedArrayBuffer;
-    else if (outcome !== "cutoff") receivers.delete(id);
-    receive?.(outcome, value);
+  switch (message[0]) {
+    case "warning":
+      process.emitWarning(message[1], "SemaWarning");
+      break;
+    case "busy":
+      thread.busy = message[1];
+      break;
+    case "slab":
+      thread.slab = message[1];
+      break;
+    case "idle":
+      exitIfStillIdle(thread, message[1]);
+      break;
+    default:
+      deliver(thread, ...message);
   }
+}
+
+function exitIfStillIdle(thread: Thread, idleId: number): void {
+  if (idleId !== thread.idle || clients > 0) return;
+  thread.commands.write({ exit: true });
+  current = undefined;
+}
+
+/** Passes a reply to the receiver of its operation, unless that was dropped. */
+function deliver(thread: Thread, outcome: Outcome, value: unknown, id: number): void {
+  const receive = receivers.get(id);
+  const isLast = outcome === "done" || outcome === "failed";
+  if (isLast) receivers.delete(id);
+  if (outcome === "granted") (value as Grant).slab = thread.slab as SharedArrayBuffer;
+  receive?.(outcome, value);
 }

@@ -43,7 +43,8 @@ export async function advancePostgres(client: PgDriver, names: string[], token: 
     const { rowCount } = await run(client, ADVANCE, [name, String(token)]);
     if (rowCount === 1) continue;
     const { rows } = await run(client, READ_TOKEN, [name]);
-    throw staleToken(name, token, BigInt(String(rows[0]?.[0])));
+    const storedToken = BigInt(String(rows[0]?.[0]));
+    throw staleToken(name, token, storedToken);
   }
 }
 
