@@ -36,22 +36,34 @@ func (s *scene) substitute(times int) *httpproxy.Substitution {
 
 // foreignGrant: a client does not take another request's grant for the result of a try, a wait or a burst of tries.
 func foreignGrant(s *scene) {
-	c := s.newClient()
 	blocker := s.rival(job).awaitAcquired()
+	s.foreignGrantForRefusal()
 
-	substitution := s.substitute(twice)
-	c.acquire(job, options{tryOnce: true}).leave().awaitOutcome(protocol.Busy)
-	s.requireSubstituted(substitution)
-
+	c := s.open(s.driver, s.cluster.Endpoints())
 	waiter := c.acquire(job, options{}).awaitQueued()
 	s.sleep(time.Second) // so that the grant ends a long wait, which may have heartbeats
-	substitution = s.substitute(twice)
+	substitution := s.substitute(twice)
 	blocker.release()
 	s.requireHolder(waiter.awaitAcquired())
 	s.requireSubstituted(substitution)
 	waiter.release()
 
 	s.foreignGrantsInBurst(c)
+}
+
+// foreignGrantForRefusal tries to acquire a lock that is held. It repeats that until a result on the stream was replaced,
+// if the client must use the stream. A driver that implements a try by canceling a wait gets no result to replace.
+func (s *scene) foreignGrantForRefusal() {
+	s.eventually(func(context.Context) error {
+		c := s.newClient()
+		substitution := s.substitute(twice)
+		c.acquire(job, options{tryOnce: true}).leave().awaitOutcome(protocol.Busy)
+		s.substitute(0)
+		if s.config.RequireHTTP2 && substitution.Hits(httpproxy.GRPC) == 0 {
+			return errors.New("the client has not used its stream")
+		}
+		return nil
+	})
 }
 
 // foreignGrantsInBurst repeats a burst until the results of a batch were replaced, if the client sends batches.
