@@ -20,6 +20,7 @@ from semanode._runtime import _clock
 from semanode._runtime._alarms import Alarms
 from semanode._runtime._limits import Limits, Slots
 from semanode._runtime._timeouts import CALL_TIME, MAX_TRY_TIME
+from semanode._transport._batch_support import MAX_BATCH_BYTES
 from semanode._transport._call import Call, Failed, Mismatch, read_response, verify
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError, Response
@@ -43,6 +44,11 @@ class Lane(NamedTuple):
     node: Node
     slots: Slots
     headers: tuple[tuple[str, str], ...]
+
+    @property
+    def has_repeated_renewals(self) -> bool:
+        """Whether the lane is for the tries of renewals that already have an open try."""
+        return self.slots is self.node.shared.renewals
 
 
 class Item(asyncio.Future[Any]):
@@ -117,6 +123,8 @@ class Batcher:
         item.this = this
         item.call = call
         self._enqueue(lane, item)
+        if call.renewal and lane.has_repeated_renewals:
+            self._start_trial_if_due(lane, this.began, call.renewal.switch_time)
         return item
 
     async def wait(self, item: Item, limit: float) -> None:
@@ -159,6 +167,7 @@ class Batcher:
         node = lane.node
         async with AsyncExitStack() as stack:
             slot = await self._take_slot(lane, stack)
+            max_bytes = node.batches.max_bytes()
             may_batch = len(queue.items) >= node.batches.min_calls() and node.accepts_batches()
             is_control = may_batch and node.batches.needs_control()
             max_calls = MAX_CALLS if may_batch and not is_control else 1
@@ -171,15 +180,17 @@ class Batcher:
 
             with request.ending_all_tries():
                 if len(request.items) > 1:
-                    await self._send_batch(lane, request)
+                    node.batches.batches_begun += 1
+                    await self._send_batch(lane, request, max_bytes)
                 else:
+                    batches_before = node.batches.batches_begun
                     await _send_single(lane, request)
                     if is_control:
-                        node.batches.control_succeeded()
+                        node.batches.control_succeeded(batches_before)
 
     async def _take_slot(self, lane: Lane, stack: AsyncExitStack) -> ExitStack | None:
         """Take a share of the connections until `stack` is closed. Return a way to free it earlier, if there is one."""
-        if lane.slots is lane.node.shared.renewals:
+        if lane.has_repeated_renewals:
             await stack.enter_async_context(self._limits.borrow(lane.slots))
             return None
         await lane.slots.acquire()
@@ -187,10 +198,34 @@ class Batcher:
         slot.callback(lane.slots.release)
         return slot
 
-    async def _send_batch(self, lane: Lane, request: _Group) -> None:
+    def _start_trial_if_due(self, lane: Lane, now: float, interval: float) -> None:
+        """Send a batch during a pause if single requests do not keep up with the renewals. Its success ends the pause.
+
+        The trial costs nothing if a proxy really drops it. It takes only tries that have become overdue in the queue,
+        so each of them has a successor, and its connection counts as idle.
+        """
+        node = lane.node
+        if node.leader == "" or not node.batches.begin_trial(now, interval):  # an older node has no batches
+            return
+        queue = self._queues[lane]
+        overdue = [item for item in queue.items if item.this.due <= now]
+        if not overdue:
+            return
+        trial = _Group()
+        for item in overdue[-MAX_CALLS:]:
+            queue.withdraw(item)
+            trial.add(item)
+        trial.task = asyncio.create_task(self._send_trial(lane, trial))
+        self._limits.add_overdue(trial.task)
+
+    async def _send_trial(self, lane: Lane, trial: _Group) -> None:
+        with trial.ending_all_tries():
+            await self._send_batch(lane, trial, MAX_BATCH_BYTES)
+
+    async def _send_batch(self, lane: Lane, request: _Group, max_bytes: int) -> None:
         node = lane.node
         began = _clock.monotonic()
-        batch = _Batch()
+        batch = _Batch(max_bytes)
 
         def body() -> bytes:
             self._fill(batch, lane, request)
@@ -217,18 +252,17 @@ class Batcher:
 
     def _fill(self, batch: _Batch, lane: Lane, request: _Group) -> None:
         """Add the open tries of a request to its batch, and queue those again that exceed the size limit."""
-        max_bytes = lane.node.batches.max_bytes()
         for item in list(request.items):
             try:
                 part = ITEM_FORMATS[item.call.path] % item.call.body(0)
             except Exception as error:  # an invalid argument must not fail the other calls
                 item.fail(error)
                 continue
-            if batch.items and batch.size + len(part) > max_bytes:
-                self._requeue(lane, item)
-            else:
+            if batch.has_space_for(part):
                 item.this.mark_sent(item.call)
                 batch.add(item, part)
+            else:
+                self._requeue(lane, item)
 
     def _requeue(self, lane: Lane, item: Item) -> None:
         del item.group.items[item]
@@ -268,11 +302,15 @@ class Batcher:
 class _Batch:
     """The body of a request to /v1/batch."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_bytes: int) -> None:
+        self._max_bytes = max_bytes
         self.items: list[Item] = []
         """The tries in the order of the results. One that is cancelled after it was sent keeps its position."""
         self.size = 0
         self._parts: list[bytes] = []
+
+    def has_space_for(self, part: bytes) -> bool:
+        return not self.items or self.size + len(part) <= self._max_bytes
 
     def add(self, item: Item, part: bytes) -> None:
         self.items.append(item)

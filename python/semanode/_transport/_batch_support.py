@@ -11,17 +11,26 @@ MAX_BATCH_BYTES = 255 << 10
 
 
 class BatchSupport:
-    """Tracks which batches reach a node. A proxy may reject the route, limit its size, or drop its requests."""
+    """Tracks which batches reach a node. A proxy may reject the route, limit its size, or drop its requests.
+
+    After such a failure, batches are off or smaller for a long pause. But a short fault behind a load balancer looks
+    the same, and a process with many locks cannot renew them one by one. Renewals that run out of connections therefore
+    send trial batches during the pause, until a second rejection has confirmed the first.
+    """
 
     def __init__(self) -> None:
         self.suspect = False
         """A batch has failed in a way that an outage would explain too."""
         self._control_is_latest = False
-        """No batch has followed the latest control."""
+        self.batches_begun = 0
+        """A control compares this before and after its request."""
         self._max_bytes = 0
         """The size limit during the pause. Zero turns batches off."""
         self._pause_ends = -math.inf
         self._next_pause = _timeouts.MIN_BATCH_PAUSE
+        self._rejections = 0
+        """The number of consecutive pauses that began with a rejection of the route."""
+        self._last_trial = -math.inf
 
     def max_bytes(self) -> int:
         """Return the size limit of the next batch, which is zero while batches are off."""
@@ -41,19 +50,35 @@ class BatchSupport:
         self._control_is_latest = self.suspect and not self._control_is_latest
         return self._control_is_latest
 
-    def control_succeeded(self) -> None:
-        if self.suspect and not self._control_is_latest:
-            self.reject()
+    def control_succeeded(self, batches_before: int) -> None:
+        """Turn batches off if one was sent after the control, and none has succeeded."""
+        if self.suspect and self.batches_begun > batches_before:
+            self._pause(0)
+
+    def begin_trial(self, now: float, interval: float) -> bool:
+        """Report whether batches are off on a guess, and the last trial was at least `interval` ago. If so, count one."""
+        is_guess = self.max_bytes() == 0 and self._rejections < 2
+        if not is_guess or now < self._last_trial + interval:
+            return False
+        self._last_trial = now
+        return True
 
     def accept(self) -> None:
         """Record that a batch has succeeded. That ends a pause, but does not disprove a size limit."""
         self.suspect = False
+        self._rejections = 0
         if self._max_bytes == 0:
             self._pause_ends = -math.inf
             self._next_pause = _timeouts.MIN_BATCH_PAUSE
 
     def reject(self, max_bytes: int = 0) -> None:
-        """Limit the size of batches for a time that doubles with each rejection."""
+        """Record that a node or proxy has rejected a batch: for its size, or with 0 for its route."""
+        if max_bytes == 0 and self.max_bytes() > 0:
+            self._rejections += 1
+        self._pause(max_bytes)
+
+    def _pause(self, max_bytes: int) -> None:
+        """Limit the size of batches for a time that doubles with each failure."""
         if max_bytes >= self.max_bytes():  # a concurrent batch has already had the same result
             return
         self._max_bytes = max_bytes
