@@ -19,7 +19,7 @@ import (
 
 const (
 	probeName = "probe"
-	// minStall is the delay of a ping from which the driver counts as stalled.
+	// minStall is the delay of a ping from which the driver counts as stalled, and from which a direct read is slow.
 	minStall = 100 * time.Millisecond
 	// minFailover is the duration of a direct read from which the cluster may have been without a leader. It is the
 	// election timeout minus the time between two reads.
@@ -70,6 +70,10 @@ func startMeter(ctx context.Context, cluster *nodes.Cluster, subjects []*subject
 		m.update(func() {
 			if !p.OK || p.Length() > minFailover {
 				m.measured.Failovers = append(m.measured.Failovers, p.Span)
+			}
+			m.measured.Reads++
+			if p.Length() > minStall {
+				m.measured.SlowReads++
 			}
 			if p.OK {
 				m.lastRead = p.To

@@ -224,7 +224,7 @@ func (s *subject) record(f finding) {
 
 // judge counts the cases, and returns the violations of the contract.
 func (s *subject) judge(m judge.Measurements, r *results) error {
-	r.addStalls(m)
+	r.addLoad(m)
 	errs := []error{context.Cause(s.ctx)}
 	if err := s.checkHistory(); err != nil {
 		errs = append(errs, fmt.Errorf("%s: %w", safety.Name, err))

@@ -60,10 +60,10 @@ func (r *results) count(p judge.Property, judged bool) {
 	r.tally.Count(p, judged)
 }
 
-func (r *results) addStalls(m judge.Measurements) {
+func (r *results) addLoad(m judge.Measurements) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tally.AddStalls(m)
+	r.tally.AddLoad(m)
 }
 
 func (r *results) fail(report string) {

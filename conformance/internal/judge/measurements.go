@@ -92,6 +92,8 @@ type Measurements struct {
 	Failovers []Span
 	// Stalls are the periods in which the driver or the suite, and thus the proxies, did not run. They do not overlap.
 	Stalls []Span
+	// SlowReads counts those of the suite's direct Reads that were slow, although no delay applies to them.
+	Reads, SlowReads int
 	// Balanced are the client's connections through a load balancer. Unlike a client that has the addresses of all nodes,
 	// it cannot keep them away from a node that has failed.
 	Balanced []Connection

@@ -20,6 +20,7 @@ type Tally struct {
 	quotas        []quota
 	// stalled is the part of measured in which the driver or the suite did not run.
 	stalled, measured time.Duration
+	slowReads, reads  int
 }
 
 // quota is the number of cases of a property that must be judged.
@@ -40,14 +41,16 @@ func (t *Tally) Count(p Property, judged bool) {
 	}
 }
 
-// AddStalls records the load during one seed, which [Tally.Check] reports as a possible cause.
-func (t *Tally) AddStalls(m Measurements) {
+// AddLoad records the load during one seed, which [Tally.Check] reports as a possible cause.
+func (t *Tally) AddLoad(m Measurements) {
 	var end time.Duration
 	for _, n := range m.Nodes {
 		for _, p := range n.Probes {
 			end = max(end, p.To)
 		}
 	}
+	t.reads += m.Reads
+	t.slowReads += m.SlowReads
 	t.measured += end
 	t.stalled += m.stalled(Span{0, end})
 }
@@ -93,12 +96,15 @@ func (t *Tally) Check() error {
 
 // likelyCause distinguishes a busy machine from a client or a schedule that does not produce the cases.
 func (t *Tally) likelyCause() error {
-	const busyPercent = 2
-	stalls := fmt.Sprintf("the driver or the suite was stalled for %.0f s of %.0f s", t.stalled.Seconds(), t.measured.Seconds())
-	if t.stalled*100 > t.measured*busyPercent {
-		return fmt.Errorf("the machine was too busy: %s; lower -parallel-seeds, or use an idle machine", stalls)
+	const busyPercent = 3
+	load := fmt.Sprintf("the driver or the suite was stalled for %.0f s of %.0f s, and %d of %d direct reads were slow",
+		t.stalled.Seconds(), t.measured.Seconds(), t.slowReads, t.reads)
+	stalledOften := t.stalled*100 > t.measured*busyPercent
+	slowOften := t.slowReads*100 > t.reads*busyPercent
+	if stalledOften || slowOften {
+		return fmt.Errorf("the machine was too busy: %s; lower -parallel-seeds, or use an idle machine", load)
 	}
-	return fmt.Errorf("load is an unlikely cause: %s; run with -v -explain to see the measurements", stalls)
+	return fmt.Errorf("load is an unlikely cause: %s; run with -v -explain to see the measurements", load)
 }
 
 // Seeds is a range of consecutive seeds.

@@ -87,13 +87,20 @@ func TestQuotasApplyToEachProperty(t *testing.T) {
 }
 
 func TestShortfallNamesTheLikelyCause(t *testing.T) {
-	for want, stalled := range map[string]Span{
-		"too busy: the driver or the suite was stalled for 9 s of 60 s":       span(20, 29),
-		"unlikely cause: the driver or the suite was stalled for 1 s of 60 s": span(20, 21),
+	slowReads := func(count int) condition {
+		return func(m *Measurements) {
+			m.Reads = 300
+			m.SlowReads = count
+		}
+	}
+	for want, m := range map[string]Measurements{
+		"too busy: the driver or the suite was stalled for 9 s of 60 s, and 0 of":       measure(stall(span(20, 29))),
+		"too busy: the driver or the suite was stalled for 0 s of 60 s, and 30 of 300":  measure(slowReads(30)),
+		"unlikely cause: the driver or the suite was stalled for 1 s of 60 s, and 3 of": measure(stall(span(20, 21)), slowReads(3)),
 	} {
 		var tally Tally
 		tally.Count(common, false)
-		tally.AddStalls(measure(stall(stalled)))
+		tally.AddLoad(m)
 		tally.require(25, nil)
 		requireShortfall(t, &tally, want)
 	}
