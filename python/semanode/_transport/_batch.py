@@ -21,9 +21,10 @@ from semanode._runtime._alarms import Alarms
 from semanode._runtime._limits import Limits, Slots
 from semanode._runtime._timeouts import CALL_TIME, MAX_TRY_TIME
 from semanode._transport._batch_support import MAX_BATCH_BYTES
-from semanode._transport._call import Call, Failed, Mismatch, read_response, verify
+from semanode._transport._call import Call, Failed, Mismatch
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError, Response
+from semanode._transport._results import is_result, read_response
 from semanode._transport._tries import Try
 
 MAX_CALLS = 256
@@ -356,11 +357,9 @@ def _verify_all(items: list[Item], results: list[Result]) -> None:
 
     The other results may be misplaced too, and an error or a grant with the same name would not show that.
     """
-    try:
-        for item, (status, body, _) in zip(items, results, strict=False):  # a rejected batch has no results
-            verify(item.call, status, body)
-    except Mismatch as error:
-        raise HTTPError(str(error), sent=True) from error
+    for item, (status, body, _) in zip(items, results, strict=False):  # a rejected batch has no results
+        if is_result(status, body) and not item.call.matches(body):
+            raise HTTPError(str(Mismatch()), sent=True)
 
 
 def _deliver(items: list[Item], results: list[Result]) -> None:

@@ -21,9 +21,10 @@ from semanode._runtime import _clock, _green, _io_thread, _native, _process
 from semanode._runtime._limits import Limits
 from semanode._runtime._timeouts import DIRECT_PAUSE, DIRECT_TRY_TIME, ROUTE_LIFETIME, UNSUPPORTED_PAUSE
 from semanode._transport._blocking import BlockingConnection
-from semanode._transport._call import Call, Failed, headers_with, read_response
+from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
 from semanode._transport._response import HTTPError, Malformed
+from semanode._transport._results import read_response
 from semanode._transport._scout import Scout
 
 T = TypeVar("T")

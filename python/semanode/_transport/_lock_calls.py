@@ -56,7 +56,10 @@ class AcquireCall(Call[Outcome]):
             return not blocking_name or blocking_name in request.names
         if request.owner and not _echoes(result, "owner", request.owner):
             return False
-        return _echoes(result, "name", request.name) and _other_names(result) == request.names[1:]
+        is_multi_lock = request.terms.also or "also" in result
+        if is_multi_lock and _other_names(result) != request.names[1:]:
+            return False
+        return _echoes(result, "name", request.name)
 
 
 class TokenCall(Call[T]):
@@ -103,9 +106,7 @@ def _echoes(result: dict[str, Any], key: str, sent: str) -> bool:
 
 
 def _other_names(grant: dict[str, Any]) -> tuple[object, ...]:
-    """Return the names of a multi-lock after the first. A malformed list has none."""
-    if "also" not in grant:
-        return ()
+    """Return the names of a multi-lock after the first. A missing or malformed list has none."""
     try:
         return tuple(part["name"] for part in grant["also"])
     except (KeyError, TypeError):

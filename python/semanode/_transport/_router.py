@@ -11,8 +11,9 @@ from semanode._errors import InvalidRequest, Unauthenticated
 from semanode._runtime import _clock, _limits, _log, _timeouts
 from semanode._runtime._retry import Backoff, Budget
 from semanode._settings import Settings
-from semanode._transport._call import HTTP1_REQUIRED, Call, Failed, headers_with
+from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
+from semanode._transport._results import HTTP1_REQUIRED
 
 HeaderItems = tuple[tuple[str, str], ...]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -35,8 +35,9 @@ class View:
         """Report whether the ID refers to the same member in both views."""
         if node_id not in self.members or node_id not in other.members:
             return False
-        names = self.members[node_id], other.members[node_id]
-        return not all(names) or names[0] == names[1]
+        ours = self.members[node_id]
+        theirs = other.members[node_id]
+        return not ours or not theirs or ours == theirs
 
     def same_members(self, other: View) -> bool:
         return all(self.same_member(other, node_id) for node_id in [*self.members, *other.members])
@@ -62,24 +63,46 @@ def to_view(of: dict[str, Any]) -> View:
 
 def combine(views: Mapping[str, View], failures: Mapping[str, str]) -> ClusterStatus:
     """Return the best view, completed from other views of the same cluster. Both mappings are by endpoint."""
+    best = max(views.values(), key=lambda view: _rank(view, views.values()))
+    same_cluster = [view for view in views.values() if view.status.cluster_id == best.status.cluster_id]
+    running = _running_nodes(best, same_cluster)
 
-    def rank(view: View) -> tuple[int, ...]:
-        endpoints = sum(other.status.cluster_id == view.status.cluster_id != "" for other in views.values())
-        term = view.status.leader.term if view.status.leader else 0
-        return endpoints, term, len(view.reached), sum(bool(node.version) for node in view.reached)
-
-    best = max(views.values(), key=rank)
-    same = [view for view in (*views.values(), best) if view.status.cluster_id == best.status.cluster_id]
-    joined = [view for view in same if view is best or not view.has_not_joined]
-    running = {node.id: node for view in joined for node in view.reached if view.same_member(best, node.id)}
     warnings = [f"cannot query {endpoint} ({why})" for endpoint, why in failures.items() if endpoint not in views]
     for endpoint, view in views.items():
-        who = f"{view.reached[0].id if len(view.reached) == 1 else 'the node'} at {endpoint}"  # it reaches itself
-        warnings += [f"{who} {text}" for text in _disagreements(view, best, running)]
+        for text in _disagreements(view, best, running):
+            warnings.append(f"{_name_of_source(view)} at {endpoint} {text}")
+    warnings += best.status.warnings
+    for view in same_cluster:
+        # A node's own warnings start with its ID. The best view lacks those of the nodes that it cannot reach.
+        warnings += [text for text in view.status.warnings if text.partition(": ")[0] in running]
+
     nodes = tuple(running.get(node.id, node) for node in best.status.nodes)
-    # A node's own warnings start with its ID. The best view lacks those of the nodes that it cannot reach.
-    own = [text for view in same for text in view.status.warnings if text.partition(": ")[0] in running]
-    return replace(best.status, nodes=nodes, warnings=tuple(dict.fromkeys([*warnings, *best.status.warnings, *own])))
+    return replace(best.status, nodes=nodes, warnings=tuple(dict.fromkeys(warnings)))
+
+
+def _rank(view: View, views: Iterable[View]) -> tuple[int, int, int, int]:
+    """Prefer the cluster with the most endpoints, then the latest leader, then the most complete view."""
+    status = view.status
+    same_cluster = [other for other in views if status.cluster_id and other.status.cluster_id == status.cluster_id]
+    term = status.leader.term if status.leader else 0
+    with_version = [node for node in view.reached if node.version]
+    return len(same_cluster), term, len(view.reached), len(with_version)
+
+
+def _running_nodes(best: View, same_cluster: list[View]) -> dict[str, NodeStatus]:
+    """Return the members of the best view that any member has reached, by ID."""
+    joined = [view for view in same_cluster if not view.has_not_joined]
+    running = {}
+    for view in [*joined, best]:  # the best view is last, so that its reports take precedence
+        for node in view.reached:
+            if view.same_member(best, node.id):
+                running[node.id] = node
+    return running
+
+
+def _name_of_source(view: View) -> str:
+    """Name the node that has reported a view. It always reaches itself."""
+    return view.reached[0].id if len(view.reached) == 1 else "the node"
 
 
 def _disagreements(view: View, best: View, running: Mapping[str, NodeStatus]) -> list[str]:

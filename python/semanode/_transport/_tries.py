@@ -10,9 +10,10 @@ from typing import Any, Generic, TypeVar
 from semanode._errors import LimitReached, NotHeld, SemaError
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
-from semanode._transport._call import Call, Failed, Mismatch, decode, read_result
+from semanode._transport._call import Call, Failed, Mismatch
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError, Response
+from semanode._transport._results import decode, read_result
 
 T = TypeVar("T")
 

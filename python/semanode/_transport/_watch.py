@@ -10,9 +10,11 @@ from semanode._errors import InvalidRequest, LimitReached, SemaError
 from semanode._model import Change
 from semanode._runtime import _clock, _timeouts
 from semanode._runtime._retry import jitter
-from semanode._transport._call import Call, Failed, read_events, read_response
+from semanode._transport._call import Call, Failed
+from semanode._transport._events import read_events
 from semanode._transport._nodes import Node
 from semanode._transport._response import HTTPError
+from semanode._transport._results import read_response
 from semanode._transport._router import Rotation, Router, sole_try_time
 
 

@@ -1,12 +1,11 @@
-"""Converts between the model and the JSON of docs/http.md. A missing or invalid field is a ValueError."""
+"""Converts between the model and the JSON of docs/http.md. `read_result` handles the errors of invalid responses."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from datetime import datetime, timedelta
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from semanode._backend import Outcome, Under
@@ -32,23 +31,13 @@ from semanode._model import (
     Waiter,
 )
 
-T = TypeVar("T")
-
-MAX_UNDER, MAX_UNDER_BYTES = 32, 4096
+MAX_UNDER = 32
+MAX_UNDER_BYTES = 4096
+"""The limits of the Sema-Under header."""
 
 _TERMS_FIELDS = frozenset(("permits", "weight", "shared", "atLeast", "atMost", "also"))
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
-
-
-def read(response: object, convert: Callable[[dict[str, Any]], T]) -> T:
-    """Convert a response. A ValueError means that it is not from a node of a known version."""
-    if not isinstance(response, dict):
-        raise ValueError("not a JSON object")
-    try:
-        return convert(response)
-    except (KeyError, TypeError, AttributeError, OverflowError) as err:
-        raise ValueError(f"unexpected response: {err!r}") from err
 
 
 def duration(of: timedelta) -> str:
@@ -56,7 +45,9 @@ def duration(of: timedelta) -> str:
     if not of.microseconds:
         return f"{of.days * 86400 + of.seconds}s"
     microseconds = of // timedelta(microseconds=1)
-    return f"{microseconds}us" if microseconds % 1000 else f"{microseconds // 1000}ms"
+    if microseconds % 1000:
+        return f"{microseconds}us"
+    return f"{microseconds // 1000}ms"
 
 
 @lru_cache(maxsize=64)
@@ -102,8 +93,8 @@ def _to_terms(of: dict[str, Any]) -> Terms:
         return EXCLUSIVE
     return Terms(
         *_to_mode(of),
-        at_least=to_duration(of["atLeast"]) if "atLeast" in of else timedelta(),
-        at_most=to_duration(of["atMost"]) if "atMost" in of else timedelta(),
+        at_least=to_duration(of.get("atLeast", "0s")),
+        at_most=to_duration(of.get("atMost", "0s")),
         also=tuple(Part(part["name"], *_to_mode(part)) for part in of.get("also", ())),
     )
 
@@ -125,10 +116,12 @@ def _time(text: str | None) -> datetime | None:
 
 def to_hold(of: dict[str, Any], name: str = "") -> Hold:
     """Read a lock. The token of another client's lock is called holderToken."""
+    token = of["token"] if "token" in of else of["holderToken"]
+    also = tuple(map(_to_held_part, of["also"])) if "also" in of else ()
     return Hold(
         name=name or of["name"],
         owner=of.get("owner", ""),
-        token=int(of["token"] if "token" in of else of["holderToken"]),
+        token=int(token),
         timeout=to_duration(of.get("timeout", "0s")),
         expires_at=_time(of.get("expiresAt")),
         created_at=_time(of.get("createdAt")),
@@ -139,52 +132,59 @@ def to_hold(of: dict[str, Any], name: str = "") -> Hold:
         expired=of.get("expired", False),
         finished=of.get("finished", False),
         cutoff=_to_cutoff(of.get("cutoff")),
-        also=tuple(
-            HeldPart(part["name"], *_to_mode(part), tuple(part.get("slots", ())), part.get("fence", ""))
-            for part in of.get("also", ())
-        ),
+        also=also,
     )
+
+
+def _to_held_part(of: dict[str, Any]) -> HeldPart:
+    return HeldPart(of["name"], *_to_mode(of), slots=tuple(of.get("slots", ())), fence=of.get("fence", ""))
 
 
 def to_own_hold(of: dict[str, Any]) -> Hold:
     """Read a grant to the caller, the only response that has a "token"."""
-    if Status(of["status"]) is not Status.ACQUIRED or int(of["token"]) <= 0:
+    hold = to_hold(of)
+    if of["status"] != "ACQUIRED" or "token" not in of or hold.token <= 0:
         raise ValueError("the response is not a grant")
-    return to_hold(of)
+    return hold
 
 
 def to_outcome(of: dict[str, Any]) -> Outcome:
     """Read the response to an acquire."""
-    status = Status(of["status"])
-    if status is Status.ACQUIRED:
-        return Outcome(status, to_own_hold(of))
-    holder = None
-    if of.get("holder"):
-        holder = Hold(
-            name=of["name"],
-            owner=of["holder"],
-            token=int(of.get("holderToken", 0)),
-            timeout=to_duration(of.get("holderTimeout", "0s")),
-            expires_at=_time(of.get("holderExpiresAt")),
-            created_at=_time(of.get("holderCreatedAt")),
-            updated_at=_time(of.get("holderUpdatedAt")),
-            waiting_for=of.get("waitingFor", ""),
-        )
+    if of["status"] == "ACQUIRED":
+        return Outcome(Status.ACQUIRED, to_own_hold(of))
+    holder = _to_holder(of) if of.get("holder") else None
     deadlock = _to_deadlock(of["deadlock"]) if of.get("deadlock") else None
-    return Outcome(status, holder, of.get("waiting", 0), deadlock=deadlock)
+    return Outcome(Status(of["status"]), holder, of.get("waiting", 0), deadlock=deadlock)
+
+
+def _to_holder(refusal: dict[str, Any]) -> Hold:
+    return Hold(
+        name=refusal["name"],
+        owner=refusal["holder"],
+        token=int(refusal.get("holderToken", 0)),
+        timeout=to_duration(refusal.get("holderTimeout", "0s")),
+        expires_at=_time(refusal.get("holderExpiresAt")),
+        created_at=_time(refusal.get("holderCreatedAt")),
+        updated_at=_time(refusal.get("holderUpdatedAt")),
+        waiting_for=refusal.get("waitingFor", ""),
+    )
 
 
 def from_under(under: Under) -> str:
     """Format the Sema-Under header. If the locks exceed its limits, the innermost are kept."""
     entries = [f"{token}:{quote(name, safe='')}" for name, token in under[-MAX_UNDER:]]
-    while len(header := ",".join(entries)) > MAX_UNDER_BYTES:
+    while len(",".join(entries)) > MAX_UNDER_BYTES:
         del entries[0]
-    return header
+    return ",".join(entries)
 
 
 def _to_deadlock(of: dict[str, Any]) -> Deadlock:
-    waiters = (DeadlockWaiter(w.get("owner", ""), tuple(w.get("holds") or ()), w["waitingFor"]) for w in of["waiters"])
-    return Deadlock(datetime.fromisoformat(of["since"]), tuple(waiters))
+    return Deadlock(datetime.fromisoformat(of["since"]), tuple(map(_to_deadlock_waiter, of["waiters"])))
+
+
+def _to_deadlock_waiter(of: dict[str, Any]) -> DeadlockWaiter:
+    holds = of.get("holds") or ()
+    return DeadlockWaiter(of.get("owner", ""), tuple(holds), of["waitingFor"])
 
 
 def to_deadlocks(of: dict[str, Any]) -> tuple[Deadlock, ...]:
@@ -195,75 +195,74 @@ def to_deadlocks(of: dict[str, Any]) -> tuple[Deadlock, ...]:
 def to_semaphore(of: dict[str, Any]) -> Semaphore:
     """Read the holders and the queue of a name."""
     name = of["name"]
-    line = tuple(
-        Waiter(w["position"], w["owner"], datetime.fromisoformat(w["since"]), w.get("names", 1))
-        for w in of.get("line", ())
-    )
     return Semaphore(
         name=name,
-        holders=tuple(to_hold(h, name) for h in of["holders"]),
+        holders=tuple(to_hold(holder, name) for holder in of["holders"]),
         holding=of["holding"],
-        line=line,
+        line=tuple(map(_to_waiter, of.get("line", ()))),
         waiting=of["waiting"],
         permits_in_use=of.get("permitsInUse", 0),
         permit_limit=of.get("permitLimit", 0),
         free=of.get("free"),
         expires_in=to_duration(of["expiresIn"]) if "expiresIn" in of else None,
-        reservations=tuple(
-            Reservation(r["owner"], datetime.fromisoformat(r["since"]), r["waitingFor"], _to_terms(r))
-            for r in of.get("reservations", ())
-        ),
+        reservations=tuple(map(_to_reservation, of.get("reservations", ()))),
         reserved=of.get("reserved", 0),
         deadlocks=tuple(map(_to_deadlock, of.get("deadlocks", ()))),
     )
 
 
+def _to_waiter(of: dict[str, Any]) -> Waiter:
+    return Waiter(of["position"], of["owner"], datetime.fromisoformat(of["since"]), of.get("names", 1))
+
+
+def _to_reservation(of: dict[str, Any]) -> Reservation:
+    return Reservation(of["owner"], datetime.fromisoformat(of["since"]), of["waitingFor"], _to_terms(of))
+
+
 def to_page(of: dict[str, Any]) -> tuple[list[Semaphore], str]:
     """Read a page of a list and the start of the next page."""
-    return [to_semaphore(s) for s in of["semaphores"]], of.get("next", "")
+    return list(map(to_semaphore, of["semaphores"])), of.get("next", "")
 
 
 def to_change(of: dict[str, Any]) -> Change:
     """Read an event of a watch."""
     return Change(
         restart=of.get("restart", False),
-        semaphores=tuple(to_semaphore(s) for s in of.get("semaphores", ())),
-        ended=tuple(
-            EndedHold(
-                e["name"], e["owner"], int(e["holderToken"]), e.get("forced", False), datetime.fromisoformat(e["at"])
-            )
-            for e in of.get("ended", ())
-        ),
+        semaphores=tuple(map(to_semaphore, of.get("semaphores", ()))),
+        ended=tuple(map(_to_ended_hold, of.get("ended", ()))),
         synced=of.get("synced", False),
     )
+
+
+def _to_ended_hold(of: dict[str, Any]) -> EndedHold:
+    at = datetime.fromisoformat(of["at"])
+    return EndedHold(of["name"], of["owner"], int(of["holderToken"]), of.get("forced", False), at)
 
 
 def from_query(query: Query) -> dict[str, object]:
     """Return the parameters of a history query, without those that are not set."""
     fields = {
         "prefix": query.prefix,
-        "exact": query.exact and "true",
-        "since": query.since and query.since.isoformat(),
-        "until": query.until and query.until.isoformat(),
+        "exact": "true" if query.exact else None,
+        "since": query.since.isoformat() if query.since else None,
+        "until": query.until.isoformat() if query.until else None,
         "token": query.token,
         "owner": query.owner,
-        "stale": query.stale and "true",
+        "stale": "true" if query.stale else None,
     }
     return {key: value for key, value in fields.items() if value}
 
 
 def to_history(of: dict[str, Any]) -> History:
     """Read a page of the history."""
-    records, summaries = tuple(map(_to_record, of["records"])), tuple(map(_to_summary, of.get("summaries", ())))
+    records = tuple(map(_to_record, of["records"]))
+    summaries = tuple(map(_to_summary, of.get("summaries", ())))
     return History(records, summaries, of.get("next", ""), **_to_coverage(of["coverage"]))
 
 
 def to_ranking(of: dict[str, Any]) -> Ranking:
     """Read a ranking."""
-    names = tuple(
-        Usage(*_to_usage(usage), failed_waits=usage.get("failedWaits", 0), waiting=usage.get("waiting", 0))
-        for usage in of["names"]
-    )
+    names = tuple(map(_to_usage, of["names"]))
     return Ranking(names, of.get("approximate", False), **_to_coverage(of["coverage"]))
 
 
@@ -274,21 +273,34 @@ def _to_record(of: dict[str, Any]) -> HistoryRecord:
         owner=of.get("owner", ""),
         granted_at=datetime.fromisoformat(of["grantedAt"]),
         duration=to_duration(of["duration"]),
-        end=next((cause for cause in EndCause if cause == of["end"]), EndCause.UNKNOWN),
+        end=_to_end_cause(of["end"]),
         waited=to_duration(of["waited"]) if "waited" in of else None,
         identity=of.get("identity", ""),
         blocked_until=_time(of.get("blockedUntil")),
     )
 
 
-def _to_usage(of: dict[str, Any]) -> tuple[str, bool, int, int, timedelta, timedelta]:
-    waited, held = to_duration(of["waited"]), to_duration(of["held"])
+def _to_end_cause(text: str) -> EndCause:
+    try:
+        return EndCause(text)
+    except ValueError:  # from a later version
+        return EndCause.UNKNOWN
+
+
+def _to_usage(of: dict[str, Any]) -> Usage:
+    return Usage(*_to_totals(of), failed_waits=of.get("failedWaits", 0), waiting=of.get("waiting", 0))
+
+
+def _to_totals(of: dict[str, Any]) -> tuple[str, bool, int, int, timedelta, timedelta]:
+    """Read the fields that a `Usage` and a `HistorySummary` have in common."""
+    waited = to_duration(of["waited"])
+    held = to_duration(of["held"])
     return of["name"], of.get("prefix", False), int(of["locks"]), int(of["expired"]), waited, held
 
 
 def _to_summary(of: dict[str, Any]) -> HistorySummary:
     return HistorySummary(
-        *_to_usage(of),
+        *_to_totals(of),
         since=datetime.fromisoformat(of["from"]),
         until=datetime.fromisoformat(of["to"]),
         first_token=int(of["firstToken"]),
