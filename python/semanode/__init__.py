@@ -9,6 +9,28 @@
 Every operation works in both threads and coroutines.
 """
 
+# The package has six layers, and each imports only from those below it. `with client.lock("report")` passes them so:
+#
+#   API          _client.py   `Client.lock` checks the arguments and returns a `Lock`. Nothing is sent yet.
+#       |        _lock.py     `__enter__` creates an `Entry` with a `Lease`, and waits until that is acquired.
+#       |                     `__exit__` releases the lease, and raises `LockLost` if it did not last.
+#       v
+#   _blocks      The `Entry` records which thread or task runs the block. `PendingAcquire` finds the locks that this
+#       |        caller already holds, in order to detect deadlocks. After a loss, this layer notifies the block.
+#       v
+#   _leases      The `Lease` waits in the queue, renews the lock until the block ends, and releases it. This happens on
+#       |        the I/O thread, so a block that computes or blocks cannot delay a renewal.
+#       v
+#   _transport   `Cluster` turns each acquire, renewal and release into an HTTP call. `Failover` repeats the call at
+#   or _fake     other nodes until it has a result, and `LongWait` leaves a node that has frozen during a wait. The two
+#       |        layers above see only the interface `Backend`, which `_fake` implements in memory.
+#       v
+#   Values       _backend.py, _model.py, _errors.py, _settings.py and the like: what the layers pass to each other.
+#       v
+#   _runtime     The I/O thread, the promises through which callers wait for it, clocks, timeouts and limits.
+#
+# Pickles contain the names of the modules in this directory, so those cannot move.
+
 from semanode import fence
 from semanode._blocks._loss import LossEvent
 from semanode._client import Client

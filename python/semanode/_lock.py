@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import socket
 import sys
 import weakref
 from collections.abc import Awaitable, Callable, Sequence
@@ -341,7 +339,7 @@ class Lock:
             return Entry(self, outer.lease, caller, frame, outer.siblings)
 
         given = options.request
-        owner = given.owner or f"{socket.gethostname()}:{os.getpid()}"
+        owner = given.owner or session.default_owner
         request = Request(given.name, owner, given.ttl, given.terms, wind_down=options.wind_down)
         members = options.one_of or ()
         lease = PendingAcquire(session, request, wait, members, self._send).new_lease(caller, blocking=blocking)

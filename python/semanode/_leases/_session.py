@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
+import socket
 from collections.abc import Awaitable
 
 from semanode._attempts import Attempts
@@ -31,6 +33,7 @@ class Session:
     def __init__(self, backend: Backend, fast_path: FastPath | None = None) -> None:
         self.backend = backend
         self.fast_path = fast_path
+        self.default_owner = f"{socket.gethostname()}:{os.getpid()}"
         self.attempts = Attempts()
         self.first_tries = asyncio.Semaphore(MAX_FIRST_TRIES)
         """Bounds the tries that precede a wait in the cluster's queue."""
