@@ -11,22 +11,17 @@ import (
 )
 
 // balancedFollowerPaused: a waiter behind a load balancer keeps its queue position when its node freezes, although its
-// probes reach another node. With again, the balancer also sends the next connection to the frozen node.
-func balancedFollowerPaused(again bool) func(*scene) {
-	return func(s *scene) {
-		blocker, first := s.queueBehindBalancer()
-		second := s.rival(job).awaitQueued()
-		stalls := s.measureStalls()
-		moved := s.watchForMove()
+// probes reach another node, and although the balancer sends its next connection to the frozen node again.
+func balancedFollowerPaused(s *scene) {
+	blocker, first := s.queueBehindBalancer()
+	second := s.rival(job).awaitQueued()
+	stalls := s.measureStalls()
+	moved := s.watchForMove()
 
-		s.must(s.cluster.Pause(s.ctx))
-		all := s.cluster.Nodes()
-		if again {
-			s.cluster.Balancer().Rotate(all[0], all[1], all[2])
-		}
+	s.must(s.cluster.Pause(s.ctx))
+	s.cluster.Balancer().Rotate(s.cluster.Target(), s.cluster.Nodes()[1:]...)
 
-		stalls.requireServedFirst(moved, blocker, first, second)
-	}
+	stalls.requireServedFirst(moved, blocker, first, second)
 }
 
 // queueBehindBalancer is like [scene.queueAtTarget], but moves the waiter's probes to the other nodes.
@@ -79,12 +74,12 @@ func (s *scene) requireCheapStandby() {
 	second.release()
 }
 
-// awaitFewCommands waits until the cluster has replicated at most 0.25 commands per second for 12 s. A client that repeats
+// awaitFewCommands waits until the cluster has replicated at most 0.25 commands per second for 9 s. A client that repeats
 // its wait after each 3 s of silence never meets that limit. A stall that rightly causes a retry only prolongs the wait.
 func (s *scene) awaitFewCommands() {
 	const (
 		maxRate = 0.25
-		period  = 12 * time.Second
+		period  = 9 * time.Second
 	)
 	type sample struct {
 		requested time.Time

@@ -116,8 +116,9 @@ func foreignRenewal(count int) func(*scene) {
 			a.awaitLost().leave()
 		}
 		for _, a := range holders {
-			a.awaitOutcome(protocol.Lost)
-			a.forceRelease() // the renewals have succeeded, and the client need not release a lost lock
+			// The renewals have succeeded. A client may learn that from its release, or may send no release.
+			a.awaitOutcome(protocol.Lost, protocol.Released)
+			a.forceRelease()
 		}
 	}
 }

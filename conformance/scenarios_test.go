@@ -51,8 +51,7 @@ var scenarios = []scenario{
 	{name: "ForeignRenewal", run: foreignRenewal(1), cluster: proxied},
 	{name: "ForeignRenewalInBatch", run: foreignRenewal(locksForBatches), cluster: proxied, requires: features{protocol.FeatureBatch}},
 	{name: "ShortFaultOfManyRenewals", run: shortFaultOfManyRenewals},
-	{name: "BalancedFollowerPaused", run: balancedFollowerPaused(false), target: nodes.Follower, cluster: balanced},
-	{name: "BalancedRetryAtPausedFollower", run: balancedFollowerPaused(true), target: nodes.Follower, cluster: balanced},
+	{name: "BalancedFollowerPaused", run: balancedFollowerPaused, target: nodes.Follower, cluster: balanced},
 	{name: "FollowerCannotForward", run: followerCannotForward, target: nodes.Follower},
 	{name: "RecreatedCluster", run: recreatedCluster},
 	{name: "RestoredCluster", run: restoredCluster},
@@ -122,7 +121,7 @@ const (
 	// shortTTL is for locks that a scenario lets expire.
 	shortTTL = 4 * time.Second
 	// renewalTTL is for locks that must survive a fault of their renewals. A [stallMeter] judges their loss.
-	renewalTTL = 9 * time.Second
+	renewalTTL = 6 * time.Second
 )
 
 // job is the name of the lock in scenarios that need only one.

@@ -87,6 +87,7 @@ func (m *stallMeter) requireRenewed(holders ...*acquisition) {
 
 // releaseKept releases locks, and requires that none of their holders reports a loss.
 func (m *stallMeter) releaseKept(holders ...*acquisition) {
+	m.requireKept(holders...)
 	for _, a := range holders {
 		a.leave()
 	}
