@@ -5,7 +5,7 @@ import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { resolve } from "node:path";
 import { InvalidRequestError, messageOf } from "./errors.js";
-import { decodePem, secureContext } from "./tls.js";
+import { decodePem, type Pem, secureContext } from "./tls.js";
 import type { ClientOptions } from "./types.js";
 
 export interface Endpoint {
@@ -29,39 +29,64 @@ export interface Settings {
 
 const DEFAULT_PORT = 7362;
 const URL_PORTS: Record<string, number> = { http: 80, https: 443 };
+const SCHEME_USES_TLS: Record<string, boolean> = {
+  http: false,
+  https: true,
+  grpc: false,
+  grpcs: true,
+  tcp: false,
+  tls: true,
+};
+const LOOPBACK = /^(localhost\.?|127(\.\d+){3}|::1)$/i;
 const ADDRESS =
   /^(?:(https?|grpcs?|tcp|tls|dns):\/{2,3})?(\[[^\]]+\]|[^\s/:?#[\]"'=,;*\\]*)(?::(\d+))?(\/[\w.~%+/-]*)?$/i;
 
 export function readSettings(options: ClientOptions): Settings {
+  const addresses = readAddresses(options);
+  const { ca, cert, key } = readTls(options, addresses);
+  const tlsByDefault = Boolean(ca || cert);
+  const settings: Settings = {
+    endpoints: addresses.map((address) => parseEndpoint(address, tlsByDefault)),
+    ca,
+    cert,
+    key,
+    serverName: options.serverName || variable("TLS_SERVER_NAME"),
+    ...readToken(options),
+  };
+  checkCredentials(settings);
+  return settings;
+}
+
+function readAddresses(options: ClientOptions): string[] {
   const given = options.endpoints ?? variable("ENDPOINTS") ?? "127.0.0.1";
   const addresses = typeof given === "string" ? given.split(/[\s,]+/).filter(Boolean) : given;
   if (!Array.isArray(addresses) || addresses.length === 0) {
     throw new InvalidRequestError("endpoints must contain the address of at least one node");
   }
+  return [...new Set<string>(addresses)];
+}
+
+function readTls(options: ClientOptions, addresses: string[]): Pem {
   const plaintext = addresses.every((address) => !parseEndpoint(address, true).tls);
-  const fallback = (name: string) => (options.endpoints && plaintext ? undefined : variable(name));
+  const ignoresVariables = options.endpoints && plaintext;
+  const fallback = (name: string) => (ignoresVariables ? undefined : variable(name));
   const ca = pemOrPath(options.ca || fallback("TLS_CA"));
   const cert = pemOrPath(options.cert || fallback("TLS_CERT"));
   const key = pemOrPath(options.key || fallback("TLS_KEY"));
-  if (plaintext && (ca || cert || key)) {
+  const hasFiles = ca || cert || key;
+  if (plaintext && hasFiles) {
     throw new InvalidRequestError("ca, cert and key have no effect because no endpoint uses TLS: use https://");
   }
   if (key && !cert) throw new InvalidRequestError("key was given without its certificate: pass cert as well");
+  return { ca, cert, key: key ?? cert };
+}
 
+function readToken(options: ClientOptions): Pick<Settings, "token" | "tokenFile"> {
   const explicit = options.token || options.tokenFile;
   const tokenFile = explicit ? options.tokenFile : variable("TOKEN_FILE");
+  if (tokenFile) return { token: undefined, tokenFile: absolute(tokenFile) };
   const token = explicit ? options.token : variable("AUTH_TOKEN");
-  const settings: Settings = {
-    endpoints: [...new Set(addresses)].map((address) => parseEndpoint(address, Boolean(ca || cert))),
-    ca,
-    cert,
-    key: key ?? cert,
-    serverName: options.serverName || variable("TLS_SERVER_NAME"),
-    token: token && !tokenFile ? checkToken(token) : undefined,
-    tokenFile: tokenFile ? absolute(tokenFile) : undefined,
-  };
-  checkCredentials(settings);
-  return settings;
+  return { token: token ? checkToken(token) : undefined, tokenFile: undefined };
 }
 
 /** Parses [SCHEME://]HOST[:PORT][/PATH]. An empty host means this machine. */
@@ -70,22 +95,34 @@ function parseEndpoint(address: unknown, tlsByDefault: boolean): Endpoint {
   if (text.includes("@")) {
     throw new InvalidRequestError("an endpoint contains @: remove the user name and password, which nodes do not use");
   }
-  const [match, given = "", name = "", digits, path = ""] = ADDRESS.exec(isIP(text) === 6 ? `[${text}]` : text) ?? [];
+  const bracketed = isIP(text) === 6 ? `[${text}]` : text;
+  const [match, given = "", name = "", digits, path = ""] = ADDRESS.exec(bracketed) ?? [];
   const scheme = given.toLowerCase();
-  const host = name.replace(/^\[|\]$/g, "");
   const port = digits ? Number(digits) : (URL_PORTS[scheme] ?? DEFAULT_PORT);
-  const validHost = name.startsWith("[") ? isIP(host) : !/^\d+$/.test(host) && (host || digits);
-  if (typeof address !== "string" || !match || !validHost || port < 1 || port > 65535) {
+  const validHost = name === "" ? digits !== undefined : isValidHost(name);
+  const validPort = port >= 1 && port <= 65535;
+  if (typeof address !== "string" || !match || !validHost || !validPort) {
     throw new InvalidRequestError(`invalid endpoint "${text}": use HOST, HOST:PORT or https://HOST:PORT/PATH`);
   }
-  const tls = scheme === "" || scheme === "dns" ? tlsByDefault : ["https", "grpcs", "tls"].includes(scheme);
-  return { host: host || "127.0.0.1", port, tls, path: path.replace(/\/+$/, "") };
+  const host = withoutBrackets(name) || "127.0.0.1";
+  const tls = SCHEME_USES_TLS[scheme] ?? tlsByDefault;
+  return { host, port, tls, path: path.replace(/\/+$/, "") };
+}
+
+function isValidHost(name: string): boolean {
+  if (name.startsWith("[")) return isIP(withoutBrackets(name)) !== 0;
+  return !/^\d+$/.test(name);
+}
+
+function withoutBrackets(name: string): string {
+  return name.replace(/^\[|\]$/g, "");
 }
 
 /** Reads the files once, so that a mistake fails the constructor instead of every request. */
 function checkCredentials({ endpoints, ca, cert, key, token, tokenFile }: Settings): void {
-  const exposed = endpoints.find(({ host, tls }) => !tls && !/^(localhost\.?|127(\.\d+){3}|::1)$/i.test(host));
-  if (exposed && (token || tokenFile)) {
+  const exposed = endpoints.find(({ host, tls }) => !tls && !LOOPBACK.test(host));
+  const hasToken = token || tokenFile;
+  if (exposed && hasToken) {
     throw new InvalidRequestError(`refusing to send the access token to ${exposed.host} without TLS: use https://`);
   }
   try {
@@ -126,7 +163,8 @@ function pemOrPath(source: string | Uint8Array | undefined): string | undefined 
 }
 
 function absolute(path: string): string {
-  return resolve(/^~[/\\]/.test(path) && !existsSync(path) ? homedir() + path.slice(1) : path);
+  const isInHome = /^~[/\\]/.test(path) && !existsSync(path);
+  return resolve(isInHome ? homedir() + path.slice(1) : path);
 }
 
 function variable(name: string): string | undefined {

@@ -66,7 +66,9 @@ function trustedBlock(certificate: X509Certificate): string {
 
 /** Removes the port, the brackets and the IPv6 zone that a server name may have. */
 export function hostOf(serverName: string): string {
-  const [, host = serverName] = /^\[(.+)\](?::\d+)?$/.exec(serverName) ?? /^([^:]+):\d+$/.exec(serverName) ?? [];
+  const bracketed = /^\[(.+)\](?::\d+)?$/.exec(serverName);
+  const withPort = /^([^:]+):\d+$/.exec(serverName);
+  const host = bracketed?.[1] ?? withPort?.[1] ?? serverName;
   return isIP(host) ? host.replace(/%.*/, "") : host;
 }
 
