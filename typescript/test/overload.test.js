@@ -126,7 +126,7 @@ for (const fastest of [1000, 3000]) {
         const requests = sum(nodes, (node) => node.times("acquire").length + node.times("release").length);
         const connections = sum(nodes, (node) => node.connections);
         assertBetween(requests, workers * cycles * perCycle, workers * (cycles * perCycle + repeats));
-        const probes = queues ? size * cycles : 0; // one that times out loses its connection
+        const probes = queues ? 3 * size * cycles : 0; // three overlap, and each repeat closes idle connections
         const pings = size > 1 ? size : 0; // once, because the first endpoint seems silent
         assertBetween(connections, workers, workers * (1 + repeats) + probes + pings);
       });
@@ -155,7 +155,7 @@ virtual("a watch starts at a busy node", async () => {
 for (const past of ["fast", "busy, then fast", "busy, then idle", "without a leader"]) {
   for (const [wait, failover] of [
     [0, 2000],
-    [20_000, 1500],
+    [20_000, 1900],
   ]) {
     virtual(`a call with a wait of ${wait} ms soon leaves a frozen node that was ${past}`, async () => {
       const replies = past === "without a leader" ? [noLeader(1900)] : [];

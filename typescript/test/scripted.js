@@ -27,9 +27,9 @@ export const isLong = (fields) => waitOf(fields) > 500;
 export const times = (count, make) => Array.from({ length: count }, make);
 export const sessionOf = (...nodes) => new Session({ endpoints: nodes.map(({ endpoint }) => endpoint) });
 
-/** Acquires a new name with the options of `tryLock`. */
-export function startAcquire(session, options = {}, scope = new Scope()) {
-  return new Acquire(session, acquireRequest(`lock ${++serial}`, options, "owner", 0), scope).run();
+/** Acquires a name, by default a new one, with the options of `tryLock`. */
+export function startAcquire(session, options = {}, scope = new Scope(), name = `lock ${++serial}`) {
+  return new Acquire(session, acquireRequest(name, options, "owner", 0), scope).run();
 }
 
 export function assertBetween(value, min, max) {

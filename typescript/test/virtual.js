@@ -86,6 +86,7 @@ async function advanceUntil(done) {
 
 /**
  * Starts a node. `reply` gets the operation, fields and connection of each request, and returns [delay, status, body].
+ * Over HTTP/1.1, it also gets the response, which it may write itself if it returns [NEVER].
  * With `streams`, the node also serves acquires and renewals over HTTP/2.
  */
 export async function fakeNode(reply, { streams = false } = {}) {
@@ -105,18 +106,18 @@ export async function fakeNode(reply, { streams = false } = {}) {
     times: (operation) => requests.filter(({ op }) => op === operation).map(({ at }) => at),
   };
   nodes.push(node);
-  const receive = (op, fields, connection) => {
+  const receive = (op, fields, connection, response) => {
     requests.push({ op, fields, at: time, onStream: !(connection instanceof net.Socket) });
     events++;
-    return node.reply(op, fields, connection);
+    return node.reply(op, fields, connection, response);
   };
   const server = http.createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, async (request, response) => {
     const text = Buffer.concat(await request.toArray().catch(() => [])).toString();
     const [op, query] = request.url.slice("/v1/".length).split("?");
     const fields = text ? JSON.parse(text) : Object.fromEntries(new URLSearchParams(query));
-    const [after, status, body] = receive(op, fields, request.socket);
     if (node.leader) response.setHeader("sema-leader", node.leader);
     if (streams) response.setHeader("sema-client-id", "0".repeat(32));
+    const [after, status, body] = receive(op, fields, request.socket, response);
     setTimeout(() => response.writeHead(status).end(typeof body === "string" ? body : JSON.stringify(body)), after);
   });
   if (streams) await serveStreams(`${node.path}2`, receive);

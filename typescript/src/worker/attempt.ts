@@ -38,7 +38,7 @@ export class AcquireState {
 
   /** Returns the deadline of a request that starts now, and that the node may hold back for `wait`. */
   deadline(wait: number): number {
-    return Math.min(monotonic() + wait + timeouts.TRY_TIME, this.respondBy);
+    return Math.min(monotonic() + wait + timeouts.MAX_TRY_TIME, this.respondBy);
   }
 }
 

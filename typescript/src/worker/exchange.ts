@@ -1,5 +1,6 @@
 import type http from "node:http";
 import type { Socket } from "node:net";
+import { monotonic } from "../clock.js";
 import { messageOf } from "../errors.js";
 import { Failure, REFUSED, TIMED_OUT } from "./failure.js";
 
@@ -14,13 +15,16 @@ const HINTS: [RegExp, string][] = [
   [/unable to verify|issuer certificate|self.signed/, UNKNOWN_CA],
 ];
 
+/** The start of a grant or renewal, which may follow heartbeats. */
+const GRANT = /^(\{"leader".*\n)*(\{"status":200,"body":)?\{"status":"ACQUIRED"/;
+
 /** The last grant or renewal that arrived on each connection. */
 const lastGrants = new WeakMap<Socket, string>();
 
 /** Two grants or renewals differ at least in their expiry, so an equal one is a copy of the earlier response. */
 function isDuplicate(socket: Socket, text: string): boolean {
   if (text === lastGrants.get(socket)) return true;
-  if (text.startsWith('{"status":"ACQUIRED"')) lastGrants.set(socket, text);
+  if (GRANT.test(text)) lastGrants.set(socket, text);
   return false;
 }
 
@@ -30,7 +34,7 @@ export class Exchange {
   readonly #request: http.ClientRequest;
   #timer: NodeJS.Timeout | undefined;
   #aborted: Failure | undefined;
-  sent = false;
+  sentAt: number | undefined;
 
   constructor(request: http.ClientRequest, body: string | undefined) {
     this.#request = request;
@@ -39,7 +43,7 @@ export class Exchange {
       request.on("error", (error) => reject(this.failure(error)));
     });
     const send = () => {
-      this.sent = true;
+      this.sentAt = monotonic();
       request.end(body);
     };
     if (request.reusedSocket) {
@@ -57,12 +61,12 @@ export class Exchange {
   }
 
   abort(why: string): void {
-    this.#aborted ??= new Failure(why, { maybeApplied: this.sent });
+    this.#aborted ??= new Failure(why, { maybeApplied: this.sentAt !== undefined });
     this.#request.destroy(this.#aborted);
   }
 
-  /** Reads the whole body. */
-  read(response: http.IncomingMessage): Promise<string> {
+  /** Reads the whole body. `onChunk` receives each part as it arrives. */
+  read(response: http.IncomingMessage, onChunk?: (chunk: string) => void): Promise<string> {
     const { socket } = response;
     return new Promise((resolve, reject) => {
       let text = "";
@@ -71,6 +75,7 @@ export class Exchange {
       response.on("data", (chunk: string) => {
         text += chunk;
         if (text.length > MAX_BODY) this.abort("the response is too large");
+        else onChunk?.(chunk);
       });
       response.on("end", () => {
         if (isDuplicate(socket, text)) {
@@ -89,7 +94,8 @@ export class Exchange {
     const message = messageOf(error);
     const hint = HINTS.find(([pattern]) => pattern.test(message))?.[1];
     const fault = this.#request.reusedSocket ? "connection" : "node";
-    return new Failure(hint ?? message.trim(), { maybeApplied: this.sent && !hint, fault });
+    const maybeApplied = this.sentAt !== undefined && !hint;
+    return new Failure(hint ?? message.trim(), { maybeApplied, fault });
   }
 
   /** Closes the connection, so that no later request uses it. */

@@ -5,9 +5,12 @@ import type { Call } from "./call.js";
 import type { FirstContact } from "./contact.js";
 import type { Exchange } from "./exchange.js";
 import { Failure, TIMED_OUT } from "./failure.js";
+import { hasHeartbeats, readHeartbeats } from "./heartbeats.js";
 import type { Transport } from "./http.js";
+import { LongWait } from "./long-wait.js";
 import type { Node } from "./nodes.js";
-import { interpret } from "./response.js";
+import type { Prober } from "./probes.js";
+import { interpret, interpretBody } from "./response.js";
 import type { Streams } from "./streams.js";
 import { FIRST_PROBE_AFTER, SHORT_WAIT } from "./timeouts.js";
 import { Try } from "./try.js";
@@ -17,6 +20,7 @@ interface Context {
   readonly transport: Transport;
   readonly contact: FirstContact;
   readonly streams: Streams;
+  readonly prober: Prober;
 }
 
 /** A try over HTTP/1.1. */
@@ -24,8 +28,9 @@ export class HttpTry extends Try {
   readonly response: Promise<Fields>;
   readonly #call: Call;
   readonly #exchange: Exchange;
+  readonly #longWait: LongWait | undefined;
 
-  constructor({ transport, contact, streams }: Context, node: Node, call: Call, isRetry: boolean) {
+  constructor({ transport, contact, streams, prober }: Context, node: Node, call: Call, isRetry: boolean) {
     super(node);
     const { method, path, under } = call;
     const fields: Fields = { ...call.fields };
@@ -38,6 +43,7 @@ export class HttpTry extends Try {
     }
     if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
 
+    const isLong = this.wait > FIRST_PROBE_AFTER;
     const noteSuccess = streams.noteRequest(node, fields.client);
     this.#call = call;
     this.#exchange = transport.open(node, {
@@ -46,18 +52,15 @@ export class HttpTry extends Try {
       body: method === "POST" ? JSON.stringify(fields) : undefined,
       under,
       untilQueued: call.waits && call.fast,
+      heartbeats: isLong,
     });
+    if (isLong) this.#longWait = new LongWait(this, call.lockName ?? "", prober.probesOf(node));
     contact.noteTry();
     this.response = this.#receive(contact, noteSuccess);
   }
 
-  get sent(): boolean {
-    return this.#exchange.sent;
-  }
-
-  /** The response comes too late to show whether the node works. */
-  get isLongWait(): boolean {
-    return this.wait > FIRST_PROBE_AFTER;
+  get sentAt(): number | undefined {
+    return this.#exchange.sentAt;
   }
 
   abort(): void {
@@ -69,19 +72,32 @@ export class HttpTry extends Try {
     try {
       const response = await exchange.response;
       this.#noteHead(response);
-      const text = await exchange.read(response);
-      const body = interpret(response.statusCode ?? 0, response.headers["retry-after"], text, this.#call);
+      const body = await this.#read(response);
+      this.#longWait?.noteResult();
       contact.noteResponse();
       noteSuccess(response.headers["sema-client-id"]);
       return body;
     } catch (error) {
+      const fromNode = !(error instanceof Failure) || error.fromNode;
+      if (fromNode) this.#longWait?.noteResult();
       contact.noteError(this.node, error, this.began);
       // After an invalid response, the connection may be out of step with its requests.
       if (error instanceof Failure && error.fault === "node") exchange.discard();
       throw error;
     } finally {
+      this.#longWait?.close();
       exchange.close();
     }
+  }
+
+  async #read(response: IncomingMessage): Promise<Fields> {
+    const longWait = this.#longWait;
+    if (longWait && hasHeartbeats(response)) {
+      const result = await readHeartbeats(this.#exchange, response, (hasLeader) => longWait.noteHeartbeat(hasLeader));
+      return interpretBody(result.status, result.retryAfter, result.body, this.#call, result.text);
+    }
+    const text = await this.#exchange.read(response);
+    return interpret(response.statusCode ?? 0, response.headers["retry-after"], text, this.#call);
   }
 
   #noteHead({ statusCode = 0, headers }: IncomingMessage): void {
@@ -89,7 +105,7 @@ export class HttpTry extends Try {
     this.node.leader = headers["sema-leader"];
     // A node without a leader is slow too, but waiting for it does not help. A stale get is fast under any load.
     const isStale = Boolean((this.#call.fields as Fields).stale);
-    const showsLoad = !this.isLongWait && statusCode < 500 && !isStale;
+    const showsLoad = !this.#longWait && statusCode < 500 && !isStale;
     if (showsLoad) this.node.latency.record(monotonic() - this.began - this.wait);
   }
 }

@@ -17,6 +17,7 @@ export interface HttpRequest {
   body?: string | undefined;
   under?: string | undefined;
   untilQueued?: boolean | undefined;
+  heartbeats?: boolean;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -44,6 +45,7 @@ export class Transport {
     const headers: http.OutgoingHttpHeaders = { host: node.authority, ...this.headers() };
     if (request.under) headers["sema-under"] = request.under;
     if (request.untilQueued) headers["sema-wait-until"] = "queued";
+    if (request.heartbeats) headers["sema-heartbeat"] = "1";
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
     const started = node.endpoint.tls

@@ -5,6 +5,7 @@ import type { Endpoint } from "../settings.js";
 import { Latency } from "./latency.js";
 import { awaitAtMost } from "./sync.js";
 import { LOOKUP_PATIENCE } from "./timeouts.js";
+import { HeartbeatTrust } from "./trust.js";
 
 const MAX_ADDRESS_AGE = 60_000;
 const MAX_ADDRESS_AGE_AFTER_FAILURE = 1000;
@@ -17,6 +18,9 @@ export class Node {
   /** Identifies the node in error messages. */
   readonly name: string;
   readonly latency = new Latency();
+  readonly heartbeats = new HeartbeatTrust();
+  /** When a waiter last left this node for lack of a sign of life. */
+  lastOverdueWait = Number.NEGATIVE_INFINITY;
   /** The Sema-Leader header of the last response. Older nodes do not send it, and a proxy may remove it. */
   leader: unknown;
 

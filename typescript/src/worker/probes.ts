@@ -6,68 +6,115 @@ import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import { Failure } from "./failure.js";
 import type { Node } from "./nodes.js";
-import { Scope, sleep } from "./sync.js";
-import { FIRST_PROBE_AFTER, POLL_INTERVAL, SWITCH_TIME } from "./timeouts.js";
-import type { Try } from "./try.js";
+import { awaitAtMost, Scope, sleep } from "./sync.js";
+import { FIRST_PROBE_AFTER, MAX_SILENCE, MAX_TRY_TIME, PROBE_INTERVAL, SWITCH_TIME } from "./timeouts.js";
 
 /** No lock has this token. */
 const UNUSED_TOKEN = String(2n ** 63n - 1n);
 
 type Probe = Pick<Call, "method" | "path" | "fields">;
 type Query = (node: Node, call: Call) => Promise<Fields>;
+type Finding = "works" | "no leader" | "no response";
 
+interface ProbedWait {
+  readonly lockName: string;
+  noteNoLeader(): void;
+}
+
+/** Probes one node for as long as a wait there relies on probes. */
+export class Probes {
+  /** The times of the latest successful probe. */
+  lastSent = Number.NEGATIVE_INFINITY;
+  lastReturned = Number.NEGATIVE_INFINITY;
+  readonly #send: (lockName: string, scope: Scope) => Promise<Finding>;
+  readonly #waits = new Set<ProbedWait>();
+  /** The probes without a response. */
+  readonly #open = new Set<Scope>();
+  #running = false;
+
+  constructor(send: (lockName: string, scope: Scope) => Promise<Finding>) {
+    this.#send = send;
+  }
+
+  add(wait: ProbedWait): void {
+    this.#waits.add(wait);
+    if (!this.#running) void this.#run();
+  }
+
+  delete(wait: ProbedWait): void {
+    this.#waits.delete(wait);
+  }
+
+  /** Probes overlap, so that a slow node gives signs of life as often as a fast one. */
+  async #run(): Promise<void> {
+    this.#running = true;
+    await sleep(FIRST_PROBE_AFTER);
+    let previous = Promise.resolve();
+    for (;;) {
+      const [wait] = this.#waits;
+      if (!wait) break;
+      previous = this.#probe(wait.lockName, previous);
+      await sleep(PROBE_INTERVAL);
+    }
+    for (const scope of this.#open) scope.cancel();
+    this.#running = false;
+  }
+
+  async #probe(lockName: string, previous: Promise<void>): Promise<void> {
+    const sent = monotonic();
+    const scope = new Scope();
+    this.#open.add(scope);
+    const finding = await this.#send(lockName, scope);
+    this.#open.delete(scope);
+    if (scope.canceled) return;
+    const returned = monotonic();
+    if (finding === "no leader") {
+      for (const wait of this.#waits) wait.noteNoLeader();
+    }
+    if (finding !== "works") return;
+    // If the connection of the previous probe hangs, those of the waits may hang too.
+    await awaitAtMost(MAX_SILENCE, previous);
+    this.lastSent = Math.max(this.lastSent, sent);
+    this.lastReturned = Math.max(this.lastReturned, returned);
+  }
+}
+
+/** Chooses the cheapest request that a node and the client's permissions allow as a probe. */
 export class Prober {
   readonly #query: Query;
-  /** The long waits at each node that is being probed, each with the name of its lock. */
-  readonly #waits = new Map<Node, Map<Try, string>>();
+  readonly #probes = new WeakMap<Node, Probes>();
   #mayRead = true;
 
   constructor(query: Query) {
     this.#query = query;
   }
 
-  /** Reports whether a node responds, and does not report that it has no leader. */
-  ping(node: Node): Promise<boolean> {
-    return this.#ping(node, "", monotonic() + SWITCH_TIME);
-  }
-
-  /** Makes a long wait fail if its node hangs or has lost the leader. It gets no response that could show that. */
-  watch(wait: Try, name: string, isRetry: boolean): void {
-    const probing = this.#waits.get(wait.node);
-    const waits = probing ?? new Map<Try, string>();
-    const forget = () => waits.delete(wait);
-    waits.set(wait, name);
-    wait.response.then(forget, forget);
-    if (!probing) void this.#keepProbing(wait.node, waits, isRetry ? SWITCH_TIME : SWITCH_TIME / 2);
-  }
-
-  async #keepProbing(node: Node, waits: Map<Try, string>, firstLimit: number): Promise<void> {
-    this.#waits.set(node, waits);
-    await sleep(FIRST_PROBE_AFTER);
-    for (let limit = firstLimit; waits.size > 0; limit = SWITCH_TIME) {
-      const [name = ""] = waits.values();
-      if (!(await this.#probe(node, name, monotonic() + limit))) {
-        for (const wait of waits.keys()) wait.fail(new Failure("the node does not respond, or cannot reach a leader"));
-        waits.clear();
-      }
-      await sleep(POLL_INTERVAL);
+  probesOf(node: Node): Probes {
+    let probes = this.#probes.get(node);
+    if (!probes) {
+      probes = new Probes((lockName, scope) => this.#probe(node, lockName, scope));
+      this.#probes.set(node, probes);
     }
-    this.#waits.delete(node);
+    return probes;
   }
 
-  /** Reports whether a node responds and has a leader. */
-  async #probe(node: Node, name: string, deadline: number): Promise<boolean> {
+  /** Reports whether a node responds, and does not report that it has no leader. */
+  async ping(node: Node): Promise<boolean> {
+    const responded = await this.#responds(node, staleGet(""), monotonic() + SWITCH_TIME, new Scope());
+    return responded && node.leader !== "none";
+  }
+
+  async #probe(node: Node, name: string, scope: Scope): Promise<Finding> {
+    const deadline = monotonic() + MAX_TRY_TIME;
     if (node.leader) {
-      if (!(await this.#ping(node, this.#mayRead ? name : "", deadline))) return false;
-      if (node.leader) return true;
+      const responded = await this.#responds(node, staleGet(this.#mayRead ? name : ""), deadline, scope);
+      if (!responded) return "no response";
+      if (node.leader === "none") return "no leader";
+      if (node.leader) return "works";
     }
     // Without the header, only a request that goes through the log shows that there is a leader.
-    return await this.#responds(node, this.#loggedProbe(name), deadline);
-  }
-
-  async #ping(node: Node, name: string, deadline: number): Promise<boolean> {
-    const responded = await this.#responds(node, staleGet(name), deadline);
-    return responded && node.leader !== "none";
+    const responded = await this.#responds(node, this.#loggedProbe(name), deadline, scope);
+    return responded ? "works" : "no response";
   }
 
   #loggedProbe(name: string): Probe {
@@ -77,9 +124,9 @@ export class Prober {
   }
 
   /** Reports whether a node responds. A rejection is a response, and so is an overload that all nodes share. */
-  async #responds(node: Node, probe: Probe, deadline: number): Promise<boolean> {
+  async #responds(node: Node, probe: Probe, deadline: number, scope: Scope): Promise<boolean> {
     try {
-      await this.#query(node, { ...probe, deadline, accept: (_, status) => status === 200, scope: new Scope() });
+      await this.#query(node, { ...probe, deadline, scope, accept: (_, status) => status === 200 });
     } catch (error) {
       if (error instanceof Failure) return error.fault === "cluster";
       if (error instanceof DeniedError) this.#mayRead = false;

@@ -12,7 +12,7 @@ import { Backoff, Tries } from "./retry.js";
 import { StreamTry } from "./stream-try.js";
 import type { Route } from "./streams.js";
 import { pause, Scope, sleep } from "./sync.js";
-import { MAX_PAUSE, MAX_RETRY_AFTER, MIN_SWITCH_TIME, SWITCH_TIME, TRY_TIME } from "./timeouts.js";
+import { MAX_PAUSE, MAX_RETRY_AFTER, MAX_TRY_TIME, MIN_SWITCH_TIME, SWITCH_TIME } from "./timeouts.js";
 import type { Try } from "./try.js";
 
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
@@ -104,7 +104,6 @@ export class Sender {
     for (const open of this.#open.keys()) this.#noteEffect(open.sent);
     if (!node) return undefined;
     const started = new HttpTry(cluster, node, this.#call, this.#tries.any);
-    if (started.isLongWait) cluster.prober.watch(started, this.#call.lockName ?? "", this.#tries.any);
     cluster.scout.watch(started);
     return this.#track(started);
   }
@@ -179,7 +178,7 @@ export class Sender {
     late.suspect();
     this.#cluster.transport.discardIdle(late.node);
 
-    const lifetime = this.#mayKeepLateTry() ? late.wait + TRY_TIME : 0;
+    const lifetime = this.#mayKeepLateTry() ? late.wait + MAX_TRY_TIME : 0;
     const left = Math.max(0, late.began + lifetime - monotonic());
     const timer = setTimeout(() => this.#abandon(late), left);
     this.#open.set(late, timer);

@@ -9,7 +9,7 @@ import { Try } from "./try.js";
 /** A try on an Exchange stream. A wait ends as soon as it has a queue position, so it needs no sign of life. */
 export class StreamTry extends Try {
   readonly response: Promise<Fields>;
-  readonly sent = true;
+  readonly sentAt = this.began;
   readonly #stream: Route["stream"];
   readonly #id: number;
 

@@ -9,7 +9,7 @@ import { CANCEL, MAX_CALL_SIZE, type Request, translate, WAIT, writeRequest } fr
 import { Failure } from "./failure.js";
 import type { Node } from "./nodes.js";
 import { Message, Writer } from "./protobuf.js";
-import { IDLE_TIME, TRY_TIME } from "./timeouts.js";
+import { IDLE_TIME, MAX_TRY_TIME } from "./timeouts.js";
 
 /** A gRPC message starts with a compression flag and its length. */
 const PREFIX = 5;
@@ -94,7 +94,7 @@ export class Stream {
   suspect(since: number): void {
     if (this.silent || this.#ended || this.#lastReceived > since) return;
     this.silent = true;
-    this.#endAfter(TRY_TIME, true);
+    this.#endAfter(MAX_TRY_TIME, true);
     // The ping is an empty call. A node rejects it at once, and does not count it as an error.
     const call = this.#beginCall(++lastId);
     this.#out.end(call);
@@ -114,7 +114,7 @@ export class Stream {
     const id = ++lastId;
     const call = this.#beginCall(id);
     // The leader would drop a waiter at its deadline.
-    if (kind !== WAIT) this.#out.uint(TIMEOUT, TRY_TIME * 1000);
+    if (kind !== WAIT) this.#out.uint(TIMEOUT, MAX_TRY_TIME * 1000);
     writeRequest(this.#out, kind, request, clientId);
     this.#out.end(call);
     const answer = new Promise<Answer>((resolve, reject) => {

@@ -24,7 +24,7 @@ export const MIN_SWITCH_TIME = 100;
 /** The switch time grows to this at a busy node, which leaves a call the time for one more try. */
 export const MAX_SWITCH_TIME = CALL_TIME - SWITCH_TIME;
 /** How long a try stays open for a late response, apart from its wait. */
-export const TRY_TIME = 15_000;
+export const MAX_TRY_TIME = 15_000;
 /** How long a slow response outweighs faster ones, and how long it counts if no other follows. */
 export const PEAK_TIME = 5000;
 export const LATENCY_LIFETIME = 30_000;

@@ -19,11 +19,16 @@ export abstract class Try {
   wake: (() => void) | undefined;
 
   abstract readonly response: Promise<Fields>;
-  /** The request has left the client, so it may take effect. */
-  abstract readonly sent: boolean;
+  /** When the request was written. It is undefined while the try is connecting. */
+  abstract readonly sentAt: number | undefined;
 
   constructor(node: Node) {
     this.node = node;
+  }
+
+  /** The request may take effect. */
+  get sent(): boolean {
+    return this.sentAt !== undefined;
   }
 
   abstract abort(): void;

@@ -1,0 +1,125 @@
+// A long wait gets no response that could show that its node hangs or has lost the leader, so it needs signs of life.
+// Heartbeats come from the node that has the wait. Probes replace them, but a load balancer may send those elsewhere.
+// See "Client policy" in docs/architecture.md. The Python client has the same rule.
+
+import { monotonic } from "../clock.js";
+import { Failure } from "./failure.js";
+import type { Probes } from "./probes.js";
+import {
+  FIRST_HEARTBEAT_AFTER,
+  HEARTBEAT_INTERVAL,
+  HEARTBEAT_LEAD,
+  MAX_SILENCE,
+  MAX_WAIT_PER_REQUEST,
+  WAITER_SWITCH_TIME,
+} from "./timeouts.js";
+import type { Try } from "./try.js";
+
+const LONG_AGO = Number.NEGATIVE_INFINITY;
+
+/** Makes a try fail if the signs of life of its node are overdue. The caller must close it. */
+export class LongWait {
+  readonly lockName: string;
+  readonly #try: Try;
+  readonly #probes: Probes;
+  readonly #expectsHeartbeats: boolean;
+  /** The client has left this endpoint recently and has come back, so no faster node is available. */
+  readonly #toleratesDelay: boolean;
+  #heartbeats = 0;
+  #lastHeartbeat = LONG_AGO;
+  /** A heartbeat has arrived ahead of the result, so no proxy buffers the response. */
+  #isStreamed = false;
+  #lostLeader = false;
+  #overdueTimer: NodeJS.Timeout | undefined;
+  #leadTimer: NodeJS.Timeout | undefined;
+
+  constructor(started: Try, lockName: string, probes: Probes) {
+    const { node, began } = started;
+    this.lockName = lockName;
+    this.#try = started;
+    this.#probes = probes;
+    this.#expectsHeartbeats = node.heartbeats.trusted;
+    this.#toleratesDelay = began - node.lastOverdueWait < MAX_WAIT_PER_REQUEST;
+    if (!this.#expectsHeartbeats) probes.add(this);
+    this.#overdueTimer = setTimeout(() => this.#check(), WAITER_SWITCH_TIME);
+  }
+
+  noteHeartbeat(hasLeader: boolean): void {
+    this.#heartbeats++;
+    this.#lastHeartbeat = monotonic();
+    if (!hasLeader) this.#lostLeader = true;
+    if (this.#heartbeats === 1) this.#noteFirstHeartbeat();
+    // A buffering proxy delivers old heartbeats just before the result, and those must not cause a repeat.
+    if (this.#isStreamed) this.#check();
+  }
+
+  /** Records that a probe has found the node without a leader. */
+  noteNoLeader(): void {
+    this.#lostLeader = true;
+    this.#check();
+  }
+
+  /** Records a node's result, which may be an error. If the wait was repeated, it is that it has been superseded. */
+  noteResult(): void {
+    const heartbeatWasDue = monotonic() - this.#start > HEARTBEAT_INTERVAL;
+    if (heartbeatWasDue && !this.#isStreamed) this.#try.node.heartbeats.lose();
+  }
+
+  close(): void {
+    this.#probes.delete(this);
+    clearTimeout(this.#overdueTimer);
+    clearTimeout(this.#leadTimer);
+  }
+
+  get #start(): number {
+    return this.#try.sentAt ?? this.#try.began;
+  }
+
+  #noteFirstHeartbeat(): void {
+    const { heartbeats: trust, latency } = this.#try.node;
+    const elapsed = monotonic() - this.#start;
+    if (elapsed > WAITER_SWITCH_TIME) {
+      trust.lose(); // otherwise every wait at a slow endpoint would be repeated
+      latency.record(elapsed - FIRST_HEARTBEAT_AFTER);
+    }
+    this.#probes.delete(this);
+    this.#leadTimer = setTimeout(() => {
+      this.#isStreamed = true;
+      trust.gain();
+      this.#check();
+    }, HEARTBEAT_LEAD);
+  }
+
+  /** Returns when the node was last known to work. A sign counts from when it was sent, or a delay would hide a freeze. */
+  #lastSignOfLife(): number {
+    if (this.#lostLeader) return LONG_AGO;
+    if (this.#heartbeats > 0) {
+      if (this.#toleratesDelay) return this.#lastHeartbeat;
+      const scheduled = this.#start + FIRST_HEARTBEAT_AFTER + (this.#heartbeats - 1) * HEARTBEAT_INTERVAL;
+      return Math.min(scheduled, this.#lastHeartbeat);
+    }
+    if (this.#expectsHeartbeats) return LONG_AGO;
+    return this.#toleratesDelay ? this.#probes.lastReturned : this.#probes.lastSent;
+  }
+
+  /** Returns how long the wait stays without any sign of life. Leaving at once would not help if no node has a leader. */
+  #minimumTime(): number {
+    const awaitsFirstSign = this.#heartbeats === 0 && !this.#lostLeader && this.#probes.lastReturned < this.#start;
+    const mayBeSlow = this.#toleratesDelay && !this.#expectsHeartbeats;
+    if (awaitsFirstSign && mayBeSlow) return this.#try.node.latency.extend(WAITER_SWITCH_TIME);
+    return WAITER_SWITCH_TIME;
+  }
+
+  #check(): void {
+    clearTimeout(this.#overdueTimer);
+    if (this.#try.failure) return;
+    const overdueAt = Math.max(this.#start + this.#minimumTime(), this.#lastSignOfLife() + MAX_SILENCE);
+    const now = monotonic();
+    if (now < overdueAt) {
+      this.#overdueTimer = setTimeout(() => this.#check(), Math.ceil(overdueAt - now));
+      return;
+    }
+    this.#try.node.lastOverdueWait = now;
+    this.#try.fail(new Failure("the node does not respond, or cannot reach a leader"));
+  }
+}
