@@ -176,7 +176,7 @@ virtual("a waiter settles if all nodes take 3 s", async () => {
   const cluster = new Cluster();
   startWaiter(...(await Promise.all(times(3, () => cluster.endpoint([cluster.node({ delay: 3000 })])))));
   await delay(120_000);
-  assertBetween(cluster.acquires.length, 2, 0.3 * 120);
+  assertBetween(cluster.acquires.length, 2, 40); // a waiter that never settles sends 72
   assert.ok(cluster.acquires.some(({ at }, i) => at - cluster.acquires[i - 1]?.at >= 20_000));
 });
 

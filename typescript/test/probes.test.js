@@ -26,7 +26,7 @@ async function busyNode(mayRead = true) {
       node.denials++;
       return rejection(403, "DENIED");
     }
-    if (fields.stale || op === "release") return success(0);
+    if (fields.stale || op === "release") return success(0, fields);
     node.writes++;
     return node.isolated ? [NEVER] : success(0);
   });

@@ -11,8 +11,8 @@ export const { Scope } = await import("../dist/esm/worker/sync.js");
 
 let serial = 0;
 
-export function success(after, { name = "a" } = {}) {
-  return [after, 200, { status: "ACQUIRED", name, token: "1", released: true, serial: ++serial }];
+export function success(after, { name = "a", also } = {}) {
+  return [after, 200, { status: "ACQUIRED", name, also, token: "1", released: true, serial: ++serial }];
 }
 export const rejection = (status, code, after = 0) => [after, status, { error: { code, message: code } }];
 export const noLeader = (after = 0) => rejection(503, "NOT_LEADER", after);

@@ -156,11 +156,8 @@ async function serveStreams(path, receive) {
             { name: call.message(kind)?.text(1) },
             stream,
           );
-          setTimeout(
-            () =>
-              stream.writable && stream.write(encodeAnswer(call.number(1), status === 200 && kind, body?.createdAt)),
-            after,
-          );
+          const answer = encodeAnswer(call.number(1), status === 200 && kind, body);
+          setTimeout(() => stream.writable && stream.write(answer), after);
         }
         data = data.subarray(end);
       }
@@ -170,20 +167,20 @@ async function serveStreams(path, receive) {
   await once(server.listen(path), "listening");
 }
 
-/** Returns a gRPC message with a grant of token 1, or with NOT_LEADER if there is no `kind`. */
-function encodeAnswer(id, kind, createdAt) {
-  const out = new Writer(256);
+/** Returns a gRPC message with a grant, or with an error if there is no `kind`. */
+function encodeAnswer(id, kind, { name = "", owner = "", token = "1", createdAt, error } = {}) {
+  const out = new Writer(512);
   const nest = (field, write) => {
     const start = out.begin(field);
     write();
     out.end(start);
   };
-  const notLeader = () => {
+  const detail = () => {
     out.bytes(1, "/sema.v1.ErrorDetail");
-    nest(2, () => out.uint(1, 4));
+    nest(2, () => out.uint(1, error?.code === "UNAUTHENTICATED" ? 11 : 4));
   };
   const grant = () => {
-    out.uint(1, 1).uint(5, 1);
+    out.uint(1, 1).bytes(2, name).bytes(3, owner).uint(5, BigInt(token));
     if (!createdAt) return;
     const [whole, fraction = ""] = createdAt.slice(0, -1).split(".");
     nest(7, () => out.uint(1, Date.parse(`${whole}Z`) / 1000).uint(2, Number(fraction.padEnd(9, "0"))));
@@ -192,7 +189,7 @@ function encodeAnswer(id, kind, createdAt) {
   nest(1, () => {
     out.uint(1, id);
     if (kind) nest(kind, () => nest(1, grant));
-    else nest(8, () => nest(3, notLeader));
+    else nest(8, () => nest(3, detail));
   });
   out.buffer.writeUInt32BE(out.length - 5, 1);
   return out.buffer.subarray(0, out.length);

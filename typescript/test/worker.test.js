@@ -20,7 +20,7 @@ const TTL = 3_600_000;
 const ROUND_TRIP = 20;
 let serial = 0;
 
-const grant = ({ name }) => [ROUND_TRIP, 200, { status: "ACQUIRED", name, token: "1", serial: ++serial }];
+const grant = ({ name, also }) => [ROUND_TRIP, 200, { status: "ACQUIRED", name, also, token: "1", serial: ++serial }];
 const busy = ({ wait = "0" }) => [ROUND_TRIP + Number.parseInt(wait, 10), 409, { status: "OWNED_BY_SOMEONE_ELSE" }];
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
 const sessionOf = ({ endpoint }) => new Session({ endpoints: [endpoint] });

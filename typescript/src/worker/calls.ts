@@ -154,7 +154,8 @@ function hold(info: Message, name: string): Fields {
   const cutoff = info.message(12);
   return {
     status: "ACQUIRED",
-    name: info.text(2) || name,
+    name: info.text(2) || name, // a node omits the name of the request
+    owner: info.text(3),
     token,
     createdAt: info.date(7),
     slots: slotsOf(sharing),
@@ -174,7 +175,7 @@ function refusal(info: Message | undefined, name: string, status: string): Field
   if (!info) return { status, name };
   return {
     status,
-    name,
+    name: info.text(2) || name,
     holder: info.text(3),
     holderToken: info.bigint(5),
     holderTimeout: info.time(4),

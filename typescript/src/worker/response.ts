@@ -11,7 +11,9 @@ import {
 } from "../errors.js";
 import { lossError } from "../lease.js";
 import type { Fields } from "../protocol.js";
+import type { Request } from "./calls.js";
 import { parse } from "./decode.js";
+import { echoesRequest } from "./echo.js";
 import { Failure, HTTP1_REQUIRED } from "./failure.js";
 
 /** The error codes that are final. A request that gets one has had no effect. */
@@ -35,11 +37,14 @@ const WITHOUT_EFFECT = ["NOT_LEADER", "OVERLOADED", "CLOSED"];
 const UNKNOWN_OPTION = /(no|unknown) field "(atMost|also)"/;
 
 export interface Expectation {
+  /** The request, whose values a result must repeat. */
+  path?: string;
+  fields?: object;
   /** The lock, for error messages. */
   lockName?: string | undefined;
   /** The request waits in a queue. */
   waits?: boolean;
-  /** Reports whether a body without an error is a response to this request. */
+  /** Reports whether a body without an error has the form of a result. */
   accept(body: Fields, status: number): boolean;
 }
 
@@ -67,8 +72,13 @@ export function interpretBody(
   if (typeof error.code === "string" && typeof error.message === "string") {
     throw toError(error, parseRetryAfter(retryHeader), expected);
   }
-  if (body && expected.accept(body, status)) return body;
-  throw new Failure(`invalid response with HTTP status ${status}: ${JSON.stringify(text.slice(0, 80))}`);
+  if (!body || !expected.accept(body, status)) {
+    throw new Failure(`invalid response with HTTP status ${status}: ${JSON.stringify(text.slice(0, 80))}`);
+  }
+  if (!echoesRequest(expected.path, expected.fields as Request, body)) {
+    throw new Failure("the response belongs to another request: check any proxy between the client and the node");
+  }
+  return body;
 }
 
 function parseRetryAfter(seconds = ""): number {

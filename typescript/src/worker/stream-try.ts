@@ -2,6 +2,7 @@ import { monotonic } from "../clock.js";
 import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import type { Request } from "./calls.js";
+import { Failure } from "./failure.js";
 import { interpretBody } from "./response.js";
 import type { Route, Streams } from "./streams.js";
 import { Try } from "./try.js";
@@ -21,7 +22,13 @@ export class StreamTry extends Try {
     this.response = answer.then(({ status, body, leader }) => {
       if (status < 500) this.node.latency.record(monotonic() - this.began);
       if (leader) this.leader = streams.findLeader(leader);
-      return interpretBody(status, undefined, body, call);
+      try {
+        return interpretBody(status, undefined, body, call);
+      } catch (error) {
+        // After an invalid response, the stream may be out of step with its calls.
+        if (error instanceof Failure && error.fault === "node") stream.end(true);
+        throw error;
+      }
     });
   }
 
