@@ -2,7 +2,15 @@
 // A late try is followed by another and stays open: the first result counts.
 
 import { monotonic } from "../clock.js";
-import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError } from "../errors.js";
+import {
+  DeniedError,
+  LockRevokedError,
+  messageOf,
+  NotHeldError,
+  OutcomeUnknownError,
+  SemaError,
+  UnauthenticatedError,
+} from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
@@ -214,14 +222,29 @@ export class Sender {
       failed.fail(error);
       return;
     }
-    // Another node may accept what this one rejects, and so may the open tries of a renewal.
-    const mayDiffer = !isConclusive(error);
-    if (mayDiffer && this.#isRenewal && this.#open.size > 0) {
-      this.#noteEffect(true);
-      failed.fail(new Failure(messageOf(error)));
+    const concernsClaim = this.#call.exempt || this.#call.urgent;
+    if (concernsClaim && !isConclusive(error)) this.#onRejection(failed, error);
+    else this.#finish({ error });
+  }
+
+  /**
+   * Handles the rejection of a call that keeps or ends a lock or a queue position. Another node may accept it, as
+   * during the rollout of an access token.
+   */
+  #onRejection(rejected: Try, error: unknown): void {
+    const { nodes, transport } = this.#cluster;
+    const rejectsCaller = error instanceof UnauthenticatedError || error instanceof DeniedError;
+    // Behind a load balancer, only a new connection reaches another node.
+    if (rejectsCaller) transport.discardIdle(rejected.node);
+
+    const hasUntriedNode = nodes.all().some((node) => node !== rejected.node && !this.#tries.failed.has(node));
+    const triesNextNode = rejectsCaller && hasUntriedNode;
+    const awaitsOpenTry = this.#isRenewal && this.#open.size > 0;
+    if (triesNextNode || awaitsOpenTry) {
+      rejected.fail(new Failure(messageOf(error), { maybeApplied: false }));
       return;
     }
-    if (mayDiffer && this.#call.exempt) this.#cluster.nodes.avoid(failed.node);
+    if (this.#call.exempt) nodes.avoid(rejected.node);
     this.#finish({ error });
   }
 
