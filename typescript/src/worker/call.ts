@@ -12,7 +12,7 @@ export interface Call extends Expectation {
   lane?: Lane | undefined;
   /** The end of the wait, if `waits` is set. */
   waitUntil?: number;
-  /** The first try may use a stream. The response then has fewer fields, and a wait ends once it has a position. */
+  /** The first try, and any try of a renewal, may use a stream. The response then has fewer fields, and a wait ends once it has a position. */
   fast?: boolean;
   under?: string;
   /** The call keeps a lock or a queue position, so its retries do not wait for the retry budget. */

@@ -44,7 +44,7 @@ export class HttpTry extends Try {
     if (call.maybeApplied && path === "/v1/acquire") fields.retry = true;
 
     const isLong = this.wait > FIRST_PROBE_AFTER;
-    const noteSuccess = streams.noteRequest(node, fields.client);
+    const noteSuccess = streams.noteRequest(node, call);
     this.#call = call;
     this.#exchange = transport.open(node, {
       method,

@@ -17,6 +17,7 @@ import type { Cluster } from "./cluster.js";
 import { Failure, TIMED_OUT } from "./failure.js";
 import { HttpTry } from "./http-try.js";
 import { Backoff, Tries } from "./retry.js";
+import type { Stream } from "./stream.js";
 import { StreamTry } from "./stream-try.js";
 import type { Route } from "./streams.js";
 import { pause, Scope, sleep } from "./sync.js";
@@ -38,6 +39,8 @@ export class Sender {
   readonly #scope = new Scope();
   /** The tries without a result, each with the timer that closes it if it is late. */
   readonly #open = new Map<Try, NodeJS.Timeout | undefined>();
+  /** The streams that a renewal has tried. */
+  #usedStreams: Set<Stream> | undefined;
   #result: Result | undefined;
 
   constructor(cluster: Cluster, call: Call) {
@@ -84,7 +87,7 @@ export class Sender {
       if (lane && !(await lane.enter(deadline, this.#scope))) return;
       try {
         // A stream may have opened while the call waited for a connection.
-        if (lane && !route && this.#route()) return;
+        if (lane && this.#route()) return;
         current = await this.#startOverHttp();
         await this.#awaitSwitch(current);
       } finally {
@@ -96,11 +99,21 @@ export class Sender {
 
   /** Returns the route for the next try, if that can use a stream. */
   #route(): Route | undefined {
-    if (!this.#call.fast || this.#tries.any) return undefined;
-    return this.#cluster.streams.route(this.#call);
+    if (!this.#call.fast) return undefined;
+    const { streams, nodes } = this.#cluster;
+    let route: Route | undefined;
+    if (!this.#tries.any) route = streams.route(this.#call);
+    // After a failover, the HTTP connections could not carry the retries of thousands of renewals in time.
+    else if (this.#isRenewal) route = streams.route(this.#call, nodes.next(this.#tries.failed));
+    const isUsed = route && this.#usedStreams?.has(route.stream);
+    return isUsed ? undefined : route;
   }
 
   #startOnStream(route: Route): Try {
+    if (this.#isRenewal) {
+      this.#usedStreams ??= new Set();
+      this.#usedStreams.add(route.stream);
+    }
     return this.#track(new StreamTry(this.#cluster.streams, route, this.#call));
   }
 

@@ -46,8 +46,11 @@ export class Stream {
   readonly node: Node;
   /** The node has responded on this stream, so no proxy prevents its use. */
   established = false;
+  readonly opened = monotonic();
   /** Nothing has arrived since the stream was opened, or since a late call was sent. */
   silent = false;
+  /** When the last ping was sent. */
+  pinged = 0;
   readonly #session: http2.ClientHttp2Session;
   readonly #stream: http2.ClientHttp2Stream;
   readonly #socket: Socket;
@@ -94,6 +97,7 @@ export class Stream {
   suspect(since: number): void {
     if (this.silent || this.#ended || this.#lastReceived > since) return;
     this.silent = true;
+    this.pinged = monotonic();
     this.#endAfter(MAX_TRY_TIME, true);
     // The ping is an empty call. A node rejects it at once, and does not count it as an error.
     const call = this.#beginCall(++lastId);

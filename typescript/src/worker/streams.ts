@@ -1,18 +1,20 @@
 // The fast path: the first try of an acquire, a renewal or a release uses an Exchange stream if one is ready. Streams
-// open in the background, so no call waits for one. Every retry uses the HTTP API, with the same idempotency key.
+// open in the background, so no call waits for one. A retry uses the HTTP API, with the same idempotency key, except
+// that a renewal may try the stream of each node once.
 
 import { monotonic } from "../clock.js";
 import type { Call } from "./call.js";
 import { ACQUIRE, kindOf, type Request, WAIT } from "./calls.js";
 import type { Transport } from "./http.js";
 import type { Node, Nodes } from "./nodes.js";
-import { jitter } from "./retry.js";
 import { Stream } from "./stream.js";
-import { FIRST_STREAM_PAUSE, MAX_STREAM_PAUSE } from "./timeouts.js";
+import { StreamPauses } from "./stream-pauses.js";
 
 /** A node stops reading a stream with 16,384 pending calls. Acquires leave most of that to renewals and releases. */
 const MAX_LOAD = 12_288;
 const MAX_LOAD_FOR_ACQUIRES = 1024;
+/** A new stream needs up to this many round trips for its connection, for TLS and for its ping. */
+const ROUND_TRIPS_TO_OPEN = 4;
 
 /** How a request can be sent on a stream. */
 export interface Route {
@@ -23,18 +25,16 @@ export interface Route {
   preferred: boolean;
 }
 
-/** The time after a failure in which no stream to a node is opened. */
-interface Pause {
-  length: number;
-  until: number;
-}
-
 /** The streams to the nodes of one cluster. */
 export class Streams {
   readonly #nodes: Nodes;
   readonly #transport: Transport;
   readonly #streams = new Map<Node, Stream>();
-  readonly #pauses = new WeakMap<Node, Pause>();
+  readonly #pauses = new StreamPauses();
+  /** A leader may be unreachable for a long time, which must not delay its stream once it responds over HTTP. */
+  readonly #hintPauses = new StreamPauses();
+  /** A stream that has since ended was established. */
+  #wasEstablished = false;
   /** The gRPC client ID for each `client` of the HTTP API. It depends on the caller's identity. */
   #clientIds = new Map<unknown, string>();
   /** A node has reported a client ID. Older nodes do not, and get only HTTP requests. */
@@ -47,14 +47,15 @@ export class Streams {
     this.#transport = transport;
   }
 
-  /** Returns the route for a POST request, or undefined if it must use the HTTP API. */
-  route({ path, fields, waits = false, switchTime }: Call): Route | undefined {
+  /** Returns the route for a POST request, or undefined if it must use the HTTP API. A retry passes its node. */
+  route({ path, fields, waits = false, switchTime }: Call, retryAt?: Node): Route | undefined {
     const request = fields as Request;
     const clientIds = this.#currentIds();
-    let stream = this.#preferredStream();
+    if (this.#streams.size === 0) return undefined;
+    let stream = this.#responsiveStream(retryAt ?? this.#nodes.first());
     const preferred = stream !== undefined;
     // Renewals use even a suspected stream. If all nodes are slow, the HTTP connections cannot carry many of them.
-    if (switchTime) stream ??= this.#anyReadyStream();
+    if (switchTime && !retryAt) stream ??= this.#anyReadyStream();
     if (!stream) return undefined;
 
     const kind = kindOf(path, request, waits);
@@ -68,14 +69,16 @@ export class Streams {
   }
 
   /** Returns a function that records the success of an HTTP request, given the response's Sema-Client-Id header. */
-  noteRequest(node: Node, client: unknown): (clientId: unknown) => void {
+  noteRequest(node: Node, { fields, switchTime }: Call): (clientId: unknown) => void {
+    const began = monotonic();
     const clientIds = this.#currentIds(); // a later identity must not get the ID of this one
     return (clientId) => {
       if (typeof clientId === "string" && /^[0-9a-f]{32}$/.test(clientId)) {
-        clientIds.set(client, clientId);
+        clientIds.set((fields as Request).client, clientId);
         this.#supported = true;
       }
-      if (this.#supported) this.#open(node);
+      if (switchTime) this.#endIfHung(node, began, switchTime);
+      if (this.#supported) this.#open(node, this.#pauses);
     };
   }
 
@@ -83,7 +86,7 @@ export class Streams {
   findLeader(address: string): Node | undefined {
     const node = this.#nodes.all().find((node) => node.hasAddress(address));
     if (!node) return undefined;
-    const stream = this.#open(node);
+    const stream = this.#open(node, this.#hintPauses);
     if (!stream || stream.silent) return undefined;
     return node;
   }
@@ -93,14 +96,21 @@ export class Streams {
     for (const stream of this.#streams.values()) stream.end(false);
   }
 
-  /** Returns the stream to the node that gets first tries, unless it is unusable or suspected. */
-  #preferredStream(): Stream | undefined {
-    if (this.#streams.size === 0) return undefined;
-    const node = this.#nodes.first();
-    if (!node) return undefined;
-    const stream = this.#streams.get(node);
+  /** Returns the stream to a node, unless it is unusable or suspected. */
+  #responsiveStream(node: Node | undefined): Stream | undefined {
+    const stream = node && this.#streams.get(node);
     if (!stream?.ready || stream.silent) return undefined;
     return stream;
+  }
+
+  /** Ends a stream whose ping takes much longer than a renewal over HTTP. A load balancer sends the next elsewhere. */
+  #endIfHung(node: Node, renewalBegan: number, switchTime: number): void {
+    const stream = this.#streams.get(node);
+    if (!stream?.silent) return;
+    const now = monotonic();
+    const roundTrip = now - renewalBegan;
+    const needed = stream.established ? roundTrip : ROUND_TRIPS_TO_OPEN * roundTrip;
+    if (now - stream.pinged > needed + switchTime) stream.end(true);
   }
 
   #anyReadyStream(): Stream | undefined {
@@ -120,26 +130,23 @@ export class Streams {
   }
 
   /** Returns the stream to a node, and opens one if that is possible now. */
-  #open(node: Node): Stream | undefined {
+  #open(node: Node, pauses: StreamPauses): Stream | undefined {
     const existing = this.#streams.get(node);
     if (existing) return existing;
     if (node.endpoint.path) return undefined; // a gRPC method cannot have a path prefix
-    const pause = this.#pauses.get(node);
-    if (pause && monotonic() < pause.until) return undefined;
+    if (pauses.isPaused(node)) return undefined;
 
     const socket = this.#transport.connectHttp2(node);
     const stream = new Stream(node, socket, this.#transport.headers(), (failed) => {
       this.#streams.delete(node);
-      if (failed) this.#pauseAfter(stream);
+      if (stream.established) this.#wasEstablished = true;
+      if (failed) pauses.noteFailure(stream, this.#streamsWork());
     });
     this.#streams.set(node, stream);
     return stream;
   }
 
-  #pauseAfter({ node, established }: Stream): void {
-    const previous = this.#pauses.get(node);
-    let length = FIRST_STREAM_PAUSE;
-    if (previous && !established) length = Math.min(2 * previous.length, MAX_STREAM_PAUSE);
-    this.#pauses.set(node, { length, until: monotonic() + jitter(length) });
+  #streamsWork(): boolean {
+    return this.#wasEstablished || [...this.#streams.values()].some(({ established }) => established);
   }
 }

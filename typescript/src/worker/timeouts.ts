@@ -95,8 +95,9 @@ export const STALL_WARNING_INTERVAL = 60_000;
 export const MAX_WATCH_SILENCE = WATCH_KEEPALIVE_INTERVAL + 5000;
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
 export const IDLE_TIME = 50_000;
-/** The pause after a stream has failed. It doubles while none can be established, as behind an HTTP/1.1 proxy. */
-export const FIRST_STREAM_PAUSE = 5000;
+/** The pause after a stream has failed, if that was probably no accident: an HTTP/1.1 proxy rejects every stream. */
+export const STREAM_REJECTION_PAUSE = 5000;
+/** That pause doubles up to this while no stream can be established. */
 export const MAX_STREAM_PAUSE = 600_000;
 /** How long requests wait for a lookup or for credential files. The program can occupy the thread pool of both. */
 export const LOOKUP_PATIENCE = 1000;
