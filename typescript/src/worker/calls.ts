@@ -17,7 +17,7 @@ export const MAX_CALL_SIZE = 4096;
 const MAX_TEXT = 512;
 const MAX_COUNT = 10_000;
 const TOKEN = /^[1-9]\d{0,17}$/;
-const MILLISECONDS = /^\d{1,12}ms$/;
+const MAX_TIME = 1e12;
 
 const STATUSES = [undefined, "ACQUIRED", "RELEASED_IN_THE_MEAN_TIME", "OWNED_BY_SOMEONE_ELSE", "FORCED_RELEASED"];
 const CUTOFFS = [undefined, "maximum", "revoked"];
@@ -50,7 +50,7 @@ function optionsFit({ owner = "", also, permits = 0, weight = 0, timeout, atLeas
 }
 
 function timeFits(time: string | undefined): boolean {
-  return time === undefined || MILLISECONDS.test(time);
+  return time === undefined || Number.parseFloat(time) < MAX_TIME;
 }
 
 /** Writes the request of a Call. `clientId` is what the node derives from the request's `client`, in hex. */

@@ -24,11 +24,17 @@ export class Credentials {
     this.token = settings.token;
   }
 
+  /** If this is false, `refresh` would do nothing. */
+  get needsRefresh(): boolean {
+    const { tokenFile, ca, cert } = this.#settings;
+    if (!tokenFile && !ca && !cert) return false;
+    return this.#loading !== undefined || this.#isOld() || !this.#isLoaded();
+  }
+
   /** Reloads the files if they may have changed. While they are missing or invalid, the last values stay in use. */
   async refresh(deadline: number): Promise<void> {
-    const { tokenFile, ca, cert } = this.#settings;
-    if (!tokenFile && !ca && !cert) return;
-    if (!this.#loading && monotonic() - this.#started > MAX_AGE) this.#loading = this.#load();
+    if (!this.needsRefresh) return;
+    if (!this.#loading && this.#isOld()) this.#loading = this.#load();
     if (this.#loading) {
       const until = this.#isLoaded() ? this.#started + RELOAD_PATIENCE : deadline;
       await awaitAtMost(until - monotonic(), this.#loading);
@@ -36,6 +42,10 @@ export class Credentials {
     if (!this.#isLoaded()) {
       throw new UnauthenticatedError(`cannot load the token file or the TLS files: ${this.#failure}`);
     }
+  }
+
+  #isOld(): boolean {
+    return monotonic() - this.#started > MAX_AGE;
   }
 
   #isLoaded(): boolean {

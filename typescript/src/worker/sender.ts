@@ -34,7 +34,8 @@ type Result = { body: Fields } | { error: unknown };
 export class Sender {
   readonly #cluster: Cluster;
   readonly #call: Call;
-  readonly #tries: Tries;
+  /** Most calls have no failure, so `#tries` creates this when it is needed. */
+  #failures: Tries | undefined;
   /** It is canceled once the call has a result or is canceled. */
   readonly #scope = new Scope();
   /** The tries without a result, each with the timer that closes it if it is late. */
@@ -46,7 +47,16 @@ export class Sender {
   constructor(cluster: Cluster, call: Call) {
     this.#cluster = cluster;
     this.#call = call;
-    this.#tries = call.tries ?? new Tries(cluster.nodes);
+    this.#failures = call.tries;
+  }
+
+  get #tries(): Tries {
+    this.#failures ??= new Tries(this.#cluster.nodes);
+    return this.#failures;
+  }
+
+  get #hasFailed(): boolean {
+    return this.#failures?.any === true;
   }
 
   get #isRenewal(): boolean {
@@ -62,13 +72,15 @@ export class Sender {
     } catch (error) {
       if (!this.#scope.canceled) this.#result = { error };
     }
-    for (const open of this.#open.keys()) this.#abandon(open);
+    if (this.#open.size > 0) {
+      for (const open of this.#open.keys()) this.#abandon(open);
+    }
 
     if (!this.#result) {
       scope.check();
       throw this.#tries.error(this.#call);
     }
-    if (this.#tries.any) this.#cluster.budget.earn();
+    if (this.#hasFailed) this.#cluster.budget.earn();
     if ("body" in this.#result) return this.#result.body;
     throw isRetry ? this.#result.error : afterRetry(this.#result.error, this.#call);
   }
@@ -76,8 +88,11 @@ export class Sender {
   /** Makes one try, and returns when the call has a result or the next try is due. */
   async #next(): Promise<void> {
     const { lane, deadline } = this.#call;
-    await this.#cluster.transport.credentials.refresh(deadline);
-    this.#scope.check();
+    const { credentials } = this.#cluster.transport;
+    if (credentials.needsRefresh) {
+      await credentials.refresh(deadline);
+      this.#scope.check();
+    }
 
     const route = this.#route();
     let current = route && this.#startOnStream(route);
@@ -102,7 +117,7 @@ export class Sender {
     if (!this.#call.fast) return undefined;
     const { streams, nodes } = this.#cluster;
     let route: Route | undefined;
-    if (!this.#tries.any) route = streams.route(this.#call);
+    if (!this.#hasFailed) route = streams.route(this.#call);
     // After a failover, the HTTP connections could not carry the retries of thousands of renewals in time.
     else if (this.#isRenewal) route = streams.route(this.#call, nodes.next(this.#tries.failed));
     const isUsed = route && this.#usedStreams?.has(route.stream);
@@ -124,7 +139,7 @@ export class Sender {
     this.#scope.check();
     for (const open of this.#open.keys()) this.#noteEffect(open.sent);
     if (!node) return undefined;
-    const started = new HttpTry(cluster, node, this.#call, this.#tries.any);
+    const started = new HttpTry(cluster, node, this.#call, this.#hasFailed);
     cluster.scout.watch(started);
     return this.#track(started);
   }
