@@ -48,7 +48,8 @@ class BeatMixin:
         super().__init_subclass__(**kwargs)
         if any(base.__module__ == "redbeat.schedulers" for base in cls.__mro__):  # it never calls apply_entry
             raise TypeError(f"RedBeat bypasses BeatMixin: remove the mixin from {cls.__name__} and use RedBeat's lock")
-        for base in cls.__mro__[: cls.__mro__.index(BeatMixin)]:
+        earlier_bases = cls.__mro__[: cls.__mro__.index(BeatMixin)]
+        for base in earlier_bases:
             if "apply_entry" in vars(base) and base.__module__ == "celery.beat":
                 raise TypeError(f"{cls.__name__} would send tasks without a lock: list BeatMixin as its first base")
 
@@ -58,7 +59,8 @@ class BeatMixin:
             client = self.sema_client or Client()
             self.sema_client = client
             run = _Run(entry)
-            if run.hold > _MAX_HOLD + _MAX_SKEW and not hasattr(entry.schedule, "clocked_time"):
+            runs_once = hasattr(entry.schedule, "clocked_time")
+            if run.hold > _MAX_HOLD + _MAX_SKEW and not runs_once:
                 _logger.warning("the period of %s exceeds 7 days, so a late replica can repeat it", entry.name)
             with _lock_run(client, f"{self.sema_prefix}{entry.name}{run.suffix}", run):
                 super().apply_entry(entry, producer=producer)  # type: ignore[misc]
@@ -166,14 +168,11 @@ class _Run:
         if version == self.version or not hold or not holder.created_at or not own.created_at:
             return False
         sent = holder.created_at + (_MAX_SKEW / 2 if version else _MAX_SKEW)  # at the latest
-        if self.suffix:  # two crontabs can have a run in common, so look for a due time after the holder's
-            if hold < _MAX_HOLD:  # it gives the time on the holder's own clock
-                sent = self._end + _MAX_SKEW - hold + _ROUNDING
-            start, delta, _ = schedule.remaining_delta(sent.astimezone(self._now.tzinfo))
-            return bool(start + delta <= self._now)
+        if self.suffix:
+            return self._crontab_was_due_since(sent, hold)
         if hasattr(schedule, "clocked_time"):  # it is due only once, so a skipped run would never be made up for
-            return bool(version) or bool(schedule.clocked_time.timestamp() > sent.timestamp())
-        if self._start_time and self._start_time.timestamp() > sent.timestamp():
+            return bool(version) or _is_later(schedule.clocked_time, sent)
+        if self._start_time and _is_later(self._start_time, sent):
             return True
         if hasattr(schedule, "event"):  # look for a solar event after the holder's
             return bool(schedule.remaining_estimate(sent) <= timedelta())
@@ -185,10 +184,26 @@ class _Run:
         own_lock_would_have_ended = own.created_at - holder.created_at >= self.hold
         return suppresses_a_run and own_lock_would_have_ended
 
+    def _crontab_was_due_since(self, sent: datetime, hold: timedelta) -> bool:
+        """Two crontabs can have a run in common, so look for a due time after that of the holder."""
+        if hold < _MAX_HOLD:  # its minimum hold time gives the time on the holder's own clock
+            sent = self._end + _MAX_SKEW - hold + _ROUNDING
+        start, delta, _ = self._schedule.remaining_delta(sent.astimezone(self._now.tzinfo))
+        return bool(start + delta <= self._now)
+
+
+def _is_later(time: datetime, other: datetime) -> bool:
+    """Compare two times, of which one may lack a time zone."""
+    return time.timestamp() > other.timestamp()
+
 
 def _canonical(field: object) -> object:
     """Return a value whose repr is the same in every process."""
-    return sorted(field) if isinstance(field, set) else field.timestamp() if isinstance(field, datetime) else field
+    if isinstance(field, set):
+        return sorted(field)
+    if isinstance(field, datetime):
+        return field.timestamp()
+    return field
 
 
 def _valid_name(name: str) -> str:
@@ -201,7 +216,8 @@ def _valid_name(name: str) -> str:
 
 def _stem(name: str) -> str:
     """Return a prefix of `_valid_name(name + rest)` for any rest. It leaves space for a slash and a digest."""
-    return _clean(name).encode()[: _MAX_NAME_BYTES - 1 - _DIGEST_LENGTH].decode(errors="ignore")
+    max_bytes = _MAX_NAME_BYTES - len("/") - _DIGEST_LENGTH
+    return _clean(name).encode()[:max_bytes].decode(errors="ignore")
 
 
 def _clean(name: str) -> str:

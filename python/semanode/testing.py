@@ -78,12 +78,11 @@ class FakeCluster:
         """
 
         async def lose() -> Hold:
-            holders = (await self._memory.get(name, 0)).holders
-            if not holders:
-                raise NotHeld("the lock is not held, so it cannot be lost", name=name)
-            if lease := self._leases().get(holders[0].token):
+            token = await self._oldest_token(name, "lost")
+            lease = self._leases().get(token)
+            if lease:
                 lease.lose(NotHeld("a test ended the lock", name=name))
-            return self._memory.lose(name, holders[0].token)
+            return self._memory.lose(name, token)
 
         return Answer(lose).result()
 
@@ -92,15 +91,20 @@ class FakeCluster:
         duration = _arguments.duration("grace", grace)
 
         async def revoke() -> Hold:
-            holders = (await self._memory.get(name, 0)).holders
-            if not holders:
-                raise NotHeld("the lock is not held, so it cannot be revoked", name=name)
-            hold = await self._memory.revoke(name, holders[0].token, duration)
-            if lease := self._leases().get(hold.token):
+            token = await self._oldest_token(name, "revoked")
+            hold = await self._memory.revoke(name, token, duration)
+            lease = self._leases().get(token)
+            if lease:
                 lease.note_cutoff(hold.cutoff)
             return hold
 
         return Answer(revoke).result()
+
+    async def _oldest_token(self, name: str, action: str) -> int:
+        semaphore = await self._memory.get(name, 0)
+        if not semaphore.holders:
+            raise NotHeld(f"the lock is not held, so it cannot be {action}", name=name)
+        return semaphore.holders[0].token
 
     def _leases(self) -> dict[int, Lease]:
         return {lease.hold.token: lease for lease in renewing if lease.session.backend is self._memory}
@@ -115,9 +119,13 @@ def redirect(client: Client, to: FakeCluster | Client) -> Iterator[None]:
     `SemaphoreService`, pass its `client`.
     """
     target = to._memory if isinstance(to, FakeCluster) else to._target
-    original = client._target, client._sessions
-    client._target, client._sessions = target, {}
+    original_target = client._target
+    original_sessions = client._sessions
+    # The target changes first, so that a concurrent caller never stores a session for the wrong one.
+    client._target = target
+    client._sessions = {}
     try:
         yield
     finally:
-        client._target, client._sessions = original
+        client._target = original_target
+        client._sessions = original_sessions

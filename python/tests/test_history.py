@@ -14,7 +14,7 @@ from scripted import ScriptedNode, error
 
 import semanode
 from semanode import EndCause, HistoryGap, HistoryRecord, HistorySummary, Part
-from semanode._fake import _memory
+from semanode._fake import _state
 from semanode.testing import FakeCluster
 
 
@@ -109,7 +109,7 @@ def test_restricted_client_sees_only_readable_names(tls_cluster: Nodes, name: st
 
 
 async def test_fake_reports_expiry_at_the_deadline_and_deleted_records(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_memory, "MAX_HISTORY", 1)
+    monkeypatch.setattr(_state, "MAX_HISTORY", 1)
     fake = FakeCluster()
     client = fake.client()
     await fake.service().acquire_semaphore_async("b", "anna", timedelta(seconds=30))

@@ -134,10 +134,10 @@ class Beat:
 
     def __init__(self) -> None:
         self.fake, self.now, self.sent = FakeCluster(), datetime(2030, 1, 1, tzinfo=UTC), 0
-        memory = self.fake._memory
-        start = memory._offset
-        memory.clock = lambda: memory._offset - start  # moves only in advance
-        memory._epoch = self.now
+        state = self.fake._memory._state
+        start = state._offset
+        state.clock = lambda: state._offset - start  # moves only in advance
+        state._epoch = self.now
 
     def advance(self, **duration: float) -> None:
         self.now += timedelta(**duration)

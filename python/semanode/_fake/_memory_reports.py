@@ -8,20 +8,33 @@ from operator import attrgetter
 
 from semanode._fake._semaphore import Held, SemaphoreState, Ticket
 from semanode._history import EndCause, HistoryRecord, Query, RankBy, Usage
-from semanode._model import Deadlock, DeadlockWaiter
+from semanode._model import CutoffReason, Deadlock, DeadlockWaiter
 
 
 def to_record(held: Held, now: datetime, end: EndCause = EndCause.HELD) -> HistoryRecord:
     """Describe a lock that ends now, or that is still in the state."""
+    ended_at = now
+    blocked_until = None
     if held.finished:
-        now, end = held.finished, EndCause.RELEASED
+        ended_at = held.finished
+        blocked_until = held.until
+        end = EndCause.RELEASED
     elif held.deadline <= now and end is not EndCause.RELEASED:
-        now, end = held.deadline, EndCause.EXPIRED
+        ended_at = held.deadline
+        end = EndCause.EXPIRED
     if end in (EndCause.RELEASED, EndCause.EXPIRED) and held.cutoff:
-        if held.cutoff[0] == EndCause.REVOKED.value or held.cutoff[1] <= now:
-            end = EndCause(held.cutoff[0])
-    parts, owner, blocked = held.request.parts, held.request.owner, held.until if held.finished else None
-    return HistoryRecord(parts, held.token, owner, held.created, now - held.created, end, held.waited, "", blocked)
+        if held.cutoff.reason is CutoffReason.REVOKED or held.cutoff.at <= ended_at:
+            end = EndCause(held.cutoff.reason)
+    return HistoryRecord(
+        parts=held.request.parts,
+        token=held.token,
+        owner=held.request.owner,
+        granted_at=held.created,
+        duration=ended_at - held.created,
+        end=end,
+        waited=held.waited,
+        blocked_until=blocked_until,
+    )
 
 
 def to_wait(ticket: Ticket, now: datetime, end: EndCause) -> HistoryRecord:
@@ -37,15 +50,16 @@ def last_end(record: HistoryRecord) -> datetime:
 
 def matching_names(record: HistoryRecord, query: Query) -> list[str]:
     """Return the names by which a record matches a query."""
-    if (
-        query.token not in (None, record.token)
-        or query.owner not in record.owner
-        or (query.until and record.granted_at > query.until)
-        or (query.since and last_end(record) < query.since)
-    ):
+    if query.token not in (None, record.token) or query.owner not in record.owner:
         return []
-    names = (part.name for part in record.parts)
-    return [name for name in names if (name == query.prefix if query.exact else name.startswith(query.prefix))]
+    if query.until and record.granted_at > query.until:
+        return []
+    if query.since and last_end(record) < query.since:
+        return []
+    names = [part.name for part in record.parts]
+    if query.exact:
+        return [name for name in names if name == query.prefix]
+    return [name for name in names if name.startswith(query.prefix)]
 
 
 def rank(records: Iterable[HistoryRecord], query: Query, by: RankBy) -> list[Usage]:
@@ -54,20 +68,25 @@ def rank(records: Iterable[HistoryRecord], query: Query, by: RankBy) -> list[Usa
     for record in records:
         for name in matching_names(record, query):
             by_name.setdefault(name, []).append(record)
-    totals = (
-        Usage(
-            name,
-            prefix=False,
-            locks=sum(lock.token > 0 for lock in locks),
-            expired=sum(lock.end is EndCause.EXPIRED for lock in locks),
-            waited=sum((lock.waited for lock in locks if lock.waited), timedelta()),
-            held=sum((lock.duration for lock in locks if lock.token), timedelta()),
-            failed_waits=sum(not lock.token and lock.end is not EndCause.HELD for lock in locks),
-            waiting=sum(not lock.token and lock.end is EndCause.HELD for lock in locks),
-        )
-        for name, locks in sorted(by_name.items())
-    )
+    totals = [_total(name, by_name[name]) for name in sorted(by_name)]
     return sorted(totals, key=attrgetter(by), reverse=True)
+
+
+def _total(name: str, records: list[HistoryRecord]) -> Usage:
+    grants = [record for record in records if record.token]
+    waits = [record for record in records if not record.token]
+    expired = [record for record in records if record.end is EndCause.EXPIRED]
+    open_waits = [record for record in waits if record.end is EndCause.HELD]
+    return Usage(
+        name,
+        prefix=False,
+        locks=len(grants),
+        expired=len(expired),
+        waited=sum((record.waited for record in records if record.waited), timedelta()),
+        held=sum((record.duration for record in grants), timedelta()),
+        failed_waits=len(waits) - len(open_waits),
+        waiting=len(open_waits),
+    )
 
 
 def find_deadlocks(
@@ -77,34 +96,64 @@ def find_deadlocks(
 
     Unlike a real leader, this misses the cycles that depend on a reservation or on the order of a queue.
     """
-    stuck = {
-        ticket: [
-            held
-            for name, token in ticket.request.under
-            for held in (semaphores[name].holds if name in semaphores else ())
-            if held.token == token and not held.cutoff and not held.finished and held.deadline > now
-        ]
-        for ticket in tickets
-    }
-    while True:  # remove the waiters that fit once all other locks have ended
+    stuck = {ticket: _enclosing_locks(ticket, semaphores, now) for ticket in tickets}
+    _remove_movable(stuck, semaphores)
+    waits_for = {}
+    for ticket in stuck:
+        blockers = set(semaphores[ticket.wanted.name].holds)
+        waits_for[ticket] = {other for other in stuck if not blockers.isdisjoint(stuck[other])}
+
+    deadlocks = []
+    for cycle in _cycles(waits_for):
+        waiters = tuple(_describe_waiter(ticket, stuck[ticket]) for ticket in cycle)
+        deadlocks.append(Deadlock(max(ticket.since for ticket in cycle), waiters))
+    return deadlocks
+
+
+def _enclosing_locks(ticket: Ticket, semaphores: Mapping[str, SemaphoreState], now: datetime) -> list[Held]:
+    """Return the locks that stay held for as long as a waiter waits."""
+    enclosing = []
+    for name, token in ticket.request.under:
+        if name not in semaphores:
+            continue
+        for held in semaphores[name].holds:
+            will_end = held.cutoff or held.finished or held.deadline <= now
+            if held.token == token and not will_end:
+                enclosing.append(held)
+    return enclosing
+
+
+def _remove_movable(stuck: dict[Ticket, list[Held]], semaphores: Mapping[str, SemaphoreState]) -> None:
+    """Remove the waiters that fit once all locks have ended that enclose no stuck waiter."""
+    while True:
         pinned = {held for holds in stuck.values() for held in holds}
-        states = {ticket: semaphores[ticket.wanted.name] for ticket in stuck}
-        movable = [t for t, s in states.items() if s.fits_beside(t.wanted, pinned.intersection(s.holds))]
+        movable = []
+        for ticket in stuck:
+            semaphore = semaphores[ticket.wanted.name]
+            if semaphore.fits_beside(ticket.wanted, pinned.intersection(semaphore.holds)):
+                movable.append(ticket)
         if not movable:
-            break
+            return
         for ticket in movable:
             del stuck[ticket]
 
-    reachable = {t: {u for u in stuck if set(stuck[u]).intersection(states[t].holds)} for t in stuck}
-    for via in stuck:  # the transitive closure
+
+def _cycles(waits_for: Mapping[Ticket, set[Ticket]]) -> list[tuple[Ticket, ...]]:
+    """Return the groups in which each waiter waits for all of them, directly or through others."""
+    reachable = {ticket: set(others) for ticket, others in waits_for.items()}
+    for via in reachable:  # the transitive closure
         for others in reachable.values():
             if via in others:
                 others |= reachable[via]
-    cycles = dict.fromkeys(tuple(u for u in stuck if u in reachable[t] and t in reachable[u]) for t in stuck)
+    cycles = []
+    for ticket in reachable:
+        cycle = tuple(other for other in reachable if other in reachable[ticket] and ticket in reachable[other])
+        if cycle and cycle not in cycles:
+            cycles.append(cycle)
+    return cycles
 
-    def describe(ticket: Ticket) -> DeadlockWaiter:
-        tokens = {held.token for held in stuck[ticket]}
-        holds = tuple(name for name, token in ticket.request.under if token in tokens)
-        return DeadlockWaiter(ticket.request.owner, holds, ticket.wanted.name)
 
-    return [Deadlock(max(t.since for t in cycle), tuple(map(describe, cycle))) for cycle in cycles if cycle]
+def _describe_waiter(ticket: Ticket, enclosing: list[Held]) -> DeadlockWaiter:
+    tokens = {held.token for held in enclosing}
+    holds = tuple(name for name, token in ticket.request.under if token in tokens)
+    return DeadlockWaiter(ticket.request.owner, holds, ticket.wanted.name)

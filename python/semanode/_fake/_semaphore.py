@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
-from semanode._backend import Request, validate_text
-from semanode._errors import InvalidRequest
+from semanode._backend import Request
+from semanode._fake._validation import MAX_PERMITS
 from semanode._model import (
     Cutoff,
     CutoffReason,
@@ -21,14 +23,20 @@ from semanode._model import (
     fit_together,
 )
 
-MAX_PERMITS = 10_000
-MAX_NAMES, MAX_NAMES_BYTES = 32, 2048
 MAX_LISTED = 100
 """How many other holders a fence names, and how many holders a response lists."""
-MIN_TTL, MAX_TTL = timedelta(milliseconds=100), timedelta(days=7)
 
 
-AttemptID = tuple[str, int]
+class AttemptID(NamedTuple):
+    client: str
+    number: int
+
+
+class HeldCutoff(NamedTuple):
+    """Why and when the renewals of a lock end."""
+
+    reason: CutoffReason
+    at: datetime
 
 
 @dataclass(eq=False, slots=True)
@@ -42,11 +50,9 @@ class Held:
     created: datetime
     updated: datetime
     deadline: datetime
-    cutoff: tuple[CutoffReason, datetime] | None
-    """Why and when renewals end."""
+    cutoff: HeldCutoff | None
     finished: datetime | None = None
     """When it was released before the end of its minimum hold time."""
-    """It was released before `until`."""
     unclaimed: datetime | None = None
     """The time of the grant, if its waiter had no request in progress and has not returned since."""
     waited: timedelta = timedelta()
@@ -57,16 +63,33 @@ class Held:
         return self.created + self.request.terms.at_least
 
     def renewable(self, now: datetime) -> bool:
-        return not self.cutoff or now < self.cutoff[1]
+        return not self.cutoff or now < self.cutoff.at
 
     def renew(self, now: datetime) -> None:
-        self.deadline, self.updated, self.unclaimed = max(self.deadline, now + self.request.ttl), now, None
+        self.deadline = max(self.deadline, now + self.request.ttl)
+        self.updated = now
+        self.unclaimed = None
+
+    def renew_throughout(self, start: datetime, end: datetime) -> None:
+        """Apply the last renewal that its holder would have made in a span of time."""
+        if self.renewable(end):
+            self.renew(end)
+        elif self.cutoff and self.cutoff.at > start:
+            self.renew(self.cutoff.at)
 
     def describe(self, name: str, now: datetime, *, own: bool = False) -> Hold:
         """Describe the lock under one of its names. Only its holder gets the slots and fences of the others."""
-        part, terms = self.parts[name], self.request.terms
-        also = tuple(p for p in self.request.parts if p.name != name)
-        cutoff = self.cutoff and Cutoff(*self.cutoff, max(timedelta(), self.cutoff[1] - now))
+        part = self.parts[name]
+        terms = self.request.terms
+        others = tuple(other for other in self.request.parts if other.name != name)
+        if own:
+            also = tuple(self.parts[other.name] for other in others)
+        else:
+            also = tuple(HeldPart(other.name, other.permits, other.weight, other.shared) for other in others)
+        cutoff = None
+        if self.cutoff:
+            reason, at = self.cutoff
+            cutoff = Cutoff(reason, at, renewable_for=max(timedelta(), at - now))
         return Hold(
             name=name,
             owner=self.request.owner,
@@ -77,11 +100,11 @@ class Held:
             updated_at=self.updated,
             slots=part.slots,
             fence=part.fence,
-            terms=Terms(part.permits, part.weight, part.shared, terms.at_least, terms.at_most, also),
+            terms=Terms(part.permits, part.weight, part.shared, terms.at_least, terms.at_most, others),
             expired=self.deadline <= now,
             finished=bool(self.finished),
             cutoff=cutoff,
-            also=tuple(self.parts[p.name] if own else HeldPart(p.name, p.permits, p.weight, p.shared) for p in also),
+            also=also,
         )
 
 
@@ -99,6 +122,11 @@ class Ticket:
     """The number of calls that wait for it. A retry may arrive before the first call has ended."""
     left: datetime | None = None
     """When the last call ended."""
+
+    @property
+    def absent_since(self) -> datetime | None:
+        """When the last call ended, or None while one is in progress."""
+        return None if self.calls else self.left
 
     @property
     def wanted(self) -> Part:
@@ -124,16 +152,18 @@ class SemaphoreState:
 
     def fits(self, wanted: Part, without: Collection[Held] = ()) -> bool:
         """Report whether a request fits beside the reservations, and the holders other than those in `without`."""
-        held = (h.parts[self.name] for h in self.holds if h not in without)
-        return fit_together([wanted, *held, *(t.part(self.name) for t in self.reservations)])
+        holding = [self._part_of(held) for held in self.holds if held not in without]
+        reserved = [ticket.part(self.name) for ticket in self.reservations]
+        return fit_together([wanted, *holding, *reserved])
 
     def fits_beside(self, wanted: Part, holds: Collection[Held]) -> bool:
         """Report whether a request would fit if these were the only holders."""
-        return fit_together([wanted, *(h.parts[self.name] for h in holds)])
+        return fit_together([wanted, *map(self._part_of, holds)])
 
     def expired_blockers(self, wanted: Part, now: datetime) -> list[Held]:
         """Return the fewest expired locks whose removal lets a request in, or none if that does not suffice."""
-        expired = sorted((h for h in self.holds if not h.finished and h.deadline <= now), key=lambda h: h.deadline)
+        expired = [held for held in self.holds if not held.finished and held.deadline <= now]
+        expired.sort(key=lambda held: held.deadline)
         for count in range(len(expired) + 1):
             if self.fits(wanted, expired[:count]):
                 return expired[:count]
@@ -144,7 +174,7 @@ class SemaphoreState:
         if not self.queue:
             return False
         wanted = self.queue[0].wanted
-        return self.fits(wanted) or bool(self.later_reservation() or self.expired_blockers(wanted, now))
+        return bool(self.fits(wanted) or self.later_reservation() or self.expired_blockers(wanted, now))
 
     def later_reservation(self) -> Ticket | None:
         """Return the latest reservation if its ticket is later than the head of the queue."""
@@ -154,70 +184,61 @@ class SemaphoreState:
 
     def usage(self) -> tuple[int, int]:
         """Return the permits in use and the smallest limit. Both are 0 for a plain exclusive lock."""
-        if [h.request.terms for h in self.holds] == [Terms()]:
+        if len(self.holds) == 1 and self.holds[0].request.terms == Terms():
             return 0, 0
-        parts = [h.parts[self.name] for h in self.holds]
-        return sum(p.weight for p in parts), min((p.permits for p in parts if not p.shared), default=0)
+        parts = [self._part_of(held) for held in self.holds]
+        in_use = sum(part.weight for part in parts)
+        limit = min((part.permits for part in parts if not part.shared), default=0)
+        return in_use, limit
 
     def first(self) -> Held | None:
         """Return the oldest holder, preferring those that have not released."""
-        return next((h for h in self.holds if not h.finished), self.holds[0] if self.holds else None)
+        for held in self.holds:
+            if not held.finished:
+                return held
+        return self.holds[0] if self.holds else None
 
     def assign(self, part: Part, token: int) -> HeldPart:
-        """Return the lowest free slots, and a fence that admits all concurrent holders."""
-        taken = {slot for h in self.holds for slot in h.parts[self.name].slots}
-        free = (slot for slot in range(MAX_PERMITS) if slot not in taken)
-        slots = () if part.shared else tuple(next(free) for _ in range(part.weight))
-        # A resource identifies a holder by the first number of its fence.
-        in_use = {int(h.parts[self.name].fence.split(",")[0]) for h in self.holds if not h.finished}
-        # If the fence has no room for the token, the holder shares the newest number.
-        fence = sorted(in_use if len(in_use) > MAX_LISTED else {token, *in_use}, reverse=True)
-        return HeldPart(part.name, part.permits, part.weight, part.shared, slots, ",".join(map(str, fence)))
+        """Return the slots and the fence for a new holder."""
+        slots = () if part.shared else self._lowest_free_slots(part.weight)
+        return HeldPart(part.name, part.permits, part.weight, part.shared, slots, self._fence_for(token))
 
     def describe(self, line: int, now: datetime) -> Semaphore:
         """Describe the name with its first `line` waiters."""
-        waiters = enumerate(self.queue[:line], 1)
+        waiters = tuple(
+            Waiter(position, ticket.request.owner, ticket.since, len(ticket.request.names))
+            for position, ticket in enumerate(self.queue[:line], 1)
+        )
+        permits_in_use, permit_limit = self.usage()
         return Semaphore(
-            self.name,
-            tuple(h.describe(self.name, now) for h in self.holds[:MAX_LISTED]),
-            len(self.holds),
-            tuple(Waiter(i, t.request.owner, t.since, len(t.request.names)) for i, t in waiters),
-            len(self.queue),
-            *self.usage(),
-            reservations=tuple(self._describe_reservation(t) for t in self.reservations[:MAX_LISTED]),
+            name=self.name,
+            holders=tuple(held.describe(self.name, now) for held in self.holds[:MAX_LISTED]),
+            holding=len(self.holds),
+            line=waiters,
+            waiting=len(self.queue),
+            permits_in_use=permits_in_use,
+            permit_limit=permit_limit,
+            reservations=tuple(map(self._describe_reservation, self.reservations[:MAX_LISTED])),
             reserved=len(self.reservations),
         )
+
+    def _part_of(self, held: Held) -> HeldPart:
+        return held.parts[self.name]
+
+    def _lowest_free_slots(self, count: int) -> tuple[int, ...]:
+        taken = {slot for held in self.holds for slot in self._part_of(held).slots}
+        free = (slot for slot in range(MAX_PERMITS) if slot not in taken)
+        return tuple(itertools.islice(free, count))
+
+    def _fence_for(self, token: int) -> str:
+        """Return a fence that admits all concurrent holders. A resource identifies a holder by its first number."""
+        fences = [self._part_of(held).fence for held in self.holds if not held.finished]
+        numbers = {int(fence.partition(",")[0]) for fence in fences}
+        if len(numbers) <= MAX_LISTED:  # otherwise the holder shares the newest number
+            numbers.add(token)
+        return ",".join(map(str, sorted(numbers, reverse=True)))
 
     def _describe_reservation(self, ticket: Ticket) -> Reservation:
         request = ticket.request
         terms = replace(ticket.part(self.name).terms, at_least=request.terms.at_least, at_most=request.terms.at_most)
         return Reservation(request.owner, ticket.since, ticket.wanted.name, terms)
-
-
-def validate(request: Request) -> None:
-    """Raise `InvalidRequest` if a cluster would reject the request."""
-    validate_text("name", request.name, 512)
-    validate_text("owner", request.owner, 256)
-    ttl, terms, names = request.ttl, request.terms, request.names
-    for name in names[1:]:
-        validate_text("also", name, 512)
-    rules = [
-        (MIN_TTL <= ttl <= MAX_TTL, f"invalid timeout {ttl}: the TTL must be between 100 ms and 7 days"),
-        (timedelta() <= terms.at_least <= MAX_TTL, f"invalid at_least {terms.at_least}: must be at most 7 days"),
-        (timedelta() <= terms.at_most <= MAX_TTL, f"invalid at_most {terms.at_most}: must be at most 7 days"),
-        (len(names) <= MAX_NAMES, f"invalid also: at most {MAX_NAMES} names in one request"),
-        (len(names) == len(set(names)), "invalid also: each name only once in a request"),
-        (len("".join(names).encode()) <= MAX_NAMES_BYTES, f"invalid also: at most {MAX_NAMES_BYTES} bytes of names"),
-    ]
-    for part in request.parts:
-        rules += [
-            (1 <= part.permits <= MAX_PERMITS, f"invalid permits {part.permits}: must be between 1 and {MAX_PERMITS}"),
-            (not part.shared or part.permits == 1, "permits cannot be combined with shared, which has no limit"),
-            (1 <= part.weight <= MAX_PERMITS, f"invalid weight {part.weight}: must be between 1 and {MAX_PERMITS}"),
-            (part.shared or part.weight <= part.permits, f"invalid weight {part.weight}: must not exceed permits"),
-        ]
-    slots = sum(part.weight for part in request.parts if not part.shared)
-    rules.append((slots <= MAX_PERMITS, f"invalid weight {slots}: at most {MAX_PERMITS} for all names together"))
-    for valid, message in rules:
-        if not valid:
-            raise InvalidRequest(message, name=request.name)

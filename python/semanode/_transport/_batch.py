@@ -35,7 +35,7 @@ ITEM_FORMATS = {
 }
 _TIMERS_PER_SECOND = 32
 
-Result = tuple[int, object, str]
+Result = tuple[int, Any, str]
 """The status, body and Retry-After of one call."""
 
 

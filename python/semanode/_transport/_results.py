@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import timedelta
-from typing import Any, TypeGuard, TypeVar
+from typing import Any, TypeVar
 
 from semanode._errors import (
     Denied,
@@ -82,7 +82,7 @@ def read_result(call: Call[T], status: int, body: Any, retry_after: str) -> T:
     raise error  # outside the `try`, because some of these errors are ValueErrors too
 
 
-def is_result(status: int, body: object) -> TypeGuard[dict[str, Any]]:
+def is_result(status: int, body: object) -> bool:
     """Report whether a response is a success or the refusal of an acquire, and not an error."""
     if not isinstance(body, dict):
         return False

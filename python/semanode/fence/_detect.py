@@ -79,7 +79,8 @@ _POOLS = {
 def check_for(tx: object) -> Check:
     """Return the check for a blocking driver. It never suspends."""
     owner = _owner(tx)
-    if adapt := _look_up(_BLOCKING, owner):
+    adapt = _look_up(_BLOCKING, owner)
+    if adapt:
         return adapt(owner)
     if _look_up(_ASYNC, owner):
         raise InvalidRequest(f"{class_names(tx)[0]} is asynchronous: use `await fence.advance_async(tx, lock)`")
@@ -93,7 +94,8 @@ def check_for(tx: object) -> Check:
 def async_check_for(tx: object) -> Check:
     """Return the check for an asynchronous driver."""
     owner = _owner(tx)
-    if adapt := _look_up(_ASYNC, owner):
+    adapt = _look_up(_ASYNC, owner)
+    if adapt:
         return adapt(owner)
     if _look_up(_BLOCKING, owner):
         fix = "use `fence.advance(tx, lock)` in the thread that runs the transaction, for example with lock.to_thread"
@@ -106,7 +108,11 @@ def async_check_for(tx: object) -> Check:
 
 
 def _look_up(table: Mapping[str, T], tx: object) -> T | None:
-    return next((table[name] for name in class_names(tx) if name in table), None)
+    """Return the entry for the most specific class of an object."""
+    for name in class_names(tx):
+        if name in table:
+            return table[name]
+    return None
 
 
 def _owner(tx: object) -> object:

@@ -114,5 +114,6 @@ def _synchronized(connection: Any) -> Any:
 
 
 def _for_psycopg(sql: str, cursor: object) -> str:
-    is_raw = not {"psycopg.RawCursor", "psycopg.AsyncRawCursor"}.isdisjoint(class_names(cursor))
+    names = class_names(cursor)
+    is_raw = "psycopg.RawCursor" in names or "psycopg.AsyncRawCursor" in names
     return with_placeholders(sql, "numeric_dollar" if is_raw else "format")

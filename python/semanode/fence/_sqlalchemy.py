@@ -63,7 +63,8 @@ def _connection_of(session: Any) -> Any:
 
 def _reject_pending_changes(session: Any) -> None:
     """Flushing such changes could overwrite another holder's writes, and expiring their objects would drop them."""
-    if changed := [*session.dirty, *session.deleted]:
+    changed = [*session.dirty, *session.deleted]
+    if changed:
         raise InvalidRequest(
             f"the session has a pending change to an object of class {type(changed[0]).__name__}, which was loaded "
             "before the token check and may be stale: make the check first, and then load and change the object"

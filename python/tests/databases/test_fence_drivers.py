@@ -85,7 +85,7 @@ def test_higher_and_equal_tokens_pass_and_lower_one_is_stale(
 
 @every_driver()
 def test_largest_token_is_stored(database: Database, conn: Connection, fake: FakeCluster, acquire: Acquire) -> None:
-    fake._memory._last_token = 2**63 - 2
+    fake._memory._state._last_token = 2**63 - 2
     commit_token(conn, acquire("a"))
     assert database.tokens() == {"a": 2**63 - 1}
 
