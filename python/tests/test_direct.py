@@ -133,7 +133,7 @@ async def test_connection_is_reused_until_the_peer_closes_it(general: list[str])
         assert [await asyncio.to_thread(cycle, client) for _ in range(2)] == [1, 2]
         assert node.connections == 1
         node.writers[0].write(granted(99))
-        await eventually(lambda: not client._session().backend._failover.direct._route.idle[0].usable(), "it arrived")
+        await eventually(lambda: not direct_of(client)._route.idle[0].usable(), "it arrived")
         assert await asyncio.to_thread(cycle, client) == 3
         assert node.connections == 2 and not general
 
@@ -159,7 +159,7 @@ async def test_silent_node_is_left_to_the_io_thread(monkeypatch: pytest.MonkeyPa
         monkeypatch.setattr(_direct.BlockingConnection, "_receive", expire)
         assert await asyncio.to_thread(cycle, client) == 2
         assert node.sent("attempt", "retry")[2:4] == [("acquire", "2", None), ("acquire", "2", True)]
-        assert client._session().backend._failover.direct._route is None, "the other connections are closed too"
+        assert direct_of(client)._route is None, "the other connections are closed too"
 
 
 async def test_repeated_response_is_not_taken_for_a_grant() -> None:
@@ -174,6 +174,41 @@ async def test_repeated_response_is_not_taken_for_a_grant() -> None:
             return tokens
 
         assert await asyncio.to_thread(take_two_permits) == [1, 2]
+
+
+def direct_of(client: semanode.Client) -> _direct.Direct:
+    return client._session().backend._failover.direct
+
+
+@pytest.mark.parametrize(("failure", "pause"), [("closed", 1), ("chunked", 60)])
+async def test_failure_pauses_direct_tries(failure: str, pause: float) -> None:
+    async with scripted(FAILURES[failure], granted(), RELEASED) as (_, client):
+        before = _clock.monotonic()
+        await asyncio.to_thread(cycle, client)
+        assert before + pause <= direct_of(client)._paused_until <= _clock.monotonic() + pause
+
+
+async def test_slow_node_gets_no_direct_tries(general: list[str]) -> None:
+    async with scripted(granted(1), released(1), granted(2), released(2)) as (_, client):
+        await asyncio.to_thread(cycle, client)
+        direct_of(client)._route.node.latency.peak = _direct.DIRECT_TRY_TIME / 2
+        await asyncio.to_thread(cycle, client)
+        assert general == ["acquire", "release"]
+
+
+async def test_slow_connection_is_kept_for_the_next_try(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
+    connect = _direct._Route.connect
+    monkeypatch.setattr(_direct._Route, "connect", lambda route, _: connect(route, _clock.monotonic()))
+    async with scripted(granted(1), released(1), granted(2), released(2)) as (node, client):
+        assert [await asyncio.to_thread(cycle, client) for _ in range(2)] == [1, 2]
+        assert general == ["acquire", "release"] and node.sent("retry")[0] == ("acquire", None)
+
+
+async def test_direct_connections_expire(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_direct, "ROUTE_LIFETIME", 0.5)
+    async with scripted(granted(), RELEASED) as (_, client):
+        await asyncio.to_thread(cycle, client)
+        await eventually(lambda: direct_of(client)._route is None, "the connections are closed")
 
 
 async def test_refusal_is_final_without_a_wait(general: list[str]) -> None:
