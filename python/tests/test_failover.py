@@ -61,6 +61,14 @@ async def test_slow_download_is_not_repeated(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @in_virtual_time
+async def test_call_with_little_time_leaves_half_of_it_for_the_next_node() -> None:
+    async with connected(node(release=delays(0)), second := node()) as backend:
+        await backend.release("a", 1)
+        await backend.release("a", 1, within=1)
+    assert 0.5 <= second.times("release")[0] <= 0.525
+
+
+@in_virtual_time
 async def test_short_wait_is_not_repeated_early_at_the_only_node() -> None:
     async with connected(only := node(acquire=delays(0.9))) as backend:
         await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", 1, 1), wait=0.1, within=1)
