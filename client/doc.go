@@ -40,6 +40,10 @@
 // Only an error from a node counts as a rejection. An error from a proxy, or a gRPC stream reset,
 // counts as a lost response. After five such errors with no response from any node, the call fails
 // as if its context were done, and the error lists them.
+// A response that belongs to another request also counts as lost.
+//
+// Each node has its own access rules. If one rejects the credentials or permissions of a renewal or
+// release, the client therefore tries the others before it returns that error.
 //
 // # Node selection
 //

@@ -147,12 +147,17 @@ func TestRejectionLeavesOtherTriesOpen(t *testing.T) {
 		nodes[0].delay.Store(int64(5 * time.Second))
 		nodes[1].reject(rejection)
 		nodes[2].reject(rejection)
-		time.Sleep(3 * sema.DefaultTimeout)
+		granted := l.Deadline()
+		time.Sleep(sema.DefaultTimeout/3 + 5*time.Second + time.Millisecond)
+		if !l.Deadline().After(granted) {
+			t.Error("the first try of the first renewal has not extended the lease")
+		}
+		time.Sleep(2 * sema.DefaultTimeout)
 		if err := context.Cause(l.Context()); err != nil {
 			t.Error(err)
 		}
 		if got := nodes[1].calls.Load(); got > 100 {
-			t.Errorf("a rejecting node got %d calls for 9 renewals", got)
+			t.Errorf("a rejecting node got %d calls for 7 renewals", got)
 		}
 		c.StopRenewing()
 		time.Sleep(5 * time.Second) // for the delayed calls
