@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import socket
 import ssl
+from functools import lru_cache
 
 from semanode._runtime import _clock, _native
 from semanode._transport._response import MAX_HEAD, Head, HTTPError, Malformed
 
 _MAX_TLS_RECORD = 16384
 """A read of this size leaves nothing in the buffer of TLS, where `poll` would not see it."""
+
+_read_head = lru_cache(maxsize=16)(Head)  # the heads of one node differ only in their date and length
 
 
 class BlockingConnection:
@@ -44,7 +47,7 @@ class BlockingConnection:
         while not separator and len(data) < MAX_HEAD:
             data += self._receive(deadline)
             head_text, separator, body = data.partition(b"\r\n\r\n")
-        head = Head(head_text)
+        head = _read_head(head_text)
         if head.length is None or head.length > MAX_HEAD:
             raise Malformed("the body has no length, or is too long")
         while len(body) < head.length:
@@ -60,8 +63,8 @@ class BlockingConnection:
 
     def _receive(self, deadline: float) -> bytes:
         while True:
-            time_left = deadline - _clock.monotonic()
-            if not self._poll.poll(max(0.0, time_left) * 1000):
+            milliseconds = (deadline - _clock.monotonic()) * 1000
+            if not self._poll.poll(milliseconds if milliseconds > 0 else 0):  # a negative time has no limit
                 break
             try:
                 data = self._socket.recv(_MAX_TLS_RECORD)

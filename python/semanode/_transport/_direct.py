@@ -24,7 +24,7 @@ from semanode._transport._blocking import BlockingConnection
 from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
 from semanode._transport._response import HTTPError, Malformed
-from semanode._transport._results import read_response
+from semanode._transport._results import parse_body, read_result
 from semanode._transport._scout import Scout
 
 T = TypeVar("T")
@@ -104,7 +104,8 @@ class Direct:
         tried.maybe_applied = True  # before the request is sent, because a signal handler may raise at any point
         head, text = connection.exchange(request, deadline)
         try:
-            result = read_response(head, text, call)
+            # Retry-After does not matter, because `Failover` repeats the call after any error.
+            result = read_result(call, head.status, parse_body(text), retry_after="")
         except SemaError as error:
             rejected_by_node = not _from_signal_handler(error)
             if rejected_by_node:

@@ -50,16 +50,21 @@ _NEWER_FIELDS = {"atMost": "a maximum hold time (at_most)", "also": "multi-locks
 
 
 def decode(response: Head, text: bytes, call: Call[Any]) -> tuple[int, object, str]:
-    """Return the status, body and Retry-After of a response. A body that is not JSON becomes a short string."""
+    """Return the status, body and Retry-After of a response."""
     call.date = response.headers.get("date", "")
+    return response.status, parse_body(text), response.headers.get("retry-after", "")
+
+
+def parse_body(text: bytes) -> object:
+    """Return the JSON value in a body, or else the start of its text."""
     try:
-        document = text.strip().decode()
-        body, end = _decode_prefix(document)  # `json.loads` would take twice as long to skip the whitespace
-        if end < len(document):
-            raise ValueError("text after the JSON value")
+        document = text.decode().strip()
+        value, end = _decode_prefix(document)  # `json.loads` is slower, because it skips whitespace with a regex
+        if end == len(document):
+            return value
     except ValueError:
-        body = text[:80].decode(errors="replace")
-    return response.status, body, response.headers.get("retry-after", "")
+        pass
+    return text[:80].decode(errors="replace")
 
 
 def read_response(response: Head, text: bytes, call: Call[T]) -> T:

@@ -36,6 +36,9 @@ MAX_UNDER_BYTES = 4096
 """The limits of the Sema-Under header."""
 
 _TERMS_FIELDS = frozenset(("permits", "weight", "shared", "atLeast", "atMost", "also"))
+_PLAIN_GRANT_FIELDS = frozenset(
+    ("status", "name", "owner", "token", "timeout", "expiresAt", "createdAt", "updatedAt", "slots", "fence")
+)
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
 
@@ -142,10 +145,24 @@ def _to_held_part(of: dict[str, Any]) -> HeldPart:
 
 def to_own_hold(of: dict[str, Any]) -> Hold:
     """Read a grant to the caller, the only response that has a "token"."""
-    hold = to_hold(of)
-    if of["status"] != "ACQUIRED" or "token" not in of or hold.token <= 0:
+    token = int(of["token"])
+    if of["status"] != "ACQUIRED" or token <= 0:
         raise ValueError("the response is not a grant")
-    return hold
+    if not _PLAIN_GRANT_FIELDS.issuperset(of):
+        return to_hold(of)
+    # Most grants have only these fields. Every lock waits for this, and positional arguments are faster.
+    return Hold(
+        of["name"],
+        of.get("owner", ""),
+        token,
+        to_duration(of.get("timeout", "0s")),
+        _time(of.get("expiresAt")),
+        _time(of.get("createdAt")),
+        _time(of.get("updatedAt")),
+        tuple(of.get("slots", ())),
+        of.get("fence", ""),
+        EXCLUSIVE,
+    )
 
 
 def to_outcome(of: dict[str, Any]) -> Outcome:
