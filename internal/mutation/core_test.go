@@ -16,11 +16,15 @@ var core = []string{
 	"fsm-release-ignores-token",
 	"gateway-set-nx-overwrites",
 	"leader-superseded-wait-returns-grant",
+	"python-accepts-result-of-another-request",
+	"python-batch-shifts-results-after-cancellation",
 
 	// Leases
 	"fsm-expires-early",
+	"go-lease-start-newest-renewal",
 	"go-lease-start-renewal",
 	"go-no-drift-margin",
+	"python-batch-pause-without-trials",
 	"python-lease-start-renewal",
 	"typescript-lease-start-renewal",
 
