@@ -104,7 +104,7 @@ virtual("a timeout does not hide the earlier error of a node", async () => {
   await assert.rejects(get(sessionOf(node)), /NOT_LEADER/);
 });
 
-virtual("the repeat of an overdue wait is short, and twice as long as the first request", async () => {
+virtual("the repeat of a late wait is short, and twice as long as the first request", async () => {
   const node = await fakeNode((op, fields) => {
     if (op !== "acquire" || isLong(fields)) return frozen();
     return fields.retry ? success(0, fields) : busy(0);

@@ -17,7 +17,7 @@ import type { Try } from "./try.js";
 
 const LONG_AGO = Number.NEGATIVE_INFINITY;
 
-/** Makes a try fail if the signs of life of its node are overdue. The caller must close it. */
+/** Makes a try fail if the signs of life of its node are late. The caller must close it. */
 export class LongWait {
   readonly lockName: string;
   readonly #try: Try;
@@ -30,7 +30,7 @@ export class LongWait {
   /** A heartbeat has arrived ahead of the result, so no proxy buffers the response. */
   #isStreamed = false;
   #lostLeader = false;
-  #overdueTimer: NodeJS.Timeout | undefined;
+  #lateTimer: NodeJS.Timeout | undefined;
   #leadTimer: NodeJS.Timeout | undefined;
 
   constructor(started: Try, lockName: string, probes: Probes) {
@@ -39,9 +39,9 @@ export class LongWait {
     this.#try = started;
     this.#probes = probes;
     this.#expectsHeartbeats = node.heartbeats.trusted;
-    this.#toleratesDelay = began - node.lastOverdueWait < MAX_WAIT_PER_REQUEST;
+    this.#toleratesDelay = began - node.lastLateWait < MAX_WAIT_PER_REQUEST;
     if (!this.#expectsHeartbeats) probes.add(this);
-    this.#overdueTimer = setTimeout(() => this.#check(), WAITER_SWITCH_TIME);
+    this.#lateTimer = setTimeout(() => this.#check(), WAITER_SWITCH_TIME);
   }
 
   noteHeartbeat(hasLeader: boolean): void {
@@ -67,7 +67,7 @@ export class LongWait {
 
   close(): void {
     this.#probes.delete(this);
-    clearTimeout(this.#overdueTimer);
+    clearTimeout(this.#lateTimer);
     clearTimeout(this.#leadTimer);
   }
 
@@ -111,15 +111,15 @@ export class LongWait {
   }
 
   #check(): void {
-    clearTimeout(this.#overdueTimer);
+    clearTimeout(this.#lateTimer);
     if (this.#try.failure) return;
-    const overdueAt = Math.max(this.#start + this.#minimumTime(), this.#lastSignOfLife() + MAX_SILENCE);
+    const lateAt = Math.max(this.#start + this.#minimumTime(), this.#lastSignOfLife() + MAX_SILENCE);
     const now = monotonic();
-    if (now < overdueAt) {
-      this.#overdueTimer = setTimeout(() => this.#check(), Math.ceil(overdueAt - now));
+    if (now < lateAt) {
+      this.#lateTimer = setTimeout(() => this.#check(), Math.ceil(lateAt - now));
       return;
     }
-    this.#try.node.lastOverdueWait = now;
+    this.#try.node.lastLateWait = now;
     this.#try.fail(new Failure("the node does not respond, or cannot reach a leader"));
   }
 }

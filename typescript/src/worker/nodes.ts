@@ -20,7 +20,7 @@ export class Node {
   readonly latency = new Latency();
   readonly heartbeats = new HeartbeatTrust();
   /** When a waiter last left this node for lack of a sign of life. */
-  lastOverdueWait = Number.NEGATIVE_INFINITY;
+  lastLateWait = Number.NEGATIVE_INFINITY;
   /** The Sema-Leader header of the last response. Older nodes do not send it, and a proxy may remove it. */
   leader: unknown;
 
