@@ -133,9 +133,12 @@ def find_package(source: Path, directory: Path) -> Path:
 
 def measure(contender: Contender, workload: Workload, seconds: float) -> Sample:
     arguments = [contender.service, f"127.0.0.1:{contender.port}", workload.model, workload.workers, seconds]
+    environment = dict(ENVIRONMENT)
+    if contender.package_path:
+        environment["PYTHONPATH"] = str(contender.package_path)
     done = subprocess.run(
         [sys.executable, HERE / "measure.py", *map(str, arguments)],
-        env=ENVIRONMENT | ({"PYTHONPATH": str(contender.package_path)} if contender.package_path else {}),
+        env=environment,
         capture_output=True,
         text=True,
         timeout=seconds + PATIENCE,

@@ -48,13 +48,15 @@ class Stopwatch:
         self.restart()
 
     def restart(self) -> None:
-        self._start, self._cpu_start = time.perf_counter(), time.process_time()
+        self._start = time.perf_counter()
+        self._cpu_start = time.process_time()
 
     def expired(self) -> bool:
         return time.perf_counter() - self._start >= self._seconds
 
     def result(self, cycles: int) -> dict[str, float]:
-        elapsed, cpu = time.perf_counter() - self._start, time.process_time() - self._cpu_start
+        elapsed = time.perf_counter() - self._start
+        cpu = time.process_time() - self._cpu_start
         return {"cycles_per_second": cycles / elapsed, "cpu_per_cycle": cpu / cycles}
 
 
@@ -80,7 +82,8 @@ def run_threads(lock: LockFactory, names: list[str], seconds: float) -> dict[str
 
 def run_processes(lock: LockFactory, names: list[str], seconds: float) -> dict[str, float]:
     context = multiprocessing.get_context("fork")
-    warmed_up, results = context.Barrier(len(names)), context.SimpleQueue()
+    warmed_up = context.Barrier(len(names))
+    results = context.SimpleQueue()
 
     def work(name: str) -> None:
         try:
@@ -88,7 +91,8 @@ def run_processes(lock: LockFactory, names: list[str], seconds: float) -> dict[s
                 pass
         finally:
             warmed_up.wait()
-        stopwatch, cycles = Stopwatch(seconds), 0
+        stopwatch = Stopwatch(seconds)
+        cycles = 0
         while not cycles or not stopwatch.expired():
             with lock(name):
                 cycles += 1

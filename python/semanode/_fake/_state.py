@@ -69,7 +69,7 @@ class State:
     def advance(self, by: timedelta, keep: Collection[int]) -> dict[int, Cutoff | None]:
         """Move the clock forward, and renew the locks with the tokens in `keep` for as long as they can be renewed.
 
-        Returns the cutoffs of those locks, which their holders would have seen meanwhile.
+        Returns the cutoffs of those locks, which their holders would have seen during that time.
         """
         if by < timedelta():
             raise InvalidRequest(f"time cannot move backward: {by}")
