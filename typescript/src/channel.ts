@@ -61,7 +61,7 @@ export class CommandWriter {
         this.#memory = view(newMemory);
         continue;
       }
-      // The bytes are written before END publishes them. If the reader has reset END meanwhile, they are written again.
+      // The bytes are written before END publishes them. If the reader has just reset END, they are written again.
       const written = text.write(json, end);
       const published = Atomics.compareExchange(header, END, end, end + written) === end;
       if (published) return newMemory;
@@ -103,7 +103,7 @@ export class CommandReader {
     if (end === this.#start) return;
     const json = text.toString("utf8", this.#start + 1, end); // without the first comma
     const commands: Command[] = JSON.parse(`[${json}]`);
-    // The text can start over only if the writer has appended nothing meanwhile.
+    // The text can start over only if the writer has appended nothing since END was read.
     const reset = Atomics.compareExchange(header, END, end, 0) === end;
     this.#start = reset ? 0 : end;
     for (const command of commands) this.#run(command);

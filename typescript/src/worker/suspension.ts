@@ -1,4 +1,4 @@
-// Detects that the machine was suspended. Timers stop meanwhile, but leases do not, so renewals may be overdue.
+// Detects that the machine was suspended. A suspension stops timers but not leases, so renewals may be late.
 
 import { monotonic, recentLeaseTime } from "../clock.js";
 import { sleep } from "./sync.js";
