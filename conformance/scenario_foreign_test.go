@@ -58,7 +58,7 @@ func (s *scene) foreignGrantForRefusal() {
 		c := s.newClient()
 		substitution := s.substitute(twice)
 		c.acquire(job, options{tryOnce: true}).leave().awaitOutcome(protocol.Busy)
-		s.substitute(0)
+		s.substitute(0) // ends the substitution
 		if s.config.RequireHTTP2 && substitution.Hits(httpproxy.GRPC) == 0 {
 			return errors.New("the client has not used its stream")
 		}

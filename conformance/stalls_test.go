@@ -12,8 +12,9 @@ import (
 	"github.com/semanode/sema/conformance/protocol"
 )
 
-// maxStall is the longest stall that excuses no failure. The scenarios have about twice as much time to spare.
-const maxStall = 500 * time.Millisecond
+// maxStall is the longest stall that excuses no failure. The tightest scenario has about a second to spare, and the Go
+// client extends its connection timeout to four times the delay of its process.
+const maxStall = 250 * time.Millisecond
 
 // errNotJudged ends a scenario without a result. The history checks still apply.
 var errNotJudged = errors.New("not judged")
