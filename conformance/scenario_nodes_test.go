@@ -43,7 +43,7 @@ func nodeFailure(inject func(*nodes.Cluster, context.Context) error) func(*scene
 // followerSlowThenPaused: a waiter keeps its queue position if its node slows down before it freezes. A client must not
 // extend its patience with the slow node beyond the time for which the cluster keeps the position.
 func followerSlowThenPaused(s *scene) {
-	// Each step is small enough that the responses never pause for as long as a waiter tolerates.
+	// Each step is small enough that the responses never pause for the 3 s after which a waiter leaves.
 	steps := []struct{ latency, duration time.Duration }{
 		{800 * time.Millisecond, 1500 * time.Millisecond},
 		{1800 * time.Millisecond, 2900 * time.Millisecond},
