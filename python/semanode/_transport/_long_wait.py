@@ -51,6 +51,8 @@ class LongWait(Try):
             self._first_sign_time = node.latency.extend(WAITER_SWITCH_TIME)
         self._start = self.began
         """When the request was written, or when the try began if it is still connecting."""
+        self._had_position = False
+        """An earlier request may have given the waiter its queue position."""
         self._heartbeats = 0
         self._last_heartbeat = -math.inf
         """When it arrived."""
@@ -72,6 +74,8 @@ class LongWait(Try):
         frozen, and use up the lifetime of the position. If all nodes are that slow, the waiter has to stay at one.
         """
         sent, arrived = self._latest_sign()
+        if not self._had_position:  # the position is no older than the request, so its lifetime starts no earlier
+            sent = min(arrived, max(sent, self._start))
         alive = arrived if self._tolerates_delay else sent
         if self._uses_probes:
             return max(alive, self.node.probe_skipped)
@@ -101,6 +105,7 @@ class LongWait(Try):
     # The request and its response.
 
     async def send(self, call: Call[T], headers: dict[str, str], within: float, slot: Slot | None = None) -> T:
+        self._had_position = call.keeps_claim
         if self._uses_probes:
             self._prober.add(self.node, self._leave, call.name)
         try:
