@@ -59,7 +59,7 @@ async def acquire(lease: Lease, queue: Request, members: Sequence[str], deadline
         try:
             grant = await head.find_member()
         finally:
-            head.leave()  # this must not suspend, because nothing would renew or undo the grant meanwhile
+            head.leave()  # this must not suspend, because the grant has no lease yet to renew or undo it
         if grant:
             return grant
 
