@@ -48,23 +48,40 @@ func (s *scene) queueBehindBalancer() (blocker, waiter *acquisition) {
 }
 
 // balancedStandby: an idle waiter behind a load balancer causes few replicated commands.
-func balancedStandby(s *scene) { s.requireCheapStandby() }
+func balancedStandby(s *scene) { s.requireCheapStandby(s.open(s.driver, s.cluster.Endpoints())) }
 
 // bufferedStandby: the same holds behind a proxy that holds back each response until it is complete, and with it any
 // heartbeat of the wait.
 func bufferedStandby(s *scene) {
+	s.requireCheapBufferedStandby(s.open(s.driver, s.cluster.Endpoints()))
+}
+
+// standbyAfterHeartbeats: it also holds if the client has received heartbeats from that endpoint before. The same
+// happens after a rollback of the nodes.
+func standbyAfterHeartbeats(s *scene) {
+	c := s.open(s.driver, s.cluster.Endpoints())
+	blocker := s.rival("earlier").awaitAcquired()
+	waiter := c.acquire("earlier", options{}).awaitQueued()
+	s.sleep(1500 * time.Millisecond)
+	blocker.release()
+	waiter.release()
+
+	s.requireCheapBufferedStandby(c)
+}
+
+func (s *scene) requireCheapBufferedStandby(c *client) {
 	proxy := s.cluster.Target().HTTPProxy
 	proxy.Buffer()
-	s.requireCheapStandby()
+	s.requireCheapStandby(c)
 	if s.config.StartsWithHTTP1 && proxy.Buffered() == 0 {
 		s.failf("the proxy has buffered no response")
 	}
 }
 
 // requireCheapStandby queues a waiter, and requires that it causes few commands, keeps its position and gets the lock.
-func (s *scene) requireCheapStandby() {
+func (s *scene) requireCheapStandby(c *client) {
 	blocker := s.rival(job).awaitAcquired()
-	standby := s.open(s.driver, s.cluster.Endpoints()).acquire(job, options{}).awaitQueued()
+	standby := c.acquire(job, options{}).awaitQueued()
 	second := s.rival(job).awaitQueued()
 
 	s.awaitFewCommands()

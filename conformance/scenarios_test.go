@@ -46,6 +46,7 @@ var scenarios = []scenario{
 	{name: "LeaderKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Leader},
 	{name: "FollowerKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Follower},
 	{name: "BalancedStandby", run: balancedStandby, target: nodes.Follower, cluster: nodes.Config{Balanced: true, Metrics: true}},
+	{name: "StandbyAfterHeartbeats", run: standbyAfterHeartbeats, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "BufferedStandby", run: bufferedStandby, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "RejectedToken", run: rejectedToken, target: nodes.Leader, cluster: guarded, requires: features{protocol.FeatureAccessToken}},
 	{name: "ForeignRenewal", run: foreignRenewal(1), cluster: proxied},

@@ -18,12 +18,13 @@ Every operation works in both threads and coroutines.
 #   _blocks      The `Entry` records which thread or task runs the block. `PendingAcquire` finds the locks that this
 #       |        caller already holds, in order to detect deadlocks. After a loss, this layer notifies the block.
 #       v
-#   _leases      The `Lease` waits in the queue, renews the lock until the block ends, and releases it. This happens on
-#       |        the I/O thread, so a block that computes or blocks cannot delay a renewal.
+#   _leases      The `Lease` waits in the queue, renews the lock until the block ends, and releases it. The I/O thread
+#       |        does that, so renewals continue while the block runs. Only the first try of the acquire and of the
+#       |        release may use the caller's thread, through the `FastPath`.
 #       v
 #   _transport   `Cluster` turns each acquire, renewal and release into an HTTP call. `Failover` repeats the call at
 #   or _fake     other nodes until it has a result, and `LongWait` leaves a node that has frozen during a wait. The two
-#       |        layers above see only the interface `Backend`, which `_fake` implements in memory.
+#       |        layers above see only the interfaces in _backend.py. `_fake` implements `Backend` in memory.
 #       v
 #   Values       _backend.py, _model.py, _errors.py, _settings.py and the like: what the layers pass to each other.
 #       v

@@ -21,7 +21,6 @@ from semanode._backend import Attempt, Request
 from semanode._transport import _heartbeats
 
 REFUSAL = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a"}
-DISPLACED = 504, {"error": {"code": "OUTCOME_UNKNOWN", "message": "a later request has replaced this one"}}
 STREAM_HEAD = b"Content-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n"
 END = b"0\r\n\r\n"
 
@@ -40,16 +39,25 @@ class Leader:
 
     waits: list[tuple[float, Member]] = field(default_factory=list)
     """The time and node of each acquire that has reached the leader."""
-    displaced: asyncio.Event = field(default_factory=asyncio.Event)
+    open_waits: int = 0
+    overlap: float = 0
+    """How long several waits were open. Real nodes then keep repeating them, and each repeat is a replicated command."""
+    _changed: float = 0
 
     async def wait(self, member: Member, seconds: float) -> tuple[int, object]:
         self.waits.append((now(), member))
-        self.displaced.set()
-        self.displaced = displaced = asyncio.Event()
-        with suppress(TimeoutError):
-            await asyncio.wait_for(displaced.wait(), seconds)
-            return DISPLACED
+        self._count(1)
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            self._count(-1)
         return REFUSAL
+
+    def _count(self, change: int) -> None:
+        if self.open_waits > 1:
+            self.overlap += now() - self._changed
+        self._changed = now()
+        self.open_waits += change
 
     @property
     def member(self) -> Member:
@@ -108,6 +116,7 @@ class Member:
             write(self._plain(200, {"name": "a", "released": True}))
             return
         result = asyncio.ensure_future(self.leader.wait(self, int(fields["wait"].removesuffix("ms")) / 1000))
+        asyncio.current_task().add_done_callback(lambda _: result.cancel())  # after a disconnect
         await asyncio.wait([result], timeout=0.25)
         if result.done() or self.kind == "older" or b"Sema-Heartbeat: 1\r\n" not in head:
             write(self._plain(*await result))
@@ -306,7 +315,7 @@ async def test_idle_standby_sends_one_wait_in_20_seconds(kind: str) -> None:
 @pytest.mark.parametrize("other", ["older", "buffered"])
 @pytest.mark.parametrize("period", [1, 2, 3])
 @in_virtual_time
-async def test_mixed_versions_cost_one_repeat_per_minute(other: str, period: int) -> None:
+async def test_mixed_versions_cost_two_repeats_per_minute(other: str, period: int) -> None:
     """The kind of node changes between requests, as behind a balancer that routes each request on its own."""
     leader, (member,) = cluster_of("current")
     kinds = itertools.cycle(["current"] * period + [other] * period)
@@ -314,7 +323,20 @@ async def test_mixed_versions_cost_one_repeat_per_minute(other: str, period: int
         for _ in range(30):
             member.kind = next(kinds)
             await asyncio.sleep(19.99 if not now() else 20)
-        assert 30 < len(leader.waits) <= 30 + now() / 60
+        assert 30 < len(leader.waits) <= 30 + 2 * now() / 60
+        assert leader.overlap < 0.01
+
+
+@pytest.mark.parametrize("kind", ["older", "buffered"])
+@in_virtual_time
+async def test_waiter_repeats_two_waits_when_its_address_stops_delivering_heartbeats(kind: str) -> None:
+    leader, (member,) = cluster_of("current")
+    async with standby(Address(member)):
+        await asyncio.sleep(19)
+        member.kind = kind
+        await asyncio.sleep(180)
+        assert len(leader.waits) == 10 + 2
+        assert leader.overlap < 0.01
 
 
 @in_virtual_time

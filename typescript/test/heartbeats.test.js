@@ -5,7 +5,6 @@ import {
   busy,
   generated,
   isLong,
-  rejection,
   sessionOf,
   startAcquire,
   success,
@@ -19,12 +18,11 @@ const FOREVER = Number.POSITIVE_INFINITY;
 const MAX_SILENCE = 2900;
 const line = (value) => `${JSON.stringify(value)}\n`;
 
-/** A cluster in which every lock is busy. A request supersedes the earlier wait of its attempt, as at a leader. */
+/** A cluster in which every lock is busy. Like a real node, one that loses a wait to its repeat does not report that. */
 class Cluster {
   /** The acquires that have reached the leader. */
   acquires = [];
   probes = 0;
-  #waits = new Map();
 
   /**
    * Returns a node. An `older` one sends no heartbeats, and a `buffered` one sends them with the result. A test may set
@@ -65,15 +63,11 @@ class Cluster {
 
     const finish = ([, status, body]) => {
       clearTimeout(timer);
-      clearTimeout(expiry);
-      this.#waits.delete(fields.attempt);
       const held = node.buffered ? line({ leader: true }).repeat(heartbeats) : "";
       if (heartbeats > 0) send(() => response.end(held + line({ status, body })));
       else send(() => response.writeHead(status).end(JSON.stringify(body)));
     };
-    const expiry = setTimeout(() => finish(busy()), waitOf(fields));
-    this.#waits.get(fields.attempt)?.(rejection(504, "OUTCOME_UNKNOWN"));
-    this.#waits.set(fields.attempt, finish);
+    setTimeout(() => finish(busy()), waitOf(fields));
     this.acquires.push({ at: now(), node, retry: fields.retry === true, isLong: isLong(fields) });
   }
 
@@ -118,7 +112,7 @@ virtual("a wait that reaches a frozen node is repeated within 2 s, although prob
   await delay(25_200);
   // The first long wait ends at 20,050 ms, and each repeat takes 100 ms.
   const repeats = cluster.repeats.map(({ at }) => at);
-  assert.deepEqual(repeats, [21_950, 23_950, 25_950]);
+  assert.deepEqual(repeats, [21_950, 23_950]);
 });
 
 virtual("the repeat of a wait uses none of the idle connections, which may lead to the frozen node", async () => {
@@ -193,12 +187,12 @@ for (const [setup, options] of Object.entries({
     assert.equal(cluster.repeats.length, 1);
   });
 
-  virtual(`a waiter repeats one wait when its endpoint changes to ${setup}`, async () => {
+  virtual(`a waiter repeats two waits when its endpoint changes to ${setup}`, async () => {
     const { cluster, nodes } = await behindBalancer([{}]);
     await delay(20_000);
     Object.assign(nodes[0], options);
     await delay(100_000);
-    assert.equal(cluster.repeats.length, 1);
+    assert.equal(cluster.repeats.length, 2);
   });
 }
 
@@ -220,7 +214,8 @@ virtual("waiters behind a load balancer with mixed versions rarely repeat a wait
     await delay(2000);
   }
   await delay(160_000);
-  assertBetween(cluster.repeats.length, 0, 3);
+  // Each repeat adds two requests to the one in 20 s. Ten waiters may cause 2.5 replicated commands per second.
+  assertBetween(cluster.acquires.length / 180, 0.5, 1.5);
 });
 
 virtual("a waiter expects heartbeats again a minute after the last older node", async () => {

@@ -49,7 +49,7 @@ class _Session(Protocol):
 
 
 class Acquire:
-    """Only the I/O thread uses it."""
+    """Makes the attempts of one acquire. Only the I/O thread uses it."""
 
     def __init__(self, session: _Session, request: Request, deadline: Deadline, tried: DirectTry | None = None) -> None:
         """`tried` is an attempt that the caller has begun on its own thread, and that this acquire completes."""

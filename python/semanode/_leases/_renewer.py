@@ -35,7 +35,7 @@ class Grant:
 
 
 class Renewer:
-    """Only the I/O thread uses it.
+    """Renews one grant, and records until when it is valid. Only the I/O thread uses it.
 
     Its owner, which is a `Lease` or `confirm`, calls `renew_if_due`. The renewer has no timer of its own, so it starts
     no renewal once its owner is gone.

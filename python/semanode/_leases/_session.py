@@ -25,7 +25,7 @@ MAX_FIRST_TRIES = 512
 
 
 class Session:
-    """The acquires of one client in one process. Apart from `try_directly`, only the I/O thread uses it.
+    """The acquires of one client in one process. Only the I/O thread calls its methods, except `try_directly`.
 
     A method that fails or is cancelled leaves neither a lock nor a queue position behind.
     """

@@ -51,7 +51,7 @@ MAX_BATCH_PAUSE = 600.0
 # Waiters.
 
 MAX_SILENCE = POSITION_LIFETIME - SWITCH_TIME - 2 * SHORT_WAIT
-"""A waiter leaves a node after this time without a sign of life. The rest is for the short wait that repeats it."""
+"""A waiter leaves a node after this time without a sign of life. The rest lets the repeat reach the leader."""
 WAITER_SWITCH_TIME = MAX_SILENCE - HEARTBEAT_INTERVAL
 """How late a sign of life, or the response to a wait, may be."""
 PROBE_INTERVAL = HEARTBEAT_INTERVAL

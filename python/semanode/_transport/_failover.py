@@ -155,6 +155,7 @@ class _Retries(Generic[T]):
         self._rotation = Rotation(failover.router, call)
         self._tries = OpenTries(call, wait_until)
         self._overdue_at: set[Node] = set()
+        self._silent_at: set[Node] = set()
 
     async def run(self, first: Item | None = None) -> T:
         """Return the result of the call. `first` is a try that has already been added to a batch."""
@@ -296,6 +297,8 @@ class _Retries(Generic[T]):
         pause = self._rotation.note_failure(latest.node, failure)
         if latest.node and not task.done():
             self._leave_open(latest.node, task, failure)
+            if isinstance(latest, LongWait) and latest.lacks_expected_heartbeat:
+                self._close_silent_wait(latest.node, task)
         if call.renewal:
             call.renewal.error = call.no_response()
         await self._pause(pause, latest, failure)
@@ -313,6 +316,16 @@ class _Retries(Generic[T]):
             self._failover.batcher.give_up_slot(task)
         else:
             self._failover.limits.add_overdue(task)
+
+    def _close_silent_wait(self, node: Node, task: asyncio.Future[T]) -> None:
+        """Close a wait whose first heartbeat is missing. Its node is either frozen, or alive without heartbeats.
+
+        In the second case, that node and the next one would keep taking the wait from each other at the leader.
+        """
+        task.cancel()
+        if node in self._silent_at:  # the address has probably changed to an older node or a buffering proxy
+            node.heartbeats.lose()
+        self._silent_at.add(node)
 
     async def _pause(self, pause: float, latest: Try, failure: Failed) -> None:
         """Pause before a retry. A call that keeps a lock or a queue position skips the pause where it can."""

@@ -10,6 +10,9 @@ After `MAX_SILENCE` without a sign of life, `LongWait.switch_at` has passed and 
 `_failover` then sends the same attempt to the next node, or on a new connection if there is only one address. The
 leader recognizes the attempt, and the waiter keeps its position. The overdue try stays open until the new one has had
 a sign of life, in case its node was only slow.
+
+Behind a load balancer, probes can hide a frozen node until the request's wait is over. A waiter that gets no heartbeats
+there can therefore lose its position.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ class LongWait(Try):
         self._prober = prober
         self._tolerates_delay = tolerates_delay
         self._uses_probes = not node.heartbeats.trusted
-        """This ends with the first heartbeat."""
+        """Probes are its signs of life. The first heartbeat replaces them."""
         self._first_sign_time = WAITER_SWITCH_TIME
         """How long the first sign of life may take."""
         if tolerates_delay and self._uses_probes:
@@ -70,11 +73,11 @@ class LongWait(Try):
     def _known_alive_at(self) -> float:
         """Return the time of the latest sign of life.
 
-        A sign counts from when it was sent. Signs that take long would otherwise still arrive after the node has
-        frozen, and use up the lifetime of the position. If all nodes are that slow, the waiter has to stay at one.
+        A sign counts from when it was sent, because a slow one can still arrive after its node has frozen. With
+        `_tolerates_delay` it counts from its arrival instead, so that a waiter stays at one of several slow nodes.
         """
         sent, arrived = self._latest_sign()
-        if not self._had_position:  # the position is no older than the request, so its lifetime starts no earlier
+        if not self._had_position:  # a freeze before this request cannot have cost a position
             sent = min(arrived, max(sent, self._start))
         alive = arrived if self._tolerates_delay else sent
         if self._uses_probes:
@@ -87,6 +90,10 @@ class LongWait(Try):
             return self.node.shared.probe_sent, self.node.shared.probe_returned
         scheduled = self._start + FIRST_HEARTBEAT_AFTER + (self._heartbeats - 1) * HEARTBEAT_INTERVAL
         return min(scheduled, self._last_heartbeat), self._last_heartbeat
+
+    @property
+    def lacks_expected_heartbeat(self) -> bool:
+        return not self._uses_probes and self._heartbeats == 0
 
     def silent_since(self) -> float:
         _, arrived = self._latest_sign()

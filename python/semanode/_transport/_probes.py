@@ -100,7 +100,7 @@ class Prober:
         node.shared.note_probe(probe.admitted, returned)
 
     def _request(self, name: str, reports_leader: bool) -> Call[int]:
-        """Choose a probe. A node without the Sema-Leader header shows its leader only by a request that is logged."""
+        """Choose a probe. Without the Sema-Leader header, only a request that the leader replicates proves a leader."""
         if reports_leader:
             return stale_get(name if self._may_read else "")  # unlike a denial, an invalid name is not audited
         if self._may_read:

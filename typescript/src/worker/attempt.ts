@@ -54,6 +54,8 @@ export class Attempt {
   /** The last request got no response. */
   retry = false;
   readonly #state: AcquireState;
+  /** See `Call.silentAt`. Most attempts never wait for long, and need none. */
+  #silentAt: Call["silentAt"];
 
   /** The caller must call `end` or `undo` later. */
   constructor(state: AcquireState) {
@@ -65,6 +67,7 @@ export class Attempt {
   async send(wait: number, lane: Lane | undefined): Promise<Fields> {
     const { session, request, scope, name } = this.#state;
     const waits = wait > 0;
+    if (wait > timeouts.FIRST_PROBE_AFTER) this.#silentAt ??= new Set();
     const call: Call = {
       method: "POST",
       path: "/v1/acquire",
@@ -75,6 +78,7 @@ export class Attempt {
       deadline: this.#state.deadline(wait),
       waits,
       waitUntil: monotonic() + wait,
+      silentAt: this.#silentAt,
       fast: !this.needsUndo,
       under: waits ? request.under : "",
       maybeApplied: this.retry,

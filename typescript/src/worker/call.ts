@@ -1,3 +1,4 @@
+import type { Node } from "./nodes.js";
 import type { Expectation } from "./response.js";
 import type { Tries } from "./retry.js";
 import type { Lane, Scope } from "./sync.js";
@@ -12,6 +13,8 @@ export interface Call extends Expectation {
   lane?: Lane | undefined;
   /** The end of the wait, if `waits` is set. */
   waitUntil?: number;
+  /** The endpoints at which this waiter's last long wait lacked its expected heartbeat. `send` updates it. */
+  silentAt?: Set<Node> | undefined;
   /** The first try, and any try of a renewal, may use a stream. The response then has fewer fields, and a wait ends once it has a position. */
   fast?: boolean;
   under?: string;

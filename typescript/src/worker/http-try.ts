@@ -54,7 +54,7 @@ export class HttpTry extends Try {
       untilQueued: call.waits && call.fast,
       heartbeats: isLong,
     });
-    if (isLong) this.#longWait = new LongWait(this, call.lockName ?? "", prober.probesOf(node));
+    if (isLong) this.#longWait = new LongWait(this, call, prober.probesOf(node));
     contact.noteTry();
     this.response = this.#receive(contact, noteSuccess);
   }

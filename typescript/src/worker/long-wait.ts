@@ -1,8 +1,9 @@
 // A long wait gets no response that could show that its node hangs or has lost the leader, so it needs signs of life.
 // Heartbeats come from the node that has the wait. Probes replace them, but a load balancer may send those elsewhere.
-// See "Client policy" in docs/architecture.md. The Python client has the same rule.
+// See "Detecting a waiter's failed node" in docs/architecture.md. The Python client has the same rule.
 
 import { monotonic } from "../clock.js";
+import type { Call } from "./call.js";
 import { Failure } from "./failure.js";
 import type { Probes } from "./probes.js";
 import {
@@ -23,6 +24,7 @@ export class LongWait {
   readonly #try: Try;
   readonly #probes: Probes;
   readonly #expectsHeartbeats: boolean;
+  readonly #silentAt: Call["silentAt"];
   /** The client has left this endpoint recently and has come back, so no faster node is available. */
   readonly #toleratesDelay: boolean;
   #heartbeats = 0;
@@ -33,9 +35,10 @@ export class LongWait {
   #lateTimer: NodeJS.Timeout | undefined;
   #leadTimer: NodeJS.Timeout | undefined;
 
-  constructor(started: Try, lockName: string, probes: Probes) {
+  constructor(started: Try, call: Call, probes: Probes) {
     const { node, began } = started;
-    this.lockName = lockName;
+    this.lockName = call.lockName ?? "";
+    this.#silentAt = call.silentAt;
     this.#try = started;
     this.#probes = probes;
     this.#expectsHeartbeats = node.heartbeats.trusted;
@@ -59,7 +62,7 @@ export class LongWait {
     this.#check();
   }
 
-  /** Records a node's result, which may be an error. If the wait was repeated, it is that it has been superseded. */
+  /** Records a node's result, which may be an error. */
   noteResult(): void {
     const heartbeatWasDue = monotonic() - this.#start > HEARTBEAT_INTERVAL;
     if (heartbeatWasDue && !this.#isStreamed) this.#try.node.heartbeats.lose();
@@ -82,12 +85,20 @@ export class LongWait {
       trust.lose(); // otherwise every wait at a slow endpoint would be repeated
       latency.record(elapsed - FIRST_HEARTBEAT_AFTER);
     }
+    this.#silentAt?.delete(this.#try.node);
     this.#probes.delete(this);
     this.#leadTimer = setTimeout(() => {
       this.#isStreamed = true;
       trust.gain();
       this.#check();
     }, HEARTBEAT_LEAD);
+  }
+
+  /** One silent wait suggests a frozen node. A second in a row suggests an older node or a buffering proxy. */
+  #noteMissingHeartbeat(): void {
+    const { node } = this.#try;
+    if (this.#silentAt?.delete(node)) node.heartbeats.lose();
+    else this.#silentAt?.add(node);
   }
 
   /** Returns when the node was last known to work. A sign counts from when it was sent, or a delay would hide a freeze. */
@@ -120,6 +131,7 @@ export class LongWait {
       return;
     }
     this.#try.node.lastLateWait = now;
+    if (this.#expectsHeartbeats && this.#heartbeats === 0) this.#noteMissingHeartbeat();
     this.#try.fail(new Failure("the node does not respond, or cannot reach a leader"));
   }
 }
