@@ -31,12 +31,13 @@ def sema_locks(address: str) -> LockFactory:
     return lambda name: client.lock(name, timeout=TTL)
 
 
-def redis_locks(address: str, *, asynchronous: bool) -> LockFactory:
+def redis_locks(address: str, workers: int, *, asynchronous: bool) -> LockFactory:
     import redis
     import redis.asyncio
 
     host, _, port = address.rpartition(":")
-    client = (redis.asyncio.Redis if asynchronous else redis.Redis)(host=host, port=int(port))
+    client_class = redis.asyncio.Redis if asynchronous else redis.Redis
+    client = client_class(host=host, port=int(port), max_connections=workers)  # beyond its limit, the pool raises
     return lambda name: client.lock(name, timeout=TTL)
 
 
@@ -127,7 +128,10 @@ async def run_tasks(lock: LockFactory, names: list[str], seconds: float) -> dict
 
 
 def main(service: str, address: str, model: str, workers: str, seconds: str) -> None:
-    lock = sema_locks(address) if service == "sema" else redis_locks(address, asynchronous=model == "tasks")
+    if service == "sema":
+        lock = sema_locks(address)
+    else:
+        lock = redis_locks(address, int(workers), asynchronous=model == "tasks")
     prefix = uuid.uuid4().hex[:8]
     names = [f"{prefix}/{i}" for i in range(int(workers))]
     if model == "tasks":
