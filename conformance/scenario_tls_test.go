@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -20,11 +21,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
 // certificates: a client accepts and rejects the certificates of tlsCases.
 func certificates(s *scene) {
+	blocker := s.rival(job).awaitAcquired() // so that a client which loses its connection leaves no lock behind
 	var wrong []error
 	for _, c := range tlsCases {
 		if !c.appliesTo(s.config.Name) {
@@ -35,6 +38,8 @@ func certificates(s *scene) {
 		}
 	}
 	s.must(errors.Join(wrong...))
+	s.awaitLock(job, "without waiters", func(lock nodes.Lock) bool { return len(lock.Queue) == 0 })
+	blocker.release()
 }
 
 func (c tlsCase) appliesTo(driver string) bool {
@@ -55,8 +60,8 @@ func (s *scene) checkCertificate(c tlsCase) error {
 	if issue == nil {
 		issue = issuedBy(nil, forHosts(c.hosts...))
 	}
-	chain, trusted := issue()
-	front := s.terminateTLS(c.host, chain)
+	certs := issue()
+	front := s.terminateTLS(c.host, certs)
 	defer front.close()
 
 	client := &client{scene: s, driver: s.driver, id: s.uniqueID("client")}
@@ -64,10 +69,16 @@ func (s *scene) checkCertificate(c tlsCase) error {
 		Op:         protocol.OpOpen,
 		Client:     client.id,
 		Endpoints:  []string{front.endpoint},
-		CA:         s.writeCA(trusted, c.encode),
+		CA:         s.writeCA(certs.trusted, c.encode),
+		Cert:       s.writeKeyPair(certs.client),
 		ServerName: c.serverName,
 	}))
 
+	if c.reconnects {
+		s.triesCertificate(client, front) // on a busy machine, the certificate may have expired already
+		s.sleep(time.Until(certs.trusted[0].NotAfter) + time.Second)
+		front.disconnect()
+	}
 	accepted, reason := s.triesCertificate(client, front)
 	switch {
 	case accepted && c.rejected:
@@ -79,14 +90,14 @@ func (s *scene) checkCertificate(c tlsCase) error {
 }
 
 // certificateError matches the errors of all clients. OpenSSL describes name constraints as subtrees.
-var certificateError = regexp.MustCompile(`cert|subtree`)
+var certificateError = regexp.MustCompile(`cert|subtree|unknown ca`)
 
 // triesCertificate acquires until the client has either sent a request or reported an invalid certificate. On a busy
 // machine, an acquire can reach its time limit before that.
 func (s *scene) triesCertificate(c *client, front *tlsFront) (accepted bool, reason string) {
 	wait := 100 * time.Millisecond
 	s.eventually(func(context.Context) error {
-		a := c.acquire(s.uniqueID("lock"), options{ttl: shortTTL, wait: wait}).leave().awaitEnded()
+		a := c.acquire(job, options{wait: wait}).awaitEnded()
 		wait *= 2
 		accepted = front.requested.Load()
 		reason = a.observations().ended.Error
@@ -102,12 +113,29 @@ func (s *scene) triesCertificate(c *client, front *tlsFront) (accepted bool, rea
 func (s *scene) writeCA(trusted []*certificate, encode func([]byte) []byte) string {
 	var file []byte
 	for _, c := range trusted {
-		file = append(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+		file = append(file, c.pem()...)
 	}
 	if encode != nil {
 		file = encode(file)
 	}
-	path := filepath.Join(s.dir, s.uniqueID("ca")+".pem")
+	return s.writePEM(file)
+}
+
+// writeKeyPair writes a certificate with its key and returns the path, or "" if c is nil.
+func (s *scene) writeKeyPair(c *certificate) string {
+	if c == nil {
+		return ""
+	}
+	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: valueOf(x509.MarshalPKCS8PrivateKey(c.key))})
+	return s.writePEM(append(c.pem(), key...))
+}
+
+func (c *certificate) pem() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
+}
+
+func (s *scene) writePEM(file []byte) string {
+	path := filepath.Join(s.dir, s.uniqueID("tls")+".pem")
 	s.must(os.WriteFile(path, file, 0o600))
 	return path
 }
@@ -117,18 +145,33 @@ type tlsFront struct {
 	endpoint  string
 	requested atomic.Bool // a client has sent data after the handshake
 	close     func()      // stops accepting connections
+	clients   sync.Map    // the set of connections
 }
 
-func (s *scene) terminateTLS(host string, chain []*certificate) *tlsFront {
-	pair := tls.Certificate{PrivateKey: chain[0].key}
-	for _, c := range chain {
+// disconnect closes all connections, and forgets their requests.
+func (f *tlsFront) disconnect() {
+	for client := range f.clients.Range {
+		_ = client.(net.Conn).Close()
+	}
+	f.requested.Store(false)
+}
+
+func (s *scene) terminateTLS(host string, certs pki) *tlsFront {
+	pair := tls.Certificate{PrivateKey: certs.chain[0].key}
+	for _, c := range certs.chain {
 		pair.Certificate = append(pair.Certificate, c.Raw)
+	}
+	config := &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}}
+	if certs.client != nil {
+		config.ClientAuth = tls.RequireAndVerifyClientCert
+		config.ClientCAs = x509.NewCertPool()
+		config.ClientCAs.AddCert(certs.root.Certificate)
 	}
 	addr := "127.0.0.1:0"
 	if strings.HasPrefix(host, "::1") {
 		addr = "[::1]:0"
 	}
-	listener, err := tls.Listen("tcp", addr, &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}})
+	listener, err := tls.Listen("tcp", addr, config)
 	s.must(err)
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	front := &tlsFront{endpoint: net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port)}
@@ -147,6 +190,7 @@ func (s *scene) terminateTLS(host string, chain []*certificate) *tlsFront {
 
 // forward connects a client to the node at target, until either closes its connection or ctx ends.
 func (f *tlsFront) forward(ctx context.Context, client net.Conn, target string) {
+	f.clients.Store(client, nil)
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
 	var first [1]byte

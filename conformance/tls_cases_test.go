@@ -16,9 +16,8 @@ import (
 // tlsCase is a node's certificate and a client's TLS settings.
 type tlsCase struct {
 	name string
-	// issue returns the chain that the node sends, and the certificates in the client's CA file. By default, a root CA
-	// issues a certificate for hosts.
-	issue func() (chain, trusted []*certificate)
+	// issue returns the certificates. By default, a root CA issues one for hosts.
+	issue func() pki
 	// hosts are the names and addresses in that certificate.
 	hosts []string
 	// encode converts the CA file from ASCII, if it is set.
@@ -26,6 +25,9 @@ type tlsCase struct {
 
 	host       string // of the endpoint; 127.0.0.1 by default
 	serverName string
+
+	// reconnects judges a second connection of the client, once the first certificate of the CA file has expired.
+	reconnects bool
 
 	rejected bool
 	// only limits the case to the drivers whose names begin with one of these. Their libraries accept more than Go.
@@ -52,6 +54,8 @@ var tlsCases = []tlsCase{
 	{name: "expired root above a trusted intermediate", issue: hierarchy{sent: "leaf intermediate old-root", trusted: "intermediate old-root"}.issue},
 	{name: "file has an expired copy of the root", issue: hierarchy{sent: "leaf intermediate", trusted: "old-root root"}.issue},
 	{name: "file has an expired copy of the intermediate", issue: hierarchy{sent: "leaf intermediate", trusted: "old-intermediate root"}.issue},
+	{name: "a copy of the intermediate expires", issue: hierarchy{sent: "leaf intermediate", trusted: "expiring-intermediate root"}.issue, reconnects: true},
+	{name: "client certificate", issue: hierarchy{sent: "leaf", trusted: "intermediate", client: "client"}.issue},
 	{name: "file also has another CA", issue: hierarchy{sent: "leaf", trusted: "other intermediate"}.issue},
 	{name: "self-signed certificate", issue: selfSigned},
 
@@ -82,10 +86,11 @@ var tlsCases = []tlsCase{
 	{name: "wildcard before one label", hosts: []string{"*.sema"}, serverName: "n1.sema"},
 	{name: "wildcard for an underscore", hosts: []string{"*.sema_default.svc"}, serverName: "node_1.sema_default.svc."},
 
-	// Names that only some clients have ever accepted.
+	// Settings that only some clients have ever accepted.
 	{name: "common name", issue: issuedBy(nil, withCommonName(nodeName)), serverName: nodeName, only: []string{"python", "typescript"}},
 	{name: "wildcard in the common name", issue: issuedBy(nil, withCommonName("*.sema.svc")), serverName: "n1.sema.svc", only: []string{"python", "typescript"}},
 	{name: "international name", hosts: []string{"xn--zrich-kva.sema"}, serverName: "zürich.sema", only: []string{"python"}},
+	{name: "CA file completes the client's chain", issue: hierarchy{sent: "leaf", trusted: "lower intermediate root", client: "lower-client"}.issue, only: []string{"python", "typescript"}},
 	{name: "partial wildcard", hosts: []string{"n*.sema.svc"}, serverName: "n1.sema.svc", only: []string{"typescript"}},
 
 	// Certificates that no client may accept.
@@ -97,12 +102,14 @@ var tlsCases = []tlsCase{
 	{name: "bare wildcard", hosts: []string{"*", "*."}, host: "localhost", rejected: true},
 	{name: "wildcard for an address", hosts: []string{"*.0.0.1"}, rejected: true},
 	{name: "common name beside another name", issue: issuedBy(nil, withCommonName(nodeName, "other.sema")), serverName: nodeName, rejected: true},
+	{name: "common name with a wildcard before one label", issue: issuedBy(nil, withCommonName("*.sema")), serverName: nodeName, rejected: true},
 	{name: "address as common name", issue: issuedBy(nil, withCommonName("127.0.0.1")), rejected: true},
 	{name: "another CA", issue: hierarchy{sent: "leaf intermediate root", trusted: "other"}.issue, rejected: true},
 	{name: "another intermediate of the same root", issue: hierarchy{sent: "leaf intermediate root", trusted: "sibling"}.issue, rejected: true},
 	{name: "missing intermediate", issue: hierarchy{sent: "leaf", trusted: "root"}.issue, rejected: true},
 	{name: "expired certificate", issue: issuedBy(nil, expired), rejected: true},
 	{name: "expired intermediate", issue: hierarchy{sent: "leaf", trusted: "old-intermediate other"}.issue, rejected: true},
+	{name: "the intermediate expires", issue: hierarchy{sent: "leaf", trusted: "expiring-intermediate other"}.issue, reconnects: true, rejected: true},
 	{name: "expired root", issue: hierarchy{sent: "leaf intermediate", trusted: "old-root other"}.issue, rejected: true},
 	{name: "name outside the constraints", issue: issuedBy(constrainedTo("example"), forHosts(nodeName)), serverName: nodeName, rejected: true},
 	{name: "certificate of a client", issue: issuedBy(nil, withUsage(x509.ExtKeyUsageClientAuth)), rejected: true},
@@ -120,6 +127,8 @@ func constrainedTo(domain string) option {
 }
 
 func expired(c *certificate) { c.NotAfter = time.Now().Add(-time.Hour) }
+
+func expiringSoon(c *certificate) { c.NotAfter = time.Now().Add(2 * time.Second) }
 
 func forHosts(hosts ...string) option {
 	return func(c *certificate) {

@@ -20,6 +20,14 @@ type certificate struct {
 	key crypto.Signer
 }
 
+// pki is the certificates of one case.
+type pki struct {
+	chain   []*certificate // which the node sends
+	trusted []*certificate // in the client's CA file
+	client  *certificate   // if set, the node requires it
+	root    *certificate   // the only CA that the node trusts
+}
+
 // option changes a template. A nil option changes nothing.
 type option func(*certificate)
 
@@ -66,17 +74,17 @@ func (c *certificate) sign(issuer *certificate, change option) *certificate {
 }
 
 // issuedBy returns a function for [tlsCase], in which a root CA issues the node's certificate.
-func issuedBy(changeCA, changeNode option) func() (chain, trusted []*certificate) {
-	return func() (chain, trusted []*certificate) {
+func issuedBy(changeCA, changeNode option) func() pki {
+	return func() pki {
 		root := caTemplate("root").sign(nil, changeCA)
-		return []*certificate{nodeTemplate().sign(root, changeNode)}, []*certificate{root}
+		return pki{chain: []*certificate{nodeTemplate().sign(root, changeNode)}, trusted: []*certificate{root}}
 	}
 }
 
-func withoutAuthorityKeyID() (chain, trusted []*certificate) {
+func withoutAuthorityKeyID() pki {
 	root := caTemplate("root").sign(nil, nil)
 	root.SubjectKeyId = nil // the source of the authority key ID
-	return []*certificate{nodeTemplate().sign(root, nil)}, []*certificate{root}
+	return pki{chain: []*certificate{nodeTemplate().sign(root, nil)}, trusted: []*certificate{root}}
 }
 
 func withLenientConstraints(c *certificate) {
@@ -84,39 +92,46 @@ func withLenientConstraints(c *certificate) {
 	c.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 19}, Value: constraints}}
 }
 
-func selfSigned() (chain, trusted []*certificate) {
+func selfSigned() pki {
 	c := nodeTemplate().sign(nil, func(c *certificate) {
 		c.IsCA = true
 		c.KeyUsage = 0
 	})
-	return []*certificate{c}, []*certificate{c}
+	return pki{chain: []*certificate{c}, trusted: []*certificate{c}}
 }
 
-// hierarchy selects certificates of a CA with two levels. Each field lists their names, separated by spaces.
-type hierarchy struct{ sent, trusted string }
+// hierarchy selects certificates of a CA with several levels. Each field lists their names, separated by spaces.
+type hierarchy struct{ sent, trusted, client string }
 
-func (h hierarchy) issue() (chain, trusted []*certificate) {
+func (h hierarchy) issue() pki {
 	rootTemplate := caTemplate("root")
 	root := rootTemplate.sign(nil, nil)
 	intermediateTemplate := caTemplate("intermediate")
 	intermediate := intermediateTemplate.sign(root, nil)
+	lower := caTemplate("lower").sign(intermediate, nil)
+	forClients := withUsage(x509.ExtKeyUsageClientAuth)
 	byName := map[string]*certificate{
-		"root":                root,
-		"old-root":            rootTemplate.sign(nil, expired),
-		"intermediate":        intermediate,
-		"old-intermediate":    intermediateTemplate.sign(root, expired),
-		"client-intermediate": intermediateTemplate.sign(root, withUsage(x509.ExtKeyUsageClientAuth)),
-		"sibling":             caTemplate("sibling").sign(root, nil),
-		"other":               caTemplate("other").sign(nil, nil),
-		"leaf":                nodeTemplate().sign(intermediate, nil),
+		"root":                  root,
+		"old-root":              rootTemplate.sign(nil, expired),
+		"intermediate":          intermediate,
+		"old-intermediate":      intermediateTemplate.sign(root, expired),
+		"client-intermediate":   intermediateTemplate.sign(root, forClients),
+		"expiring-intermediate": intermediateTemplate.sign(root, expiringSoon),
+		"lower":                 lower,
+		"client":                newTemplate("a client").sign(root, forClients),
+		"lower-client":          newTemplate("a client").sign(lower, forClients),
+		"sibling":               caTemplate("sibling").sign(root, nil),
+		"other":                 caTemplate("other").sign(nil, nil),
+		"leaf":                  nodeTemplate().sign(intermediate, nil),
 	}
+	p := pki{client: byName[h.client], root: root}
 	for name := range strings.FieldsSeq(h.sent) {
-		chain = append(chain, byName[name])
+		p.chain = append(p.chain, byName[name])
 	}
 	for name := range strings.FieldsSeq(h.trusted) {
-		trusted = append(trusted, byName[name])
+		p.trusted = append(p.trusted, byName[name])
 	}
-	return chain, trusted
+	return p
 }
 
 // valueOf panics if there is an error, which only a mistake in a case can cause.

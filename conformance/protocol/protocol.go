@@ -42,6 +42,7 @@ type Command struct {
 	From        string   `json:"from,omitempty"`        // copy: the original client
 
 	CA         string `json:"ca,omitempty"`         // open: the path of a CA file, which enables TLS; requires FeatureTLS
+	Cert       string `json:"cert,omitempty"`       // open: the path of a file with a client certificate and its key
 	ServerName string `json:"serverName,omitempty"` // open: the name to verify instead of the endpoint's host
 
 	Name    string  `json:"name,omitempty"`

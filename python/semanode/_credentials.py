@@ -51,6 +51,10 @@ class Watched(Generic[T]):
                 raise
         return self._value
 
+    def invalidate(self) -> None:
+        """Make the next call read the files even if they are unchanged."""
+        self._version = []
+
     def _stat(self) -> list[tuple[int, int, int]]:
         return [(s.st_ino, s.st_size, s.st_mtime_ns) for s in map(os.stat, self._paths)]
 

@@ -32,22 +32,43 @@ export function secureContext(pem: Pem): SecureContext {
   return createSecureContext({ ...pem, ca: pem.ca && trustAnchors(pem.ca) });
 }
 
+/** Returns when the next intermediate of a CA bundle expires, so that a context must be created again without it. */
+export function nextExpiry(bundle: string | undefined): number {
+  const current = certificatesOf(bundle ?? "").filter((each) => isIntermediate(each) && !hasExpired(each));
+  return Math.min(...current.map(({ validTo }) => Date.parse(validTo)));
+}
+
 /**
- * Marks the intermediates of a CA bundle as trusted, so that a chain need not continue to a root. The option
- * allowPartialTrustChain does the same, but needs Node.js 20.18.
+ * Marks each intermediate of a CA bundle as trusted if the bundle lacks its issuer, so that a chain need not continue to
+ * a root. The option allowPartialTrustChain needs Node.js 20.18, and would also cut short the client's own chain, which
+ * OpenSSL completes from the bundle.
  */
 function trustAnchors(bundle: string): string {
+  const issuers = certificatesOf(bundle).filter((each) => !hasExpired(each));
   const anchors = bundle.replace(CERTIFICATE, (block) => {
     const certificate = parse(block);
-    const isIntermediate = certificate?.ca && certificate.subject !== certificate.issuer;
-    if (!isIntermediate) return block;
-    // OpenSSL would prefer an expired intermediate to the renewed one that the node sends.
-    if (Date.parse(certificate.validTo) < Date.now()) return "";
+    if (!certificate || !isIntermediate(certificate)) return block;
+    // OpenSSL ignores the expiry of a marked certificate, and prefers any in the bundle to one that the node sends.
+    if (hasExpired(certificate)) return "";
+    if (issuers.some((issuer) => certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey))) return block;
     // OpenSSL does not check the usage of a trusted certificate.
     const mayIssueForServers = certificate.keyUsage?.includes(SERVER_USAGE) ?? true;
     return mayIssueForServers ? trustedBlock(certificate) : block;
   });
   return anchors.includes("-----BEGIN ") ? anchors : bundle; // empty data would select the default CAs
+}
+
+function certificatesOf(bundle: string): X509Certificate[] {
+  const blocks = bundle.match(CERTIFICATE) ?? [];
+  return blocks.flatMap((block) => parse(block) ?? []);
+}
+
+function isIntermediate({ ca, subject, issuer }: X509Certificate): boolean {
+  return ca && subject !== issuer;
+}
+
+function hasExpired({ validTo }: X509Certificate): boolean {
+  return Date.parse(validTo) < Date.now();
 }
 
 function parse(block: string): X509Certificate | undefined {

@@ -84,6 +84,9 @@ func (c cli) args(cmd protocol.Command) []string {
 	if c.open.CA != "" {
 		args = append(args, "--tls-ca", c.open.CA)
 	}
+	if c.open.Cert != "" {
+		args = append(args, "--tls-cert", c.open.Cert, "--tls-key", c.open.Cert)
+	}
 	if c.open.ServerName != "" {
 		args = append(args, "--tls-server-name", c.open.ServerName)
 	}

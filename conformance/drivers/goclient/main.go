@@ -47,7 +47,7 @@ func main() {
 func newClient(open protocol.Command) (*client.Client, error) {
 	config := client.Config{Endpoints: open.Endpoints, Token: open.AccessToken}
 	if open.CA != "" {
-		files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: open.CA})
+		files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: open.CA, Cert: open.Cert, Key: open.Cert})
 		if err != nil {
 			return nil, err
 		}

@@ -133,7 +133,9 @@ def _lock_options(command: Command) -> dict[str, Any]:
 
 def _open(command: Command) -> semanode.Client:
     os.environ["SEMANODE_TLS_SERVER_NAME"] = command.get("serverName", "")  # the client has no argument for it
-    return semanode.Client(command["endpoints"], ca=command.get("ca"), token=command.get("accessToken"))
+    return semanode.Client(
+        command["endpoints"], ca=command.get("ca"), cert=command.get("cert"), token=command.get("accessToken")
+    )
 
 
 def _copy(client: semanode.Client) -> semanode.Client:

@@ -11,7 +11,7 @@ const semanode = await import(pathToFileURL(process.argv[2]).href);
 /**
  * @typedef {InstanceType<typeof semanode.Client>} Client
  * @typedef {import("../../../typescript/dist/index.js").Lock} Lock
- * @typedef {{ endpoints: string[], ca?: string, serverName?: string, token?: string }} ClientOptions
+ * @typedef {{ endpoints: string[], ca?: string, cert?: string, serverName?: string, token?: string }} ClientOptions
  * @typedef {object} Acquire The fields of an acquire command. Durations are in microseconds.
  * @property {string} id
  * @property {string} name
@@ -270,6 +270,7 @@ for await (const line of createInterface({ input: process.stdin })) {
       open(command.client, {
         endpoints: command.endpoints,
         ca: command.ca,
+        cert: command.cert,
         serverName: command.serverName,
         token: command.accessToken,
       });

@@ -14,6 +14,7 @@ Certificate = Mapping[str, Any]
 """A verified certificate, as `ssl.SSLSocket.getpeercert` returns it."""
 
 _HOST_NAME = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
+_STRICT_WILDCARD_HOST = re.compile(r"[a-z0-9-]+(\.[a-z0-9-]+){2,}")
 
 
 def host_of(server_name: str) -> str:
@@ -30,12 +31,14 @@ def is_valid_for(certificate: Certificate, host: str) -> bool:
     address = _address(host)
     if address is not None:
         return any(_address(text) == address for text in _alternative_names(certificate, "IP Address"))
-    patterns = _alternative_names(certificate, "DNS") or _common_names(certificate)
     name = host.encode("idna").decode().lower()
-    return any(_matches(pattern.lower(), name) for pattern in patterns if pattern.isascii())
+    if patterns := _alternative_names(certificate, "DNS"):
+        return any(_matches(pattern.lower(), name) for pattern in patterns if pattern.isascii())
+    return any(_matches_common_name(text.lower(), name) for text in _common_names(certificate) if text.isascii())
 
 
 def _matches(pattern: str, name: str) -> bool:
+    """Apply Go's rule, which accepts everything that OpenSSL's does."""
     if pattern == name:
         return True
     name = name.removesuffix(".")
@@ -44,6 +47,13 @@ def _matches(pattern: str, name: str) -> bool:
     _, _, domain = name.partition(".")
     matches_wildcard = bool(domain) and pattern == f"*.{domain}"
     return pattern == name or matches_wildcard
+
+
+def _matches_common_name(pattern: str, name: str) -> bool:
+    """Apply OpenSSL's rule, because Go ignores the common name."""
+    if _STRICT_WILDCARD_HOST.fullmatch(name):
+        return _matches(pattern, name)
+    return pattern == name
 
 
 def _address(text: str) -> IPv4Address | IPv6Address | None:

@@ -13,6 +13,7 @@ import socket
 import ssl
 import time
 from functools import partial
+from typing import NamedTuple
 
 from semanode._credentials import Path, Watched, decode_text
 from semanode._errors import InvalidRequest
@@ -29,10 +30,15 @@ class TLS:
         self._has_ca = ca is not None
         files = {name: path for name, path in (("ca", ca), ("cert", cert), ("key", key)) if path is not None}
         try:
-            self._context = Watched(list(files.values()), partial(_load, ca, cert, key), grace=math.inf)
+            self._loaded = Watched(list(files.values()), partial(_load, ca, cert, key), grace=math.inf)
         except (OSError, ValueError) as err:
             names = ", ".join(f"{name} {path}" for name, path in files.items())
             raise InvalidRequest(f"cannot load the TLS files ({names}): {_describe(err)}") from err
+
+    def _context(self) -> ssl.SSLContext:
+        if self._loaded().valid_until < _real_time():
+            self._loaded.invalidate()
+        return self._loaded().context
 
     def wrap(self, sock: socket.socket, server_name: str) -> ssl.SSLSocket:
         """Perform the handshake on the calling thread."""
@@ -76,21 +82,30 @@ class TLS:
             raise error
 
 
-def _load(ca: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext:
+class _Loaded(NamedTuple):
+    context: ssl.SSLContext
+    valid_until: float
+    """When the next intermediate in the CA file expires, so that `_trusting` has to leave it out."""
+
+
+def _load(ca: Path | None, cert: Path | None, key: Path | None) -> _Loaded:
+    now = _real_time()
+    valid_until = math.inf
     if ca is None:
         context = ssl.create_default_context()
     else:
-        context = _trusting(ca)
+        context = _trusting(ca, now)
+        valid_until = min((end for end in _intermediates(context).values() if end >= now), default=math.inf)
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the CA may be an intermediate
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # it rejects the CA of a plain "openssl req -x509"
         context.check_hostname = False  # TLS._check_name replaces it
     context.set_alpn_protocols(["http/1.1"])
     if cert is not None:
         context.load_cert_chain(cert, key, password="")  # otherwise OpenSSL would prompt on the terminal
-    return context
+    return _Loaded(context, valid_until)
 
 
-def _trusting(ca: Path) -> ssl.SSLContext:
+def _trusting(ca: Path, now: float) -> ssl.SSLContext:
     """Return a context that trusts only the certificates in a file."""
     with open(ca, "rb") as file:
         text = decode_text(file.read())
@@ -103,7 +118,7 @@ def _trusting(ca: Path) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=pem)
 
     # OpenSSL would prefer an expired intermediate of the file to the renewed one that the node sends.
-    expired = _expired_intermediates(context)
+    expired = {der for der, end in _intermediates(context).items() if end < now}
     only_expired = len(expired) == context.cert_store_stats()["x509"]
     if not expired or only_expired:
         return context
@@ -114,13 +129,13 @@ def _trusting(ca: Path) -> ssl.SSLContext:
     return ssl.create_default_context(cadata=_CERTIFICATE.sub(unless_expired, pem))
 
 
-def _expired_intermediates(context: ssl.SSLContext) -> set[bytes]:
-    expired = set()
+def _intermediates(context: ssl.SSLContext) -> dict[bytes, float]:
+    """Return the trusted CA certificates that are not roots, each with the end of its validity."""
+    ends = {}
     for fields, der in zip(context.get_ca_certs(), context.get_ca_certs(binary_form=True), strict=True):
-        is_root = fields["subject"] == fields["issuer"]
-        if not is_root and ssl.cert_time_to_seconds(str(fields["notAfter"])) < _real_time():
-            expired.add(der)
-    return expired
+        if fields["subject"] != fields["issuer"]:
+            ends[der] = float(ssl.cert_time_to_seconds(str(fields["notAfter"])))
+    return ends
 
 
 def _describe(err: Exception) -> str:

@@ -1,9 +1,10 @@
 import { readFile } from "node:fs/promises";
 import type { SecureContext } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
 import { monotonic } from "../clock.js";
 import { messageOf, UnauthenticatedError } from "../errors.js";
 import { decodeToken, isPem, type Settings } from "../settings.js";
-import { decodePem, secureContext } from "../tls.js";
+import { decodePem, nextExpiry, type Pem, secureContext } from "../tls.js";
 import { awaitAtMost } from "./sync.js";
 import { RELOAD_PATIENCE } from "./timeouts.js";
 
@@ -12,9 +13,8 @@ const MAX_AGE = 1000;
 /** The access token and the TLS context. Their files may be replaced while the program runs. */
 export class Credentials {
   token: string | undefined;
-  context: SecureContext | undefined;
   readonly #settings: Settings;
-  #pem = "";
+  #tls: { pem: Pem; context: SecureContext; expiry: number } | undefined;
   #failure = "reading the files takes too long";
   #loading: Promise<void> | undefined;
   #started = Number.NEGATIVE_INFINITY;
@@ -22,6 +22,11 @@ export class Credentials {
   constructor(settings: Settings) {
     this.#settings = settings;
     this.token = settings.token;
+  }
+
+  get context(): SecureContext | undefined {
+    if (this.#tls && Date.now() > this.#tls.expiry) this.#use(this.#tls.pem);
+    return this.#tls?.context;
   }
 
   /** If this is false, `refresh` would do nothing. */
@@ -52,7 +57,7 @@ export class Credentials {
     const { tokenFile, ca, cert } = this.#settings;
     if (tokenFile && !this.token) return false;
     const needsContext = Boolean(ca || cert);
-    return !needsContext || this.context !== undefined;
+    return !needsContext || this.#tls !== undefined;
   }
 
   async #load(): Promise<void> {
@@ -70,10 +75,13 @@ export class Credentials {
   async #loadTls(): Promise<void> {
     const sources = [this.#settings.ca, this.#settings.cert, this.#settings.key];
     const [ca, cert, key] = await Promise.all(sources.map(readPem));
-    const pem = [ca, cert, key].join("");
-    if (pem === this.#pem) return;
-    this.context = secureContext({ ca, cert, key });
-    this.#pem = pem;
+    const pem = { ca, cert, key };
+    if (!isDeepStrictEqual(pem, this.#tls?.pem)) this.#use(pem);
+  }
+
+  #use(pem: Pem): void {
+    const expiry = nextExpiry(pem.ca); // read first, so that no certificate expires unnoticed in between
+    this.#tls = { pem, context: secureContext(pem), expiry };
   }
 }
 
