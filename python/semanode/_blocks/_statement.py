@@ -42,7 +42,7 @@ class Statement:
         self.recover: Callable[[], object] | None = None
         """Called if the statement ends before `disarm`."""
         self.outer: Collection[object] = ()
-        """The entries that the statement must not end in place of its own, once `release` has ended that."""
+        """The entries that the statement must not end instead of its own, once `release` has ended that."""
 
     def watch(self, kept: T) -> T:
         """Treat the end of an object as the end of the statement."""
