@@ -228,10 +228,13 @@ func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeAppli
 			return t.maybeApplied, nil
 		}
 		again, err := t.handleFailure(ctx, n, err, sent)
-		if err == nil {
-			err = t.finalRejection()
-		}
 		if err != nil {
+			return t.maybeApplied, err
+		}
+		if err := t.finalRejection(); err != nil {
+			if kind == releaseCall && c.nodes.configured == 1 {
+				err = t.releaseOnNewConnections(ctx, try)
+			}
 			return t.maybeApplied, err
 		}
 		if !again {

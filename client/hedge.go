@@ -16,6 +16,9 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
+// extraSharingTime is how long new tries share a connection from [nodes.extraConnection].
+const extraSharingTime = retry.MinTryTimeout / 2
+
 // errTryLeftOpen is recorded for a try that has timed out but may still succeed.
 var errTryLeftOpen = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 
@@ -45,9 +48,9 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 	t := c.newRetryState(renewCall)
 	c.first.expect()
 	results := make(chan *hedgedTry)
-	open := map[*node]int{}
-	pending := 0          // the sum of open
-	var latest *hedgedTry // nil once it has failed
+	open := map[*node]int{} // the number of open tries at each node that was tried
+	var latest *hedgedTry   // nil once it has failed
+	waitedInVain := false   // a try that was left open has ended without a response
 	for next := time.Now(); ; {
 		select {
 		case try := <-results:
@@ -59,14 +62,18 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 				return nil
 			}
 			open[try.node]--
-			pending--
-			if try == latest {
+			leftOpen := try != latest
+			if !leftOpen {
 				latest = nil
 			}
 			t.tried = slices.DeleteFunc(t.tried, func(n *node) bool { return n == try.node })
 			c.nodes.markHealthy(try.node) // the result replaces the suspicion
 			again, err := t.handleFailure(ctx, try.node, try.err, try.sent)
-			if err == nil && pending == 0 { // an open try may still succeed
+			if leftOpen && t.unresponsive(try.node) {
+				waitedInVain = true
+			}
+			awaitsOpenTry := anyOpen(open) && !waitedInVain
+			if err == nil && !awaitsOpenTry {
 				err = t.finalRejection()
 			}
 			if err != nil {
@@ -99,7 +106,6 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 			return t.finalError(err)
 		}
 		open[n]++
-		pending++
 		if newRound {
 			t.tried = nil
 		}
@@ -119,6 +125,15 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 	}
 }
 
+func anyOpen(open map[*node]int) bool {
+	for _, tries := range open {
+		if tries > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // pickForRenewal is like pick for a renewal that has the given numbers of open tries. The try must use the connection of
 // conn, which stays open until it calls conn.renewals.Done.
 func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *node, newRound bool, err error) {
@@ -136,7 +151,10 @@ func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *nod
 	if ns.closed {
 		return nil, nil, false, sema.ErrClosed
 	}
-	if !ns.local && (open[n] > 0 || n.down() || n.retired) { // n's connection may hang, or be waiting for gRPC's backoff
+	mayHang := open[n] > 0 || n.down() // in the second case it may be waiting for gRPC's backoff
+	mayReject := time.Now().Before(n.distrustUntil)
+	needsNewConnection := mayHang || mayReject || n.retired
+	if needsNewConnection && !ns.local {
 		if conn, err = ns.extraConnection(n); err != nil {
 			return nil, nil, false, err
 		}
@@ -153,7 +171,7 @@ func (ns *nodes) extraConnection(n *node) (_ *node, err error) {
 			return nil, err
 		}
 		ns.closing.Go(func() {
-			time.Sleep(retry.MinTryTimeout / 2)
+			time.Sleep(extraSharingTime)
 			ns.mu.Lock()
 			defer ns.mu.Unlock()
 			ns.closeLater(n.extra)

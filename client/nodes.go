@@ -42,7 +42,7 @@ type node struct {
 	stream *rpcclient.Stream // nil if each call is a separate gRPC call
 
 	endpoint, resolved string         // the arguments of newNode
-	renewals           sync.WaitGroup // the open tries of renewals; none is added once retired is set
+	renewals           sync.WaitGroup // the open tries of renewals, and of releases if extra; none is added once retired is set
 
 	// Guarded by nodes.mu.
 	spare      *node     // a second connection, or nil; see dialSpare
@@ -50,6 +50,8 @@ type node struct {
 	retired    bool      // the connection is being closed
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
 	hungUntil  time.Time // the node ignored or alone rejected calls; avoid it until this time or until one succeeds
+
+	distrustUntil time.Time // see distrustConnection; also guarded by nodes.mu
 }
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/retry"
@@ -11,10 +13,25 @@ import (
 // Each node has its own copy of the access file, so nodes disagree while a change is being distributed. One node's
 // rejection must not cost a lock or leave it held. Renewals and releases therefore try the other nodes before they fail.
 
+// maxReleaseConnections is the number of new connections on which a rejected release is repeated behind a load balancer.
+const maxReleaseConnections = 3
+
+// A tryOutcome is what a node's last finished try implies for a call that some node has rejected.
+type tryOutcome int
+
+const (
+	nodeMayAccept   tryOutcome = iota // it has not been tried, or has returned a temporary error
+	nodeRejected                      // it has rejected the call's credentials or permissions
+	nodeUnreachable                   // it is down or frozen
+	nodeTimedOut                      // it is connected, but has not responded in time
+)
+
 // accessRejections records the nodes that have rejected a call's credentials or permissions.
 type accessRejections struct {
 	nodes []*node
 	last  error // nil if there are none
+
+	outcomes map[*node]tryOutcome // of all nodes that were tried
 }
 
 // mayBeAcceptedElsewhere reports whether the call must try another node after err.
@@ -28,6 +45,7 @@ func (t *retryState) mayBeAcceptedElsewhere(err error) bool {
 func (t *retryState) recordRejection(n *node, err error) (first bool) {
 	t.tried = append(t.tried, n)
 	t.rejected.last = err
+	t.nodes.distrustConnection(n)
 	if slices.Contains(t.rejected.nodes, n) {
 		return false
 	}
@@ -35,12 +53,57 @@ func (t *retryState) recordRejection(n *node, err error) (first bool) {
 	return true
 }
 
-// finalRejection returns the call's error if a node has rejected it and none is left to try, and otherwise nil.
+// recordOutcome stores the result of a finished try for finalRejection.
+func (t *retryState) recordOutcome(n *node, err error, sent bool) {
+	if t.rejected.outcomes == nil {
+		t.rejected.outcomes = map[*node]tryOutcome{}
+	}
+	switch {
+	case t.mayBeAcceptedElsewhere(err):
+		t.rejected.outcomes[n] = nodeRejected
+	case !sent || n.silent():
+		t.rejected.outcomes[n] = nodeUnreachable
+	case timedOut(err):
+		t.rejected.outcomes[n] = nodeTimedOut
+	default:
+		t.rejected.outcomes[n] = nodeMayAccept
+	}
+}
+
+// unresponsive reports whether the last finished try at n got no response.
+func (t *retryState) unresponsive(n *node) bool {
+	outcome := t.rejected.outcomes[n]
+	return outcome == nodeUnreachable || outcome == nodeTimedOut
+}
+
+// finalRejection returns the call's error if a node has rejected it and no other is likely to accept it, and otherwise nil.
 func (t *retryState) finalRejection() error {
-	if t.rejected.last == nil || t.nodes.hasUntried(t.tried) {
+	if t.rejected.last == nil {
+		return nil
+	}
+	count := t.nodes.countOutcomes(t.rejected.outcomes)
+	if count[nodeMayAccept] > 0 {
+		return nil
+	}
+	if count[nodeTimedOut] >= count[nodeRejected] && count[nodeTimedOut] > 0 { // they may be waiting for an election
 		return nil
 	}
 	return t.giveUpError(t.rejected.last)
+}
+
+// countOutcomes returns the number of endpoints with each outcome.
+func (ns *nodes) countOutcomes(outcomes map[*node]tryOutcome) map[tryOutcome]int {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	count := map[tryOutcome]int{}
+	for _, e := range ns.endpoints {
+		outcome := outcomes[e]
+		if outcome != nodeRejected && e.down() {
+			outcome = nodeUnreachable
+		}
+		count[outcome]++
+	}
+	return count
 }
 
 // avoidRejecting keeps later calls away from the nodes that rejected a call which another node has accepted, even if one
@@ -53,9 +116,52 @@ func (t *retryState) avoidRejecting(accepted *node) {
 	}
 }
 
-// hasUntried reports whether an endpoint is neither in tried nor down.
-func (ns *nodes) hasUntried(tried []*node) bool {
+// distrustConnection makes background renewals use new connections to n for a while, because n may be a load balancer
+// that forwards them to another node. The connection stays open for its other calls.
+func (ns *nodes) distrustConnection(n *node) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	return slices.ContainsFunc(ns.endpoints, func(e *node) bool { return !slices.Contains(tried, e) && !e.down() })
+	n.distrustUntil = time.Now().Add(retry.AvoidTime)
+}
+
+// releaseOnNewConnections repeats a rejected release, because the client's only endpoint may be a load balancer. It
+// returns the call's result.
+func (t *retryState) releaseOnNewConnections(ctx context.Context, try tryFunc) error {
+	for range maxReleaseConnections {
+		select {
+		case <-time.After(2 * extraSharingTime): // the last extra connection is no longer shared
+		case <-ctx.Done():
+			return t.giveUpError(t.rejected.last)
+		}
+		conn, err := t.nodes.pickExtra()
+		if err != nil {
+			return t.finalError(err)
+		}
+		_, sent, err := try(ctx, conn, t.maybeApplied)
+		conn.renewals.Done()
+		if err == nil {
+			return nil
+		}
+		action, applied := classify(err, sent)
+		if action == finalResponse {
+			return err
+		}
+		t.maybeApplied = t.maybeApplied || applied
+	}
+	return t.giveUpError(t.rejected.last)
+}
+
+// pickExtra returns a new connection to the first endpoint, which stays open until the caller calls renewals.Done.
+func (ns *nodes) pickExtra() (*node, error) {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if ns.closed {
+		return nil, sema.ErrClosed
+	}
+	conn, err := ns.extraConnection(ns.endpoints[0])
+	if err != nil {
+		return nil, err
+	}
+	conn.renewals.Add(1)
+	return conn, nil
 }

@@ -66,6 +66,9 @@ func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent
 		return false, t.giveUpError(err)
 	}
 	t.record(ctx, n.addr, err)
+	if err != errTryLeftOpen {
+		t.recordOutcome(n, err, sent)
+	}
 	if t.kind == waitCall && applied {
 		t.backoff.Waited(time.Since(t.began))
 	}
