@@ -233,7 +233,7 @@ func writeChecks(w http.ResponseWriter, checks []check, verbose bool) {
 const (
 	// maxBehind is the number of committed entries that a ready node may have left to apply.
 	maxBehind = 1000
-	// commitProgressPeriod is the interval at which followers poll the leader for its commit index.
+	// commitProgressPeriod is the longest interval at which followers poll the leader for its commit index.
 	commitProgressPeriod = time.Second
 	// readyPollPeriod is the polling interval of WaitReady.
 	readyPollPeriod = 10 * time.Millisecond

@@ -20,6 +20,7 @@ type leaderWatcher struct {
 	leader      sema.Leader   // as last seen
 	changed     chan struct{} // closed and replaced when leader changes
 	respondedAt time.Time     // when leader last responded to a poll, or else when it became known
+	failures    int           // polls since then that failed although leader was running
 }
 
 func newLeaderWatcher() *leaderWatcher {
@@ -38,6 +39,7 @@ func (w *leaderWatcher) set(leader sema.Leader) {
 	if leader != w.leader {
 		w.leader = leader
 		w.respondedAt = time.Now()
+		w.failures = 0
 		close(w.changed)
 		w.changed = make(chan struct{})
 	}
@@ -54,13 +56,28 @@ func (w *leaderWatcher) responded() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.respondedAt = time.Now()
+	w.failures = 0
 }
 
-// sinceResponse returns how long the current leader has not responded to a poll.
-func (w *leaderWatcher) sinceResponse() time.Duration {
+// lastResponse returns the time since which the current leader has not responded to a poll.
+func (w *leaderWatcher) lastResponse() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return time.Since(w.respondedAt)
+	return w.respondedAt
+}
+
+// forwardingFailed records that a poll has failed although the leader was running.
+func (w *leaderWatcher) forwardingFailed() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failures++
+}
+
+// forwardingFailures returns the number of such polls since the last response.
+func (w *leaderWatcher) forwardingFailures() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failures
 }
 
 // AwaitLeader implements [transport.Leaders].
@@ -189,21 +206,23 @@ func (n *Node) pollLeader(ctx context.Context) {
 func (n *Node) pollLeaderOnce(ctx context.Context, leader sema.Leader) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
+	contact := n.raft.LastContact()
 	st, access, err := n.fetchStatus(ctx, rpcclient.LeaderPeer(n.peers, leader))
 	if err != nil { // these calls also detect a stalled connection before a client's request needs it
+		n.recordFailedPoll(leader, contact)
 		return min(n.cfg.ElectionTimeout, commitProgressPeriod)
 	}
 	n.watcher.responded()
 	n.recordClientAddr(st.ID, st.GRPCAddr)
 	if !st.Leader { // it was just elected, and its commit index is not final yet
-		return n.cfg.ElectionTimeout / 8
+		return min(n.cfg.ElectionTimeout/8, n.pollPeriod())
 	}
 	n.commitProgress.leaderCommitted(st.CommitIndex)
 	n.capacity.SetFromLeader(st.Room)
 	n.updateCapacity()
 	n.accessByMember.setFromLeader(access)
 	n.logAccess()
-	return commitProgressPeriod
+	return n.pollPeriod()
 }
 
 // WaitLeader blocks until the node has a leader.

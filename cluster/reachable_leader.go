@@ -7,9 +7,17 @@ import (
 	"github.com/semanode/sema/internal/rpcclient"
 )
 
-// maxLeaderSilence is how long a follower that has lost contact with the leader still reports it. Waiters must leave
-// such a follower within 3 s, so it does not wait for a long election timeout.
-const maxLeaderSilence = 2 * time.Second
+const (
+	// maxLeaderStall is how long a follower that has lost contact with the leader still reports it. Waiters must leave
+	// such a follower within 3 s, so it does not wait for a long election timeout.
+	maxLeaderStall = 2 * time.Second
+	// fastPollPeriod is the interval of polls if the election timeout is long; see [Node.pollPeriod].
+	fastPollPeriod = 200 * time.Millisecond
+	// maxPollSilence allows for the age of the last response when a stall begins, and for reconnecting when it ends.
+	maxPollSilence = maxLeaderStall + fastPollPeriod + 50*time.Millisecond
+	// minForwardingFailures is the evidence for [Node.cannotForward]. One poll can fail just after a stall has ended.
+	minForwardingFailures = 2
+)
 
 // cannotForwardProblem describes a node for which [Node.cannotForward] is true.
 const cannotForwardProblem = "cannot forward requests: check that this node can reach the leader's raft address"
@@ -21,7 +29,7 @@ func (n *Node) reachableLeader() (leader sema.Leader, self bool) {
 	if leader.ID == n.cfg.ID {
 		return leader, true
 	}
-	if leader.ID == "" || n.leaderIsSilent() || n.cannotForward(leader) {
+	if leader.ID == "" || n.leaderIsSilent() || n.leaderIgnoresPolls(leader) {
 		return sema.Leader{}, false
 	}
 	return leader, false
@@ -29,18 +37,46 @@ func (n *Node) reachableLeader() (leader sema.Leader, self bool) {
 
 // leaderIsSilent reports whether Raft's heartbeats have stopped. They are at most a quarter of the election timeout apart.
 func (n *Node) leaderIsSilent() bool {
-	return time.Since(n.raft.LastContact()) > max(maxLeaderSilence, n.cfg.ElectionTimeout/3)
+	return time.Since(n.raft.LastContact()) > maxLeaderStall+n.cfg.ElectionTimeout/4
 }
 
-// cannotForward reports whether this node follows leader, but has no working connection for forwarded calls. Raft does
-// not notice that, because the leader opens the connections for its heartbeats.
+// leaderIgnoresPolls reports whether this node has no working connection to leader for forwarded calls, for any reason.
 //
-// pollLeader uses the connection every second, so it detects a failure and reconnects even if no client calls. Failed
+// pollLeader uses the connection regularly, so it detects a failure and reconnects even if no client calls. Failed
 // polls alone are not enough, because a busy leader lets them time out too.
+func (n *Node) leaderIgnoresPolls(leader sema.Leader) bool {
+	return time.Since(n.watcher.lastResponse()) > maxPollSilence && !n.connectedTo(leader)
+}
+
+func (n *Node) connectedTo(leader sema.Leader) bool {
+	conn, err := rpcclient.PeerConn(n.peers, rpcclient.LeaderPeer(n.peers, leader))
+	return err == nil && conn.Ready()
+}
+
+// cannotForward reports whether this node receives Raft's heartbeats from leader, but cannot forward calls to it. Raft
+// does not notice that, because the leader opens the connections for its heartbeats. A stalled leader does not count,
+// because it would make all followers unready at once.
 func (n *Node) cannotForward(leader sema.Leader) bool {
-	if leader.ID == "" || leader.ID == n.cfg.ID || n.watcher.sinceResponse() <= maxLeaderSilence {
+	if leader.ID == "" || leader.ID == n.cfg.ID {
 		return false
 	}
-	conn, err := rpcclient.PeerConn(n.peers, rpcclient.LeaderPeer(n.peers, leader))
-	return err != nil || !conn.Ready()
+	return n.watcher.forwardingFailures() >= minForwardingFailures && n.leaderIgnoresPolls(leader)
+}
+
+// recordFailedPoll counts a failed poll as evidence for cannotForward if the leader was running. contact is the last
+// Raft contact before the poll began.
+func (n *Node) recordFailedPoll(leader sema.Leader, contact time.Time) {
+	leaderWasRunning := contact.Sub(n.watcher.lastResponse()) > maxPollSilence
+	if leaderWasRunning && !n.connectedTo(leader) {
+		n.watcher.forwardingFailed()
+	}
+}
+
+// pollPeriod returns the delay after a successful poll. With a short election timeout, Raft itself abandons a stalled
+// leader before leaderIgnoresPolls can mistake the delay for a part of the stall.
+func (n *Node) pollPeriod() time.Duration {
+	if n.cfg.ElectionTimeout+commitProgressPeriod > maxLeaderStall {
+		return fastPollPeriod
+	}
+	return commitProgressPeriod
 }

@@ -129,11 +129,11 @@ func TestFollowerReportsNoLeaderWhileItCannotForward(t *testing.T) {
 
 		term := follower.Term()
 		setBroken(true)
-		time.Sleep(2100 * time.Millisecond)
+		time.Sleep(2300 * time.Millisecond)
 		if h.probeFindsLeader(follower) {
-			t.Error("the follower still reports a leader after 2.1s")
+			t.Error("the follower still reports a leader after 2.3s")
 		}
-		time.Sleep(2 * time.Second)
+		time.Sleep(7 * time.Second) // readiness waits for a Raft heartbeat, and for two more polls
 		for range 40 {
 			wantEverywhere(false)
 			time.Sleep(300 * time.Millisecond)
