@@ -97,3 +97,65 @@ virtual("a single renewal does not wait for a failed node after a rejection", as
   await assert.rejects(renew(session), /UNAUTHENTICATED/);
   assert.ok(now() < 1000);
 });
+
+/** Holds a lock that every node denies from now on. */
+async function holdDeniedLock(nodes, session) {
+  const { renewal } = await startAcquire(session, { ttl: 30_000 }, undefined, "denied");
+  void renewal.run(new Scope(), () => {});
+  for (const node of nodes) {
+    node.reply = (op, request) => (request.name === "denied" ? rejection(401, "UNAUTHENTICATED") : accept(op, request));
+  }
+}
+
+virtual("the renewals of a denied lock end only one stream", async () => {
+  const { nodes, session } = await startCluster(3, true);
+  for (const node of session.nodes.all()) session.streams.findLeader(node.authority); // opens its stream
+  await holdDeniedLock(nodes, session);
+  await delay(25_000);
+  const renewals = nodes.flatMap(({ requests }) => requests).filter(({ op }) => op === "touch");
+  assert.ok(renewals.length > 20);
+  assert.equal(renewals.filter(({ onStream }) => onStream).length, 1);
+});
+
+virtual("the repeated renewals of a denied lock leave the idle connections open", async () => {
+  const { nodes, session } = await startCluster(1);
+  await holdDeniedLock(nodes, session);
+  await delay(10_100);
+  await Promise.all(times(20, () => renew(session)));
+  await delay(15_000);
+  assert.equal(nodes[0].open, 20);
+});
+
+virtual("rejections close the idle connections at most once in 10 s", async () => {
+  const { nodes, session } = await startCluster(1);
+  const openAfterRejection = async () => {
+    nodes[0].reply = accept;
+    await Promise.all(times(20, () => renew(session)));
+    nodes[0].reply = reject;
+    await assert.rejects(renew(session));
+    await delay(6000);
+    return nodes[0].open;
+  };
+  assert.deepEqual([await openAfterRejection(), await openAfterRejection(), await openAfterRejection()], [0, 19, 0]);
+});
+
+virtual("a rejected renewal moves to a new connection although an earlier rejection was recent", async () => {
+  const { nodes, session } = await startCluster(1);
+  nodes[0].reply = reject;
+  await assert.rejects(renew(session));
+  const rejecting = new Set();
+  nodes[0].reply = (_, request, connection) => rejecting.add(connection) && success(0, request);
+  await Promise.all(times(40, () => renew(session)));
+  await assertKept(session, () => {
+    nodes[0].reply = (op, request, connection) => (rejecting.has(connection) ? reject : accept)(op, request);
+  });
+});
+
+virtual("a lock returns to the stream once its renewal is accepted again", async () => {
+  const { nodes, session } = await startCluster(1, true);
+  await holdDeniedLock(nodes, session);
+  await delay(12_000);
+  nodes[0].reply = accept;
+  await delay(15_000);
+  assert.equal(nodes[0].requests.findLast(({ op }) => op === "touch").onStream, true);
+});

@@ -1,3 +1,5 @@
+import { DeniedError, UnauthenticatedError } from "../errors.js";
+
 export const REFUSED = "connection refused";
 export const TIMED_OUT = "no response in time";
 export const CANCELED = "canceled";
@@ -20,4 +22,9 @@ export class Failure extends Error {
     super(message);
     Object.assign(this, details);
   }
+}
+
+/** Reports whether a node has rejected the caller's identity or permissions, which another node may accept. */
+export function rejectsCaller(error: unknown): boolean {
+  return error instanceof UnauthenticatedError || error instanceof DeniedError;
 }

@@ -23,6 +23,12 @@ interface Context {
   readonly prober: Prober;
 }
 
+interface Options {
+  isRetry?: boolean;
+  /** See `HttpRequest.unpooled`. */
+  unpooled?: boolean;
+}
+
 /** A try over HTTP/1.1. */
 export class HttpTry extends Try {
   readonly response: Promise<Fields>;
@@ -30,13 +36,13 @@ export class HttpTry extends Try {
   readonly #exchange: Exchange;
   readonly #longWait: LongWait | undefined;
 
-  constructor({ transport, contact, streams, prober }: Context, node: Node, call: Call, isRetry: boolean) {
+  constructor({ transport, contact, streams, prober }: Context, node: Node, call: Call, options: Options = {}) {
     super(node);
     const { method, path, under } = call;
     const fields: Fields = { ...call.fields };
     if (call.waits) {
       // A retry waits longer, in case the cluster was too slow for the first try.
-      const shortest = isRetry ? 2 * SHORT_WAIT : SHORT_WAIT;
+      const shortest = options.isRetry ? 2 * SHORT_WAIT : SHORT_WAIT;
       const left = (call.waitUntil ?? 0) - this.began;
       this.wait = Math.ceil(Math.max(left, shortest));
       fields.wait = `${this.wait}ms`;
@@ -53,6 +59,7 @@ export class HttpTry extends Try {
       under,
       untilQueued: call.waits && call.fast,
       heartbeats: isLong,
+      unpooled: options.unpooled === true,
     });
     if (isLong) this.#longWait = new LongWait(this, call, prober.probesOf(node));
     contact.noteTry();
@@ -65,6 +72,10 @@ export class HttpTry extends Try {
 
   abort(): void {
     this.#exchange.abort(TIMED_OUT);
+  }
+
+  override discardConnection(): void {
+    this.#exchange.discard();
   }
 
   async #receive(contact: FirstContact, noteSuccess: (clientId: unknown) => void): Promise<Fields> {

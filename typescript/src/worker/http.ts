@@ -18,6 +18,13 @@ export interface HttpRequest {
   under?: string | undefined;
   untilQueued?: boolean | undefined;
   heartbeats?: boolean;
+  /** The request gets a new connection, which is closed afterwards. */
+  unpooled?: boolean;
+}
+
+interface Agents {
+  plain: http.Agent;
+  secure: https.Agent;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -26,8 +33,8 @@ export class Transport {
   readonly #serverName: string | undefined;
   /** Replaces the default check of a certificate's names if there is an explicit CA or server name. */
   readonly #identityCheck: Pick<tls.ConnectionOptions, "checkServerIdentity"> = {};
-  readonly #plain = new http.Agent(AGENT_OPTIONS);
-  readonly #secure: https.Agent;
+  readonly #pooled: Agents;
+  readonly #unpooled: Agents;
 
   constructor(settings: Settings) {
     this.credentials = new Credentials(settings);
@@ -36,8 +43,8 @@ export class Transport {
       const check = settings.ca ? checkHost : tls.checkServerIdentity;
       this.#identityCheck.checkServerIdentity = (host, cert) => check(this.#serverName ?? hostOf(host), cert);
     }
-    // A resumed TLS session would keep the identity of a certificate that has been replaced.
-    this.#secure = new https.Agent({ ...AGENT_OPTIONS, ...this.#identityCheck, maxCachedSessions: 0 });
+    this.#pooled = this.#createAgents(AGENT_OPTIONS);
+    this.#unpooled = this.#createAgents({ keepAlive: false });
   }
 
   open(node: Node, request: HttpRequest): Exchange {
@@ -48,9 +55,10 @@ export class Transport {
     if (request.heartbeats) headers["sema-heartbeat"] = "1";
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
+    const agents = request.unpooled ? this.#unpooled : this.#pooled;
     const started = node.endpoint.tls
-      ? https.request({ ...options, ...this.#tlsOptions(node), agent: this.#secure })
-      : http.request({ ...options, agent: this.#plain });
+      ? https.request({ ...options, ...this.#tlsOptions(node), agent: agents.secure })
+      : http.request({ ...options, agent: agents.plain });
     return new Exchange(started, request.body);
   }
 
@@ -71,12 +79,18 @@ export class Transport {
   /** Closes the idle connections to a node, or to all. Behind a load balancer, they may be dead while new ones work. */
   discardIdle(node?: Node): void {
     const prefix = node ? `${node.address}:${node.endpoint.port}:` : "";
-    for (const agent of [this.#plain, this.#secure]) {
+    for (const agent of [this.#pooled.plain, this.#pooled.secure]) {
       for (const [name, sockets = []] of Object.entries(agent.freeSockets)) {
         if (!name.startsWith(prefix)) continue;
         for (const socket of [...sockets]) socket.destroy();
       }
     }
+  }
+
+  #createAgents(options: http.AgentOptions): Agents {
+    // A resumed TLS session would keep the identity of a certificate that has been replaced.
+    const secure = new https.Agent({ ...options, ...this.#identityCheck, maxCachedSessions: 0 });
+    return { plain: new http.Agent(options), secure };
   }
 
   #tlsOptions({ endpoint: { host } }: Node): tls.ConnectionOptions {

@@ -31,6 +31,8 @@ export class Renewal {
   #due: number;
   /** The cluster has rejected a renewal after a cutoff. */
   #rejected = false;
+  /** The nodes that have rejected the caller since the last successful renewal. */
+  #rejectedBy: Tries["rejectedBy"];
   /** Makes the schedule look at the lease and the clock again. */
   #wake: (() => void) | undefined;
 
@@ -115,15 +117,18 @@ export class Renewal {
   async #renew(sent: number): Promise<void> {
     const scope = new Scope();
     const tries = new Tries(this.#session.nodes);
+    tries.rejectedBy = this.#rejectedBy;
     this.#pending.set(scope, tries);
     this.#due = this.#dueAfter(sent);
     try {
       await this.#send(monotonic() + this.#ttl, scope, tries);
       this.lease.extend(sent + leaseDuration(this.#ttl));
       this.failure = "";
+      this.#rejectedBy = undefined;
       this.stop(scope);
     } catch (error) {
       if (scope.canceled) return;
+      this.#rejectedBy = tries.rejectedBy;
       this.#noteFailure(error);
     } finally {
       this.#pending.delete(scope);

@@ -30,6 +30,8 @@ export class Tries {
   readonly #nodes: Nodes;
   #failureCount = 0;
   backoff = new Backoff();
+  /** The nodes that have rejected the caller. The renewals of one lock share this set until one succeeds. */
+  rejectedBy: Set<Node> | undefined;
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;

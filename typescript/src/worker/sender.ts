@@ -3,25 +3,23 @@
 
 import { monotonic } from "../clock.js";
 import {
-  DeniedError,
   LockRevokedError,
   messageOf,
   NotHeldError,
   OutcomeUnknownError,
   SemaError,
-  UnauthenticatedError,
 } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { Failure, TIMED_OUT } from "./failure.js";
+import { Failure, rejectsCaller, TIMED_OUT } from "./failure.js";
 import { HttpTry } from "./http-try.js";
 import { Backoff, Tries } from "./retry.js";
 import type { Stream } from "./stream.js";
 import { StreamTry } from "./stream-try.js";
 import type { Route } from "./streams.js";
 import { pause, Scope, sleep } from "./sync.js";
-import { MAX_PAUSE, MAX_RETRY_AFTER, MAX_TRY_TIME, MIN_SWITCH_TIME, SWITCH_TIME } from "./timeouts.js";
+import { MAX_PAUSE, MAX_RETRY_AFTER, MAX_TRY_TIME, MIN_SWITCH_TIME, REJECTION_DISCARD_INTERVAL, SWITCH_TIME } from "./timeouts.js";
 import type { Try } from "./try.js";
 
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
@@ -115,6 +113,7 @@ export class Sender {
   /** Returns the route for the next try, if that can use a stream. */
   #route(): Route | undefined {
     if (!this.#call.fast) return undefined;
+    if (this.#failures?.rejectedBy) return undefined; // a rejection would end the stream for all calls
     const { streams, nodes } = this.#cluster;
     let route: Route | undefined;
     if (!this.#hasFailed) route = streams.route(this.#call);
@@ -139,7 +138,9 @@ export class Sender {
     this.#scope.check();
     for (const open of this.#open.keys()) this.#noteEffect(open.sent);
     if (!node) return undefined;
-    const started = new HttpTry(cluster, node, this.#call, this.#hasFailed);
+    // Behind a load balancer, only a new connection reaches another node.
+    const unpooled = this.#tries.rejectedBy?.has(node) === true;
+    const started = new HttpTry(cluster, node, this.#call, { isRetry: this.#hasFailed, unpooled });
     cluster.scout.watch(started);
     return this.#track(started);
   }
@@ -260,13 +261,11 @@ export class Sender {
    * during the rollout of an access token.
    */
   #onRejection(rejected: Try, error: unknown): void {
-    const { nodes, transport } = this.#cluster;
-    const rejectsCaller = error instanceof UnauthenticatedError || error instanceof DeniedError;
-    // Behind a load balancer, only a new connection reaches another node.
-    if (rejectsCaller) transport.discardIdle(rejected.node);
+    const { nodes } = this.#cluster;
+    if (rejectsCaller(error)) this.#leaveConnections(rejected);
 
     const hasUntriedNode = nodes.all().some((node) => node !== rejected.node && !this.#tries.failed.has(node));
-    const triesNextNode = rejectsCaller && hasUntriedNode;
+    const triesNextNode = rejectsCaller(error) && hasUntriedNode;
     const awaitsOpenTry = this.#isRenewal && this.#open.size > 0;
     if (triesNextNode || awaitsOpenTry) {
       rejected.fail(new Failure(messageOf(error), { maybeApplied: false }));
@@ -274,6 +273,21 @@ export class Sender {
     }
     if (this.#call.exempt) nodes.avoid(rejected.node);
     this.#finish({ error });
+  }
+
+  /** Closes the pooled connections that a load balancer may have assigned to a node that rejects the caller. */
+  #leaveConnections(rejected: Try): void {
+    const { node } = rejected;
+    this.#tries.rejectedBy ??= new Set();
+    if (this.#tries.rejectedBy.has(node)) return; // the try did not use the pool
+    this.#tries.rejectedBy.add(node);
+    rejected.discardConnection();
+
+    // The rejection may concern only one lock, and the other locks need their connections.
+    const now = monotonic();
+    if (now - node.lastDiscard < REJECTION_DISCARD_INTERVAL) return;
+    node.lastDiscard = now;
+    this.#cluster.transport.discardIdle(node);
   }
 
   #finish(result: Result): void {
