@@ -100,3 +100,8 @@ virtual("a holder releases once", async () => {
   assert.throws(lock.check, { name: "NotHeldError" });
   assert.equal(node.times("release").length, 1);
 });
+
+virtual("an error reports why a late try has failed", async () => {
+  const node = await fakeNode(() => rejection(503, "NOT_LEADER", 9000));
+  await assert.rejects(startAcquire(sessionOf(node)), /NOT_LEADER/);
+});

@@ -86,12 +86,19 @@ describe("a client of a secured node", { concurrency: true, timeout }, () => {
     ["from another CA", { ca: file("other/ca.pem") }, /unknown CA|certificate signature failure/],
     ["for another name", { ca, serverName: "other.sema" }, /does not match/],
   ]) {
-    it(`rejects a node certificate ${title}`, async () => {
+    it(`rejects a node certificate ${title}`, async (t) => {
       const client = node.client({ ...options, tokenFile });
-      await assert.rejects(client.lock("billing/untrusted", { wait: shortWait }), {
-        name: "UnavailableError",
-        message,
+      // On a stalled machine, the wait can end before any handshake has a result.
+      let error;
+      await eventually(t, async () => {
+        error = await client.lock("billing/untrusted", { wait: shortWait }).then(
+          () => assert.fail("the certificate was accepted"),
+          (error) => error,
+        );
+        return !/no response in time\)$|was not sent in time/.test(error.message);
       });
+      assert.equal(error.name, "UnavailableError");
+      assert.match(error.message, message);
     });
   }
 });

@@ -71,6 +71,11 @@ export class Tries {
     return endsRound ? pauseAfterRound : pause;
   }
 
+  /** Records why a late try has failed, which explains more than its timeout. */
+  noteLateFailure(node: Node, failure: Failure): void {
+    if (this.#reasons.get(node.name) === TIMED_OUT) this.#reasons.set(node.name, failure.message);
+  }
+
   /** Returns the error for a call whose time is up. */
   error({ maybeApplied, lockName }: { maybeApplied?: boolean; lockName?: string | undefined }): SemaError {
     const details = lockName ? { lockName } : {};

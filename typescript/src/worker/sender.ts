@@ -248,6 +248,7 @@ export class Sender {
     if (this.#result || !this.#forget(failed)) return;
     if (error instanceof Failure) {
       this.#noteEffect(error.maybeApplied);
+      this.#failures?.noteLateFailure(failed.node, error);
       failed.fail(error);
       return;
     }
