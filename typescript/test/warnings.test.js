@@ -11,6 +11,7 @@ import { promisify } from "node:util";
 import { startNode } from "semanode/testing";
 import { readSettings } from "../dist/esm/settings.js";
 import { FirstContact } from "../dist/esm/worker/contact.js";
+import { HttpTry } from "../dist/esm/worker/http-try.js";
 import { Session } from "../dist/esm/worker/session.js";
 import { binary, eventually, shortTTL, timeout } from "./fixtures.js";
 
@@ -85,7 +86,7 @@ describe("a client", { concurrency: true, timeout }, () => {
       // The try ends before the warning's timer starts, so that a slow handshake cannot pass for a silent node.
       await session.transport.credentials.refresh(Number.POSITIVE_INFINITY);
       const call = { method: "GET", path: "/v1/status", fields: {}, accept: () => true };
-      await assert.rejects(session.tryOverHttp(session.nodes.first(), call, false).response);
+      await assert.rejects(new HttpTry(session, session.nodes.first(), call).response);
       session.contact.noteCall();
       await eventually(t, () => warning);
       assert.ok(warning.startsWith(`no response from any node: ${node.endpoints[0]}: `), warning);
