@@ -14,6 +14,8 @@ import {
 } from "./scripted.js";
 import { delay, fakeNode, NEVER, now } from "./virtual.js";
 
+const { Probes } = await import("../dist/esm/worker/probes.js");
+
 const FOREVER = Number.POSITIVE_INFINITY;
 const MAX_SILENCE = 2900;
 const line = (value) => `${JSON.stringify(value)}\n`;
@@ -68,7 +70,8 @@ class Cluster {
       else send(() => response.writeHead(status).end(JSON.stringify(body)));
     };
     setTimeout(() => finish(busy()), waitOf(fields));
-    this.acquires.push({ at: now(), node, retry: fields.retry === true, isLong: isLong(fields) });
+    const connection = response.socket;
+    this.acquires.push({ at: now(), node, connection, retry: fields.retry === true, isLong: isLong(fields) });
   }
 
   get repeats() {
@@ -236,6 +239,51 @@ virtual("a probe that hangs counts against the node, although later probes succe
   balancer.choose = () => hung.pop() ?? nodes[0];
   await delay(MAX_SILENCE);
   assert.equal(cluster.repeats.length, 1);
+});
+
+virtual("a probe counts once the earlier one, which hangs, is 2.9 s old", async () => {
+  const findings = [new Promise(() => {})];
+  const probes = new Probes(async () => findings.pop() ?? "works");
+  probes.add({ lockName: "a" });
+  await delay(500 + MAX_SILENCE - 1);
+  assert.equal(probes.lastSent, Number.NEGATIVE_INFINITY);
+  await delay(2);
+  assert.equal(probes.lastSent, 2500);
+});
+
+/** Checks the request rate of a waiter whose trusted endpoints become slow to connect to. */
+async function assertSettlesWithSlowConnections(size, keepAlive) {
+  const cluster = new Cluster();
+  const endpoints = await Promise.all(times(size, () => cluster.endpoint([cluster.node()])));
+  const session = sessionOf(...endpoints);
+  startAcquire(session, { wait: FOREVER }).catch(() => {});
+  await delay(1000);
+  for (const node of session.nodes.all()) node.heartbeats.gain();
+  for (const endpoint of endpoints) {
+    const { reply } = endpoint;
+    endpoint.handshake = 2200;
+    endpoint.reply = (op, fields, connection, response) => {
+      response.shouldKeepAlive = keepAlive;
+      return reply(op, fields, connection, response);
+    };
+  }
+  cluster.acquires.at(-1).connection.destroy();
+  await delay(30_000);
+  const before = cluster.acquires.length;
+  await delay(100_000);
+  assertBetween((cluster.acquires.length - before) / 100, 0.03, 0.25);
+}
+
+virtual("a waiter settles if new connections take 2.2 s", async () => {
+  await assertSettlesWithSlowConnections(1, false);
+});
+
+virtual("a waiter with three endpoints settles if new connections take 2.2 s", async () => {
+  await assertSettlesWithSlowConnections(3, false);
+});
+
+virtual("a waiter settles on a connection that took 2.2 s and stays open", async () => {
+  await assertSettlesWithSlowConnections(1, true);
 });
 
 /** Starts a node that responds to each long wait with the next of these lists of chunks, and then with a grant. */

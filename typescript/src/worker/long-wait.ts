@@ -25,8 +25,6 @@ export class LongWait {
   readonly #probes: Probes;
   readonly #expectsHeartbeats: boolean;
   readonly #silentAt: Call["silentAt"];
-  /** The client has left this endpoint recently and has come back, so no faster node is available. */
-  readonly #toleratesDelay: boolean;
   #heartbeats = 0;
   #lastHeartbeat = LONG_AGO;
   /** A heartbeat has arrived ahead of the result, so no proxy buffers the response. */
@@ -42,7 +40,7 @@ export class LongWait {
     this.#try = started;
     this.#probes = probes;
     this.#expectsHeartbeats = node.heartbeats.trusted;
-    this.#toleratesDelay = began - node.lastLateWait < MAX_WAIT_PER_REQUEST;
+    started.toleratesDelay = began - node.lastLateWait < MAX_WAIT_PER_REQUEST;
     if (!this.#expectsHeartbeats) probes.add(this);
     this.#lateTimer = setTimeout(() => this.#check(), WAITER_SWITCH_TIME);
   }
@@ -105,18 +103,20 @@ export class LongWait {
   #lastSignOfLife(): number {
     if (this.#lostLeader) return LONG_AGO;
     if (this.#heartbeats > 0) {
-      if (this.#toleratesDelay) return this.#lastHeartbeat;
+      if (this.#try.toleratesDelay) return this.#lastHeartbeat;
       const scheduled = this.#start + FIRST_HEARTBEAT_AFTER + (this.#heartbeats - 1) * HEARTBEAT_INTERVAL;
       return Math.min(scheduled, this.#lastHeartbeat);
     }
     if (this.#expectsHeartbeats) return LONG_AGO;
-    return this.#toleratesDelay ? this.#probes.lastReturned : this.#probes.lastSent;
+    return this.#try.toleratesDelay ? this.#probes.lastReturned : this.#probes.lastSent;
   }
 
   /** Returns how long the wait stays without any sign of life. Leaving at once would not help if no node has a leader. */
   #minimumTime(): number {
+    const isSlowToConnect = this.#try.toleratesDelay && !this.#try.sent;
+    if (isSlowToConnect) return this.#try.node.latency.extend(WAITER_SWITCH_TIME);
     const awaitsFirstSign = this.#heartbeats === 0 && !this.#lostLeader && this.#probes.lastReturned < this.#start;
-    const mayBeSlow = this.#toleratesDelay && !this.#expectsHeartbeats;
+    const mayBeSlow = this.#try.toleratesDelay && !this.#expectsHeartbeats;
     if (awaitsFirstSign && mayBeSlow) return this.#try.node.latency.extend(WAITER_SWITCH_TIME);
     return WAITER_SWITCH_TIME;
   }
@@ -127,7 +127,9 @@ export class LongWait {
     const lateAt = Math.max(this.#start + this.#minimumTime(), this.#lastSignOfLife() + MAX_SILENCE);
     const now = monotonic();
     if (now < lateAt) {
-      this.#lateTimer = setTimeout(() => this.#check(), Math.ceil(lateAt - now));
+      // The limit can shrink when the request is sent.
+      const time = this.#try.sent ? lateAt - now : Math.min(lateAt - now, WAITER_SWITCH_TIME);
+      this.#lateTimer = setTimeout(() => this.#check(), Math.ceil(time));
       return;
     }
     this.#try.node.lastLateWait = now;

@@ -53,13 +53,15 @@ export class Probes {
     for (;;) {
       const [wait] = this.#waits;
       if (!wait) break;
-      previous = this.#probe(wait.lockName, previous);
+      const probe = this.#probe(wait.lockName, previous);
+      previous = awaitAtMost(MAX_SILENCE, probe);
       await sleep(PROBE_INTERVAL);
     }
     for (const scope of this.#open) scope.cancel();
     this.#running = false;
   }
 
+  /** `previous` resolves once the previous probe has ended, or is too old to be a sign of life. */
   async #probe(lockName: string, previous: Promise<void>): Promise<void> {
     const sent = monotonic();
     const scope = new Scope();
@@ -73,7 +75,7 @@ export class Probes {
     }
     if (finding !== "works") return;
     // If the connection of the previous probe hangs, those of the waits may hang too.
-    await awaitAtMost(MAX_SILENCE, previous);
+    await previous;
     this.lastSent = Math.max(this.lastSent, sent);
     this.lastReturned = Math.max(this.lastReturned, returned);
   }

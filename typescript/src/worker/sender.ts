@@ -2,13 +2,7 @@
 // A late try is followed by another and stays open: the first result counts.
 
 import { monotonic } from "../clock.js";
-import {
-  LockRevokedError,
-  messageOf,
-  NotHeldError,
-  OutcomeUnknownError,
-  SemaError,
-} from "../errors.js";
+import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError } from "../errors.js";
 import type { Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
@@ -19,7 +13,14 @@ import type { Stream } from "./stream.js";
 import { StreamTry } from "./stream-try.js";
 import type { Route } from "./streams.js";
 import { pause, Scope, sleep } from "./sync.js";
-import { MAX_PAUSE, MAX_RETRY_AFTER, MAX_TRY_TIME, MIN_SWITCH_TIME, REJECTION_DISCARD_INTERVAL, SWITCH_TIME } from "./timeouts.js";
+import {
+  MAX_PAUSE,
+  MAX_RETRY_AFTER,
+  MAX_TRY_TIME,
+  MIN_SWITCH_TIME,
+  REJECTION_DISCARD_INTERVAL,
+  SWITCH_TIME,
+} from "./timeouts.js";
 import type { Try } from "./try.js";
 
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
@@ -157,7 +158,7 @@ export class Sender {
   }
 
   /** Returns the time at which a try is late. It leaves another try time before the deadline. */
-  #lateAt({ node, began, wait, sent, downloading }: Try): number {
+  #lateAt({ node, began, wait, sent, downloading, toleratesDelay }: Try): number {
     const { switchTime, deadline, waits, exempt } = this.#call;
     if (switchTime) return began + switchTime;
     if (downloading) return deadline;
@@ -165,11 +166,12 @@ export class Sender {
     const due = sent ? began + wait : began;
     const halfOfRest = (deadline - due) / 2;
     const limit = Math.min(SWITCH_TIME, Math.max(MIN_SWITCH_TIME, halfOfRest));
-    if (exempt) return due + limit;
+    const isSlowToConnect = toleratesDelay && !sent;
+    if (exempt && !isSlowToConnect) return due + limit;
 
     let extended = Math.min(due + node.latency.extend(limit), deadline - limit);
     // A new waiter may have a position already, so it stays only while the node responds to other calls.
-    if (waits) extended = Math.min(extended, node.latency.lastResponse + SWITCH_TIME);
+    if (waits && !isSlowToConnect) extended = Math.min(extended, node.latency.lastResponse + SWITCH_TIME);
     return Math.max(due + limit, extended);
   }
 

@@ -9,6 +9,8 @@ export abstract class Try {
   readonly began = monotonic();
   /** How long the node may hold the request back. */
   wait = 0;
+  /** A waiter has left this endpoint recently and has come back, so no faster node is available. */
+  toleratesDelay = false;
   /** The body of a read is arriving, and may be large. */
   downloading = false;
   /** The node to which this one has forwarded the request, if the client can use it. */
