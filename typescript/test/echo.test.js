@@ -5,7 +5,7 @@ import { delay, fakeNode, now } from "./virtual.js";
 
 const acquire = (options) => (session) => startAcquire(session, options, new Scope(), "a");
 const multiLock = acquire({ also: ["b", "c"] });
-const renew = (session) => session.renew("a", 1n, { deadline: now() + 10_000, scope: new Scope(), fast: true });
+const renew = (session) => session.renew("a", 1n, { deadline: now() + 10_000, scope: new Scope(), mayStream: true });
 const release = (session) => session.release("a", 1n, 10_000);
 
 const parts = (...names) => names.map((name) => ({ name }));

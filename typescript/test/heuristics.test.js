@@ -30,7 +30,7 @@ const SYNCED = 'data: {"synced":true}\n\n';
 
 function get(session, within = 10_000) {
   const request = { method: "GET", path: "/v1/get", fields: {}, accept: (_, status) => status === 200 };
-  return session.send({ ...request, deadline: now() + within, scope: new Scope() });
+  return session.send({ ...request, kind: "other", lane: "reserved", deadline: now() + within, scope: new Scope() });
 }
 
 /** Runs `body` while a function of a built-in module is replaced. */
@@ -154,7 +154,7 @@ async function streamingSession() {
 virtual("acquires leave most of a stream to renewals", async () => {
   const { node, session } = await streamingSession();
   node.reply = (op, request) => success(op === "touch" ? NEVER : 0, request);
-  const renew = () => session.renew("a", 1n, { deadline: 10_000, scope: new Scope(), fast: true });
+  const renew = () => session.renew("a", 1n, { deadline: 10_000, scope: new Scope(), mayStream: true });
   void Promise.allSettled(times(1030, renew));
   await startAcquire(session);
   await delay(1);

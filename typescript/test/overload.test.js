@@ -178,7 +178,14 @@ for (const past of ["fast", "busy, then fast", "busy, then idle", "without a lea
 virtual("the connections to a frozen node are bounded and closed", async () => {
   const node = await fakeNode(() => success(NEVER));
   const session = sessionOf(node);
-  const call = { method: "GET", path: "/v1/get", fields: {}, lane: session.lanes.calls, deadline: 10_000 };
+  const call = {
+    kind: "other",
+    method: "GET",
+    path: "/v1/get",
+    fields: {},
+    lane: session.lanes.calls,
+    deadline: 10_000,
+  };
   inBackground(times(200, () => session.send({ ...call, scope: new Scope() })));
   await delay(9000);
   assertBetween(node.open, 64, 64 + 128);
@@ -210,7 +217,11 @@ virtual("the waiters for one name use at most 128 connections", async () => {
 virtual("renewals with a switch time of 2 s keep at most 512 connections to a frozen node", async () => {
   const node = await fakeNode(() => success(NEVER));
   const session = sessionOf(node);
-  inBackground(times(200, () => session.renew("a", 1n, { deadline: 30_000, scope: new Scope(), switchTime: 2000 })));
+  inBackground(
+    times(200, () =>
+      session.renew("a", 1n, { kind: "scheduled renewal", deadline: 30_000, scope: new Scope(), switchTime: 2000 }),
+    ),
+  );
   let peak = 0;
   for (; now() < 20_000; await delay(500)) peak = Math.max(peak, node.open);
   assert.equal(peak, 512);

@@ -86,7 +86,7 @@ virtual("the renewals of one turn of the event loop share two messages on a stre
   await delay(1);
   const chunks = [];
   stream.on("data", (chunk) => chunks.push(chunk));
-  const renew = () => session.renew("a", 1n, { deadline: now() + TTL, scope: new Scope(), fast: true });
+  const renew = () => session.renew("a", 1n, { deadline: now() + TTL, scope: new Scope(), mayStream: true });
   await Promise.all(times(50, () => new Promise(setImmediate).then(renew)));
 
   const data = Buffer.concat(chunks);

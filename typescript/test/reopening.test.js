@@ -21,7 +21,13 @@ async function startCluster(size) {
 }
 
 function renew(session) {
-  const options = { deadline: now() + 10_000, scope: new Scope(), fast: true, switchTime: SWITCH_TIME + 1 };
+  const options = {
+    kind: "scheduled renewal",
+    deadline: now() + 10_000,
+    scope: new Scope(),
+    mayStream: true,
+    switchTime: SWITCH_TIME + 1,
+  };
   return session.renew("a", 1n, options);
 }
 

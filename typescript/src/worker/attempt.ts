@@ -6,7 +6,7 @@ import type { AcquireRequest, AttemptKey, Fields } from "../protocol.js";
 import type { Call } from "./call.js";
 import { isRefusal } from "./refusal.js";
 import { isHold, type Session } from "./session.js";
-import type { Lane, Scope } from "./sync.js";
+import type { Scope } from "./sync.js";
 import * as timeouts from "./timeouts.js";
 
 /** What the attempts of one acquire share. Times are values of monotonic. */
@@ -63,12 +63,13 @@ export class Attempt {
     this.key = state.session.attempts.begin();
   }
 
-  /** Sends one request, and resolves with a grant or a refusal. `lane` is absent if a connection is reserved. */
-  async send(wait: number, lane: Lane | undefined): Promise<Fields> {
+  /** Sends one request, and resolves with a grant or a refusal. */
+  async send(wait: number, lane: Call["lane"]): Promise<Fields> {
     const { session, request, scope, name } = this.#state;
     const waits = wait > 0;
     if (wait > timeouts.FIRST_PROBE_AFTER) this.#silentAt ??= new Set();
     const call: Call = {
+      kind: this.needsUndo ? "repeated acquire" : "other",
       method: "POST",
       path: "/v1/acquire",
       fields: Object.assign({}, request.fields, this.key),
@@ -79,10 +80,9 @@ export class Attempt {
       waits,
       waitUntil: monotonic() + wait,
       silentAt: this.#silentAt,
-      fast: !this.needsUndo,
+      mayStream: !this.needsUndo,
       under: waits ? request.under : "",
       maybeApplied: this.retry,
-      exempt: this.needsUndo,
       accept: (body, status) => isHold(body, status, name) || isRefusal(body, status),
     };
     try {

@@ -23,9 +23,11 @@ const lastGrants = new WeakMap<Socket, string>();
 
 /** Two grants or renewals differ at least in their expiry, so an equal one is a copy of the earlier response. */
 function isDuplicate(socket: Socket, text: string): boolean {
-  if (text === lastGrants.get(socket)) return true;
+  return text === lastGrants.get(socket);
+}
+
+function rememberGrant(socket: Socket, text: string): void {
   if (GRANT.test(text)) lastGrants.set(socket, text);
-  return false;
 }
 
 /** One request and its response. Its promises reject with a Failure. The caller must close it. */
@@ -82,6 +84,7 @@ export class Exchange {
           socket.destroy();
           reject(new Failure("the response is a duplicate", { fault: "connection" }));
         } else {
+          rememberGrant(socket, text);
           resolve(text);
         }
       });

@@ -25,6 +25,7 @@ export async function waitUntilFree(session: Session, name: string, wait: number
 
 async function get(session: Session, name: string, deadline: number, scope: Scope): Promise<LockState> {
   const body = await session.send({
+    kind: "other",
     method: "GET",
     path: "/v1/get",
     fields: { name },

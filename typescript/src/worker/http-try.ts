@@ -57,7 +57,7 @@ export class HttpTry extends Try {
       target: method === "GET" ? `${path}?${new URLSearchParams(fields as Record<string, string>)}` : path,
       body: method === "POST" ? JSON.stringify(fields) : undefined,
       under,
-      untilQueued: call.waits && call.fast,
+      untilQueued: call.waits && call.mayStream,
       heartbeats: isLong,
       unpooled: options.unpooled === true,
     });

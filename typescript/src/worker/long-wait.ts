@@ -16,8 +16,6 @@ import {
 } from "./timeouts.js";
 import type { Try } from "./try.js";
 
-const LONG_AGO = Number.NEGATIVE_INFINITY;
-
 /** Makes a try fail if the signs of life of its node are late. The caller must close it. */
 export class LongWait {
   readonly lockName: string;
@@ -26,7 +24,7 @@ export class LongWait {
   readonly #expectsHeartbeats: boolean;
   readonly #silentAt: Call["silentAt"];
   #heartbeats = 0;
-  #lastHeartbeat = LONG_AGO;
+  #lastHeartbeat = Number.NEGATIVE_INFINITY;
   /** A heartbeat has arrived ahead of the result, so no proxy buffers the response. */
   #isStreamed = false;
   #lostLeader = false;
@@ -99,32 +97,40 @@ export class LongWait {
     else this.#silentAt?.add(node);
   }
 
-  /** Returns when the node was last known to work. A sign counts from when it was sent, or a delay would hide a freeze. */
-  #lastSignOfLife(): number {
-    if (this.#lostLeader) return LONG_AGO;
-    if (this.#heartbeats > 0) {
-      if (this.#try.toleratesDelay) return this.#lastHeartbeat;
-      const scheduled = this.#start + FIRST_HEARTBEAT_AFTER + (this.#heartbeats - 1) * HEARTBEAT_INTERVAL;
-      return Math.min(scheduled, this.#lastHeartbeat);
-    }
-    if (this.#expectsHeartbeats) return LONG_AGO;
-    return this.#try.toleratesDelay ? this.#probes.lastReturned : this.#probes.lastSent;
+  /** Returns the time at which the try is late. */
+  #lateAt(): number {
+    const { node, sent, toleratesDelay } = this.#try;
+    const earliest = this.#start + WAITER_SWITCH_TIME;
+    const extended = this.#start + node.latency.extend(WAITER_SWITCH_TIME);
+    const afterSilence = (lastSignOfLife: number) => Math.max(earliest, lastSignOfLife + MAX_SILENCE);
+
+    if (this.#lostLeader) return earliest; // leaving at once would not help if no node has a leader
+    if (this.#heartbeats > 0) return afterSilence(this.#heartbeatTime());
+    const isSlowToConnect = toleratesDelay && !sent;
+    if (this.#expectsHeartbeats) return isSlowToConnect ? extended : earliest;
+
+    const lateByProbes = afterSilence(this.#probeTime());
+    const awaitsFirstSign = !sent || this.#probes.lastReturned < this.#start;
+    if (toleratesDelay && awaitsFirstSign) return Math.max(extended, lateByProbes);
+    return lateByProbes;
   }
 
-  /** Returns how long the wait stays without any sign of life. Leaving at once would not help if no node has a leader. */
-  #minimumTime(): number {
-    const isSlowToConnect = this.#try.toleratesDelay && !this.#try.sent;
-    if (isSlowToConnect) return this.#try.node.latency.extend(WAITER_SWITCH_TIME);
-    const awaitsFirstSign = this.#heartbeats === 0 && !this.#lostLeader && this.#probes.lastReturned < this.#start;
-    const mayBeSlow = this.#try.toleratesDelay && !this.#expectsHeartbeats;
-    if (awaitsFirstSign && mayBeSlow) return this.#try.node.latency.extend(WAITER_SWITCH_TIME);
-    return WAITER_SWITCH_TIME;
+  /** Returns the time of the last heartbeat. It counts from when it was sent, or a delay would hide a freeze. */
+  #heartbeatTime(): number {
+    if (this.#try.toleratesDelay) return this.#lastHeartbeat;
+    const scheduled = this.#start + FIRST_HEARTBEAT_AFTER + (this.#heartbeats - 1) * HEARTBEAT_INTERVAL;
+    return Math.min(scheduled, this.#lastHeartbeat);
+  }
+
+  /** Like `heartbeatTime`, for the last successful probe. */
+  #probeTime(): number {
+    return this.#try.toleratesDelay ? this.#probes.lastReturned : this.#probes.lastSent;
   }
 
   #check(): void {
     clearTimeout(this.#lateTimer);
     if (this.#try.failure) return;
-    const lateAt = Math.max(this.#start + this.#minimumTime(), this.#lastSignOfLife() + MAX_SILENCE);
+    const lateAt = this.#lateAt();
     const now = monotonic();
     if (now < lateAt) {
       // The limit can shrink when the request is sent.

@@ -155,6 +155,7 @@ function awaitFree(session: Session, { name, wait }: Op<"free">, scope: Scope): 
 async function sendCall(session: Session, operation: Op<"call">, scope: Scope): Promise<unknown> {
   const { method, path, fields, expect } = operation;
   const call: Call = {
+    kind: "other",
     method,
     path,
     fields,

@@ -58,9 +58,9 @@ export class Position {
     const connected = queues.connect(this.#ticket);
     if (!connected) return this.#attempt.send(timeouts.SHORT_WAIT, lanes.polls);
     // The first request is short, because only a response confirms the position and lets the next waiter join.
-    if (!this.#confirmed) return this.#attempt.send(timeouts.SHORT_WAIT, undefined);
+    if (!this.#confirmed) return this.#attempt.send(timeouts.SHORT_WAIT, "reserved");
     const wait = Math.min(this.#state.waitLeft, timeouts.MAX_WAIT_PER_REQUEST);
-    return this.#attempt.send(Math.max(wait, timeouts.SHORT_WAIT), undefined);
+    return this.#attempt.send(Math.max(wait, timeouts.SHORT_WAIT), "reserved");
   }
 
   /** Returns the result of the wait, or undefined if another request must follow. */

@@ -128,7 +128,8 @@ export class Prober {
   /** Reports whether a node responds. A rejection is a response, and so is an overload that all nodes share. */
   async #responds(node: Node, probe: Probe, deadline: number, scope: Scope): Promise<boolean> {
     try {
-      await this.#query(node, { ...probe, deadline, scope, accept: (_, status) => status === 200 });
+      const accept = (_: Fields, status: number) => status === 200;
+      await this.#query(node, { ...probe, kind: "other", lane: "reserved", deadline, scope, accept });
     } catch (error) {
       if (error instanceof Failure) return error.fault === "cluster";
       if (error instanceof DeniedError) this.#mayRead = false;

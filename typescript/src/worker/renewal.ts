@@ -106,7 +106,8 @@ export class Renewal {
   }
 
   async #send(deadline: number, scope: Scope, tries: Tries): Promise<void> {
-    const options = { deadline, scope, tries, fast: true, switchTime: renewalSwitchTime(this.#ttl) };
+    const switchTime = renewalSwitchTime(this.#ttl);
+    const options = { kind: "scheduled renewal", deadline, scope, tries, mayStream: true, switchTime } as const;
     const { name, token } = this.#hold;
     const { cutoff, createdAt } = await this.#session.renew(name, token, options);
     if (differ(this.#hold.createdAt, createdAt)) this.lease.endAsReplaced();

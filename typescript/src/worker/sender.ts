@@ -4,7 +4,7 @@
 import { monotonic } from "../clock.js";
 import { LockRevokedError, messageOf, NotHeldError, OutcomeUnknownError, SemaError } from "../errors.js";
 import type { Fields } from "../protocol.js";
-import type { Call } from "./call.js";
+import { type Call, keepsLockOrPosition } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { Failure, rejectsCaller, TIMED_OUT } from "./failure.js";
 import { HttpTry } from "./http-try.js";
@@ -58,16 +58,23 @@ export class Sender {
     return this.#failures?.any === true;
   }
 
-  get #isRenewal(): boolean {
-    return this.#call.switchTime !== undefined;
+  get #isScheduledRenewal(): boolean {
+    return this.#call.kind === "scheduled renewal";
   }
 
   async run(): Promise<Fields> {
     const { scope, deadline, maybeApplied: isRetry } = this.#call;
+    const { credentials } = this.#cluster.transport;
     scope.check();
     scope.interrupt = () => this.#scope.cancel();
     try {
-      while (!this.#scope.canceled && monotonic() < deadline) await this.#next();
+      while (!this.#scope.canceled && monotonic() < deadline) {
+        if (credentials.needsRefresh) {
+          await credentials.refresh(deadline);
+          this.#scope.check();
+        }
+        await this.#next();
+      }
     } catch (error) {
       if (!this.#scope.canceled) this.#result = { error };
     }
@@ -85,47 +92,58 @@ export class Sender {
   }
 
   /** Makes one try, and returns when the call has a result or the next try is due. */
-  async #next(): Promise<void> {
-    const { lane, deadline } = this.#call;
-    const { credentials } = this.#cluster.transport;
-    if (credentials.needsRefresh) {
-      await credentials.refresh(deadline);
-      this.#scope.check();
-    }
-
+  #next(): Promise<void> {
     const route = this.#route();
-    let current = route && this.#startOnStream(route);
-    if (route?.preferred) {
-      await this.#awaitSwitch(current);
-    } else {
-      if (lane && !(await lane.enter(deadline, this.#scope))) return;
-      try {
-        // A stream may have opened while the call waited for a connection.
-        if (lane && this.#route()) return;
-        current = await this.#startOverHttp();
-        await this.#awaitSwitch(current);
-      } finally {
-        lane?.leave();
-      }
+    if (route?.preferred) return this.#tryOnStream(route);
+    // A suspected stream gets the request too. That try stays open, but the one over HTTP decides when the next is due.
+    if (route) this.#startOnStream(route);
+    return this.#tryOverHttp();
+  }
+
+  async #tryOnStream(route: Route): Promise<void> {
+    const started = this.#startOnStream(route);
+    await this.#awaitSwitch(started);
+    if (!this.#scope.canceled) await this.#pauseAfter(started);
+  }
+
+  /** Returns without a try if the call gets no connection in time, or if a stream opens while it waits for one. */
+  async #tryOverHttp(): Promise<void> {
+    const { lane, deadline } = this.#call;
+    const usesLane = lane !== "reserved";
+    if (usesLane) {
+      const entered = await lane.enter(deadline, this.#scope);
+      if (!entered) return;
     }
-    if (!this.#scope.canceled) await this.#pauseAfter(current);
+    let started: Try | undefined;
+    try {
+      if (usesLane && this.#canUseStream()) return;
+      started = await this.#startOverHttp();
+      await this.#awaitSwitch(started);
+    } finally {
+      if (usesLane) lane.leave();
+    }
+    if (!this.#scope.canceled) await this.#pauseAfter(started);
+  }
+
+  #canUseStream(): boolean {
+    return this.#route() !== undefined;
   }
 
   /** Returns the route for the next try, if that can use a stream. */
   #route(): Route | undefined {
-    if (!this.#call.fast) return undefined;
+    if (!this.#call.mayStream) return undefined;
     if (this.#failures?.rejectedBy) return undefined; // a rejection would end the stream for all calls
     const { streams, nodes } = this.#cluster;
     let route: Route | undefined;
     if (!this.#hasFailed) route = streams.route(this.#call);
     // After a failover, the HTTP connections could not carry the retries of thousands of renewals in time.
-    else if (this.#isRenewal) route = streams.route(this.#call, nodes.next(this.#tries.failed));
+    else if (this.#isScheduledRenewal) route = streams.route(this.#call, nodes.next(this.#tries.failed));
     const isUsed = route && this.#usedStreams?.has(route.stream);
     return isUsed ? undefined : route;
   }
 
   #startOnStream(route: Route): Try {
-    if (this.#isRenewal) {
+    if (this.#isScheduledRenewal) {
       this.#usedStreams ??= new Set();
       this.#usedStreams.add(route.stream);
     }
@@ -159,15 +177,15 @@ export class Sender {
 
   /** Returns the time at which a try is late. It leaves another try time before the deadline. */
   #lateAt({ node, began, wait, sent, downloading, toleratesDelay }: Try): number {
-    const { switchTime, deadline, waits, exempt } = this.#call;
-    if (switchTime) return began + switchTime;
+    const { switchTime = SWITCH_TIME, deadline, waits } = this.#call;
+    if (this.#isScheduledRenewal) return began + switchTime;
     if (downloading) return deadline;
 
     const due = sent ? began + wait : began;
     const halfOfRest = (deadline - due) / 2;
     const limit = Math.min(SWITCH_TIME, Math.max(MIN_SWITCH_TIME, halfOfRest));
     const isSlowToConnect = toleratesDelay && !sent;
-    if (exempt && !isSlowToConnect) return due + limit;
+    if (keepsLockOrPosition(this.#call) && !isSlowToConnect) return due + limit;
 
     let extended = Math.min(due + node.latency.extend(limit), deadline - limit);
     // A new waiter may have a position already, so it stays only while the node responds to other calls.
@@ -185,9 +203,9 @@ export class Sender {
     }
 
     const mayBeQueued = call.maybeApplied || last?.sent;
-    const keepsPosition = call.waits && mayBeQueued;
-    if (!call.exempt && !keepsPosition) {
-      await this.#cluster.budget.sleep(time, call.deadline, this.#scope, call.urgent);
+    const mayHavePosition = call.waits && mayBeQueued;
+    if (!keepsLockOrPosition(call) && !mayHavePosition) {
+      await this.#cluster.budget.sleep(time, call.deadline, this.#scope, call.kind === "release");
       return;
     }
     // Holders and waiters pause only before they return to a node, unless the whole cluster is overloaded.
@@ -221,14 +239,14 @@ export class Sender {
     const left = Math.max(0, late.began + lifetime - monotonic());
     const timer = setTimeout(() => this.#abandon(late), left);
     this.#open.set(late, timer);
-    if (!this.#isRenewal) this.#cluster.lateTries.add(late);
+    if (!this.#isScheduledRenewal) this.#cluster.lateTries.add(late);
   }
 
   #mayKeepLateTry(): boolean {
     if (this.#open.size > MAX_LATE_PER_CALL) return false;
-    if (this.#isRenewal || this.#cluster.lateTries.size < MAX_LATE) return true;
+    if (this.#isScheduledRenewal || this.#cluster.lateTries.size < MAX_LATE) return true;
     // Waiters with a reserved connection are limited in number, so each may keep one try.
-    return !this.#call.lane && this.#open.size === 1;
+    return this.#call.lane === "reserved" && this.#open.size === 1;
   }
 
   #track(started: Try): Try {
@@ -254,9 +272,8 @@ export class Sender {
       failed.fail(error);
       return;
     }
-    const concernsClaim = this.#call.exempt || this.#call.urgent;
-    if (concernsClaim && !isConclusive(error)) this.#onRejection(failed, error);
-    else this.#finish({ error });
+    if (this.#call.kind === "other" || isConclusive(error)) this.#finish({ error });
+    else this.#onRejection(failed, error);
   }
 
   /**
@@ -269,12 +286,12 @@ export class Sender {
 
     const hasUntriedNode = nodes.all().some((node) => node !== rejected.node && !this.#tries.failed.has(node));
     const triesNextNode = rejectsCaller(error) && hasUntriedNode;
-    const awaitsOpenTry = this.#isRenewal && this.#open.size > 0;
+    const awaitsOpenTry = this.#isScheduledRenewal && this.#open.size > 0;
     if (triesNextNode || awaitsOpenTry) {
       rejected.fail(new Failure(messageOf(error), { maybeApplied: false }));
       return;
     }
-    if (this.#call.exempt) nodes.avoid(rejected.node);
+    if (keepsLockOrPosition(this.#call)) nodes.avoid(rejected.node);
     this.#finish({ error });
   }
 

@@ -39,12 +39,12 @@ export class Session extends Cluster {
 
   async renew(name: string, token: bigint, options: Partial<Call> & Pick<Call, "deadline" | "scope">): Promise<Hold> {
     const body = await this.send({
+      kind: "single renewal",
       method: "POST",
       path: "/v1/touch",
       fields: { name, token: String(token) },
       lockName: name,
       lane: this.lanes.renewals,
-      exempt: true,
       ...options,
       accept: (body, status) => isHold(body, status, name) && body.token === token,
     });
@@ -92,13 +92,13 @@ export class Session extends Cluster {
 
 function releaseCall(fields: Fields & { name: string }, lane: Lane, within: number): Call {
   return {
+    kind: "release",
     method: "POST",
     path: "/v1/release",
     fields,
     lockName: fields.name,
     lane,
-    urgent: true,
-    fast: "token" in fields,
+    mayStream: "token" in fields,
     deadline: monotonic() + within,
     scope: new Scope(),
     accept: (body, status) => status === 200 && "released" in body,

@@ -9,6 +9,7 @@ import type { Transport } from "./http.js";
 import type { Node, Nodes } from "./nodes.js";
 import { Stream } from "./stream.js";
 import { StreamPauses } from "./stream-pauses.js";
+import { SWITCH_TIME } from "./timeouts.js";
 
 /** A node stops reading a stream with 16,384 pending calls. Acquires leave most of that to renewals and releases. */
 const MAX_LOAD = 12_288;
@@ -48,14 +49,15 @@ export class Streams {
   }
 
   /** Returns the route for a POST request, or undefined if it must use the HTTP API. A retry passes its node. */
-  route({ path, fields, waits = false, switchTime }: Call, retryAt?: Node): Route | undefined {
+  route(call: Call, retryAt?: Node): Route | undefined {
+    const { path, fields, waits = false } = call;
     const request = fields as Request;
     const clientIds = this.#currentIds();
     if (this.#streams.size === 0) return undefined;
     let stream = this.#responsiveStream(retryAt ?? this.#nodes.first());
     const preferred = stream !== undefined;
     // Renewals use even a suspected stream. If all nodes are slow, the HTTP connections cannot carry many of them.
-    if (switchTime && !retryAt) stream ??= this.#anyReadyStream();
+    if (call.kind === "scheduled renewal" && !retryAt) stream ??= this.#anyReadyStream();
     if (!stream) return undefined;
 
     const kind = kindOf(path, request, waits);
@@ -69,7 +71,7 @@ export class Streams {
   }
 
   /** Returns a function that records the success of an HTTP request, given the response's Sema-Client-Id header. */
-  noteRequest(node: Node, { fields, switchTime }: Call): (clientId: unknown) => void {
+  noteRequest(node: Node, { kind, fields, switchTime = SWITCH_TIME }: Call): (clientId: unknown) => void {
     const began = monotonic();
     const clientIds = this.#currentIds(); // a later identity must not get the ID of this one
     return (clientId) => {
@@ -77,7 +79,7 @@ export class Streams {
         clientIds.set((fields as Request).client, clientId);
         this.#supported = true;
       }
-      if (switchTime) this.#endIfHung(node, began, switchTime);
+      if (kind === "scheduled renewal") this.#endIfHung(node, began, switchTime);
       if (this.#supported) this.#open(node, this.#pauses);
     };
   }

@@ -60,6 +60,8 @@ async function queryOne(
   if (!(await lane.enter(deadline, scope))) return new Failure("too many requests");
   try {
     const body = await cluster.query(node, {
+      kind: "other",
+      lane: "reserved",
       method: "GET",
       path: "/v1/status",
       fields: {},
