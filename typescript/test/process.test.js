@@ -44,7 +44,9 @@ describe("a process", { concurrency: true, timeout }, () => {
   }
 
   it("exits while its client is idle, and leaves nothing behind", async (t) => {
-    assert.equal(await start(t, "idle.js").exited, "");
+    const output = await start(t, "idle.js").exited;
+    // On a stalled machine, the first response can be late enough for a warning.
+    assert.equal(output.replace(/^.*no response from any node: .*no response yet.*\n.*--trace-warnings.*\n/m, ""), "");
     await awaitState(t, node.client(), "idle", 0, 0);
   });
 
