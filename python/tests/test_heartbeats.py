@@ -7,10 +7,12 @@ import itertools
 import json
 import math
 import socket
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -339,6 +341,41 @@ async def test_waiter_repeats_two_waits_when_its_address_stops_delivering_heartb
         assert leader.overlap < 0.01
 
 
+@pytest.mark.parametrize("handshake", [2.2, 5])
+@in_virtual_time
+async def test_waiter_settles_at_a_trusted_address_with_slow_connections(handshake: float) -> None:
+    leader, members = cluster_of("current")
+    request = Request("a", "me", timedelta(seconds=30))
+    async with connected(address := Address(*members)) as backend:
+        await backend.acquire(request, Attempt("c", 1, 1), 2)
+        backend._failover.router.nodes.preferred.origin.close_idle()
+        address.handshake = handshake
+        for _ in range(3):
+            await backend.acquire(request, Attempt("c", 2, 1), 20)
+    repeats = [at for at, _ in leader.waits if 2 < at < 22]
+    assert 1 <= len(repeats) <= 3
+    assert len(leader.waits) == 1 + len(repeats) + 2
+
+
+@in_virtual_time
+async def test_denial_by_the_token_function_is_no_lasting_sign_of_life() -> None:
+    async def deny(urgent: bool) -> str:
+        raise semanode.Denied("the vault is sealed")
+
+    leader, members = cluster_of("older", "older")
+    async with connected(*addresses_of(members, balanced=False)) as backend:
+        request = Request("a", "me", timedelta(seconds=30))
+        waiter = asyncio.create_task(backend.acquire(request, Attempt("c", 1, 1, queued=True), 20))
+        await asyncio.sleep(1)
+        backend._failover.router.token = deny
+        await asyncio.sleep(5)
+        assert len(leader.waits) == 1
+        backend._failover.router.token = None
+        members[0].frozen = True
+        await assert_leaves(leader, members[0], 2.9)
+        await waiter
+
+
 @in_virtual_time
 async def test_trust_returns_after_an_upgrade() -> None:
     leader, (member, healthy) = cluster_of("older", "current")
@@ -414,3 +451,20 @@ async def test_streamed_error_keeps_its_status_and_retry_after() -> None:
     with pytest.raises(semanode.LimitReached) as error:
         await tokens_from(line({"status": 429, "body": {"error": {"code": "LIMIT", "message": ""}}, "retryAfter": 3}))
     assert error.value.retry_after == timedelta(seconds=3)
+
+
+@in_virtual_time
+async def test_long_line_in_small_pieces_takes_linear_time() -> None:
+    """A quadratic reader would copy more than 100 GB."""
+    text = "x" * 4_000_000
+    stream = line({"status": 200, "body": text})
+    offsets = itertools.count(0, 64)
+    cpu_limit = time.thread_time() + 5
+
+    async def read_some(within: float) -> bytes:
+        assert time.thread_time() < cpu_limit
+        offset = next(offsets)
+        return stream[offset : offset + 64]
+
+    result = await _heartbeats.read_stream(SimpleNamespace(read_some=read_some), NEVER, lambda _: None)
+    assert result == (200, text, "")

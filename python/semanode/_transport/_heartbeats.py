@@ -46,9 +46,9 @@ async def read_stream(
 ) -> tuple[int, object, str]:
     """Return the status, body and Retry-After of the result. `on_heartbeat` gets whether the node has a leader."""
     result = None
-    unfinished = b""
+    unfinished = bytearray()
     while piece := await reply.read_some(deadline - _clock.monotonic()):
-        *lines, unfinished = (unfinished + piece).split(b"\n")
+        lines = _complete_lines(unfinished, piece)
         if len(unfinished) > MAX_BODY:
             raise _invalid(f"a line has more than {MAX_BODY} bytes")
         for line in lines:
@@ -64,6 +64,16 @@ async def read_stream(
     if not result or unfinished:
         raise _invalid("it ends without a result")
     return result
+
+
+def _complete_lines(unfinished: bytearray, piece: bytes) -> list[bytes]:
+    """Return the lines that a piece ends, and keep the rest in `unfinished`. Only the piece is searched."""
+    *lines, rest = piece.split(b"\n")
+    if lines:
+        lines[0] = bytes(unfinished) + lines[0]
+        unfinished.clear()
+    unfinished.extend(rest)
+    return lines
 
 
 def _parse(line: bytes) -> dict[str, Any]:

@@ -119,6 +119,8 @@ class Prober:
             if not failure.everywhere:  # otherwise no other node would be better
                 return _Result.FAILED
         except Denied:
+            if probe.admitted == math.inf:  # raised by the program's token function
+                return _Result.NOT_SENT
             self._may_read = False
         except Exception:  # a rejection, or an error of the token source, is no evidence against the node
             if probe.admitted == math.inf:
