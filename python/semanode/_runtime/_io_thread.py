@@ -161,6 +161,11 @@ def _finish_cleanups() -> None:
 
 
 def _close_inherited_files() -> None:
+    """Close the parent's sockets and selectors in a forked child.
+
+    asyncio's own two wakeup sockets stay open, and lead only to each other. The only public way to close them is
+    `loop.close()`, which rejects a loop that was running at the fork.
+    """
     _native.close_sockets()
     for inherited in _loops.values():
         inherited.selector.close()
