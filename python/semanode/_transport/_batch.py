@@ -286,6 +286,8 @@ class Batcher:
             for item in batch.items:
                 item.call.unsettled -= 1
 
+        if response.status == 401:  # behind a load balancer, a new connection may reach a node that accepts the token
+            lane.node.origin.close_idle()
         if _may_be_transient(response.status):
             is_outage_of_node = response.status >= 500 and not failure.maybe_applied
             if not is_outage_of_node:

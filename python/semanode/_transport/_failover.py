@@ -108,7 +108,8 @@ class Failover:
         call.node = node.name
         first = Try(node)
         first.due = first.began + self.switch_time(node, call, call.within)
-        first.optional = call.keeps_claim and len(self._nodes) > 1
+        first.has_untried_node = len(self._nodes) > 1
+        first.optional = call.keeps_claim and first.has_untried_node
         return self.batcher.submit(Lane(node, call.slots, headers), first, call)
 
     def should_batch(self, call: Call[Any]) -> bool:
@@ -246,8 +247,9 @@ class _Retries(Generic[T]):
             latest = Try(node, self._wait_until)
         expected = max(latest.began, self._wait_until)
         latest.due = expected + self._failover.switch_time(node, call, self._deadline - expected)
+        latest.has_untried_node = not self._rotation.is_last_of_round()
         # A full node must not end a call that another node can serve.
-        has_alternative = bool(self._tries.open) or not self._rotation.is_last_of_round()
+        has_alternative = bool(self._tries.open) or latest.has_untried_node
         latest.optional = call.keeps_claim and has_alternative
         return latest
 

@@ -7,7 +7,7 @@ import math
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Any, Generic, TypeVar
 
-from semanode._errors import LimitReached, NotHeld, SemaError
+from semanode._errors import Denied, LimitReached, NotHeld, SemaError, Unauthenticated
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
 from semanode._transport._call import Call, Failed, Mismatch
@@ -25,7 +25,18 @@ NO_SLOT: Slot = nullcontext()
 class Try:
     """One transmission of a call to one node. Its times are those of `_clock.monotonic`."""
 
-    __slots__ = ("admitted", "began", "changed", "due", "is_retry", "leader", "node", "optional", "wait_until")
+    __slots__ = (
+        "admitted",
+        "began",
+        "changed",
+        "due",
+        "has_untried_node",
+        "is_retry",
+        "leader",
+        "node",
+        "optional",
+        "wait_until",
+    )
 
     def __init__(self, node: Node | None, wait_until: float = 0) -> None:
         self.node = node
@@ -38,6 +49,8 @@ class Try:
         """When its response is overdue."""
         self.optional = False
         """The call continues if the node is full."""
+        self.has_untried_node = False
+        """Another node has not failed in this round of its call."""
         self.is_retry = False
         """An earlier try may have taken effect when this one was sent."""
         self.leader = ""
@@ -124,12 +137,24 @@ class Try:
             if isinstance(error, LimitReached) and self.optional:
                 raise Failed(f"LIMIT: {error.args[0]}", maybe_applied=True) from error
             call.unsettled -= 1
+            if isinstance(error, (Unauthenticated, Denied)):
+                self._handle_rejected_caller(call, error)
             raise
         refused = status == 409 and not call.wait
         if refused and not self.is_retry and call.unsettled > 1:
             # An older node records only the refusal of a retry, so the other try could still acquire the lock.
             raise Failed("refused while another try was open", maybe_applied=True, avoid=False)
         return result
+
+    def _handle_rejected_caller(self, call: Call[Any], error: SemaError) -> None:
+        """Raise `Failed` if the call should continue at another node, whose access file may accept the caller."""
+        keeps_or_ends_claim = call.keeps_claim or call.urgent
+        if not keeps_or_ends_claim:
+            return
+        if self.node:
+            self.node.origin.close_idle()  # behind a load balancer, only a new connection reaches another node
+        if self.has_untried_node:
+            raise Failed(error.args[0], maybe_applied=False) from error
 
     def mostly_queued(self) -> bool:
         """Report whether it has spent most of its time waiting for a slot, which is no evidence against its node."""

@@ -1,0 +1,130 @@
+"""Each node has its own access file, so a call that keeps or ends a lock continues after one node's rejection."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Awaitable, Callable
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from virtual import FakeNode, connected, in_virtual_time, success
+
+import semanode
+from semanode._backend import Attempt, Request
+from semanode._transport._cluster import Cluster
+
+REQUEST = Request("a", "me", timedelta(seconds=30))
+Send = Callable[[Cluster], Awaitable[object]]
+CALLS: dict[str, Send] = {
+    "release": lambda backend: backend.release("a", 1),
+    "undo": lambda backend: backend.undo("a", Attempt("c", 1, 1)),
+    "renewal": lambda backend: backend.renew("a", 1),
+    "queued waiter": lambda backend: backend.acquire(REQUEST, Attempt("c", 1, 1, queued=True), 20),
+}
+STATUS = {"UNAUTHENTICATED": 401, "DENIED": 403}
+ERRORS = {"UNAUTHENTICATED": semanode.Unauthenticated, "DENIED": semanode.Denied}
+
+calls = pytest.mark.parametrize("send", CALLS.values(), ids=CALLS)
+codes = pytest.mark.parametrize("code", STATUS)
+
+
+def rejecting(code: str) -> FakeNode:
+    reply = 0, STATUS[code], {"error": {"code": code, "message": "unknown access token"}}
+    return FakeNode(lambda *_: reply, leader="other", proxy=lambda _: reply if code == "UNAUTHENTICATED" else None)
+
+
+def accepting() -> FakeNode:
+    return FakeNode(lambda *_: success(0), leader="other")
+
+
+@calls
+@codes
+@in_virtual_time
+async def test_call_continues_at_the_other_nodes(send: Send, code: str) -> None:
+    nodes = rejecting(code), rejecting(code), accepting()
+    async with connected(*nodes) as backend:
+        await send(backend)
+    assert [len(node.requests) for node in nodes] == [1, 1, 1]
+
+
+@calls
+@codes
+@in_virtual_time
+async def test_rejection_by_all_nodes_is_final(send: Send, code: str) -> None:
+    nodes = rejecting(code), rejecting(code), rejecting(code)
+    async with connected(*nodes) as backend:
+        with pytest.raises(ERRORS[code], match="unknown access token"):
+            await send(backend)
+    assert [len(node.requests) for node in nodes] == [1, 1, 1]
+
+
+@codes
+@pytest.mark.parametrize("wait", [0, 20])
+@in_virtual_time
+async def test_new_acquire_fails_at_the_first_rejection(code: str, wait: float) -> None:
+    async with connected(rejecting(code), accepting()) as backend:
+        with pytest.raises(ERRORS[code]):
+            await backend.acquire(REQUEST, Attempt("c", 1, 1), wait)
+
+
+@codes
+@in_virtual_time
+async def test_batched_releases_continue_at_the_other_node(code: str) -> None:
+    first = accepting()
+    async with connected(first, accepting()) as backend:
+        await backend.release("a", 1)
+        first.reply = rejecting(code).reply
+        assert all(await asyncio.gather(*(backend.release("a", token) for token in range(1, 6))))
+    assert first.times("batch")
+
+
+class Balancer(FakeNode):
+    """One address. Each connection stays at its node, and the first of them goes to `first`."""
+
+    def __init__(self, first: FakeNode, others: FakeNode) -> None:
+        super().__init__(first.reply)
+        self._targets = itertools.chain([first], itertools.repeat(others))
+
+    async def connect(self) -> Any:
+        target = next(self._targets)
+        streams = await target.connect()
+        self.connections.append(target.connections[-1])
+        return streams
+
+
+async def hold(backend: Cluster, count: int) -> list[Any]:
+    client = semanode.Client(backend=backend)
+    locks = [client.lock(f"lock-{number}", ttl=30) for number in range(count)]
+    for lock in locks:
+        await lock.acquire_async()
+    return locks
+
+
+@codes
+@pytest.mark.parametrize("count", [1, 40], ids=["single", "batched"])
+@in_virtual_time
+async def test_rejected_renewal_is_retried_on_a_new_connection(code: str, count: int) -> None:
+    first = accepting()
+    async with connected(Balancer(first, accepting())) as backend:
+        locks = await hold(backend, count)
+        first.reply = rejecting(code).reply
+        first.proxy = rejecting(code).proxy
+        await asyncio.sleep(60)
+        for lock in locks:
+            lock.check()
+            await lock.release_async()
+
+
+@codes
+@in_virtual_time
+async def test_rejected_renewals_have_a_bounded_rate(code: str) -> None:
+    only = accepting()
+    async with connected(only) as backend:
+        (lock,) = await hold(backend, 1)
+        only.reply = rejecting(code).reply
+        await asyncio.sleep(20)
+        assert 2 < len(only.connections) <= 12
+        only.reply = accepting().reply
+        await lock.release_async()
