@@ -8,6 +8,8 @@ up. An attempt has one of two forms:
 
 An ordinary acquire is a single wait. `_try_before_waiting` precedes that where a try is cheaper, and `_try` ends an
 acquire that has no time to wait.
+
+"Try" has this meaning throughout `_leases`. In `_transport`, it means one transmission of any request to one node.
 """
 
 from __future__ import annotations
@@ -56,8 +58,8 @@ class Acquire:
         self.session = session
         self.request = request
         self.deadline = deadline
-        self.needs_undo = False
-        """The current attempt may have a queue position or the lock."""
+        self.may_have_claim = False
+        """The current attempt may have a queue position or the lock, so it must be undone if the acquire gives up."""
         self.nested: NestedWait | None = None
         """Set if the request waits under other locks."""
         self._tried = tried
@@ -231,43 +233,42 @@ class Acquire:
         If the attempt has ended before its response arrived, the status is RELEASED_IN_THE_MEAN_TIME.
         """
         attempt, since, outcome = self._begin_attempt()
-        self.needs_undo = attempt.retry
-        result: Result
+        self.may_have_claim = attempt.retry
         try:
-            if wait and not outcome:
-                outcome = await wait.run(attempt)
-            elif not outcome:
-                outcome = await self.session.backend.acquire(self.request, attempt, 0, self.deadline.within())
-            if attempt.retry:  # the response has settled the earlier try
-                self.needs_undo = False
-
-            result = outcome
-            if outcome.status is Status.ACQUIRED and outcome.hold:
-                result = Grant(outcome.hold, since, attempt)
-                self.needs_undo = True
-                if _renewer.is_due(self.request, result):
-                    result = await self._confirm(result)
-                self.needs_undo = False
-        except RenewalRejected as error:  # the lock is still held, and another attempt could end in the same way
-            await self.session.undo(self.request, attempt)
-            raise LockRevoked(error.args[0], reason=error.reason, name=error.name, nodes=error.nodes) from None
-        except NotHeld:
-            result = Outcome(Status.RELEASED_IN_THE_MEAN_TIME)
-            self.needs_undo = False
-        except asyncio.CancelledError:
-            await self.session.undo(self.request, attempt)
-            raise
+            if not outcome:
+                outcome = await self._send(attempt, wait)
+            result = await self._accept(attempt, since, outcome)
+        except NotHeld as error:
+            return await self._end_lost_attempt(attempt, error)
         except GeneratorExit:  # the event loop is gone
             raise
         except BaseException as error:
-            self._end_failed_attempt(attempt, error)
+            await self._end_failed_attempt(attempt, error)
             raise
 
-        if self.needs_undo:
+        if self.may_have_claim:
             await self._give_up_position(attempt)
         else:
             self.session.attempts.end(attempt)
         return result
+
+    async def _send(self, attempt: Attempt, wait: ClusterWait | None) -> Outcome:
+        if wait:
+            return await wait.run(attempt)
+        return await self.session.backend.acquire(self.request, attempt, 0, self.deadline.within())
+
+    async def _accept(self, attempt: Attempt, since: float, outcome: Outcome) -> Result:
+        """Convert the response to an attempt into its result."""
+        if attempt.retry:  # the response has settled the earlier try
+            self.may_have_claim = False
+        if outcome.status is not Status.ACQUIRED or not outcome.hold:
+            return outcome
+        grant = Grant(outcome.hold, since, attempt)
+        if _renewer.is_due(self.request, grant):
+            self.may_have_claim = True  # in case the confirmation fails
+            grant = await self._confirm(grant)
+        self.may_have_claim = False  # the caller now owns the lock
+        return grant
 
     def _begin_attempt(self) -> tuple[Attempt, float, Outcome | None]:
         """Return the next attempt, a time before it was first sent, and its response if it already has one."""
@@ -289,9 +290,22 @@ class Acquire:
             text = "the lock expires before the response arrives: use a longer TTL"
             raise Unavailable(text, name=self.request.name) from None
 
-    def _end_failed_attempt(self, attempt: Attempt, error: BaseException) -> None:
+    async def _end_lost_attempt(self, attempt: Attempt, error: NotHeld) -> Outcome:
+        """End an attempt whose grant has expired, or raise `LockRevoked` if the cluster refuses to renew it."""
+        if isinstance(error, RenewalRejected):  # the lock is still held, and another attempt could end in the same way
+            await self.session.undo(self.request, attempt)
+            raise LockRevoked(error.args[0], reason=error.reason, name=error.name, nodes=error.nodes) from None
+        self.may_have_claim = False
+        self.session.attempts.end(attempt)
+        return Outcome(Status.RELEASED_IN_THE_MEAN_TIME)
+
+    async def _end_failed_attempt(self, attempt: Attempt, error: BaseException) -> None:
+        """Undo an attempt that may have taken effect. Only a cancellation waits for the undo."""
+        if isinstance(error, asyncio.CancelledError):
+            await self.session.undo(self.request, attempt)
+            return
         had_no_effect = isinstance(error, SemaError) and not isinstance(error, OutcomeUnknown)
-        if had_no_effect and not self.needs_undo:
+        if had_no_effect and not self.may_have_claim:
             self.session.attempts.end(attempt)
         else:
             self.session.undo(self.request, attempt)

@@ -34,12 +34,12 @@ class _Acquire(Protocol):
 
     request: Request
     deadline: Deadline
-    needs_undo: bool
+    may_have_claim: bool
     nested: NestedWait | None
 
 
 class ClusterWait:
-    """Sends the requests of one waiter. It sets `Acquire.needs_undo` as soon as an attempt may have a position."""
+    """Sends the requests of one waiter. It sets `Acquire.may_have_claim` as soon as an attempt may have a position."""
 
     def __init__(self, backend: Backend, acquire: _Acquire, ticket: Ticket) -> None:
         self._acquire = acquire
@@ -64,7 +64,7 @@ class ClusterWait:
 
             if outcome and outcome.status is not Status.OWNED_BY_SOMEONE_ELSE:
                 return outcome
-            acquire.needs_undo = True
+            acquire.may_have_claim = True
             if not outcome:  # the request was interrupted
                 continue
             if self._deadline.passed():
@@ -77,11 +77,11 @@ class ClusterWait:
     def _after_outage(self, attempt: Attempt, error: Unavailable | OutcomeUnknown) -> Attempt:
         """Return the attempt to send after no node has responded, or raise the error if the wait is over."""
         if isinstance(error, OutcomeUnknown):
-            self._acquire.needs_undo = True
+            self._acquire.may_have_claim = True
         if self._deadline.passed():
             raise error
         _log.log(logging.WARNING, "still trying to acquire %r: %s", self._request.name, error)
-        return replace(attempt, retry=self._acquire.needs_undo)
+        return replace(attempt, retry=self._acquire.may_have_claim)
 
     async def _after_rejection(self, attempt: Attempt, error: LimitReached, began: float) -> Attempt:
         """Return the attempt to send after a full node has rejected it, or raise the error for a new waiter.
@@ -91,8 +91,8 @@ class ClusterWait:
         """
         # An older node also rejects a request that it has queued, which shows only in the time that it took.
         was_slow = _clock.monotonic() - began > _timeouts.SWITCH_TIME
-        has_position = self._acquire.needs_undo or was_slow
-        self._acquire.needs_undo = True
+        has_position = self._acquire.may_have_claim or was_slow
+        self._acquire.may_have_claim = True
         if not has_position:
             raise error
         if attempt.retry:  # the spare memory is used up too
@@ -127,13 +127,13 @@ class ClusterWait:
             return await self._send(attempt, wait)
 
     async def _poll(self, attempt: Attempt) -> Outcome:
-        has_position = self._acquire.needs_undo and not attempt.retry
+        has_position = self._acquire.may_have_claim and not attempt.retry
         if has_position:
             await asyncio.sleep(_timeouts.NESTED_POLL_INTERVAL if self._request.under else _timeouts.POLL_INTERVAL)
         async with self._backend.limits.polls:
             return await self._send(attempt, self._backend.short_wait)
 
     async def _send(self, attempt: Attempt, wait: float) -> Outcome:
-        if self._acquire.needs_undo:
+        if self._acquire.may_have_claim:
             attempt = replace(attempt, queued=True)
         return await self._backend.acquire(self._request, attempt, wait, self._deadline.within(wait))
