@@ -12,7 +12,6 @@ import math
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager
-from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from semanode._errors import SemaError
@@ -55,15 +54,15 @@ class Lane(NamedTuple):
 class Item(asyncio.Future[Any]):
     """The result of a try that is queued or part of a request."""
 
-    __slots__ = ("call", "group", "this")
+    __slots__ = ("call", "group", "try_")
     call: Call[Any]
-    this: Try
+    try_: Try
     group: _Group
 
     def cancel(self, msg: object = None) -> bool:
         if self.done():
             return super().cancel(msg)  # which marks an error as retrieved
-        self.this.wake()
+        self.try_.wake()
         self.group.withdraw(self)
         return super().cancel(msg)
 
@@ -71,21 +70,21 @@ class Item(asyncio.Future[Any]):
         self.group.items.pop(self, None)
         if not self.done():
             self.set_exception(error)
-            self.this.wake()
+            self.try_.wake()
 
     def succeed(self, result: object) -> None:
         self.set_result(result)
-        self.this.wake()
+        self.try_.wake()
 
 
-@dataclass(slots=True)
 class _Group:
-    """The open tries of a queue or of a request. The task is cancelled when all of them have been."""
+    """Open tries, and the task that serves them. The task is cancelled when all of them have been."""
 
-    task: asyncio.Task[None] = field(init=False)
-    items: OrderedDict[Item, None] = field(default_factory=OrderedDict)
-    slot: ExitStack | None = None
-    """Frees a request's share of the connections before the request ends."""
+    __slots__ = ("items", "task")
+    task: asyncio.Task[None]
+
+    def __init__(self) -> None:
+        self.items: OrderedDict[Item, None] = OrderedDict()
 
     def add(self, item: Item) -> None:
         self.items[item] = None
@@ -95,6 +94,35 @@ class _Group:
         self.items.pop(item, None)
         if not self.items:
             self.task.cancel()
+
+
+class _Queue(_Group):
+    """The tries of a lane that wait for a share of the connections."""
+
+    __slots__ = ()
+
+    def start_request(self, lane: Lane, max_calls: int, slot: ExitStack | None) -> _Request:
+        """Move tries and the task to a new request, in the order in which the lane admits single requests."""
+        newest_first = not isinstance(lane.slots, asyncio.Semaphore)
+        now = _clock.monotonic()
+        request = _Request(slot)
+        request.task = self.task
+        for _ in range(min(len(self.items), max_calls)):
+            item, _ = self.items.popitem(last=newest_first)
+            item.try_.admitted = now
+            request.add(item)
+        return request
+
+
+class _Request(_Group):
+    """The tries that are sent together."""
+
+    __slots__ = ("slot",)
+
+    def __init__(self, slot: ExitStack | None) -> None:
+        super().__init__()
+        self.slot = slot
+        """Frees its share of the connections before it ends. None for a trial, and if the share is borrowed."""
 
     @contextmanager
     def ending_all_tries(self) -> Iterator[None]:
@@ -115,34 +143,34 @@ class Batcher:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._queues: dict[Lane, _Group] = {}
+        self._queues: dict[Lane, _Queue] = {}
         self._alarms = Alarms()
 
-    def submit(self, lane: Lane, this: Try, call: Call[Any]) -> Item:
+    def submit(self, lane: Lane, try_: Try, call: Call[Any]) -> Item:
         """Queue a try, and return its future result."""
         item = Item()
-        item.this = this
+        item.try_ = try_
         item.call = call
         self._enqueue(lane, item)
         if call.renewal and lane.has_repeated_renewals:
-            self._start_trial_if_due(lane, this.began, call.renewal.switch_time)
+            self._start_trial_if_due(lane, try_.began, call.renewal.switch_time)
         return item
 
     async def wait(self, item: Item, limit: float) -> None:
         """Wait for a try that was just submitted. The limit is rounded down, so that concurrent tries share a timer."""
         deadline = math.floor((_clock.now() + limit) * _TIMERS_PER_SECOND) / _TIMERS_PER_SECOND
-        wake = item.this.wake
-        item.this.changed = asyncio.Future()
+        wake = item.try_.wake
+        item.try_.changed = asyncio.Future()
         self._alarms.set(wake, deadline)
         try:
-            await item.this.changed
+            await item.try_.changed
         finally:
             self._alarms.clear(wake)
 
     def give_up_slot(self, item: Item) -> None:
         """Free the share of an overdue try for the next one. Its request stays open."""
         group = item.group
-        if group.slot:
+        if isinstance(group, _Request) and group.slot:
             group.slot.close()
             self._limits.add_overdue(group.task)
         else:  # it is still queued
@@ -151,11 +179,11 @@ class Batcher:
     def _enqueue(self, lane: Lane, item: Item) -> None:
         queue = self._queues.get(lane)
         if queue is None or not queue.items:  # the task of an empty queue was cancelled, or has moved on to a request
-            queue = self._queues[lane] = _Group()
+            queue = self._queues[lane] = _Queue()
             self._start_sender(lane, queue)
         queue.add(item)
 
-    def _start_sender(self, lane: Lane, queue: _Group) -> None:
+    def _start_sender(self, lane: Lane, queue: _Queue) -> None:
         def forget_if_empty(_: object) -> None:
             if not queue.items and self._queues.get(lane) is queue:
                 del self._queues[lane]
@@ -163,7 +191,7 @@ class Batcher:
         queue.task = asyncio.create_task(self._send_next(lane, queue))
         queue.task.add_done_callback(forget_if_empty)
 
-    async def _send_next(self, lane: Lane, queue: _Group) -> None:
+    async def _send_next(self, lane: Lane, queue: _Queue) -> None:
         """Wait for a share of the connections, and send one request with the tries that are queued by then."""
         node = lane.node
         async with AsyncExitStack() as stack:
@@ -171,11 +199,11 @@ class Batcher:
             max_bytes = node.batches.max_bytes()
             may_batch = len(queue.items) >= node.batches.min_calls() and node.accepts_batches()
             is_control = may_batch and node.batches.needs_control()
+            if may_batch:
+                node.batches.note_request(is_control=is_control)
             max_calls = MAX_CALLS if may_batch and not is_control else 1
 
-            request = _take_tries(lane, queue, max_calls)
-            request.task = queue.task
-            request.slot = slot
+            request = queue.start_request(lane, max_calls, slot)
             if queue.items:
                 self._start_sender(lane, queue)
 
@@ -209,21 +237,21 @@ class Batcher:
         if node.leader == "" or not node.batches.begin_trial(now, interval):  # an older node has no batches
             return
         queue = self._queues[lane]
-        overdue = [item for item in queue.items if item.this.due <= now]
+        overdue = [item for item in queue.items if item.try_.due <= now]
         if not overdue:
             return
-        trial = _Group()
+        trial = _Request(slot=None)
         for item in overdue[-MAX_CALLS:]:
             queue.withdraw(item)
             trial.add(item)
         trial.task = asyncio.create_task(self._send_trial(lane, trial))
         self._limits.add_overdue(trial.task)
 
-    async def _send_trial(self, lane: Lane, trial: _Group) -> None:
+    async def _send_trial(self, lane: Lane, trial: _Request) -> None:
         with trial.ending_all_tries():
             await self._send_batch(lane, trial, MAX_BATCH_BYTES)
 
-    async def _send_batch(self, lane: Lane, request: _Group, max_bytes: int) -> None:
+    async def _send_batch(self, lane: Lane, request: _Request, max_bytes: int) -> None:
         node = lane.node
         began = _clock.monotonic()
         batch = _Batch(max_bytes)
@@ -251,7 +279,7 @@ class Batcher:
         elif batch.items:
             self._handle_rejection(lane, request, batch, response)
 
-    def _fill(self, batch: _Batch, lane: Lane, request: _Group) -> None:
+    def _fill(self, batch: _Batch, lane: Lane, request: _Request) -> None:
         """Add the open tries of a request to its batch, and queue those again that exceed the size limit."""
         for item in list(request.items):
             try:
@@ -260,7 +288,7 @@ class Batcher:
                 item.fail(error)
                 continue
             if batch.has_space_for(part):
-                item.this.mark_sent(item.call)
+                item.try_.mark_sent(item.call)
                 batch.add(item, part)
             else:
                 self._requeue(lane, item)
@@ -278,7 +306,7 @@ class Batcher:
         if not batch.items[0].call.renewal:
             self._limits.note_batch(len(batch.items))
 
-    def _handle_rejection(self, lane: Lane, request: _Group, batch: _Batch, response: Response) -> None:
+    def _handle_rejection(self, lane: Lane, request: _Request, batch: _Batch, response: Response) -> None:
         """Raise `Failed` if a single call might have failed too. Otherwise queue the tries again, for other requests."""
         support = lane.node.batches
         failure = _read_failure(response)
@@ -336,21 +364,9 @@ class _Batch:
         return results
 
 
-def _take_tries(lane: Lane, queue: _Group, max_calls: int) -> _Group:
-    """Move tries from a queue to a new request, in the order in which the lane admits single requests."""
-    newest_first = not isinstance(lane.slots, asyncio.Semaphore)
-    now = _clock.monotonic()
-    request = _Group()
-    for _ in range(min(len(queue.items), max_calls)):
-        item, _ = queue.items.popitem(last=newest_first)
-        item.this.admitted = now
-        request.add(item)
-    return request
-
-
-async def _send_single(lane: Lane, request: _Group) -> None:
+async def _send_single(lane: Lane, request: _Request) -> None:
     (item,) = request.items
-    result = await item.this.send(item.call, dict(lane.headers), MAX_TRY_TIME)
+    result = await item.try_.send(item.call, dict(lane.headers), MAX_TRY_TIME)
     item.succeed(result)
 
 
@@ -369,7 +385,7 @@ def _deliver(items: list[Item], results: list[Result]) -> None:
         if item.done():  # it was cancelled
             continue
         try:
-            item.succeed(item.this.settle(item.call, *result))
+            item.succeed(item.try_.settle(item.call, *result))
         except (Failed, SemaError) as error:
             item.fail(error)
 

@@ -47,8 +47,11 @@ class BatchSupport:
 
         If only the control succeeds, the node works and its batches do not.
         """
-        self._control_is_latest = self.suspect and not self._control_is_latest
-        return self._control_is_latest
+        return self.suspect and not self._control_is_latest
+
+    def note_request(self, *, is_control: bool) -> None:
+        """Record a request that could be a batch. Controls and batches take turns."""
+        self._control_is_latest = is_control
 
     def control_succeeded(self, batches_before: int) -> None:
         """Turn batches off if one was sent after the control, and none has succeeded."""

@@ -85,7 +85,7 @@ class Failover:
             first = self._submit_first(call)
             if first:
                 try:
-                    await self.batcher.wait(first, min(first.this.due - first.this.began, call.within))
+                    await self.batcher.wait(first, min(first.try_.due - first.try_.began, call.within))
                 except BaseException:
                     first.cancel()
                     raise
@@ -187,7 +187,7 @@ class _Retries(Generic[T]):
         try:
             async with self._tries.limit:
                 if first:
-                    setback = await self._follow(first, first.this)
+                    setback = await self._follow(first, first.try_)
                 else:
                     setback = await self._try_next_node()
                 while setback:

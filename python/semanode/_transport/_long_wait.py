@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from semanode._runtime import _clock
 from semanode._runtime._timeouts import FIRST_HEARTBEAT_AFTER, HEARTBEAT_INTERVAL, MAX_SILENCE, WAITER_SWITCH_TIME
@@ -34,6 +34,13 @@ T = TypeVar("T")
 
 HEARTBEAT_LEAD = 0.1
 """A heartbeat was not buffered if it arrives this many seconds before the result."""
+
+
+class _Sign(NamedTuple):
+    """The times of a sign of life."""
+
+    sent: float
+    arrived: float
 
 
 class LongWait(Try):
@@ -57,8 +64,7 @@ class LongWait(Try):
         self._had_position = False
         """An earlier request may have given the waiter its queue position."""
         self._heartbeats = 0
-        self._last_heartbeat = -math.inf
-        """When it arrived."""
+        self._last_heartbeat: _Sign | None = None
         self._lead_timer: asyncio.TimerHandle | None = None
         self._streamed = False
         """Its heartbeats arrive on time."""
@@ -67,42 +73,47 @@ class LongWait(Try):
 
     def switch_at(self) -> float:
         """Return when the try is overdue. Each sign of life postpones that, up to the end of the wait."""
-        earliest = self._start + self._first_sign_time
-        return min(self.due, max(earliest, self._known_alive_at() + MAX_SILENCE))
+        overdue_at = self._start + self._first_sign_time
+        sign = self._latest_sign()
+        if sign:
+            overdue_at = max(overdue_at, self._counts_from(sign) + MAX_SILENCE)
+        if self._uses_probes and self.node.probe_skipped is not None:
+            overdue_at = max(overdue_at, self.node.probe_skipped + MAX_SILENCE)
+        return min(self.due, overdue_at)
 
-    def _known_alive_at(self) -> float:
-        """Return the time of the latest sign of life.
+    def _latest_sign(self) -> _Sign | None:
+        if not self._uses_probes:
+            return self._last_heartbeat
+        shared = self.node.shared
+        if shared.probe_returned == -math.inf:  # no probe has succeeded yet
+            return None
+        return _Sign(shared.probe_sent, shared.probe_returned)
 
-        A sign counts from when it was sent, because a slow one can still arrive after its node has frozen. With
-        `_tolerates_delay` it counts from its arrival instead, so that a waiter stays at one of several slow nodes.
-        """
-        sent, arrived = self._latest_sign()
-        if not self._had_position:  # a freeze before this request cannot have cost a position
-            sent = min(arrived, max(sent, self._start))
-        alive = arrived if self._tolerates_delay else sent
-        if self._uses_probes:
-            return max(alive, self.node.probe_skipped)
-        return alive
-
-    def _latest_sign(self) -> tuple[float, float]:
-        """Return when the latest sign of life was sent, and when it arrived."""
-        if self._uses_probes:
-            return self.node.shared.probe_sent, self.node.shared.probe_returned
-        scheduled = self._start + FIRST_HEARTBEAT_AFTER + (self._heartbeats - 1) * HEARTBEAT_INTERVAL
-        return min(scheduled, self._last_heartbeat), self._last_heartbeat
+    def _counts_from(self, sign: _Sign) -> float:
+        """Return the time at which a sign of life shows that the node was alive."""
+        if self._tolerates_delay:  # so that a waiter stays at one of several slow nodes
+            return sign.arrived
+        if self._had_position:  # a slow sign can still arrive after its node has frozen
+            return sign.sent
+        if sign.sent >= self._start:
+            return sign.sent
+        return min(sign.arrived, self._start)  # a freeze before this request cannot have cost a position
 
     @property
     def lacks_expected_heartbeat(self) -> bool:
         return not self._uses_probes and self._heartbeats == 0
 
     def silent_since(self) -> float:
-        _, arrived = self._latest_sign()
-        return max(self._start, arrived)
+        sign = self._latest_sign()
+        if not sign:
+            return self._start
+        return max(self._start, sign.arrived)
 
     def replaces_earlier_tries(self) -> bool:
-        if self._uses_probes:
-            return self.node.shared.probe_sent > self._start
-        return self._heartbeats > 0
+        if not self._uses_probes:
+            return self._heartbeats > 0
+        sign = self._latest_sign()
+        return sign is not None and sign.sent > self._start
 
     def _leave(self) -> None:
         """Leave a node without a leader. The try keeps its minimum time, because all nodes may be without one."""
@@ -138,19 +149,21 @@ class LongWait(Try):
         return status, body, retry_after
 
     def _note_heartbeat(self, has_leader: bool) -> None:
+        arrived = _clock.monotonic()
+        scheduled = self._start + FIRST_HEARTBEAT_AFTER + self._heartbeats * HEARTBEAT_INTERVAL
+        self._last_heartbeat = _Sign(sent=min(scheduled, arrived), arrived=arrived)
         self._heartbeats += 1
-        self._last_heartbeat = _clock.monotonic()
         if self._heartbeats == 1:
-            self._note_first_heartbeat()
+            self._note_first_heartbeat(arrived)
         if not has_leader:
             self._leave()
 
-    def _note_first_heartbeat(self) -> None:
+    def _note_first_heartbeat(self, arrived: float) -> None:
         self._uses_probes = False
         self._prober.remove(self.node, self._leave)
         self.node.first_contact.note_response()
         self._first_sign_time = WAITER_SWITCH_TIME
-        elapsed = self._last_heartbeat - self._start
+        elapsed = arrived - self._start
         if elapsed > WAITER_SWITCH_TIME:  # every wait that expects a heartbeat would be overdue
             self.node.heartbeats.lose()
             self.node.latency.record(elapsed - FIRST_HEARTBEAT_AFTER)

@@ -46,7 +46,7 @@ class Node:
     """Its latest Sema-Leader header, which is empty for an older node. None until it has responded."""
     hints_after: float = -math.inf
     """Until then, the client ignores other nodes' hints that this one is the leader."""
-    probe_skipped: float = -math.inf
+    probe_skipped: float | None = None
     """When this client last had no access token for a probe. Its waiters stay, as they could not send a request either."""
 
     def note(self, response: Head) -> str:

@@ -23,9 +23,13 @@ Leave = Callable[[], None]
 
 
 class _Result(Enum):
-    RESPONDED = auto()
+    ALIVE = auto()
+    NO_LEADER = auto()
     FAILED = auto()
     NOT_SENT = auto()
+    """The client had no access token."""
+    OLDER_NODE = auto()
+    """The address now leads to an older node, which needs another kind of probe."""
 
 
 @dataclass(slots=True)
@@ -79,25 +83,33 @@ class Prober:
 
     async def _probe(self, node: Node, waits: dict[Leave, str], name: str, previous: asyncio.Task[None] | None) -> None:
         """Record a sign of life if the node responds and can reach a leader."""
-        reports_leader = bool(node.leader)
-        probe = Try(node)
-        result = await self._send(node, probe, self._request(name, reports_leader))
-        if result is _Result.FAILED:
-            return
-        if result is _Result.NOT_SENT:
-            node.probe_skipped = _clock.monotonic()
-            return
-        if reports_leader and node.leader == "":  # the endpoint now leads to an older node
-            await self._probe(node, waits, name, previous)
-            return
-        if reports_leader and probe.leader == "none":
+        result = _Result.OLDER_NODE
+        while result is _Result.OLDER_NODE:
+            probe = Try(node)
+            result = await self._check(node, probe, name)
+
+        if result is _Result.ALIVE:
+            returned = _clock.monotonic()
+            if previous:  # if its connection hangs, those of the waits may hang too
+                await asyncio.wait([previous], timeout=_timeouts.MAX_SILENCE)
+            node.shared.note_probe(probe.admitted, returned)
+        elif result is _Result.NO_LEADER:
             for leave in waits:
                 leave()
-            return
-        returned = _clock.monotonic()
-        if previous:  # if its connection hangs, those of the waits may hang too
-            await asyncio.wait([previous], timeout=_timeouts.MAX_SILENCE)
-        node.shared.note_probe(probe.admitted, returned)
+        elif result is _Result.NOT_SENT:
+            node.probe_skipped = _clock.monotonic()
+
+    async def _check(self, node: Node, probe: Try, name: str) -> _Result:
+        """Send one probe, and interpret the Sema-Leader header if the node is known to send it."""
+        reports_leader = bool(node.leader)
+        result = await self._send(node, probe, self._request(name, reports_leader))
+        if result is not _Result.ALIVE or not reports_leader:
+            return result
+        if node.leader == "":
+            return _Result.OLDER_NODE
+        if probe.leader == "none":
+            return _Result.NO_LEADER
+        return _Result.ALIVE
 
     def _request(self, name: str, reports_leader: bool) -> Call[int]:
         """Choose a probe. Without the Sema-Leader header, only a request that the leader replicates proves a leader."""
@@ -113,16 +125,18 @@ class Prober:
             async with asyncio.timeout(_timeouts.MAX_TRY_TIME):
                 headers = await self._router.headers(urgent=True)
                 await probe.send(call, headers, _timeouts.MAX_TRY_TIME, slot)
-        except TimeoutError:
+        except Exception as error:
+            return self._handle_error(probe, error)
+        return _Result.ALIVE
+
+    def _handle_error(self, probe: Try, error: Exception) -> _Result:
+        if isinstance(error, TimeoutError):
             return _Result.FAILED
-        except Failed as failure:
-            if not failure.everywhere:  # otherwise no other node would be better
-                return _Result.FAILED
-        except Denied:
-            if probe.admitted == math.inf:  # raised by the program's token function
-                return _Result.NOT_SENT
+        if isinstance(error, Failed):
+            others_are_no_better = error.everywhere
+            return _Result.ALIVE if others_are_no_better else _Result.FAILED
+        if probe.admitted == math.inf:  # the token source has failed
+            return _Result.NOT_SENT
+        if isinstance(error, Denied):
             self._may_read = False
-        except Exception:  # a rejection, or an error of the token source, is no evidence against the node
-            if probe.admitted == math.inf:
-                return _Result.NOT_SENT
-        return _Result.RESPONDED
+        return _Result.ALIVE  # a rejection is a response

@@ -178,7 +178,7 @@ class OpenTries(Generic[T]):
     async def follow(self, task: asyncio.Future[T], latest: Try) -> Failed | None:
         """Add a try, and wait until it has ended or is overdue. Unless `final` is then set, return the reason."""
         self.open[task] = latest
-        task.add_done_callback(self._finish)
+        task.add_done_callback(self._note_end)
         loop = task.get_loop()
         while not task.done():
             left = latest.switch_at() - _clock.monotonic()
@@ -191,9 +191,12 @@ class OpenTries(Generic[T]):
                 await latest.changed
             finally:
                 timer.cancel()
+        failure = None
+        if task.done():
+            self._note_end(task)  # its callback may not have run yet
+            failure = self._failure_of(task)
         if self.final:
             return None
-        failure = self._finish(task) if task.done() else None  # its callback may not have run yet
         if failure:
             return failure
         return Failed("no response in time", maybe_applied=True, avoid=not latest.mostly_queued())
@@ -218,21 +221,21 @@ class OpenTries(Generic[T]):
             if replaced or age > MAX_TRY_TIME - SWITCH_TIME:  # the next check may be a switch time away
                 task.cancel()
 
-    def _finish(self, task: asyncio.Future[T]) -> Failed | None:
-        """Handle the end of a try. Return its failure, or None if its response is final. It may be called twice."""
-        if task in self.open:
-            self.open[task].wake()
-        failure = self._failure_of(task)
+    def _note_end(self, task: asyncio.Future[T]) -> None:
+        """Forget a try that has failed, or end the call with its response. A second call changes nothing."""
+        failure = self._failure_of(task)  # first, so that asyncio never reports its error as unretrieved
+        if task not in self.open:
+            return
+        self.open[task].wake()
         if failure:
-            self.open.pop(task, None)
-            return failure
-        if task in self.open and not self.final:
+            del self.open[task]
+        elif not self.final:
             self.final = task
             if self._call.failures and not self.limit.expired():  # otherwise `follow` is waiting for this try
                 self.limit.reschedule(0)
-        return None
 
     def _failure_of(self, task: asyncio.Future[T]) -> Failed | None:
+        """Return the failure of a try that has ended, or None if its response is final."""
         if task.cancelled():
             return Failed("no response in time", maybe_applied=True)
         error = task.exception()
