@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from test_lease_contract import delays, node, rejection
 from test_overload import acquire
-from virtual import FakeNode, connected, in_virtual_time, now
+from virtual import NEVER, FakeNode, connected, in_virtual_time, now, success
 
 import semanode
 from semanode import _settings
@@ -181,3 +181,11 @@ async def test_batched_calls_leave_no_garbage_for_the_cycle_collector() -> None:
             gc.set_debug(0)
             gc.garbage.clear()
     assert only.times("batch") and not ours
+
+
+@in_virtual_time
+async def test_timeout_does_not_hide_the_reason_of_an_earlier_failure() -> None:
+    replies = iter([(0, 503, {"error": {"code": "NO_LEADER", "message": "an election is in progress"}})])
+    async with connected(FakeNode(lambda *_: next(replies, success(NEVER)))) as backend:
+        with pytest.raises(semanode.OutcomeUnknown, match="election"):
+            await backend.release("a", 1)

@@ -7,7 +7,7 @@ import ssl
 from functools import lru_cache
 
 from semanode._runtime import _clock, _native
-from semanode._transport._response import MAX_HEAD, Head, HTTPError, Malformed
+from semanode._transport._response import MAX_HEAD, TIMED_OUT, Head, HTTPError, Malformed
 
 _MAX_TLS_RECORD = 16384
 """A read of this size leaves nothing in the buffer of TLS, where `poll` would not see it."""
@@ -75,4 +75,4 @@ class BlockingConnection:
             if not data:
                 raise HTTPError("connection closed", sent=True)
             return data
-        raise HTTPError("no response in time", sent=True)
+        raise HTTPError(TIMED_OUT, sent=True)

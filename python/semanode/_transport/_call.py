@@ -16,7 +16,7 @@ from semanode._errors import (
 )
 from semanode._runtime._limits import Slots
 from semanode._runtime._timeouts import CALL_TIME
-from semanode._transport._response import REFUSED, HTTPError
+from semanode._transport._response import REFUSED, TIMED_OUT, HTTPError
 
 T = TypeVar("T")
 
@@ -103,7 +103,7 @@ class Call(Generic[T]):
     def no_response(self) -> SemaError:
         """Return the error for a call whose time is up."""
         if self.node:
-            self.failures.setdefault(self.node, "no response in time")
+            self.failures.setdefault(self.node, TIMED_OUT)
             self.node = ""
         if self.maybe_applied:
             return OutcomeUnknown(

@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from semanode._errors import SemaError
 from semanode._runtime import _clock, _log, _process, _timeouts
 from semanode._transport._call import Failed
-from semanode._transport._response import REFUSED
+from semanode._transport._response import REFUSED, TIMED_OUT
 
 UNRESOLVED = "the host name does not resolve: check SEMANODE_ENDPOINTS"
 SILENT = "the address does not respond: check SEMANODE_ENDPOINTS and firewalls"
@@ -109,7 +109,7 @@ def _is_from_node(error: Failed | SemaError) -> bool:
 
 def _describe(error: Exception) -> str:
     text = str(error)
-    if text in ("connection timed out", "no response in time"):
+    if text in ("connection timed out", TIMED_OUT):
         return SILENT
     for sign, cause in _CAUSES.items():
         if sign in text:

@@ -16,6 +16,7 @@ MAX_HEAD = 64 << 10
 MAX_BODY = 64 << 20
 """The size limit for a body that is read whole. A page of a list with long queues can have several megabytes."""
 REFUSED = os.strerror(errno.ECONNREFUSED).lower()
+TIMED_OUT = "no response in time"
 """The text of the error for a refused connection."""
 _BUFFER_ATTRIBUTE = "_buffer"
 
@@ -185,7 +186,7 @@ def as_http_error(*, begun: bool = False, stale: bool = False) -> Iterator[None]
     try:
         yield
     except TimeoutError as err:
-        raise HTTPError("incomplete response" if begun else "no response in time", sent=True) from err
+        raise HTTPError("incomplete response" if begun else TIMED_OUT, sent=True) from err
     except (OSError, EOFError) as err:
         why = "connection closed before the end of the response" if isinstance(err, EOFError) else describe(err)
         raise HTTPError(why, sent=True, stale=stale) from err

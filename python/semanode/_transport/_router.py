@@ -13,6 +13,7 @@ from semanode._runtime._retry import Backoff, Budget
 from semanode._settings import Settings
 from semanode._transport._call import Call, Failed, headers_with
 from semanode._transport._nodes import Node, Nodes
+from semanode._transport._response import TIMED_OUT
 from semanode._transport._results import HTTP1_REQUIRED
 
 HeaderItems = tuple[tuple[str, str], ...]
@@ -97,7 +98,9 @@ class Rotation:
         call.node = ""
         self._router.note_unresolved(call)
         if node:
-            call.failures[node.name] = str(failure)
+            # The last try has little time, so its timeout must not hide an earlier reason.
+            if str(failure) != TIMED_OUT or node.name not in call.failures:
+                call.failures[node.name] = str(failure)
             _log.log(logging.DEBUG, "%s %s failed at %s: %s", call.method, call.path, node.name, str(failure))
             if not call.keeps_claim and self._all_require_http1():
                 raise InvalidRequest(HTTP1_REQUIRED, name=call.name)

@@ -12,7 +12,7 @@ from semanode._runtime import _clock
 from semanode._runtime._timeouts import CALL_TIME, FIRST_PROBE_AFTER, MAX_TRY_TIME, SWITCH_TIME
 from semanode._transport._call import Call, Failed, Mismatch
 from semanode._transport._nodes import Node
-from semanode._transport._response import HTTPError, Response
+from semanode._transport._response import TIMED_OUT, HTTPError, Response
 from semanode._transport._results import decode, read_result
 
 T = TypeVar("T")
@@ -199,7 +199,7 @@ class OpenTries(Generic[T]):
             return None
         if failure:
             return failure
-        return Failed("no response in time", maybe_applied=True, avoid=not latest.mostly_queued())
+        return Failed(TIMED_OUT, maybe_applied=True, avoid=not latest.mostly_queued())
 
     def cancel_all(self) -> None:
         """Close the remaining tries. The caller must do this as soon as it has left `limit`."""
@@ -237,7 +237,7 @@ class OpenTries(Generic[T]):
     def _failure_of(self, task: asyncio.Future[T]) -> Failed | None:
         """Return the failure of a try that has ended, or None if its response is final."""
         if task.cancelled():
-            return Failed("no response in time", maybe_applied=True)
+            return Failed(TIMED_OUT, maybe_applied=True)
         error = task.exception()
         if isinstance(error, Failed):
             return error
