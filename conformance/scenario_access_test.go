@@ -39,6 +39,21 @@ func rejectedToken(s *scene) {
 	stalls.releaseKept(holder)
 }
 
+// balancedRejectedToken: the same holds if the holder's only endpoint is a load balancer, which has connected it to the
+// rejecting node and sends its next connection there too.
+func balancedRejectedToken(s *scene) {
+	stalls := s.measureStalls()
+	s.cluster.Balancer().Rotate(s.cluster.Target())
+	holder := s.holdAtTarget(tokenRejectedByOne)
+
+	s.cluster.Balancer().Rotate(s.cluster.Target(), s.cluster.Nodes()[1:]...)
+	s.must(s.cluster.Target().RejectTokens(s.ctx, tokenRejectedByOne))
+	stalls.requireRenewed(holder)
+	stalls.requireRenewed(holder)
+
+	stalls.releaseKept(holder)
+}
+
 // holdAtTarget returns a holder whose client uses only the target. See [scene.queueAtTarget].
 func (s *scene) holdAtTarget(accessToken string) (holder *acquisition) {
 	s.eventually(func(context.Context) error {

@@ -30,6 +30,8 @@ var (
 	balanced = nodes.Config{Balanced: true}
 	proxied  = nodes.Config{HTTPProxies: true}
 	guarded  = nodes.Config{AccessTokens: []string{tokenRejectedByOne, tokenRejectedByAll}}
+
+	guardedAndBalanced = nodes.Config{AccessTokens: []string{tokenRejectedByOne}, Balanced: true}
 )
 
 // scenarios lists the slowest first, so that the others run while those wait.
@@ -49,6 +51,7 @@ var scenarios = []scenario{
 	{name: "StandbyAfterHeartbeats", run: standbyAfterHeartbeats, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "BufferedStandby", run: bufferedStandby, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "RejectedToken", run: rejectedToken, target: nodes.Leader, cluster: guarded, requires: features{protocol.FeatureAccessToken}},
+	{name: "BalancedRejectedToken", run: balancedRejectedToken, target: nodes.Leader, cluster: guardedAndBalanced, requires: features{protocol.FeatureAccessToken}},
 	{name: "ForeignRenewal", run: foreignRenewal(1), cluster: proxied},
 	{name: "ForeignRenewalInBatch", run: foreignRenewal(locksForBatches), cluster: proxied, requires: features{protocol.FeatureBatch}},
 	{name: "ShortFaultOfManyRenewals", run: shortFaultOfManyRenewals},
