@@ -31,7 +31,7 @@ def work_under(lease: Lease) -> Work[Any] | None:
 
 def _anyio_shield() -> AbstractContextManager[object]:
     """Keep anyio from repeating its cancellation in every iteration of the event loop."""
-    scope = getattr(sys.modules.get("anyio"), "CancelScope", None)
+    scope: Callable[..., AbstractContextManager[object]] | None = getattr(sys.modules.get("anyio"), "CancelScope", None)
     return scope(shield=True) if scope else nullcontext()
 
 

@@ -115,11 +115,11 @@ class _Probe:
         pass
 
     @watched
-    def __exit__(self, *_: object, _from: Statement | None = None) -> None:
+    def __exit__(self, kind: object, error: object, trace: object, _from: Statement | None = None) -> None:
         self._count(_from)
 
     @watched
-    async def __aexit__(self, *_: object, _from: Statement | None = None) -> None:
+    async def __aexit__(self, kind: object, error: object, trace: object, _from: Statement | None = None) -> None:
         self._count(_from)
 
     async def run_statements(self) -> None:

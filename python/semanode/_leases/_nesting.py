@@ -138,6 +138,7 @@ class Nesting:
         resolved = {(name, deadlock) for name, deadlock in self._logged if deadlock not in deadlocks}
         self._logged -= resolved
         for wait in self._waits:
-            wait.deadlock = next(filter(wait.request.is_part_of, deadlocks), None)
+            own = (deadlock for deadlock in deadlocks if wait.request.is_part_of(deadlock))
+            wait.deadlock = next(own, None)
             if wait.deadlock:
                 wait.warn(wait.deadlock)

@@ -1,5 +1,7 @@
 """The event loop of the I/O thread. It uses only the public interface of asyncio."""
 
+# Older versions of mypy support no TypeVarTuple, and only newer ones need it to override `call_soon_threadsafe`.
+# mypy: no-warn-unused-ignores
 from __future__ import annotations
 
 import asyncio
@@ -10,13 +12,12 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVarTuple
+from typing import Any
 
 from semanode._runtime import _clock, _log, _native
 from semanode._runtime._alarms import Alarms
 from semanode._runtime._timeouts import SWEEP_INTERVAL
 
-Ts = TypeVarTuple("Ts")
 Function = Callable[[], object]
 
 
@@ -115,8 +116,8 @@ class Loop(asyncio.SelectorEventLoop):
             except BaseException as error:  # nothing would wake the loop for the rest
                 self.call_exception_handler({"message": "a submitted function failed", "exception": error})
 
-    def call_soon_threadsafe(
-        self, callback: Callable[[*Ts], object], *args: *Ts, context: contextvars.Context | None = None
+    def call_soon_threadsafe(  # type: ignore[override]
+        self, callback: Callable[..., object], *args: Any, context: contextvars.Context | None = None
     ) -> asyncio.Handle:
         """Pass the calls of asyncio, and of code that works with any loop, to `submit`."""
         if self.is_closed():
@@ -127,7 +128,10 @@ class Loop(asyncio.SelectorEventLoop):
             if not handle.cancelled():
                 callback(*args)
 
-        self.submit(partial(context.run, run) if context is not None else run)
+        if context is None:
+            self.submit(run)
+        else:
+            self.submit(partial(context.run, run))
         return handle
 
     # Calls that are usually withdrawn before they are due.
