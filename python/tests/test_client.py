@@ -94,4 +94,4 @@ async def test_dropped_watch_is_closed(network: Network, client: semanode.Client
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(anext(changes), 0.01)
     del changes
-    await eventually(lambda: (gc.collect(), not network._listeners)[1], "the watch ends")
+    await eventually(lambda: (gc.collect(), not network._state.listeners._all)[1], "the watch ends")

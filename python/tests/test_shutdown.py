@@ -121,7 +121,7 @@ async def test_closing_a_watch_ends_its_pending_step(network: Network, client: s
         await asyncio.sleep(0)
     assert await asyncio.wait_for(pending, PATIENCE) is None
     assert list(watch) == []
-    await eventually(lambda: on_io_thread(lambda: not network._listeners), "the watch has ended")
+    await eventually(lambda: on_io_thread(lambda: not network._state.listeners._all), "the watch has ended")
 
 
 def test_closing_a_watch_between_steps_ends_it(network: Network, client: semanode.Client) -> None:
@@ -129,4 +129,4 @@ def test_closing_a_watch_between_steps_ends_it(network: Network, client: semanod
     next(watch)
     watch.close()
     assert list(watch) == []
-    wait_until(lambda: on_io_thread(lambda: not network._listeners), "the watch has ended")
+    wait_until(lambda: on_io_thread(lambda: not network._state.listeners._all), "the watch has ended")
