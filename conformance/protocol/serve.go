@@ -56,7 +56,10 @@ func (a *Acquisition) Stopping() { a.emit(Event{Type: EventStopping, ID: a.ID}) 
 // Server is the command loop of a driver that is written in Go.
 type Server struct {
 	Features []Feature
-	Open     func(open Command) (Client, error)
+	// Open creates a client that needs no settings but its endpoints.
+	Open func(endpoints []string) (Client, error)
+	// OpenCommand, if set, replaces Open. It gets the whole OpOpen, with the settings for TLS and access tokens.
+	OpenCommand func(open Command) (Client, error)
 }
 
 // Serve executes commands until in ends or a shutdown is complete. If in ends, Serve does not wait for running
@@ -96,7 +99,7 @@ func (l *loop) execute(in io.Reader) error {
 		}
 		switch cmd.Op {
 		case OpOpen:
-			client, err := l.Open(cmd)
+			client, err := l.open(cmd)
 			if err != nil {
 				return fmt.Errorf("open client: %w", err)
 			}
@@ -122,6 +125,13 @@ func (l *loop) execute(in io.Reader) error {
 			return fmt.Errorf("unsupported command %q", cmd.Op)
 		}
 	}
+}
+
+func (l *loop) open(cmd Command) (Client, error) {
+	if l.OpenCommand != nil {
+		return l.OpenCommand(cmd)
+	}
+	return l.Open(cmd.Endpoints)
 }
 
 func (l *loop) shutdown() (err error) {

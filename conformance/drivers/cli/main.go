@@ -39,7 +39,7 @@ func main() {
 			protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeatureWindDown, protocol.FeaturePool, protocol.FeatureTLS,
 			protocol.FeatureAccessToken,
 		},
-		Open: func(open protocol.Command) (protocol.Client, error) {
+		OpenCommand: func(open protocol.Command) (protocol.Client, error) {
 			return cli{semanode: os.Args[1], self: self, open: open, warnings: os.Getenv(protocol.WarningsEnv) != ""}, nil
 		},
 	}

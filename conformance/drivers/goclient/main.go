@@ -28,7 +28,7 @@ func main() {
 			protocol.FeatureBurst, protocol.FeatureWatch, protocol.FeatureBlocks, protocol.FeaturePing, protocol.FeaturePatientTry,
 			protocol.FeatureTLS, protocol.FeatureAccessToken,
 		},
-		Open: func(open protocol.Command) (protocol.Client, error) {
+		OpenCommand: func(open protocol.Command) (protocol.Client, error) {
 			c, err := newClient(open)
 			if *isolate {
 				return isolateClient{goClient{c}}, err
