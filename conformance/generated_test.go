@@ -25,7 +25,7 @@ var (
 	parallelSeeds = flag.Uint("parallel-seeds", 8, "number of seeds that run concurrently")
 	explain       = flag.Bool("explain", false, "log every schedule of Generated, its measurements, and the losses that they excuse")
 	minJudged     = flag.Int("min-judged", 25, "fail unless Generated judges this percentage of each driver's cases of each property "+
-		"(0 by default if there are too few seeds for all themes)")
+		"(by default 12 for fairness, and 0 if there are too few seeds for all themes)")
 )
 
 // The parts of the lease contract, and the kinds of cases that are counted separately so that none goes unjudged.
@@ -35,9 +35,9 @@ var (
 	overlap          = judge.Property{Name: "overlap", Condition: "the late response to a renewal extended the lease"}
 	cancellation     = judge.Property{Name: "cancellation", Condition: "a call gave up after it was sent, in a batch if the driver has that feature"}
 	noNeedlessLoss   = judge.Property{Name: "no needless loss", Condition: "every renewal had to fit into its budget"}
-	fairness         = judge.Property{Name: "fairness", Condition: "the waiter had time to move to a working node"}
+	fairness         = judge.Property{Name: "fairness", Condition: "the waiter had time to move to a working node", Rare: true}
 	balancedLoss     = judge.Property{Name: "balanced loss", Condition: noNeedlessLoss.Condition}
-	balancedFairness = judge.Property{Name: "balanced fairness", Condition: fairness.Condition + ", and its load balancer selected one"}
+	balancedFairness = judge.Property{Name: "balanced fairness", Condition: fairness.Condition + ", and its load balancer selected one", Rare: true}
 	nothingLeft      = judge.Property{Name: "nothing left behind", Condition: "no earlier renewal could still be in transit"}
 	batched          = judge.Property{Name: "batched", Condition: `the holder renewed in a batch, as the feature "batch" requires`}
 )
@@ -74,8 +74,8 @@ func (r *results) fail(report string) {
 
 // testGenerated runs the schedule of each seed with all drivers at once, and reports the results in a subtest for each.
 func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
-	// A seed needs about 2 s of CPU time for each driver. At this pace, two cores have time to spare.
-	startInterval := time.Duration(len(drivers)) * 1500 * time.Millisecond
+	// A seed needs about 3 s of CPU time for each driver. At this pace, two cores have time to spare.
+	startInterval := time.Duration(len(drivers)) * 2 * time.Second
 	all := map[string]*results{}
 	tallies := map[string]*judge.Tally{}
 	for _, d := range drivers {
@@ -86,9 +86,9 @@ func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
 		Seeds:      judge.Seeds{First: *firstSeed, Count: *seedCount},
 		ExtraSeeds: *extraSeeds,
 		RoundSize:  schedule.DefaultSeeds,
-		MinPercent: minJudgedPercent(),
 		Properties: commonProperties,
 	}
+	plan.MinPercent, plan.RarePercent = minJudgedPercents()
 	ran := plan.Run(tallies, func(seeds judge.Seeds, names []string) (passed bool) {
 		selected := slices.DeleteFunc(slices.Clone(drivers), func(d driver.Config) bool { return !slices.Contains(names, d.Name) })
 		runSeeds(seeds, startInterval, func(seed uint64) {
@@ -107,15 +107,19 @@ func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
 	}
 }
 
-// minJudgedPercent returns the value of -min-judged. Its default does not apply to a run of a few seeds, because some
+// minJudgedPercents returns the quotas for -min-judged. Its default does not apply to a run of a few seeds, because some
 // themes have no cases of a property within the contract.
-func minJudgedPercent() int {
+func minJudgedPercents() (common, rare int) {
+	const defaultRare = 12 // a run with all drivers on two cores judges about 20% of those cases
 	explicit := false
 	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "min-judged" })
-	if !explicit && *seedCount < schedule.DefaultSeeds {
-		return 0
+	switch {
+	case explicit:
+		return *minJudged, *minJudged
+	case *seedCount < schedule.DefaultSeeds:
+		return 0, 0
 	}
-	return *minJudged
+	return *minJudged, defaultRare
 }
 
 // runSeeds runs seeds concurrently, and waits for them.

@@ -12,6 +12,7 @@ import (
 type Property struct {
 	Name      string
 	Condition string // under which a case is judged
+	Rare      bool   // few cases meet the condition on a busy machine; see [Plan]
 }
 
 // Tally counts the cases of one driver. The zero value is ready to use. It is not safe for concurrent use.
@@ -61,19 +62,23 @@ func (t *Tally) Judged(p Property) (judged, cases int) { return t.judged[p], t.c
 // Empty reports whether the driver has run no case.
 func (t *Tally) Empty() bool { return len(t.cases) == 0 }
 
-// require sets the quotas to a percentage of the cases so far, and at least one. It applies to the given properties,
+// require sets the quotas to a percentage of the cases so far, and at least one. It applies to the plan's properties,
 // even if they have no cases, and to all others that have. Later cases do not raise the quotas.
-func (t *Tally) require(percent int, properties []Property) {
-	if percent <= 0 || t.Empty() {
+func (t *Tally) require(plan Plan) {
+	if plan.MinPercent <= 0 || t.Empty() {
 		return
 	}
-	properties = slices.Clone(properties)
+	properties := slices.Clone(plan.Properties)
 	for p := range t.cases {
 		if !slices.Contains(properties, p) {
 			properties = append(properties, p)
 		}
 	}
 	for _, p := range properties {
+		percent := plan.MinPercent
+		if p.Rare && plan.RarePercent > 0 {
+			percent = plan.RarePercent
+		}
 		roundedUp := (t.cases[p]*percent + 99) / 100
 		t.quotas = append(t.quotas, quota{p, max(1, roundedUp)})
 	}
@@ -119,6 +124,8 @@ type Plan struct {
 	// MinPercent is the percentage of the cases of Seeds that must be judged, for each driver and property. The cases of
 	// extra seeds count toward it.
 	MinPercent int
+	// RarePercent, unless it is zero, replaces MinPercent for rare properties.
+	RarePercent int
 	// Properties must have a judged case for every driver, unless MinPercent is zero.
 	Properties []Property
 }
@@ -134,7 +141,7 @@ func (p Plan) Run(tallies map[string]*Tally, run func(seeds Seeds, drivers []str
 		return ran // without quotas, because a failure also ends cases early
 	}
 	for _, t := range tallies {
-		t.require(p.MinPercent, p.Properties)
+		t.require(p)
 	}
 	for left := p.ExtraSeeds; left > 0; {
 		lacking := slices.DeleteFunc(slices.Clone(drivers), func(name string) bool { return tallies[name].Check() == nil })

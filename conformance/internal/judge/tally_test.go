@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	common   = Property{"common", "it is calm"}
-	optional = Property{"optional", "it is batched"}
+	common   = Property{Name: "common", Condition: "it is calm"}
+	optional = Property{Name: "optional", Condition: "it is batched"}
 )
 
 func TestPlanRunsExtraSeedsUntilEnoughCasesAreJudged(t *testing.T) {
@@ -101,7 +101,7 @@ func TestShortfallNamesTheLikelyCause(t *testing.T) {
 		var tally Tally
 		tally.Count(common, false)
 		tally.AddLoad(m)
-		tally.require(25, nil)
+		tally.require(Plan{MinPercent: 25})
 		requireShortfall(t, &tally, want)
 	}
 }
@@ -115,5 +115,26 @@ func requireShortfall(t *testing.T, tally *Tally, want string) {
 	}
 	if want != "" && !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("Check = %v, want %q", err, want)
+	}
+}
+
+func TestRarePropertyHasItsOwnQuota(t *testing.T) {
+	for _, tc := range []struct {
+		rare        bool
+		rarePercent int
+		enough      bool
+	}{{true, 10, true}, {true, 11, false}, {true, 0, false}, {false, 10, false}} {
+		property := Property{Name: "fairness", Rare: tc.rare}
+		tally := &Tally{}
+		plan := Plan{Seeds: Seeds{1, 1}, MinPercent: 25, RarePercent: tc.rarePercent}
+		plan.Run(map[string]*Tally{"driver": tally}, func(Seeds, []string) bool {
+			for i := range 20 {
+				tally.Count(property, i < 2)
+			}
+			return true
+		})
+		if err := tally.Check(); (err == nil) != tc.enough {
+			t.Errorf("%+v: with 2 of 20 cases judged, the error is %v", tc, err)
+		}
 	}
 }
