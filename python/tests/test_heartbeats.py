@@ -377,6 +377,16 @@ async def test_denial_by_the_token_function_is_no_lasting_sign_of_life() -> None
 
 
 @in_virtual_time
+async def test_late_result_without_heartbeats_delays_trust() -> None:
+    leader, (member,) = cluster_of("older")
+    async with standby(Address(member)):
+        await asyncio.sleep(19)
+        for member.kind in "current", "older":
+            await asyncio.sleep(20)
+        assert len(leader.waits) == 3
+
+
+@in_virtual_time
 async def test_trust_returns_after_an_upgrade() -> None:
     leader, (member, healthy) = cluster_of("older", "current")
     balancer = Address(member)

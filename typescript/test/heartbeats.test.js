@@ -221,6 +221,16 @@ virtual("waiters behind a load balancer with mixed versions rarely repeat a wait
   assertBetween(cluster.acquires.length / 180, 0.5, 1.5);
 });
 
+virtual("a late result without heartbeats keeps a waiter from expecting them", async () => {
+  const { cluster, nodes } = await behindBalancer([{ older: true }]);
+  await delay(19_000);
+  for (const older of [false, true]) {
+    nodes[0].older = older;
+    await delay(20_000);
+  }
+  assert.deepEqual(cluster.repeats, []);
+});
+
 virtual("a waiter expects heartbeats again a minute after the last older node", async () => {
   const { cluster, nodes, balancer } = await behindBalancer([{ older: true }, { frozen: true }], { perRequest: true });
   balancer.choose = () => nodes[0];
