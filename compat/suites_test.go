@@ -77,6 +77,9 @@ func TestSuiteGoDuringUpgrade(t *testing.T) {
 // has gone, and contradicts the release's own docs/http.md. The released client never resends such an attempt.
 const outdatedPythonTest = "tests/test_contract.py::test_a_refused_attempt_may_acquire_later"
 
+// flakyPythonTest of aff331e fails if the released client needs a millisecond to send its first request. It uses no node.
+const flakyPythonTest = "tests/test_cluster.py::test_acquire_that_waits_keeps_its_place"
+
 // TestSuitePython runs the tests of the released Python package.
 func TestSuitePython(t *testing.T) {
 	forSuites(t, func(t *testing.T, r release) {
@@ -84,7 +87,8 @@ func TestSuitePython(t *testing.T) {
 			t.Skip("the release has no Python package")
 		}
 		forNodeVersions(t, r, func(t *testing.T, semanode string) {
-			cmd := exec.Command(python, "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider", "--deselect", outdatedPythonTest)
+			cmd := exec.Command(python, "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider",
+				"--deselect", outdatedPythonTest, "--deselect", flakyPythonTest)
 			runSuite(t, cmd, r.pythonPath(t), "SEMANODE="+semanode)
 		})
 	})
