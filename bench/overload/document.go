@@ -93,7 +93,7 @@ func (r results) markdown(base string) ([]byte, error) {
 
 // summary returns the tables for a terminal.
 func (r results) summary() (text string) {
-	for _, t := range []table{r.sweepTable(), r.holderTable(), r.recoveryTable(), r.goalTable()} {
+	for _, t := range []table{r.sweepTable(), r.holderTable(), r.jumpRunTable(), r.jumpTable(), r.recoveryTable(), r.goalTable()} {
 		if len(t) > 1 {
 			text += "\n" + t.aligned()
 		}

@@ -38,6 +38,11 @@ func (r results) goals() (all []goal) {
 			all = append(all, s.goals(r.Settings)...)
 		}
 	}
+	for _, j := range r.Jumps {
+		if j.System != busy.Etcd && !j.Kill {
+			all = append(all, j.goals(r.Settings)...)
+		}
+	}
 	for _, rec := range r.Recoveries {
 		all = append(all, rec.goal(r.Settings, best))
 	}
@@ -68,12 +73,26 @@ func (s sweep) goals(set settings) (all []goal) {
 	if set.Holders > 0 {
 		all = append(all, goal{
 			fmt.Sprintf("%s: %d holders lose no lock", title, set.Holders), lossesText(s.Losses),
-			s.Losses.Reported+s.Losses.Gone+s.Losses.Unchecked == 0,
+			!s.Losses.Any(),
 		})
 	}
 	peak := slices.Max(last.PeakRSS[:3]) // without the gateway
 	return append(all, goal{fmt.Sprintf("%s: each node stays within %d GiB", title, maxMemoryGiB), mebibytes(peak) + " MiB",
 		peak <= maxMemoryGiB<<30})
+}
+
+// goals requires every planned run of a jump to finish without an election and without a lost lock.
+func (j jump) goals(set settings) []goal {
+	title := fmt.Sprintf("%s, jump to %s clients", j.title(), count(set.JumpClients))
+	if len(j.Runs) < j.Planned {
+		return []goal{unfinished(title)}
+	}
+	withElection := j.countRuns(jumpRun.hadElection)
+	withLoss := j.countRuns(jumpRun.lostLock)
+	return []goal{
+		{title + ": no election", fmt.Sprintf("an election in %d of %d runs", withElection, len(j.Runs)), withElection == 0},
+		{title + ": no lost lock", fmt.Sprintf("a lost lock in %d of %d runs", withLoss, len(j.Runs)), withLoss == 0},
+	}
 }
 
 // collapsed reports whether more than a tenth of the clients were stalled.

@@ -3,12 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,13 +34,20 @@ type settings struct {
 	Outage          time.Duration `json:"outage"`
 	Observe         time.Duration `json:"observe"`
 	SemaFlags       string        `json:"semaFlags"`
+	Cores           string        `json:"cores"` // of the sweep and the recoveries
+	JumpCores       string        `json:"jumpCores"`
+	JumpClients     int           `json:"jumpClients"`
+	TLS             string        `json:"tls"`
+	Runs            int           `json:"runs"`
+	GRPCTLSRuns     int           `json:"grpcTLSRuns"`
+	KillAfter       time.Duration `json:"killAfter"`
 }
 
 // options holds all command-line flags.
 type options struct {
 	settings
-	out, dir, semanode, profile string
-	render, logs                bool
+	out, dir, semanode, profile, logDir string
+	render, logs                        bool
 }
 
 // The names for -cases.
@@ -47,10 +56,22 @@ const (
 	killCase     = "kill"
 	majorityCase = "majority"
 	freezeCase   = "freeze"
+	jumpCase     = "jump"
+	jumpKillCase = "jump-kill"
 )
 
+// The values of -cores.
+const (
+	sharedCores   = "shared"
+	separateCores = "separate"
+)
+
+// tlsModes maps the values of -tls to the kinds of jump that they select: true stands for mutual TLS.
+var tlsModes = map[string][]bool{"plain": {false}, "mutual": {true}, "both": {false, true}}
+
 var (
-	allCases   = []string{sweepCase, killCase, majorityCase, freezeCase}
+	allFaults  = []string{killCase, majorityCase, freezeCase}
+	allCases   = slices.Concat([]string{sweepCase, jumpCase, jumpKillCase}, allFaults)
 	allSystems = []string{busy.GRPC, busy.HTTP, busy.Gateway, busy.Etcd}
 )
 
@@ -58,10 +79,16 @@ func parse(args []string, usage io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("overload", flag.ContinueOnError)
 	flags.SetOutput(usage)
-	cases := flags.String("cases", strings.Join(allCases, ","), "cases to measure: the sweep, and faults with gRPC clients")
-	systems := flags.String("systems", strings.Join(allSystems, ","), "systems in the sweep")
+	cases := flags.String("cases", strings.Join(allCases, ","), "cases to measure: the sweep, the jumps, and faults with gRPC clients")
+	systems := flags.String("systems", strings.Join(allSystems, ","), "systems in the sweep and the jump; the jump omits the gateway")
 	clients := flags.String("clients", "64,256,1024,3200,6400,9000", "numbers of busy clients in the sweep, ascending")
 	flags.IntVar(&o.RecoveryClients, "recovery-clients", 6400, "number of busy clients during a fault")
+	flags.IntVar(&o.JumpClients, "jump-clients", 9000, "number of busy clients after a jump")
+	flags.StringVar(&o.TLS, "tls", "both", "connections in the jumps: plain, mutual (TLS) or both")
+	flags.IntVar(&o.Runs, "runs", 1, "number of runs of each jump")
+	flags.IntVar(&o.GRPCTLSRuns, "grpc-tls-runs", 0, "number of runs of the case jump for gRPC with mutual TLS, if more than -runs")
+	flags.DurationVar(&o.KillAfter, "kill-after", 2*time.Second, "time from the start of the burst to the SIGKILL in jump-kill")
+	cores := flags.String("cores", "", "whether servers and clients use separate or shared cores; by default separate only in the jumps")
 	flags.IntVar(&o.Holders, "holders", 100, "number of clients that hold and renew a lock")
 	flags.DurationVar(&o.TTL, "ttl", 10*time.Second, "TTL of the holders' locks")
 	flags.IntVar(&o.Processes, "processes", 4, "number of processes for the busy clients")
@@ -72,8 +99,9 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.DurationVar(&o.Observe, "observe", 30*time.Second, "longest wait for the rate to recover")
 	flags.StringVar(&o.SemaFlags, "sema-flags", "", "additional flags for semanode serve")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
-	flags.StringVar(&o.profile, "profile", "", "directory for CPU profiles of each point: leader, follower, gateway and one load process")
-	flags.BoolVar(&o.logs, "logs", false, "print the last log lines of each server before stopping it")
+	flags.StringVar(&o.profile, "profile", "", "directory for CPU profiles of each point and jump: servers and one load process")
+	flags.BoolVar(&o.logs, "logs", false, "print the last log lines of each server, and the counts of all warnings and errors of the nodes")
+	flags.StringVar(&o.logDir, "log-dir", "", "directory for the complete logs of the nodes")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.out, "out", "../docs/overload.md", "page to write, with its JSON and charts; by default none if other flags change the measurement")
 	flags.BoolVar(&o.render, "render", false, "regenerate the page from its JSON instead of measuring")
@@ -83,10 +111,15 @@ func parse(args []string, usage io.Writer) (options, error) {
 	var outSet, changed bool
 	flags.Visit(func(f *flag.Flag) {
 		outSet = outSet || f.Name == "out"
-		changed = changed || !slices.Contains([]string{"out", "dir", "render", "logs"}, f.Name)
+		changed = changed || !slices.Contains([]string{"out", "dir", "render", "logs", "log-dir"}, f.Name)
 	})
 	if changed && !outSet {
 		o.out = ""
+	}
+	o.Cores = cmp.Or(*cores, sharedCores)
+	o.JumpCores = o.Cores
+	if *cores == "" && runtime.NumCPU() >= 2 {
+		o.JumpCores = separateCores
 	}
 	o.Cases = strings.Split(*cases, ",")
 	o.Systems = strings.Split(*systems, ",")
@@ -117,6 +150,15 @@ func (o options) validate(rest []string) error {
 	}
 	check(o.Clients[0] >= 1 && slices.IsSorted(o.Clients), "-clients %v: want positive numbers in ascending order", o.Clients)
 	check(o.RecoveryClients >= 1, "-recovery-clients %d: want 1 or more", o.RecoveryClients)
+	check(o.JumpClients >= 1, "-jump-clients %d: want 1 or more", o.JumpClients)
+	check(tlsModes[o.TLS] != nil, "-tls %q: want plain, mutual or both", o.TLS)
+	check(o.Runs >= 1, "-runs %d: want 1 or more", o.Runs)
+	check(o.GRPCTLSRuns >= 0, "-grpc-tls-runs %d: want 0 or more", o.GRPCTLSRuns)
+	check(o.KillAfter >= 0, "-kill-after %v: must not be negative", o.KillAfter)
+	check(o.Cores == sharedCores || o.Cores == separateCores, "-cores %q: want separate or shared", o.Cores)
+	check(o.Cores != separateCores || runtime.NumCPU() >= 2, "-cores separate: only one core is available; use -cores shared")
+	onlyJump := slices.Equal(o.Cases, []string{jumpCase})
+	check(!onlyJump || len(o.jumps()) > 0, "-cases jump: the gateway has no jump; add grpc, http or etcd to -systems")
 	check(o.Holders >= 0, "-holders %d: want 0 or more", o.Holders)
 	check(o.TTL >= time.Second, "-ttl %v: want 1s or more", o.TTL)
 	check(o.Processes >= 1, "-processes %d: want 1 or more", o.Processes)

@@ -52,7 +52,7 @@ func TestWithClusters(t *testing.T) {
 // startServed starts a testbed, and waits until each of its three busy clients has completed a cycle.
 func startServed(t *testing.T, b *bench, system string, holders int) *testbed {
 	t.Helper()
-	bed, err := b.start(t.Context(), system, holders)
+	bed, err := b.start(t.Context(), setup{system: system, locks: holders})
 	if err != nil {
 		t.Fatal(err)
 	}

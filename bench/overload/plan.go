@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/host"
@@ -28,6 +29,7 @@ type results struct {
 	Peers      []peer.About `json:"peers"`
 	Settings   settings     `json:"settings"`
 	Sweeps     []sweep      `json:"sweeps"`
+	Jumps      []jump       `json:"jumps,omitempty"`
 	Recoveries []recovery   `json:"recoveries"`
 	Failures   []string     `json:"failures,omitempty"` // measurements that could not be completed
 }
@@ -38,6 +40,7 @@ type bench struct {
 	scratch    string // removed at the end
 	sema, etcd peer.Peer
 	log        io.Writer
+	logMu      sync.Mutex // guards log
 	began      time.Time
 }
 
@@ -48,6 +51,8 @@ func newBench(o options, scratch string, log io.Writer) *bench {
 }
 
 func (b *bench) logf(format string, args ...any) {
+	b.logMu.Lock()
+	defer b.logMu.Unlock()
 	fmt.Fprintf(b.log, "%4.0fs  %s\n", time.Since(b.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
@@ -61,11 +66,13 @@ func measure(ctx context.Context, o options, log io.Writer) (r results, err erro
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	b := newBench(o, scratch, log)
 	r = results{Day: time.Now().UTC().Format(time.DateOnly), Machine: host.Describe(scratch), Settings: o.settings}
+	jumps := o.jumps()
 	if !slices.Contains(o.Cases, sweepCase) {
 		o.Systems = nil
 	}
 	peers := []peer.Peer{b.sema}
-	if slices.Contains(o.Systems, busy.Etcd) {
+	etcdJumps := slices.ContainsFunc(jumps, func(j jump) bool { return j.System == busy.Etcd })
+	if etcdJumps || slices.Contains(o.Systems, busy.Etcd) {
 		peers = append(peers, b.etcd)
 	}
 	for _, p := range peers {
@@ -97,8 +104,19 @@ func measure(ctx context.Context, o options, log io.Writer) (r results, err erro
 			record(system, err)
 		}
 	}
+	for _, j := range jumps {
+		for i := 1; i <= j.Planned && ctx.Err() == nil; i++ {
+			name := j.runName(i)
+			run, err := b.jump(ctx, j, name)
+			if err == nil {
+				j.Runs = append(j.Runs, run)
+			}
+			record(name, err)
+		}
+		r.Jumps = append(r.Jumps, j)
+	}
 	for _, fault := range o.Cases {
-		if fault != sweepCase && ctx.Err() == nil {
+		if slices.Contains(allFaults, fault) && ctx.Err() == nil {
 			rec, err := b.recovery(ctx, fault)
 			r.Recoveries = append(r.Recoveries, rec)
 			record(fault, err)

@@ -34,12 +34,12 @@ func (b *bench) recovery(ctx context.Context, fault string) (r recovery, err err
 	if fault == majorityCase { // no client can keep a lock through an outage that is longer than its TTL
 		holders = 0
 	}
-	t, err := b.start(ctx, busy.GRPC, holders)
+	t, err := b.start(ctx, setup{name: fault, system: busy.GRPC, locks: holders, cores: b.Cores})
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, t.stop()) }()
-	if r.Before, err = t.measurePoint(ctx, fault, b.RecoveryClients); err != nil {
+	if r.Before, err = t.measurePoint(ctx, b.RecoveryClients); err != nil {
 		return r, err
 	}
 	if err := t.findLeader(ctx, leaderTimeout); err != nil {

@@ -41,13 +41,13 @@ type point struct {
 // sweep adds busy clients to one cluster in steps. After an error, it returns the points so far.
 func (b *bench) sweep(ctx context.Context, system string) (s sweep, err error) {
 	s.System = system
-	t, err := b.start(ctx, system, b.Holders)
+	t, err := b.start(ctx, setup{name: system, system: system, locks: b.Holders, cores: b.Cores})
 	if err != nil {
 		return s, err
 	}
 	defer func() { err = errors.Join(err, t.stop()) }()
 	for _, n := range b.Clients {
-		p, err := t.measurePoint(ctx, system, n)
+		p, err := t.measurePoint(ctx, n)
 		if err != nil {
 			return s, err
 		}
@@ -59,23 +59,37 @@ func (b *bench) sweep(ctx context.Context, system string) (s sweep, err error) {
 	return s, err
 }
 
-// measurePoint raises the number of busy clients in one burst, waits for them and for the warm-up, and measures. The
-// name appears in the log and in the names of profiles.
-func (t *testbed) measurePoint(ctx context.Context, name string, clients int) (point, error) {
-	burst := busy.Now()
-	t.load.GrowTo(clients)
+// measurePoint raises the number of busy clients in one burst, waits for them and for the warm-up, and measures.
+func (t *testbed) measurePoint(ctx context.Context, clients int) (point, error) {
+	burst := t.burst(clients)
 	var tl timeline
-	if err := t.settle(ctx, &tl, burst); err != nil {
+	if err := t.warmUp(ctx, &tl, burst); err != nil {
 		return point{}, err
+	}
+	defer t.startProfiles(ctx, fmt.Sprint(t.name, "-", clients))()
+	return t.measureWindow(ctx, &tl, burst)
+}
+
+// burst raises the number of busy clients, and returns the time at which it did.
+func (t *testbed) burst(clients int) busy.Time {
+	now := busy.Now()
+	t.load.GrowTo(clients)
+	return now
+}
+
+// warmUp waits for the clients of a burst, and then for -warmup.
+func (t *testbed) warmUp(ctx context.Context, tl *timeline, burst busy.Time) error {
+	if err := t.settle(ctx, tl, burst); err != nil {
+		return err
 	}
 	warm := time.Now().Add(t.Warmup)
 	// The leader only labels the figures. If the cluster is too busy to report it, the last known one is used.
 	_ = t.findLeader(ctx, t.Warmup)
-	if err := busy.Sleep(ctx, time.Until(warm)); err != nil {
-		return point{}, err
-	}
+	return busy.Sleep(ctx, time.Until(warm))
+}
 
-	defer t.startProfiles(ctx, fmt.Sprint(name, "-", clients))()
+// measureWindow measures for -duration. tl holds the records since the burst.
+func (t *testbed) measureWindow(ctx context.Context, tl *timeline, burst busy.Time) (point, error) {
 	from := busy.Now()
 	before, errBefore := t.cpuTimes()
 	if err := busy.Sleep(ctx, t.Duration); err != nil {
@@ -83,7 +97,7 @@ func (t *testbed) measurePoint(ctx context.Context, name string, clients int) (p
 	}
 	after, errAfter := t.cpuTimes()
 	to := busy.Now()
-	errCollect := t.collect(&tl)
+	errCollect := t.collect(tl)
 	peaks, errPeaks := t.peakRSS()
 	losses, errLosses := t.holders.Reported(ctx)
 	if err := cmp.Or(errCollect, errLosses, errBefore, errAfter, errPeaks); err != nil { // the first two report crashes
@@ -91,14 +105,14 @@ func (t *testbed) measurePoint(ctx context.Context, name string, clients int) (p
 	}
 
 	latencies := tl.latencies(from, to)
-	p := point{Clients: clients, Settled: tl.allServed(burst), Rate: tl.rate(from, to),
+	p := point{Clients: len(tl.unfinished), Settled: tl.allServed(burst), Rate: tl.rate(from, to),
 		P50: stat.Percentile(latencies, 50), P99: stat.Percentile(latencies, 99),
 		Stalled: tl.stalled(from, to), Errors: tl.errors, Lost: losses.Reported, Leader: nodeName(t.leader), PeakRSS: peaks,
 		PerSecond: tl.perSecond(burst)}
 	for i := range after {
 		p.Cores = append(p.Cores, float64(after[i]-before[i])/float64(to-from))
 	}
-	t.logf("%s, %s clients: all served: %s; %s cycles/s, p99 %s ms, %d stalled, %d locks lost; leader %s, cores %.2f", name, count(clients),
+	t.logf("%s, %s clients: all served: %s; %s cycles/s, p99 %s ms, %d stalled, %d locks lost; leader %s, cores %.2f", t.name, count(p.Clients),
 		seconds(p.Settled), stat.Figure(p.Rate), stat.Figure(p.P99), p.Stalled, p.Lost, p.Leader, p.Cores)
 	t.logDetails(p.PerSecond, p.Errors)
 	return p, nil

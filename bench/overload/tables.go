@@ -84,6 +84,31 @@ func (r results) holderTable() table {
 	return t
 }
 
+// jumpTable has a row for each kind of jump.
+func (r results) jumpTable() table {
+	t := table{{"jump", "runs", "with an election", "with a lost lock", "locks lost", "median all served"}}
+	for _, j := range r.Jumps {
+		if len(j.Runs) > 0 {
+			t = append(t, []string{j.title(), count(len(j.Runs)), count(j.countRuns(jumpRun.hadElection)),
+				count(j.countRuns(jumpRun.lostLock)), lossesText(j.totalLosses()), seconds(j.medianSettled())})
+		}
+	}
+	return t
+}
+
+// jumpRunTable has a row for each run of a jump.
+func (r results) jumpRunTable() table {
+	t := table{{"jump", "elections", "leader", "locks lost", "all served", "cycles/s", "p99, ms", "stalled", "errors", "peak RSS, MiB"}}
+	for _, j := range r.Jumps {
+		for _, run := range j.Runs {
+			p := run.Point
+			t = append(t, []string{j.title(), count(run.Elections), run.leaderText(), lossesText(&run.Losses), seconds(p.Settled),
+				stat.Figure(p.Rate), stat.Figure(p.P99), count(p.Stalled), total(p.Errors), mebibytes(p.PeakRSS...)})
+		}
+	}
+	return t
+}
+
 func (r results) recoveryTable() table {
 	t := table{{"fault", "cycles/s before", "first new grant", "recovery", "errors", "locks lost", "peak RSS, MiB"}}
 	for _, rec := range r.Recoveries {

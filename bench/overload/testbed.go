@@ -19,24 +19,35 @@ import (
 // leaderTimeout limits the request for the leader of an idle cluster, or before a fault.
 const leaderTimeout = 30 * time.Second
 
+// setup describes a testbed.
+type setup struct {
+	name   string // appears in the log, and in the names of profiles and log directories
+	system string
+	locks  int    // number of Go holders
+	tls    bool   // whether all connections use mutual TLS
+	cores  string // a value of -cores
+}
+
 // testbed is a new cluster of three nodes and the processes that load it.
 type testbed struct {
 	*bench
-	system  string
-	data    string // directory of the nodes
-	cluster peer.Cluster
-	leader  int               // index of the last known leader
-	killed  []int             // indexes of the nodes that a fault has killed
-	gateway *proc.Process     // nil unless the system is the gateway
-	pprof   map[string]string // addresses for profiles, by server name; empty without -profile
-	holders *busy.Holders
-	load    *busy.Load
+	setup
+	allCPUs  []int  // to restore after separate cores; otherwise nil
+	nodeLogs string // directory of the nodes' logs; empty without -logs and -log-dir
+	data     string // directory of the nodes
+	cluster  peer.Cluster
+	leader   int               // index of the last known leader
+	killed   []int             // indexes of the nodes that a fault has killed
+	gateway  *proc.Process     // nil unless the system is the gateway
+	pprof    map[string]string // addresses for profiles, by server name; empty without -profile
+	holders  *busy.Holders
+	load     *busy.Load
 }
 
 // start starts a testbed with holders and without busy clients. The caller must call stop.
-func (b *bench) start(ctx context.Context, system string, holders int) (_ *testbed, err error) {
-	t := &testbed{bench: b, system: system, pprof: make(map[string]string)}
-	if t.data, err = os.MkdirTemp(b.scratch, system); err != nil {
+func (b *bench) start(ctx context.Context, s setup) (_ *testbed, err error) {
+	t := &testbed{bench: b, setup: s, pprof: make(map[string]string)}
+	if t.data, err = os.MkdirTemp(b.scratch, s.system); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -48,11 +59,11 @@ func (b *bench) start(ctx context.Context, system string, holders int) (_ *testb
 	if err != nil {
 		return nil, err
 	}
-	target := busy.Target{Protocol: system, Endpoints: endpoints}
+	target := busy.Target{Protocol: s.system, Endpoints: endpoints, TLS: t.cluster.ClientFiles()}
 	if t.load, err = busy.StartLoad(ctx, target, b.Processes); err != nil {
 		return nil, err
 	}
-	if t.holders, err = busy.StartHolders(ctx, target, holders, b.TTL); err != nil {
+	if t.holders, err = busy.StartHolders(ctx, target, s.locks, b.TTL); err != nil {
 		return nil, err
 	}
 	return t, nil
@@ -64,7 +75,14 @@ func (t *testbed) startServers(ctx context.Context) (endpoints []string, err err
 	if t.system == busy.Etcd {
 		p = t.etcd
 	}
-	running, err := p.Start(ctx, t.data, peer.Options{Profile: t.profile != ""})
+	cpus, err := t.divideCPUs()
+	if err != nil {
+		return nil, err
+	}
+	if err := t.createLogDir(); err != nil {
+		return nil, err
+	}
+	running, err := p.Start(ctx, t.data, peer.Options{TLS: t.tls, Profile: t.profile != "", CPUs: cpus, LogDir: t.nodeLogs})
 	if err != nil {
 		return nil, err
 	}
@@ -95,6 +113,19 @@ func (t *testbed) startServers(ctx context.Context) (endpoints []string, err err
 		return []string{addr}, err
 	}
 	return t.cluster.Endpoints(), nil
+}
+
+// divideCPUs returns the CPUs of the servers, or nil if cores are shared. It moves this process to the other CPUs, so
+// that the clients inherit those.
+func (t *testbed) divideCPUs() (servers []int, err error) {
+	if t.cores != separateCores {
+		return nil, nil
+	}
+	if t.allCPUs, err = proc.CPUs(); err != nil {
+		return nil, err
+	}
+	half := len(t.allCPUs) / 2
+	return t.allCPUs[:half], proc.Pin(os.Getpid(), t.allCPUs[half:])
 }
 
 // findLeader updates t.leader. It leaves it unchanged if no node reports a leader in time.
@@ -171,12 +202,10 @@ func (t *testbed) checkHolders(ctx context.Context) (*busy.Losses, error) {
 
 // stop kills all processes and removes their data.
 func (t *testbed) stop() error {
-	if t.logs && t.cluster != nil {
-		for _, s := range t.servers() {
-			t.logf("log of %s:\n%s", s.name, s.Output())
-		}
-	}
 	var errs []error
+	if t.logs && t.cluster != nil {
+		errs = append(errs, t.printLogs())
+	}
 	if t.load != nil {
 		errs = append(errs, t.load.Stop())
 	}
@@ -188,6 +217,9 @@ func (t *testbed) stop() error {
 	}
 	if t.cluster != nil {
 		errs = append(errs, t.cluster.Stop())
+	}
+	if t.allCPUs != nil {
+		errs = append(errs, proc.Pin(os.Getpid(), t.allCPUs))
 	}
 	return errors.Join(append(errs, os.RemoveAll(t.data))...)
 }

@@ -6,9 +6,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/proc"
@@ -16,7 +18,7 @@ import (
 )
 
 // profileGrace is how much longer than the measurement a profile may take to arrive.
-const profileGrace = 10 * time.Second
+const profileGrace = 30 * time.Second
 
 // cpuTimes returns the CPU time of each server, followed by that of all clients together.
 func (t *testbed) cpuTimes() ([]time.Duration, error) {
@@ -51,35 +53,61 @@ func (t *testbed) peakRSS() (peaks []int64, err error) {
 	return peaks, nil
 }
 
-// startProfiles starts the CPU profiles of one point if -profile is set. It logs failures, because an overloaded
-// process may not respond.
-func (t *testbed) startProfiles(ctx context.Context, name string) (wait func()) {
+// profileAddrs returns the addresses that serve profiles, by role. It is empty without -profile.
+func (t *testbed) profileAddrs() map[string]string {
 	if t.profile == "" {
-		return func() {}
+		return nil
 	}
-	servers := t.servers()
+	nodes := t.nodes()
+	addrs := map[string]string{
+		"leader":    t.pprof[nodeName(nodes[0])],
+		"follower":  t.pprof[nodeName(nodes[1])],
+		"follower2": t.pprof[nodeName(nodes[2])],
+		"gateway":   t.pprof[busy.Gateway],
+		"load":      t.load.Processes[0].Addr,
+	}
+	maps.DeleteFunc(addrs, func(_, addr string) bool { return addr == "" })
+	return addrs
+}
+
+// startProfiles starts the CPU profiles of one point.
+func (t *testbed) startProfiles(ctx context.Context, name string) (wait func()) {
 	var wg sync.WaitGroup
-	failures := make(chan error, 4)
-	for role, addr := range map[string]string{
-		"leader": t.pprof[servers[0].name], "follower": t.pprof[servers[1].name], "gateway": t.pprof[busy.Gateway], "load": t.load.Processes[0].Addr,
-	} {
-		if addr == "" {
-			continue
-		}
-		path := filepath.Join(t.profile, name+"-"+role+".pprof")
+	for role, addr := range t.profileAddrs() {
+		wg.Go(func() { t.saveProfile(ctx, addr, name+"-"+role) })
+	}
+	return wg.Wait
+}
+
+// startProfileSeries takes consecutive CPU profiles of each process, because the length of a burst is not known in
+// advance. stop waits for the current ones. A process's series ends at its first failure.
+func (t *testbed) startProfileSeries(ctx context.Context) (stop func()) {
+	var wg sync.WaitGroup
+	var stopped atomic.Bool
+	for role, addr := range t.profileAddrs() {
 		wg.Go(func() {
-			if err := writeProfile(ctx, t.Duration, addr, path); err != nil {
-				failures <- fmt.Errorf("no profile of the %s: %w", role, err)
+			for part := 1; ; part++ {
+				saved := t.saveProfile(ctx, addr, fmt.Sprintf("%s-%s-%d", t.name, role, part))
+				if !saved || stopped.Load() {
+					return
+				}
 			}
 		})
 	}
 	return func() {
+		stopped.Store(true)
 		wg.Wait()
-		close(failures)
-		for err := range failures {
-			t.logf("%v", err)
-		}
 	}
+}
+
+// saveProfile takes a profile for -duration, and reports whether it succeeded. It only logs a failure, because an
+// overloaded process may not respond.
+func (b *bench) saveProfile(ctx context.Context, addr, name string) bool {
+	err := writeProfile(ctx, b.Duration, addr, filepath.Join(b.profile, name+".pprof"))
+	if err != nil {
+		b.logf("no profile %s: %v", name, err)
+	}
+	return err == nil
 }
 
 func writeProfile(ctx context.Context, d time.Duration, addr, path string) error {

@@ -59,6 +59,7 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 			return nil, err
 		}
 		r.tls = certs.client
+		r.clientFiles = certs.clientFiles
 		scheme = "https://"
 		flags = []string{"-ca", certs.ca, "-cert", certs.cert, "-key", certs.key}
 	}
@@ -69,7 +70,7 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 		if e.tuned {
 			args = append(args, "-election", "400", "-heartbeat", "40")
 		}
-		specs = append(specs, proc.Spec{Path: self, Args: args, Ready: etcdReady})
+		specs = append(specs, opts.nodeSpec(id, self, args, etcdReady))
 	}
 	if r.nodes, err = startNodes(ctx, specs); err != nil {
 		return nil, err
@@ -85,9 +86,10 @@ func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, 
 
 type etcdRunning struct {
 	nodes
-	endpoints []string
-	tls       *tls.Config // nil without Options.TLS
-	admin     *clientv3.Client
+	endpoints   []string
+	tls         *tls.Config // nil without Options.TLS
+	clientFiles *TLSFiles   // nil without Options.TLS
+	admin       *clientv3.Client
 }
 
 var (
@@ -152,6 +154,8 @@ func (r *etcdRunning) Variants(c workload.Case) []Variant {
 
 func (r *etcdRunning) Endpoints() []string { return r.endpoints }
 
+func (r *etcdRunning) ClientFiles() *TLSFiles { return r.clientFiles }
+
 func (r *etcdRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
 
 // status returns the status of every node and the index of the leader.
@@ -176,6 +180,14 @@ func (r *etcdRunning) status(ctx context.Context) (all []*clientv3.StatusRespons
 func (r *etcdRunning) Leader(ctx context.Context) (int, error) {
 	_, leader, err := r.status(ctx)
 	return leader, err
+}
+
+func (r *etcdRunning) Term(ctx context.Context) (term uint64, err error) {
+	all, _, err := r.status(ctx)
+	for _, s := range all {
+		term = max(term, s.RaftTerm)
+	}
+	return term, err
 }
 
 func (r *etcdRunning) LogIndex(ctx context.Context) (uint64, error) {

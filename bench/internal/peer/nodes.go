@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,6 +21,15 @@ func (o Options) nodeIDs() []string {
 		return []string{"n1"}
 	}
 	return []string{"n1", "n2", "n3"}
+}
+
+// nodeSpec returns the process of a node.
+func (o Options) nodeSpec(id, path string, args []string, ready string) proc.Spec {
+	spec := proc.Spec{Path: path, Args: args, Ready: ready, CPUs: o.CPUs}
+	if o.LogDir != "" {
+		spec.LogFile = filepath.Join(o.LogDir, id+".log")
+	}
+	return spec
 }
 
 func freeAddrs(n int) []string {
@@ -44,6 +54,10 @@ type Cluster interface {
 	Running
 	// Leader returns the index of the leader.
 	Leader(ctx context.Context) (int, error)
+	// Term returns the highest Raft term of the nodes. It fails if there is no leader.
+	Term(ctx context.Context) (uint64, error)
+	// ClientFiles returns what a client needs for mutual TLS, or nil without [Options.TLS].
+	ClientFiles() *TLSFiles
 	// WaitCaughtUp waits until all nodes follow the leader and have its whole log.
 	WaitCaughtUp(ctx context.Context) error
 	// Endpoints returns the addresses at which the nodes serve clients.

@@ -51,6 +51,10 @@ type Options struct {
 	TLS     bool // require mutual TLS; needed for the clients [workload.TLS]
 	Profile bool // serve CPU profiles; see [Profiler]
 	Single  bool // run one node instead of three
+
+	// These apply only to a [Cluster].
+	CPUs   []int  // the CPUs of the nodes and of any gateway; empty for those of the benchmark
+	LogDir string // if set, each node appends its output to ID.log in this directory
 }
 
 // About describes a peer for the report.

@@ -20,7 +20,7 @@ import (
 func (r *semaRunning) StartGateway(ctx context.Context, flags ...string) (*proc.Process, string, error) {
 	addr := loopback.FreeAddr()
 	args := []string{"redis-gateway", "--listen", addr, "--endpoints", strings.Join(r.endpoints, ",")}
-	gateway, err := proc.Start(proc.Spec{Path: r.binary, Args: append(args, flags...)})
+	gateway, err := proc.Start(proc.Spec{Path: r.binary, Args: append(args, flags...), CPUs: r.cpus})
 	if err != nil {
 		return nil, "", err
 	}

@@ -101,7 +101,7 @@ func binaryRevision(path string) (string, error) {
 func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Running, err error) {
 	ids := opts.nodeIDs()
 	raft := freeAddrs(len(ids))
-	r := &semaRunning{column: s.column, binary: s.binary, ids: ids, endpoints: freeAddrs(len(ids))}
+	r := &semaRunning{column: s.column, binary: s.binary, cpus: opts.CPUs, ids: ids, endpoints: freeAddrs(len(ids))}
 	flags := s.flags
 	if opts.TLS {
 		certs, err := newCertificates(dir)
@@ -109,6 +109,7 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 			return nil, err
 		}
 		r.tls = certs.client
+		r.clientFiles = certs.clientFiles
 		flags = slices.Concat(flags, []string{"--tls-cert", certs.cert, "--tls-key", certs.key, "--tls-client-ca", certs.ca,
 			"--peer-tls-ca", certs.ca})
 	}
@@ -122,7 +123,7 @@ func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Runni
 		if opts.Profile {
 			args = append(args, "--pprof-addr", r.pprof[i])
 		}
-		specs = append(specs, proc.Spec{Path: s.binary, Args: append(args, flags...), Ready: "is ready"})
+		specs = append(specs, opts.nodeSpec(id, s.binary, append(args, flags...), "is ready"))
 	}
 	if r.nodes, err = startNodes(ctx, specs); err != nil {
 		return nil, err
@@ -142,6 +143,8 @@ type semaRunning struct {
 	ids, endpoints []string
 	pprof          []string    // empty without Options.Profile
 	tls            *tls.Config // nil without Options.TLS
+	clientFiles    *TLSFiles   // nil without Options.TLS
+	cpus           []int
 	admin          *client.Client
 }
 
@@ -241,6 +244,8 @@ func (r *semaRunning) ProfileAddrs(ctx context.Context) ([]string, error) {
 
 func (r *semaRunning) Endpoints() []string { return r.endpoints }
 
+func (r *semaRunning) ClientFiles() *TLSFiles { return r.clientFiles }
+
 // status returns the cluster's status and the index of the leader.
 func (r *semaRunning) status(ctx context.Context) (transport.ClusterStatus, int, error) {
 	status, err := r.admin.Status(ctx)
@@ -258,6 +263,14 @@ func (r *semaRunning) status(ctx context.Context) (transport.ClusterStatus, int,
 func (r *semaRunning) Leader(ctx context.Context) (int, error) {
 	_, leader, err := r.status(ctx)
 	return leader, err
+}
+
+func (r *semaRunning) Term(ctx context.Context) (term uint64, err error) {
+	status, _, err := r.status(ctx)
+	for _, n := range status.Nodes {
+		term = max(term, n.Term)
+	}
+	return term, err
 }
 
 func (r *semaRunning) LogIndex(ctx context.Context) (uint64, error) {

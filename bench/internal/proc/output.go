@@ -4,6 +4,8 @@ package proc
 
 import (
 	"bytes"
+	"errors"
+	"os"
 	"strings"
 	"sync"
 )
@@ -19,6 +21,8 @@ type output struct {
 	want    string // text of the ready line; empty after it was found
 	partial []byte
 	lines   []string
+	file    *os.File // receives all output; may be nil
+	fileErr error    // of the first failed write
 }
 
 func newOutput(want string) *output {
@@ -29,9 +33,30 @@ func newOutput(want string) *output {
 	return o
 }
 
+// copyTo appends all further output to a file, unless path is empty. The caller must call close.
+func (o *output) copyTo(path string) (err error) {
+	if path != "" {
+		o.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	}
+	return err
+}
+
+// close closes the file of copyTo, and returns an error if the file is incomplete.
+func (o *output) close() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.file == nil {
+		return nil
+	}
+	return errors.Join(o.fileErr, o.file.Close())
+}
+
 func (o *output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.file != nil && o.fileErr == nil {
+		_, o.fileErr = o.file.Write(p) // returning the error would close the pipe of the process
+	}
 	o.partial = append(o.partial, p...)
 	for {
 		line, rest, found := bytes.Cut(o.partial, []byte("\n"))

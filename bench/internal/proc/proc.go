@@ -41,6 +41,11 @@ type Spec struct {
 	// OnOrphan is the signal that the process gets if the benchmark dies, on Linux only. 0 means
 	// SIGKILL.
 	OnOrphan syscall.Signal
+	// CPUs restricts a process from Start to these CPUs, on Linux only. If it is empty, the process inherits those of
+	// the benchmark.
+	CPUs []int
+	// LogFile, if set, is a file to which all output of a process from Start is appended.
+	LogFile string
 }
 
 // Process is a running process. Its methods are safe for concurrent use.
@@ -50,6 +55,8 @@ type Process struct {
 	out   *output
 	ended chan struct{}
 	kill  func() error // runs once, since the process id may be reused later
+
+	closeErr error // of the log file; set before ended is closed
 }
 
 // Start starts a process. The caller must call Kill or Stop.
@@ -62,13 +69,20 @@ func Start(spec Spec) (*Process, error) {
 	cmd.WaitDelay = outputDelay
 	p := &Process{spec: spec, cmd: cmd, out: newOutput(spec.Ready), ended: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.out, p.out
-	if err := tuning.WithDefaultTimerSlack(cmd.Start); err != nil { // measured programs set their own timer slack
-		return nil, fmt.Errorf("start %s: %w", filepath.Base(spec.Path), err)
+	if err := p.out.copyTo(spec.LogFile); err != nil {
+		return nil, err
+	}
+	err := withCPUs(spec.CPUs, func() error {
+		return tuning.WithDefaultTimerSlack(cmd.Start) // measured programs set their own timer slack
+	})
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("start %s: %w", filepath.Base(spec.Path), err), p.out.close())
 	}
 	p.kill = sync.OnceValue(func() error { return killGroup(cmd.Process.Pid) })
 	go func() {
 		defer close(p.ended)
 		_ = cmd.Wait() // the exit status is in cmd.ProcessState
+		p.closeErr = p.out.close()
 	}()
 	return p, nil
 }
@@ -142,7 +156,7 @@ func (p *Process) Signal(sig syscall.Signal) error {
 func (p *Process) Kill() error {
 	err := p.kill()
 	<-p.ended
-	return err
+	return errors.Join(err, p.closeErr)
 }
 
 // Stop sends sig and waits for the process to exit. If that takes longer than within, Stop kills it.

@@ -9,11 +9,14 @@ package busy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/semanode/sema/bench/internal/peer"
 )
 
 // The protocols that clients can use.
@@ -28,6 +31,9 @@ const (
 type Target struct {
 	Protocol  string
 	Endpoints []string
+	TLS       *peer.TLSFiles // nil without TLS; not supported for the gateway
+
+	tlsConfig *tls.Config // loaded from TLS by a child process, and shared by its clients
 }
 
 // cycleTTL is the TTL of the locks of busy clients. It is Sema's default.
@@ -65,13 +71,13 @@ func newLocker(target Target, id int, name string) (locker, error) {
 	endpoints := slices.Concat(target.Endpoints[first:], target.Endpoints[:first])
 	switch target.Protocol {
 	case GRPC:
-		return newGRPCLocker(endpoints, name)
+		return newGRPCLocker(endpoints, target.tlsConfig, name)
 	case HTTP:
-		return newHTTPLocker(endpoints, name), nil
+		return newHTTPLocker(endpoints, target.tlsConfig, name), nil
 	case Gateway:
 		return newRedisLocker(endpoints[0], name), nil
 	case Etcd:
-		return newEtcdLocker(endpoints, name)
+		return newEtcdLocker(endpoints, target.tlsConfig, name)
 	}
 	return nil, fmt.Errorf("unknown protocol %q", target.Protocol)
 }

@@ -4,6 +4,7 @@ package busy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"time"
 
@@ -22,8 +23,8 @@ type etcdLocker struct {
 	revision int64                // at which the key was created
 }
 
-func newEtcdLocker(endpoints []string, name string) (locker, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+func newEtcdLocker(endpoints []string, tlsConfig *tls.Config, name string) (locker, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: tlsConfig, Logger: zap.NewNop()})
 	return &etcdLocker{Client: c, name: name}, err
 }
 

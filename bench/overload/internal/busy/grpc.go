@@ -4,6 +4,7 @@ package busy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"time"
 
@@ -18,8 +19,8 @@ type grpcLocker struct {
 	token uint64 // set by hold
 }
 
-func newGRPCLocker(endpoints []string, name string) (locker, error) {
-	c, err := client.New(client.Config{Endpoints: endpoints})
+func newGRPCLocker(endpoints []string, tlsConfig *tls.Config, name string) (locker, error) {
+	c, err := client.New(client.Config{Endpoints: endpoints, TLS: tlsConfig})
 	return &grpcLocker{Client: c, name: name}, err
 }
 

@@ -20,6 +20,9 @@ type Losses struct {
 	Cause     string `json:"cause,omitempty"` // of one reported loss
 }
 
+// Any reports whether a lock was lost, or may have been.
+func (l Losses) Any() bool { return l.Reported+l.Gone+l.Unchecked > 0 }
+
 // checkTimeout limits how long [Holders.Check] waits for the cluster.
 const checkTimeout = 20 * time.Second
 

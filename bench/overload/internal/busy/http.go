@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 // and moves to the next node after a network error, a timeout or a 5xx status.
 type httpLocker struct {
 	client    *http.Client
+	scheme    string
 	endpoints []string
 	name      string
 	node      atomic.Int64 // index of the current endpoint, modulo their number
@@ -28,8 +30,13 @@ type httpLocker struct {
 	token     string
 }
 
-func newHTTPLocker(endpoints []string, name string) *httpLocker {
-	return &httpLocker{client: &http.Client{Transport: new(http.Transport), Timeout: tryTimeout}, endpoints: endpoints, name: name}
+func newHTTPLocker(endpoints []string, tlsConfig *tls.Config, name string) *httpLocker {
+	scheme := "http://"
+	if tlsConfig != nil {
+		scheme = "https://"
+	}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: tlsConfig}, Timeout: tryTimeout}
+	return &httpLocker{client: client, scheme: scheme, endpoints: endpoints, name: name}
 }
 
 // statusError is a response with a status other than 200.
@@ -54,7 +61,7 @@ func status(err error) int {
 // call sends one request to the current node, and decodes a successful response into result unless that is nil.
 func (l *httpLocker) call(ctx context.Context, method, path string, fields map[string]string, result any) error {
 	node := l.node.Load()
-	err := l.send(ctx, method, "http://"+l.endpoints[int(node)%len(l.endpoints)]+path, fields, result)
+	err := l.send(ctx, method, l.scheme+l.endpoints[int(node)%len(l.endpoints)]+path, fields, result)
 	if s := status(err); err != nil && (s == 0 || s >= 500) {
 		l.node.Store(node + 1)
 		l.client.CloseIdleConnections()

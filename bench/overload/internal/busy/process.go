@@ -79,6 +79,11 @@ func Serve(ctx context.Context, arg string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("invalid configuration of a load process: %w", err)
 	}
+	if files := cfg.Target.TLS; files != nil {
+		if cfg.Target.tlsConfig, err = files.Load(); err != nil {
+			return err
+		}
+	}
 	logging.Disable() // go-redis logs every failed dial
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
