@@ -86,9 +86,11 @@ bench:
 size:
 	cd bench && go run ./size $(SIZE)
 
-# Measures up to 9,000 busy clients and the recovery from faults, and updates docs/overload.md. OVERLOAD
-# passes flags, such as OVERLOAD='-cases sweep -systems grpc -clients 6400'; -help lists them.
+# Measures up to 9,000 busy clients, their arrival all at once, and the recovery from faults, and updates
+# docs/overload.md, in about 15 minutes. Without Node.js or Python, it skips the holders in that language. OVERLOAD
+# passes flags, such as OVERLOAD='-cases jump -systems grpc -tls mutual -runs 5'; -help lists them.
 overload:
+	-cd typescript && { test -d node_modules || npm ci --ignore-scripts; } && npm run build
 	cd bench && go run ./overload $(OVERLOAD)
 
 # Injects faults for DURATION of virtual time, replays earlier failures and prints a summary.

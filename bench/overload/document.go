@@ -86,6 +86,8 @@ func (r results) markdown(base string) ([]byte, error) {
 		"Base": base, "Settings": r.Settings, "Results": r,
 		"Sweeps": r.sweepTable().markdown(), "Holders": r.holderTable().markdown(),
 		"Recoveries": r.recoveryTable().markdown(), "Machine": r.machineTable().markdown(),
+		"Jumps": r.jumpTable().markdown(), "JumpRuns": r.jumpRunTable().markdown(), "JumpFrom": min(jumpFrom, r.Settings.JumpClients),
+		"Missed": r.missedGoals(),
 		"Window": recoveryWindow, "Hold": recoveryHold,
 	})
 	return b.Bytes(), err

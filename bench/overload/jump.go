@@ -35,9 +35,10 @@ type jumpRun struct {
 	Point point `json:"point"`
 	// Elections is the increase of the Raft term from before the burst until after the load has stopped. It includes
 	// leadership transfers and elections without a winner.
-	Elections     int         `json:"elections"`
-	LeaderChanged bool        `json:"leaderChanged"` // between the same two times
-	Losses        busy.Losses `json:"losses"`
+	Elections     int                           `json:"elections"`
+	LeaderChanged bool                          `json:"leaderChanged"` // between the same two times
+	Losses        busy.Losses                   `json:"losses"`        // of the Go holders
+	ScriptLosses  map[busy.Language]busy.Losses `json:"scriptLosses,omitempty"`
 }
 
 // jumps returns the jumps that the settings select, without results.
@@ -69,6 +70,9 @@ func (b *bench) jump(ctx context.Context, j jump, name string) (run jumpRun, err
 		return run, err
 	}
 	defer func() { err = errors.Join(err, t.stop()) }()
+	if err := t.startScripts(ctx); err != nil {
+		return run, err
+	}
 	if err := t.warmUp(ctx, new(timeline), t.burst(min(jumpFrom, b.JumpClients))); err != nil {
 		return run, err
 	}
@@ -81,6 +85,9 @@ func (b *bench) jump(ctx context.Context, j jump, name string) (run jumpRun, err
 	}
 	losses, err := t.checkHolders(ctx)
 	if err != nil {
+		return run, err
+	}
+	if run.ScriptLosses, err = t.checkScripts(ctx); err != nil {
 		return run, err
 	}
 	after, err := t.leadership(ctx)
@@ -187,12 +194,24 @@ func (j jump) countRuns(matches func(jumpRun) bool) (n int) {
 	return n
 }
 
-func (j jump) totalLosses() *busy.Losses {
+// goLosses returns the losses of the Go holders in all runs.
+func (j jump) goLosses() *busy.Losses {
 	sum := new(busy.Losses)
 	for _, run := range j.Runs {
-		sum.Reported += run.Losses.Reported
-		sum.Gone += run.Losses.Gone
-		sum.Unchecked += run.Losses.Unchecked
+		sum.Add(run.Losses)
+	}
+	return sum
+}
+
+// scriptLosses returns the losses of another language in all runs, or nil if it had no holders.
+func (j jump) scriptLosses(language busy.Language) *busy.Losses {
+	sum := new(busy.Losses)
+	for _, run := range j.Runs {
+		losses, ok := run.ScriptLosses[language]
+		if !ok {
+			return nil
+		}
+		sum.Add(losses)
 	}
 	return sum
 }
@@ -216,7 +235,16 @@ func (j jump) medianSettled() *time.Duration {
 
 func (r jumpRun) hadElection() bool { return r.Elections > 0 }
 
-func (r jumpRun) lostLock() bool { return r.Losses.Any() }
+func (r jumpRun) lostLock() bool { return r.allLosses().Any() }
+
+// allLosses returns the losses in all languages.
+func (r jumpRun) allLosses() *busy.Losses {
+	sum := r.Losses
+	for _, losses := range r.ScriptLosses {
+		sum.Add(losses)
+	}
+	return &sum
+}
 
 func (r jumpRun) leaderText() string {
 	if r.LeaderChanged {

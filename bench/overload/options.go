@@ -40,6 +40,7 @@ type settings struct {
 	TLS             string        `json:"tls"`
 	Runs            int           `json:"runs"`
 	GRPCTLSRuns     int           `json:"grpcTLSRuns"`
+	ScriptLocks     int           `json:"scriptLocks"`
 	KillAfter       time.Duration `json:"killAfter"`
 }
 
@@ -90,6 +91,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.DurationVar(&o.KillAfter, "kill-after", 2*time.Second, "time from the start of the burst to the SIGKILL in jump-kill")
 	cores := flags.String("cores", "", "whether servers and clients use separate or shared cores; by default separate only in the jumps")
 	flags.IntVar(&o.Holders, "holders", 100, "number of clients that hold and renew a lock")
+	flags.IntVar(&o.ScriptLocks, "script-locks", 10, "number of locks that a Python and a TypeScript process each hold in Sema's jumps")
 	flags.DurationVar(&o.TTL, "ttl", 10*time.Second, "TTL of the holders' locks")
 	flags.IntVar(&o.Processes, "processes", 4, "number of processes for the busy clients")
 	flags.DurationVar(&o.Settle, "settle", 45*time.Second, "longest wait after a burst for every client to complete a cycle")
@@ -160,6 +162,7 @@ func (o options) validate(rest []string) error {
 	onlyJump := slices.Equal(o.Cases, []string{jumpCase})
 	check(!onlyJump || len(o.jumps()) > 0, "-cases jump: the gateway has no jump; add grpc, http or etcd to -systems")
 	check(o.Holders >= 0, "-holders %d: want 0 or more", o.Holders)
+	check(o.ScriptLocks >= 0, "-script-locks %d: want 0 or more", o.ScriptLocks)
 	check(o.TTL >= time.Second, "-ttl %v: want 1s or more", o.TTL)
 	check(o.Processes >= 1, "-processes %d: want 1 or more", o.Processes)
 	check(o.Settle >= 0 && o.Warmup >= 0 && o.Outage >= 0, "-settle, -warmup and -outage must not be negative")

@@ -45,14 +45,18 @@ func TestWithClusters(t *testing.T) {
 	for _, system := range allSystems {
 		t.Run(system, func(t *testing.T) { testClients(t, b, system) })
 	}
+	for _, system := range []string{busy.GRPC, busy.HTTP, busy.Etcd} {
+		t.Run(system+" with TLS", func(t *testing.T) { testMutualTLS(t, b, system) })
+	}
+	t.Run("separate cores", func(t *testing.T) { testSeparateCores(t, b) })
 	t.Run("majority", func(t *testing.T) { testGrantFollowsRestart(t, b) })
 	t.Run("command", func(t *testing.T) { testCommand(t, filepath.Join(b.scratch, "semanode")) })
 }
 
 // startServed starts a testbed, and waits until each of its three busy clients has completed a cycle.
-func startServed(t *testing.T, b *bench, system string, holders int) *testbed {
+func startServed(t *testing.T, b *bench, s setup) *testbed {
 	t.Helper()
-	bed, err := b.start(t.Context(), setup{system: system, locks: holders})
+	bed, err := b.start(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +90,7 @@ func await(t *testing.T, bed *testbed, what string, condition func(*timeline) bo
 
 // Busy clients complete cycles, and the final check finds the one lock of three that was taken from its holder.
 func testClients(t *testing.T, b *bench, system string) {
-	bed := startServed(t, b, system, 3)
+	bed := startServed(t, b, setup{system: system, locks: 3})
 	if err := removeLock(t.Context(), bed, "holder/1"); err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +113,14 @@ func removeLock(ctx context.Context, bed *testbed, name string) error {
 			}
 		}
 	}
-	c, err := client.New(client.Config{Endpoints: bed.cluster.Endpoints()})
+	cfg := client.Config{Endpoints: bed.cluster.Endpoints()}
+	if bed.tls {
+		var err error
+		if cfg.TLS, err = bed.cluster.ClientFiles().Load(); err != nil {
+			return err
+		}
+	}
+	c, err := client.New(cfg)
 	if err != nil {
 		return err
 	}
@@ -123,7 +134,7 @@ func removeLock(ctx context.Context, bed *testbed, name string) error {
 
 // Without a majority, no grant counts as new until the nodes are restarted.
 func testGrantFollowsRestart(t *testing.T, b *bench) {
-	bed := startServed(t, b, busy.GRPC, 0)
+	bed := startServed(t, b, setup{system: busy.GRPC})
 	injected, restored, err := bed.inject(t.Context(), majorityCase)
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +152,8 @@ func testGrantFollowsRestart(t *testing.T, b *bench) {
 func testCommand(t *testing.T, semanode string) {
 	dir := t.TempDir()
 	out := filepath.Join(t.TempDir(), "page.md")
-	args := append(strings.Fields("-cases sweep,kill -systems grpc -clients 1,3 -recovery-clients 3 -holders 2 -ttl 1h -processes 1 "+
+	args := append(strings.Fields("-cases sweep,jump-kill,kill -tls mutual -jump-clients 3 -kill-after 0s -script-locks 0 "+
+		"-systems grpc -clients 1,3 -recovery-clients 3 -holders 2 -ttl 1h -processes 1 "+
 		"-settle 0s -warmup 0s -duration 100ms -observe 100ms"), "-semanode", semanode, "-dir", dir, "-out", out)
 	if err := run(t.Context(), args, io.Discard, t.Output()); err != nil {
 		t.Fatal(err)
@@ -151,7 +163,7 @@ func testCommand(t *testing.T, semanode string) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"| Sema, gRPC | 3 |", "| Sema, gRPC | 0 reported, 0 gone |", "| SIGKILL of the leader |",
-		"(page-p99.svg)", "--max-memory 2GiB"} {
+		"(page-p99.svg)", "--max-memory 2GiB", "| Sema, gRPC, mutual TLS, leader killed | 1 | 1 | 0 |", "| changed |"} {
 		if !bytes.Contains(page, []byte(text)) {
 			t.Errorf("the page does not contain %q:\n%s", text, page)
 		}
@@ -174,14 +186,18 @@ func testCommand(t *testing.T, semanode string) {
 
 func TestParseRejectsInvalidFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"-cases sweep,pause":    `no case "pause"`,
-		"-systems redis":        `no system "redis"`,
-		"-clients 64,8":         "ascending",
-		"-clients 64,":          "not a number",
-		"-duration 0s":          "-duration",
-		"-render -holders 1":    "-render",
-		"-out /nowhere/page.md": "-out",
-		"-out= sweep":           "unexpected",
+		"-cases sweep,pause":           `no case "pause"`,
+		"-systems redis":               `no system "redis"`,
+		"-clients 64,8":                "ascending",
+		"-clients 64,":                 "not a number",
+		"-tls on":                      "plain, mutual or both",
+		"-cores 2":                     "separate or shared",
+		"-runs 0":                      "-runs",
+		"-cases jump -systems gateway": "no jump",
+		"-duration 0s":                 "-duration",
+		"-render -holders 1":           "-render",
+		"-out /nowhere/page.md":        "-out",
+		"-out= sweep":                  "unexpected",
 	} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error that contains %q", args, err, want)

@@ -23,15 +23,16 @@ const maxMemoryGiB = 2
 
 // results holds all figures of the report. It is stored as JSON next to the report.
 type results struct {
-	Day        string       `json:"day"`
-	Machine    host.Facts   `json:"machine"`
-	Sync       host.Sync    `json:"sync"`
-	Peers      []peer.About `json:"peers"`
-	Settings   settings     `json:"settings"`
-	Sweeps     []sweep      `json:"sweeps"`
-	Jumps      []jump       `json:"jumps,omitempty"`
-	Recoveries []recovery   `json:"recoveries"`
-	Failures   []string     `json:"failures,omitempty"` // measurements that could not be completed
+	Day          string        `json:"day"`
+	Machine      host.Facts    `json:"machine"`
+	Sync         host.Sync     `json:"sync"`
+	Peers        []peer.About  `json:"peers"`
+	Interpreters []interpreter `json:"interpreters,omitempty"`
+	Settings     settings      `json:"settings"`
+	Sweeps       []sweep       `json:"sweeps"`
+	Jumps        []jump        `json:"jumps,omitempty"`
+	Recoveries   []recovery    `json:"recoveries"`
+	Failures     []string      `json:"failures,omitempty"` // measurements that could not be completed
 }
 
 // bench is one run of the program.
@@ -39,6 +40,7 @@ type bench struct {
 	options
 	scratch    string // removed at the end
 	sema, etcd peer.Peer
+	languages  []busy.Language // of the holders in jumps, other than Go
 	log        io.Writer
 	logMu      sync.Mutex // guards log
 	began      time.Time
@@ -82,6 +84,10 @@ func measure(ctx context.Context, o options, log io.Writer) (r results, err erro
 		}
 		b.logf("%s %s", about.Name, about.Version)
 		r.Peers = append(r.Peers, about)
+	}
+	semaJumps := slices.ContainsFunc(jumps, func(j jump) bool { return j.System != busy.Etcd })
+	if semaJumps && o.ScriptLocks > 0 {
+		r.Interpreters = b.findInterpreters(ctx)
 	}
 	if r.Sync, err = host.MeasureSync(scratch); err != nil {
 		return r, err

@@ -59,6 +59,16 @@ func (r results) goalTable() table {
 	return t
 }
 
+// missedGoals returns a line for each goal that was missed.
+func (r results) missedGoals() (lines []string) {
+	for _, g := range r.goals() {
+		if !g.met {
+			lines = append(lines, fmt.Sprintf("%s. Result: %s.", g.text, g.measured))
+		}
+	}
+	return lines
+}
+
 func (r results) sweepTable() table {
 	t := table{{"system", "clients", "all served", "cycles/s", "of best", "p50, ms", "p99, ms", "stalled", "errors", "peak RSS, MiB"}}
 	for _, s := range r.Sweeps {
@@ -86,11 +96,12 @@ func (r results) holderTable() table {
 
 // jumpTable has a row for each kind of jump.
 func (r results) jumpTable() table {
-	t := table{{"jump", "runs", "with an election", "with a lost lock", "locks lost", "median all served"}}
+	t := table{{"jump", "runs", "with an election", "with a lost lock", "lost in Go", "in Python", "in TypeScript", "median all served"}}
 	for _, j := range r.Jumps {
 		if len(j.Runs) > 0 {
 			t = append(t, []string{j.title(), count(len(j.Runs)), count(j.countRuns(jumpRun.hadElection)),
-				count(j.countRuns(jumpRun.lostLock)), lossesText(j.totalLosses()), seconds(j.medianSettled())})
+				count(j.countRuns(jumpRun.lostLock)), lossesText(j.goLosses()), lossesText(j.scriptLosses(busy.Python)),
+				lossesText(j.scriptLosses(busy.TypeScript)), seconds(j.medianSettled())})
 		}
 	}
 	return t
@@ -102,7 +113,7 @@ func (r results) jumpRunTable() table {
 	for _, j := range r.Jumps {
 		for _, run := range j.Runs {
 			p := run.Point
-			t = append(t, []string{j.title(), count(run.Elections), run.leaderText(), lossesText(&run.Losses), seconds(p.Settled),
+			t = append(t, []string{j.title(), count(run.Elections), run.leaderText(), lossesText(run.allLosses()), seconds(p.Settled),
 				stat.Figure(p.Rate), stat.Figure(p.P99), count(p.Stalled), total(p.Errors), mebibytes(p.PeakRSS...)})
 		}
 	}

@@ -40,7 +40,9 @@ type testbed struct {
 	killed   []int             // indexes of the nodes that a fault has killed
 	gateway  *proc.Process     // nil unless the system is the gateway
 	pprof    map[string]string // addresses for profiles, by server name; empty without -profile
+	target   busy.Target
 	holders  *busy.Holders
+	scripts  []*busy.Script
 	load     *busy.Load
 }
 
@@ -59,11 +61,11 @@ func (b *bench) start(ctx context.Context, s setup) (_ *testbed, err error) {
 	if err != nil {
 		return nil, err
 	}
-	target := busy.Target{Protocol: s.system, Endpoints: endpoints, TLS: t.cluster.ClientFiles()}
-	if t.load, err = busy.StartLoad(ctx, target, b.Processes); err != nil {
+	t.target = busy.Target{Protocol: s.system, Endpoints: endpoints, TLS: t.cluster.ClientFiles()}
+	if t.load, err = busy.StartLoad(ctx, t.target, b.Processes); err != nil {
 		return nil, err
 	}
-	if t.holders, err = busy.StartHolders(ctx, target, s.locks, b.TTL); err != nil {
+	if t.holders, err = busy.StartHolders(ctx, t.target, s.locks, b.TTL); err != nil {
 		return nil, err
 	}
 	return t, nil
@@ -211,6 +213,9 @@ func (t *testbed) stop() error {
 	}
 	if t.holders != nil {
 		errs = append(errs, t.holders.Kill())
+	}
+	for _, s := range t.scripts {
+		errs = append(errs, s.Stop())
 	}
 	if t.gateway != nil {
 		errs = append(errs, t.gateway.Kill())

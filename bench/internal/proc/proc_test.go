@@ -109,3 +109,14 @@ func TestStopKillsAfterTimeout(t *testing.T) {
 		}
 	}
 }
+
+func TestLogFileHasOutputOfEveryStart(t *testing.T) {
+	spec := shell("echo out; echo err >&2", "")
+	spec.LogFile = filepath.Join(t.TempDir(), "log")
+	for range 2 {
+		<-start(t, spec).Ended()
+	}
+	if got, err := os.ReadFile(spec.LogFile); err != nil || string(got) != "out\nerr\nout\nerr\n" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

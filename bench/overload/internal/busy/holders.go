@@ -23,6 +23,13 @@ type Losses struct {
 // Any reports whether a lock was lost, or may have been.
 func (l Losses) Any() bool { return l.Reported+l.Gone+l.Unchecked > 0 }
 
+// Add adds the counts of other to l.
+func (l *Losses) Add(other Losses) {
+	l.Reported += other.Reported
+	l.Gone += other.Gone
+	l.Unchecked += other.Unchecked
+}
+
 // checkTimeout limits how long [Holders.Check] waits for the cluster.
 const checkTimeout = 20 * time.Second
 
