@@ -38,8 +38,8 @@ var (
 	// ErrNoLeader means that no leader was found, or that no leader responded before the context was
 	// done. Nothing was changed.
 	ErrNoLeader = errors.New("sema: no leader found")
-	// ErrOverloaded means that the leader's request queue is full or too slow. Nothing was changed.
-	// Try again later.
+	// ErrOverloaded means that the leader's request queue is full or too slow, or that the leader has
+	// no memory for more requests. Nothing was changed. Try again later.
 	ErrOverloaded = errors.New("sema: overloaded, try again later")
 	// ErrOutcomeUnknown means that the request was sent but its response was lost. The request may or
 	// may not have taken effect, and may still take effect later.

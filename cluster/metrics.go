@@ -32,10 +32,11 @@ func (n *Node) registerMetrics() error {
 func (n *Node) sampleMetrics() metrics.Sample {
 	current, _ := n.watcher.get()
 	peer, client, _ := n.certificateChains()
+	callBytes, callRejections := n.waits.CallMemory()
 	return metrics.Sample{
 		Leader: n.leader.Load(), HasLeader: current.ID != "", Ready: len(n.Unready()) == 0, SinceContact: n.sinceContact(),
 		Capacity: n.ownCapacity(), Access: n.memberAccess(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
-		Quarantined: errors.Is(n.Err(), ErrQuarantined),
+		Quarantined: errors.Is(n.Err(), ErrQuarantined), CallBytes: callBytes, CallRejections: callRejections,
 	}
 }
 

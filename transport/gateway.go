@@ -66,7 +66,26 @@ func (g *Gateway) withCaller(r *http.Request, conn *clientport.HTTPConn) context
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	}
 	return context.WithValue(ctx, callerKey{}, g.dispatcher.Caller(dispatch.Origin{Addr: conn.RemoteAddr(), LocalAddr: conn.LocalAddr(),
-		TLS: conn.TLS(), Authorization: r.Header["Authorization"], Conn: conn.Conn, Exclusive: true, Abort: g.aborted}))
+		TLS: conn.TLS(), Authorization: r.Header["Authorization"], Conn: conn.Conn, Exclusive: true, Abort: g.aborted,
+		RequestBytes: requestBytes(r)}))
+}
+
+// unknownBodyBytes is the size that is assumed for a body without a Content-Length.
+const unknownBodyBytes = 16 << 10
+
+// requestBytes returns the size of an HTTP request.
+func requestBytes(r *http.Request) uint64 {
+	bytes := uint64(unknownBodyBytes)
+	if r.ContentLength >= 0 {
+		bytes = min(uint64(r.ContentLength), MaxMessageBytes)
+	}
+	bytes += uint64(len(r.RequestURI))
+	for name, values := range r.Header {
+		for _, value := range values {
+			bytes += uint64(len(name) + len(value))
+		}
+	}
+	return bytes
 }
 
 // callerOf returns the sender of the request with the given context. A context that belongs to no

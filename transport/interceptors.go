@@ -7,8 +7,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -56,6 +58,38 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	// Omit the error's details, from which clients would conclude that their pending calls had no effect.
 	st := status.Convert(ErrorToStatus(context.Cause(ctx)))
 	return status.Error(st.Code(), st.Message())
+}
+
+// requestBytesKey is the context key for [dispatch.Origin].RequestBytes.
+type requestBytesKey struct{}
+
+// accountForMemory is a [grpc.UnaryServerInterceptor]. It passes the size of a large request to the dispatcher. It also
+// reserves the memory for the calls that [clientport.LimitLargeAnswers] may block before they reach the dispatcher.
+func (h *handler) accountForMemory(ctx context.Context, m any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if size := proto.Size(m.(proto.Message)); size > dispatch.SmallRequestBytes {
+		ctx = context.WithValue(ctx, requestBytesKey{}, uint64(size))
+	}
+	if !requestsPage(m) {
+		return handle(ctx, m)
+	}
+	_, c := h.caller(ctx)
+	ctx, release, err := c.Reserve(ctx, wire.PriorityOrdinary, 0)
+	if err != nil {
+		return nil, ErrorToStatus(err)
+	}
+	defer release()
+	return handle(ctx, m)
+}
+
+// requestsPage reports whether the response to a request can list many locks, holders or waiters.
+func requestsPage(m any) bool {
+	switch m := m.(type) {
+	case *semav1.ListRequest:
+		return true
+	case *semav1.GetRequest:
+		return m.GetLine() > 0 || m.GetHolders() > 1
+	}
+	return false
 }
 
 // endOnStop ends streams when the server stops. Health and reflection streams, and those whose client

@@ -23,6 +23,7 @@ func originOf(ctx context.Context) (o dispatch.Origin) {
 			o.TLS = &info.State
 		}
 	}
+	o.RequestBytes, _ = ctx.Value(requestBytesKey{}).(uint64)
 	o.Authorization = metadata.ValueFromIncomingContext(ctx, "authorization")
 	forwarders := metadata.ValueFromIncomingContext(ctx, ForwardedKey)
 	o.Forwarded = len(forwarders) > 0

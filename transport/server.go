@@ -152,7 +152,8 @@ func (s *Server) options(cfg ServerConfig, h *handler) []grpc.ServerOption {
 	}
 	stopping := s.dispatcher.Stopping()
 	options := []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(s.guard.unary, clientport.LimitLargeRequests(overloaded), clientport.LimitLargeAnswers(stopping)),
+		grpc.ChainUnaryInterceptor(s.guard.unary, clientport.LimitLargeRequests(overloaded), h.accountForMemory,
+			clientport.LimitLargeAnswers(stopping)),
 		grpc.ChainStreamInterceptor(s.port.LimitWatches, endOnStop(stopping), s.guard.stream),
 		grpc.ForceServerCodecV2(wire.Codec),
 		grpc.Creds(s.port.Credentials(cfg.TLS)),

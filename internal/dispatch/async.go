@@ -37,7 +37,7 @@ type Call struct {
 	to      Receiver
 
 	mu        sync.Mutex
-	cancel    context.CancelFunc // set if the call has a goroutine
+	cancel    context.CancelFunc // set by run
 	timer     *time.Timer        // ends a wait that has no goroutine at its deadline
 	reserved  uint32             // the bytes of Waits that it has reserved
 	canceled  bool
@@ -96,12 +96,20 @@ func (a *Async) Start(call *Call, received time.Time, to Receiver) {
 	case !admitted:
 		call.Answered()
 	case call.Method == wire.MethodWait && a.startWait(call):
-	case call.Method != wire.MethodWait && a.starter != nil && a.starter.Start(&call.Started):
+	case call.Method != wire.MethodWait && a.startCall(call):
 	default:
 		call.mu.Lock()
-		defer call.mu.Unlock()
-		a.run(call)
+		running := a.run(call)
+		call.mu.Unlock()
+		if !running {
+			call.Answered()
+		}
 	}
+}
+
+// startCall starts a call other than a wait without a goroutine, and reports whether that was possible.
+func (a *Async) startCall(call *Call) bool {
+	return a.starter != nil && call.request.reserveStarted(&call.Call) && a.starter.Start(&call.Started)
 }
 
 // Cancel signals that the caller no longer needs the response. The call is still completed.
@@ -124,8 +132,9 @@ func (a *Async) Cancel(call *Call) {
 	}
 }
 
-// run executes a call on its own goroutine. call.mu must be held.
-func (a *Async) run(call *Call) {
+// run executes a call on its own goroutine. If the node has no memory for that, it sets call.Err and returns false.
+// call.mu must be held.
+func (a *Async) run(call *Call) bool {
 	var ctx context.Context
 	var cancel context.CancelFunc
 	if call.Deadline.IsZero() {
@@ -134,11 +143,17 @@ func (a *Async) run(call *Call) {
 		ctx, cancel = context.WithDeadline(a.ctx, call.Deadline)
 	}
 	call.cancel = cancel
+	call.request.release() // what startCall has reserved
+	if call.Err = call.request.reserveCall(ctx, &call.Call); call.Err != nil {
+		cancel()
+		return false
+	}
 	a.running.Go(func() {
 		defer cancel()
 		call.request.execute(call.request.withSpan(ctx), &call.Call, call.to.Queued)
 		call.Answered()
 	})
+	return true
 }
 
 // startWait starts a wait without a goroutine, and reports whether that was possible. A traced wait
@@ -225,9 +240,10 @@ func (call *Call) Answered() {
 	}
 	if _, notLeader := isNotLeader(call.Err); notLeader && call.cancel == nil && !call.canceled && a.ctx.Err() == nil {
 		call.Answer = wire.Answer{}
-		a.run(call)
-		call.mu.Unlock()
-		return
+		if a.run(call) {
+			call.mu.Unlock()
+			return
+		}
 	}
 	call.completed = true
 	result := call.Err

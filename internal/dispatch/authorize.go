@@ -27,6 +27,8 @@ type target struct {
 	// machine does not have to remember the client.
 	attempt *sema.Attempt
 	byToken bool
+	// immediate means that this node responds from its own state, without waiting for a leader or a commit.
+	immediate bool
 }
 
 // itemsPerCost is how many names of a bulk request cost as much as one request. About as many fit
@@ -39,6 +41,7 @@ func (r *request) authorize(t target) error {
 	c := r.caller
 	onlyExistingLocks := len(t.steps) > 0 && !createsLock(t.steps)
 	essential := r.command.essential || onlyExistingLocks
+	r.priority = r.command.priority(t, essential)
 	if c.origin.Exclusive && !essential && c.d.stopping.Err() != nil {
 		return sema.ErrClosed
 	}

@@ -20,6 +20,9 @@ func (c *Caller) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 	r := new(request)
 	ctx = r.begin(ctx, c, commandOf(call.Method), time.Now())
 	if r.admit(call) {
+		call.Err = r.reserveCall(ctx, call)
+	}
+	if call.Err == nil {
 		r.execute(ctx, call, onPosition)
 	}
 	deadline, _ := ctx.Deadline()

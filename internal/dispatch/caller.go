@@ -20,6 +20,9 @@ type Origin struct {
 	TLS             *tls.ConnectionState // nil without TLS
 	Authorization   []string             // the values of the authorization header
 	Conn            *clientport.Conn     // slowed down if its requests are rejected
+	// RequestBytes is the size of a request that stays in memory until it ends. It may be zero up to
+	// [SmallRequestBytes].
+	RequestBytes uint64
 
 	// Forwarded means that another node forwarded the request, so it is not forwarded again.
 	Forwarded bool
@@ -54,6 +57,7 @@ var _ interface {
 	wire.Historian
 	wire.Membership
 	wire.Saver
+	wire.Reserver
 } = (*Caller)(nil)
 
 // Caller returns the Caller for a sender.

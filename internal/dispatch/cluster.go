@@ -12,7 +12,7 @@ import (
 
 // Status implements [wire.Backend].
 func (c *Caller) Status(ctx context.Context, req wire.StatusRequest) (wire.ClusterStatus, error) {
-	return serve(ctx, c, cmdStatus, target{}, routed(req, node.Status))
+	return serve(ctx, c, cmdStatus, target{immediate: req.NodeOnly}, routed(req, node.Status))
 }
 
 // Join implements [wire.Membership].

@@ -134,6 +134,19 @@ func NeedsOpen(method string, stream bool) bool {
 	return (stream || c.external) && c.scope != withoutAuth
 }
 
+// priority returns the priority of a request for memory.
+func (cmd *command) priority(t target, essential bool) wire.Priority {
+	switch {
+	case t.immediate:
+		return wire.PriorityImmediate
+	case cmd == cmdStatus, cmd.scope == onCluster:
+		return wire.PriorityOperator
+	case essential:
+		return wire.PriorityEssential
+	}
+	return wire.PriorityOrdinary
+}
+
 // withoutTarget returns the rules that apply while the names in a request are not known.
 func (cmd *command) withoutTarget() *command {
 	c := *cmd

@@ -5,6 +5,7 @@
 // steps, driven by its row in the table in commands.go:
 //   - Start a span and count the request (request.go).
 //   - Authenticate the caller, check its permission and apply its limits (authorize.go).
+//   - Reserve the memory that the request needs while it waits (call_memory.go, wait_memory.go).
 //   - Validate the request and run it on the node's backend. If the node is not the leader, forward it
 //     to the leader, once, waiting for an election if necessary (forward.go, remote.go).
 //   - Redact what the caller may not read, and record the result in the audit log and the metrics

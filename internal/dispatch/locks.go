@@ -99,7 +99,7 @@ func (c *Caller) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.Hold
 
 // Get implements [wire.Backend].
 func (c *Caller) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
-	got, err := serve(ctx, c, cmdGet, target{name: req.Name}, routed(req, node.Get))
+	got, err := serve(ctx, c, cmdGet, target{name: req.Name, immediate: req.Stale}, routed(req, node.Get))
 	c.hideNames(&got.Info)
 	c.hideAllNames(got.Holders, got.Reservations)
 	got.Deadlocks = c.redactDeadlocks(got.Deadlocks)
@@ -108,7 +108,7 @@ func (c *Caller) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, 
 
 // List implements [wire.Backend]. It lists only the names that the caller may read.
 func (c *Caller) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
-	t := target{name: req.Prefix, within: req.Within}
+	t := target{name: req.Prefix, within: req.Within, immediate: req.Stale}
 	return serve(ctx, c, cmdList, t, func(ctx context.Context, r *request) (wire.ListResult, error) {
 		if err := r.narrow(&req.Within); err != nil {
 			return wire.ListResult{}, err
@@ -128,7 +128,7 @@ func (c *Caller) List(ctx context.Context, req wire.ListRequest) (wire.ListResul
 // Watch implements [wire.Watcher]. It reports only the names that the caller may read. It ends when
 // those change, and with [sema.ErrClosed] when the node stops.
 func (c *Caller) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.EncodedChange) error) error {
-	t := target{name: req.Prefix, within: req.Within}
+	t := target{name: req.Prefix, within: req.Within, immediate: true} // its memory counts as that of a waiter
 	return c.serveStream(ctx, cmdWatch, t, func(ctx context.Context, r *request) error {
 		if err := r.narrow(&req.Within); err != nil {
 			return err
@@ -140,6 +140,11 @@ func (c *Caller) Watch(ctx context.Context, req wire.WatchRequest, send func(wir
 		if !ok {
 			return unsupported("this node does not support watches")
 		}
+		release, err := c.d.cfg.Waits.reserveWatch(req)
+		if err != nil {
+			return err
+		}
+		defer release()
 		return watcher.Watch(ctx, req, func(change wire.EncodedChange) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)

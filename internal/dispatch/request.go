@@ -21,10 +21,13 @@ type request struct {
 	span     trace.Span // nil if the request is not traced
 
 	// Set by authorize.
-	auth    *authentication // nil without access control, or if the request was rejected
-	account *wire.Account
-	within  []string      // for onReadable, the prefixes that the caller may read; nil means all
-	penalty time.Duration // how long to delay the caller, which exceeded a limit or was denied
+	auth     *authentication // nil without access control, or if the request was rejected
+	account  *wire.Account
+	within   []string      // for onReadable, the prefixes that the caller may read; nil means all
+	penalty  time.Duration // how long to delay the caller, which exceeded a limit or was denied
+	priority wire.Priority
+
+	reserved uint64 // the bytes that it has taken from the budget for calls in progress
 
 	details []any        // for the audit log
 	leader  *sema.Leader // the leader that served the request, if it was forwarded
@@ -51,7 +54,8 @@ func (r *request) admit(call *wire.Call) bool {
 		r.account = call.Account
 	}
 	cancelsAttempt := call.Method == wire.MethodRelease && call.Token == 0 && call.Attempt.Seq != 0
-	t := target{name: call.Name, terms: call.Terms, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt}
+	t := target{name: call.Name, terms: call.Terms, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt,
+		immediate: call.Method == wire.MethodGet && call.Stale}
 	if call.Method == wire.MethodSwap {
 		t.steps = call.SwapRequest().Steps
 	}
@@ -99,8 +103,9 @@ func waitResult(err error, left time.Duration) error {
 	return err
 }
 
-// end records the request's result in the audit log, the metrics and its span.
+// end releases the request's memory, and records its result in the audit log, the metrics and its span.
 func (r *request) end(err error) {
+	r.release()
 	cfg := &r.caller.d.cfg
 	if r.auth != nil && r.command.audit != "" {
 		cfg.Access.Audit(r.command.audit, r.auth.name(), r.caller.address(), err, r.details...)

@@ -10,7 +10,8 @@ import (
 	"github.com/semanode/sema/internal/network/clientport"
 )
 
-// serve runs a blocking request. It calls execute only if the caller is authorized for the target.
+// serve runs a blocking request. It calls execute only if the caller is authorized for the target, and the
+// node has the memory for it.
 func serve[Resp any](ctx context.Context, c *Caller, cmd *command, t target,
 	execute func(context.Context, *request) (Resp, error)) (resp Resp, err error) {
 
@@ -19,6 +20,9 @@ func serve[Resp any](ctx context.Context, c *Caller, cmd *command, t target,
 	r := new(request)
 	ctx = r.begin(ctx, c, cmd, time.Now())
 	if err = r.authorize(t); err == nil {
+		err = r.reserve(ctx, forwardedStreamBytes+uint64(t.items)*bulkItemBytes)
+	}
+	if err == nil {
 		resp, err = execute(ctx, r)
 	}
 	r.end(recorded(ctx, err))
@@ -88,7 +92,9 @@ func (c *Caller) delay(ctx context.Context, penalty time.Duration) {
 // over its rate.
 func (c *Caller) Reject(ctx context.Context, method string, reason error) error {
 	cmd := lookup(method).withoutTarget()
-	_, err := serve(ctx, c, cmd, target{}, func(context.Context, *request) (struct{}, error) { return struct{}{}, reason })
+	_, err := serve(ctx, c, cmd, target{immediate: true}, func(context.Context, *request) (struct{}, error) {
+		return struct{}{}, reason
+	})
 	return err
 }
 

@@ -12,11 +12,15 @@ import (
 
 // Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
 // share one Waits. A nil Waits has no limit.
+//
+// The limit applies twice: to waits and watches, and to all other calls in progress.
 type Waits struct {
-	node  string
-	limit uint64 // bytes
+	node       string
+	inProgress callMemory // the budget for all calls but waits and watches
 
+	// The budget for waits and watches.
 	mu    sync.Mutex
+	limit uint64 // bytes
 	calls uint64
 	bytes uint64
 }
@@ -31,6 +35,9 @@ const (
 	ForwardedBytes       = 1 << 10  // on the shared stream
 	forwardedStreamBytes = 24 << 10 // on its own stream
 )
+
+// WatchBytes is the resident memory that a node needs for each watch.
+const WatchBytes = 48 << 10
 
 // partBytes is the memory for one further name of a waiting multi-lock, apart from its text.
 const partBytes = 128
@@ -53,13 +60,18 @@ func underBytes(under *nesting.List) uint64 {
 }
 
 // NewWaits returns a Waits for the given node ID, with a limit in bytes.
-func NewWaits(node string, limit uint64) *Waits { return &Waits{node: node, limit: limit} }
+func NewWaits(node string, limit uint64) *Waits {
+	w := &Waits{node: node}
+	w.Bound(limit)
+	return w
+}
 
 // Bound changes the limit. Calls that are already waiting are not affected.
 func (w *Waits) Bound(limit uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.limit = limit
+	w.inProgress.limit.Store(limit)
 }
 
 // Read returns the current and the maximum number of waiting calls. It estimates the maximum from
@@ -113,6 +125,18 @@ func (d *Dispatcher) reserveWait(call *wire.Call, bytes uint64, forwarding bool)
 func (w *Waits) release(bytes uint64)          { w.give(1, bytes) }
 func (w *Waits) releaseForwarded(bytes uint64) { w.give(0, bytes) }
 
+// reserveWatch reserves memory for a watch, which is not counted as a waiting call.
+func (w *Waits) reserveWatch(req wire.WatchRequest) (release func(), err error) {
+	bytes := uint64(WatchBytes)
+	for _, prefix := range req.Within {
+		bytes += partBytes + 2*uint64(len(prefix))
+	}
+	if err := w.take(0, bytes, 0); err != nil {
+		return nil, err
+	}
+	return func() { w.give(0, bytes) }, nil
+}
+
 const unlimited = math.MaxUint64
 
 // take reserves memory within the limit plus the given eighths of it, which may be unlimited.
@@ -124,7 +148,7 @@ func (w *Waits) take(calls, bytes, spareEighths uint64) error {
 	defer w.mu.Unlock()
 	if spareEighths != unlimited && w.bytes+bytes > w.limit+w.limit/8*spareEighths {
 		return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.limit,
-			Advice: "reduce the number of waiters, give the node more memory or, if it is a follower, use another node"}
+			Advice: "reduce the number of waiters and watchers, give the node more memory or, if it is a follower, use another node"}
 	}
 	w.calls += calls
 	w.bytes += bytes

@@ -63,6 +63,7 @@ func (op *operation) acquireUnkeyed(ctx context.Context, from allocators, req wi
 		over := false
 		req.Attempt = attempt.Attempt
 		op.submitted = false
+		op.priority = wire.PriorityOrdinary
 		if waiting {
 			info, over, err = op.waitAndRenew(ctx, req, until)
 		} else {
@@ -106,6 +107,7 @@ func (op *operation) waitAndRenew(ctx context.Context, req wire.AcquireRequest,
 func (op *operation) undo(ctx context.Context, name string, attempt sema.Attempt) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTime)
 	defer cancel()
+	op.priority = wire.PriorityEssential
 	_, err := invoke(ctx, op, op.backend.Release, wire.ReleaseRequest{Name: name, Attempt: attempt})
 	if errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrAttemptFinished) {
 		return nil

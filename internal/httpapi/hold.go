@@ -117,6 +117,7 @@ func (a *api) release(r *http.Request, req *releaseRequest) (response, error) {
 
 // release retries a release or a forced release, and returns the error to report.
 func (op *operation) release(ctx context.Context, try func(context.Context) error) error {
+	op.priority = wire.PriorityEssential
 	err := op.call(ctx, try)
 	if op.submitted && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
 		return errMaybeReleased

@@ -36,6 +36,7 @@ func (a *api) list(r *http.Request, req *listRequest) (response, error) {
 		reads = maxSearchPages
 	}
 	op := a.newOperation(a.Backend(r))
+	op.priority = readPriority(in.Stale)
 	page := pageJSON{Semaphores: []semaphoreJSON{}}
 	for range reads {
 		got, err := invoke(r.Context(), &op, op.backend.List, in)

@@ -12,6 +12,12 @@ import (
 // renew makes the calls of a renewal. A slow commit may still save the lock, so a try stays open for the whole request.
 // In case that try hangs at a former leader, ordinary tries run concurrently after tryTime, and the first result counts.
 func (a *api) renew(ctx context.Context, backend Backend, req wire.TouchRequest) (sema.Info, error) {
+	// The memory for both is reserved now. Otherwise tries that hang could take all of it, and none would get a second.
+	ctx, release, err := reserve(ctx, backend, wire.PriorityEssential, secondTryBytes)
+	if err != nil {
+		return sema.Info{}, err
+	}
+	defer release()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	op := a.newOperation(backend)

@@ -36,6 +36,7 @@ type operation struct {
 	budget    *retry.Budget    // of all requests to this node; nil for a renewal, which is exempt
 	slowCalls *retry.SlowCalls // of all requests to this node
 	keepOpen  bool             // a try may take all of responseTime
+	priority  wire.Priority    // for the memory of its calls
 
 	// submitted is true if a try may have taken effect that the response does not report.
 	submitted bool
@@ -83,8 +84,14 @@ func leaderless(err error) bool {
 	return errors.Is(err, sema.ErrNotLeader) || errors.Is(err, sema.ErrNoLeader)
 }
 
-// call retries a call that does not wait in a queue, for at most responseTime.
+// call retries a call that does not wait in a queue, for at most responseTime. It fails at once if the node has no
+// memory for that.
 func (op *operation) call(ctx context.Context, try func(context.Context) error) error {
+	ctx, release, err := reserve(ctx, op.backend, op.priority, 0)
+	if err != nil {
+		return err
+	}
+	defer release()
 	end := time.Now().Add(responseTime)
 	return op.retry(ctx, end.Add(-tryTime), func() error {
 		began := time.Now()
@@ -226,6 +233,7 @@ func (op *operation) wait(ctx context.Context, req wire.AcquireRequest, until ti
 func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
 	op.submitted = true // if the renewal fails, the lock is still held
 	op.budget = nil
+	op.priority = wire.PriorityEssential
 	info, err := invoke(ctx, op, op.backend.Touch, wire.TouchRequest{Name: grant.Name, Token: grant.Token})
 	if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
 		err = grantCutOffError{cutoff.Reason}

@@ -48,6 +48,7 @@ type statusRequest struct{}
 
 func (a *api) status(r *http.Request, _ *statusRequest) (response, error) {
 	op := a.newOperation(a.Backend(r))
+	op.priority = wire.PriorityOperator
 	st, err := invoke(r.Context(), &op, op.backend.Status, wire.StatusRequest{})
 	if err != nil {
 		return response{}, err

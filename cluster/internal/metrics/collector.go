@@ -46,6 +46,8 @@ type Sample struct {
 	Quarantined          bool
 	SinceContact         time.Duration // with the leader
 	Capacity             transport.Room
+	CallBytes            uint64            // reserved for calls in progress
+	CallRejections       uint64            // for lack of that memory
 	Access               map[string]string // the members' access modes
 	PeerCert, ClientCert *x509.Certificate // the first to expire in each port's chain, or nil
 }
@@ -120,6 +122,8 @@ func (c *Collector) disk(out writer) {
 func (c *Collector) capacity(out writer, now Sample) {
 	r := now.Capacity
 	out.gauge(descStateBytes, float64(r.State))
+	out.gauge(descCallBytes, float64(now.CallBytes))
+	out.counter(descCallRejections, now.CallRejections)
 	if r.StateMost > 0 {
 		out.gauge(descStateLimit, float64(r.StateMost))
 		out.gauge(descWaiting, float64(r.Waits))

@@ -85,6 +85,10 @@ var (
 		"The smallest limit of all nodes applies to the cluster. Absent if there is no limit.")
 	descWaiting    = describe("waiting_calls", "Requests waiting for a lock at this node.")
 	descWaitingMax = describe("waiting_limit_calls", "Maximum number of requests that can wait for a lock at this node.")
+
+	descCallBytes      = describe("request_memory_bytes", "Memory reserved for requests in progress, other than waits and watches.")
+	descCallRejections = describe("request_memory_rejections_total", "Requests rejected because the memory for requests in progress was used up.")
+
 	descDiskFree   = describe("disk_free_bytes", "Free space on the disk of the data directory.")
 	descDiskNeeded = describe("disk_needed_bytes", "Free space below which the disk is considered full.")
 	descFull       = describe("full_total", "Acquires that this node rejected as leader for lack of capacity: "+
