@@ -19,7 +19,7 @@ const (
 	ExclusiveCallBytes = 24 << 10 // over HTTP, without the memory that its connection also needs while it is idle
 
 	// bulkItemBytes is the additional memory for each lock of a TouchAll, apart from its name.
-	bulkItemBytes = 400
+	bulkItemBytes = 200
 	// SmallRequestBytes is the size of a request that these figures allow for.
 	SmallRequestBytes = 1 << 10
 	// requestCopies is how often the rest of a larger one is in memory: as received, decoded and forwarded.

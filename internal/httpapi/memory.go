@@ -8,8 +8,8 @@ import (
 
 // The resident memory that a node needs in addition to that of one request.
 const (
-	batchedCallBytes = 12 << 10 // for each call of a batch, which has a goroutine
-	secondTryBytes   = 12 << 10 // for each renewal, whose second try has another one; see [api.renew]
+	batchedCallBytes = 18 << 10 // for each call of a batch, which has a goroutine
+	secondTryBytes   = 8 << 10  // for each renewal, whose second try has another one; see [api.renew]
 )
 
 // reserve reserves the memory for all tries of a request, and for the pauses between them, if the backend has a limit.
