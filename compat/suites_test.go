@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -87,11 +88,25 @@ func TestSuitePython(t *testing.T) {
 			t.Skip("the release has no Python package")
 		}
 		forNodeVersions(t, r, func(t *testing.T, semanode string) {
-			cmd := exec.Command(python, "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider",
+			cmd := exec.Command(pythonForSuite(t, r), "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider",
 				"--deselect", outdatedPythonTest, "--deselect", flakyPythonTest)
 			runSuite(t, cmd, r.pythonPath(t), "SEMANODE="+semanode)
 		})
 	})
+}
+
+// pythonForSuite returns the interpreter that has the test tools of a release. The releases that do not pin those were
+// tested with Debian's, and fail with newer ones.
+func pythonForSuite(t *testing.T, r release) string {
+	t.Helper()
+	project, err := os.ReadFile(filepath.Join(r.pythonPath(t), "pyproject.toml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(string(project), "[dependency-groups]") {
+		return cmp.Or(os.Getenv("PINNED_PYTHON"), python)
+	}
+	return python
 }
 
 // cliTestFiles are the files in a release's cmd/semanode that test client commands against running nodes. The other
