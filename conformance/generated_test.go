@@ -25,7 +25,7 @@ var (
 	parallelSeeds = flag.Uint("parallel-seeds", 8, "number of seeds that run concurrently")
 	explain       = flag.Bool("explain", false, "log every schedule of Generated, its measurements, and the losses that they excuse")
 	minJudged     = flag.Int("min-judged", 25, "fail unless Generated judges this percentage of each driver's cases of each property "+
-		"(by default 12 for fairness, and 0 if there are too few seeds for all themes)")
+		"(half as much for fairness; by default 0 if there are too few seeds for all themes)")
 )
 
 // The parts of the lease contract, and the kinds of cases that are counted separately so that none goes unjudged.
@@ -110,16 +110,12 @@ func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
 // minJudgedPercents returns the quotas for -min-judged. Its default does not apply to a run of a few seeds, because some
 // themes have no cases of a property within the contract.
 func minJudgedPercents() (common, rare int) {
-	const defaultRare = 12 // a run with all drivers on two cores judges about 20% of those cases
 	explicit := false
 	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "min-judged" })
-	switch {
-	case explicit:
-		return *minJudged, *minJudged
-	case *seedCount < schedule.DefaultSeeds:
+	if !explicit && *seedCount < schedule.DefaultSeeds {
 		return 0, 0
 	}
-	return *minJudged, defaultRare
+	return *minJudged, *minJudged / 2 // most schedules leave a waiter too little time, even on an idle machine
 }
 
 // runSeeds runs seeds concurrently, and waits for them.
