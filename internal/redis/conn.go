@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/semanode/sema/internal/network/hangup"
 	"github.com/semanode/sema/internal/redis/keyspace"
 	"github.com/semanode/sema/internal/redis/resp"
 )
@@ -177,11 +178,11 @@ func (c *conn) pause(args [][]byte) bool {
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		if awaitHangup(socket) {
+		if hangup.Await(socket) {
 			c.hangUp()
 		}
 	}()
-	defer func() { // a deadline can only fail if the socket is closed, which also ends awaitHangup
+	defer func() { // a deadline can only fail if the socket is closed, which also ends hangup.Await
 		_ = socket.SetReadDeadline(time.Unix(1, 0))
 		<-watched
 		_ = socket.SetReadDeadline(time.Time{})
