@@ -161,7 +161,7 @@ func (s *Server) options(cfg ServerConfig, h *handler) []grpc.ServerOption {
 		grpc.StaticStreamWindowSize(1 << 20),
 		grpc.StaticConnWindowSize(1 << 20),
 		grpc.MaxConcurrentStreams(streams),
-		grpc.ConnectionTimeout(10 * time.Second),
+		grpc.ConnectionTimeout(clientport.HandshakeTimeout),
 		grpc.MaxHeaderListSize(16 << 10),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),

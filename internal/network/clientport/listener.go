@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/network/connlimit"
+	"github.com/semanode/sema/internal/network/hangup"
 	"github.com/semanode/sema/internal/network/keepalive"
 )
 
@@ -66,7 +67,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			runtime.Gosched()
 		}
 		l.pending.AwaitSpace()
-		conn := &listenedConn{Conn: raw, listener: l}
+		conn := &listenedConn{Conn: raw, listener: l, closed: make(chan struct{})}
 		evicted, ok := l.add(conn)
 		if !ok {
 			_ = raw.Close()
@@ -106,6 +107,19 @@ type listenedConn struct {
 	pending    *list.Element
 	identified connlimit.Entry
 	toHTTP     *HTTPConn // set from the handshake until gRPC releases the connection
+	closed     chan struct{}
+	closeOnce  sync.Once
+}
+
+// awaitAdmission blocks until a step of the connection's TLS handshake may run. On an error it closes the connection, because
+// TLS would send an alert, which a client could take for a permanent error.
+func (c *listenedConn) awaitAdmission(stage stage) error {
+	abandoned := func() bool { return hangup.Detect(c.Conn) }
+	err := c.listener.port.admission.await(stage, c.closed, abandoned)
+	if err != nil {
+		_ = c.Close() // err is more informative
+	}
+	return err
 }
 
 // SetDeadline implements [net.Conn]. gRPC clears the deadline when the TLS and HTTP/2 handshakes are
@@ -133,6 +147,7 @@ func (c *listenedConn) identify() {
 }
 
 func (c *listenedConn) Close() error {
+	c.closeOnce.Do(func() { close(c.closed) })
 	c.listener.pending.Remove(c.pending)
 	c.listener.identified.Remove(&c.identified)
 	return c.Conn.Close()

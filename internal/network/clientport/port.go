@@ -3,6 +3,7 @@
 // for the node:
 //
 //   - connections, which each cost memory and a handshake: [Port.Listen]
+//   - TLS handshakes, to a share of the CPU time while the node has other work: [Port.Credentials]
 //   - incomplete messages, to 8 MiB per connection (64 KiB if unauthenticated), which must make
 //     steady progress after 10 s and be complete in 60 s: [Conn]
 //   - stream resets, SETTINGS and PRIORITY frames, to one per two calls on a connection, plus 100
@@ -52,6 +53,7 @@ type Port struct {
 	maxConns   int
 	identities bool
 	log        *ratelimit.Logger
+	admission  *admission
 	http       *httpListener // nil if only gRPC is served
 
 	anonymousCalls atomic.Int64 // open calls from unauthenticated clients
@@ -60,7 +62,7 @@ type Port struct {
 
 // New returns a Port. It starts no goroutines.
 func New(cfg Config) *Port {
-	p := &Port{maxConns: cfg.MaxConns, identities: cfg.Identities, log: ratelimit.NewLogger(cfg.Logger)}
+	p := &Port{maxConns: cfg.MaxConns, identities: cfg.Identities, log: ratelimit.NewLogger(cfg.Logger), admission: newAdmission()}
 	if cfg.HTTP && cfg.MaxConns > 0 {
 		p.http = &httpListener{conns: make(chan *HTTPConn), closed: make(chan struct{})}
 	}
@@ -72,6 +74,7 @@ func New(cfg Config) *Port {
 func (p *Port) Credentials(config *tls.Config) credentials.TransportCredentials {
 	creds := insecure.NewCredentials()
 	if config != nil {
+		config = withAdmission(config)
 		creds = credentials.NewTLS(config)
 		if p.http != nil {
 			creds = newTLSWithHTTP(config)

@@ -28,6 +28,7 @@ func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	handshake := &handshakeConn{Conn: raw}
 	conn, info, err := c.TransportCredentials.ServerHandshake(handshake)
 	if err == nil {
+		handshake.awaitsResponse = false
 		handshake.done = true
 		return conn, info, nil
 	}
@@ -47,10 +48,48 @@ func (c tlsCreds) Clone() credentials.TransportCredentials {
 	return tlsCreds{c.TransportCredentials.Clone(), c.log, c.http}
 }
 
-// handshakeConn stays open when the handshake fails, so that [awaitHangup] can read from it.
+// withAdmission returns a copy of config whose handshakes wait for [admission] once they have read the ClientHello.
+func withAdmission(config *tls.Config) *tls.Config {
+	c := config.Clone()
+	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		conn := hello.Conn.(*handshakeConn)
+		if err := conn.awaitAdmission(starting); err != nil {
+			return nil, err
+		}
+		conn.awaitsResponse = true
+		if config.GetConfigForClient == nil {
+			return nil, nil
+		}
+		return config.GetConfigForClient(hello)
+	}
+	return c
+}
+
+// handshakeConn is the connection of a TLS handshake. It stays open when that fails, so that [awaitHangup] can read from it.
+// Its fields do not change once another goroutine can use it.
 type handshakeConn struct {
 	net.Conn
-	done bool // set before any other goroutine uses the connection
+	awaitsResponse bool // the handshake has started, and nothing has arrived since
+	done           bool
+}
+
+func (c *handshakeConn) awaitAdmission(stage stage) error {
+	if listened, ok := c.Conn.(*listenedConn); ok {
+		return listened.awaitAdmission(stage)
+	}
+	return nil // the port has no limits
+}
+
+func (c *handshakeConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil || !c.awaitsResponse {
+		return n, err
+	}
+	c.awaitsResponse = false
+	if err := c.awaitAdmission(finishing); err != nil {
+		return 0, err
+	}
+	return n, nil
 }
 
 func (c *handshakeConn) Close() error {
