@@ -91,9 +91,28 @@ const (
 	firstRetry, longestRetry = 5, 75
 )
 
+// diskLag decides whether a leader's disk is slower than those of a quorum of followers. That is the case if
+// they have stored an entry for a whole election timeout that the leader has not written yet, or repeatedly
+// for shorter periods.
+type diskLag struct {
+	entry  uint64 // the lagging entry at the last check, or 0
+	behind int    // counts checks, so a process pause of any length counts as one
+}
+
+// check records the first lagging entry, or 0, and reports whether the disk is slower. Writes also lag while they
+// wait for a CPU, which the next leader would lack too, so the disk itself must have been found slow.
+func (l *diskLag) check(entry uint64, diskIsSlow bool) bool {
+	if entry != 0 && entry == l.entry {
+		l.behind = min(l.behind+1, diskChecksPerTimeout)
+	} else {
+		l.entry = entry
+		l.behind = max(l.behind-1, 0)
+	}
+	return l.behind == diskChecksPerTimeout && diskIsSlow
+}
+
 // resignIfDiskIsSlow transfers leadership if this node's disk is slower than those of a quorum of
-// followers. That is the case if they have stored an entry for a whole election timeout that this node
-// has not written yet, or repeatedly for shorter periods.
+// followers; see [diskLag].
 //
 // While the followers form a quorum on their own, commits do not wait for this node's disk (see package
 // consensus). But if one of them failed, every commit would, and if the disk hangs, this node shuts
@@ -105,23 +124,17 @@ func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
 	ticker := time.NewTicker(n.cfg.ElectionTimeout / diskChecksPerTimeout)
 	defer ticker.Stop()
 	retry := firstRetry * n.cfg.ElectionTimeout
-	var late uint64
-	for behind := 0; ; { // behind counts checks, so a process pause of any length counts as one
+	var lag diskLag
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		if now := n.raft.LaggingEntry(); now != 0 && now == late {
-			behind++
-		} else {
-			late = now
-			behind = max(behind-1, 0)
-		}
-		if behind < diskChecksPerTimeout {
+		if !lag.check(n.raft.LaggingEntry(), n.store.TooSlowToLead()) {
 			continue
 		}
-		n.log.Warn("disk is slower than the followers' disks, transferring leadership", "lacksEntry", late)
+		n.log.Warn("disk is slower than the followers' disks, transferring leadership", "lacksEntry", lag.entry)
 		to, err := n.handOver(ctx, "")
 		if err == nil || ctx.Err() != nil {
 			n.log.Info("leadership transferred to a node with a faster disk", "node", member.NodeID(to.ID))
@@ -131,7 +144,7 @@ func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
 		if !wakeup.Sleep(ctx, retry) {
 			return
 		}
-		behind = 0
+		lag.behind = 0
 		retry = min(2*retry, longestRetry*n.cfg.ElectionTimeout)
 	}
 }

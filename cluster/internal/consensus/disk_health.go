@@ -2,6 +2,8 @@ package consensus
 
 import (
 	"context"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +15,9 @@ import (
 // leader again. Probes are StoreConfig.SlowWrite apart.
 const quickProbes = 25
 
+// ticksPerSlowWrite is the number of ticks of a [writeTimer] in StoreConfig.SlowWrite.
+const ticksPerSlowWrite = 8
+
 // probeKey is the stable store key that probes write. Its value is unused.
 var probeKey = []byte("SemaProbe")
 
@@ -20,23 +25,80 @@ var probeKey = []byte("SemaProbe")
 type diskHealth struct {
 	slow   atomic.Bool
 	slowed chan struct{} // signaled when a write takes too long
+
+	idleTimers sync.Pool // of *writeTimer
 }
 
 // TooSlowToLead reports whether the disk was slow recently. Such a node campaigns only if no other node
 // is elected.
 func (s *Store) TooSlowToLead() bool { return s.health.slow.Load() }
 
-// timed measures how long a write takes, and marks the disk as slow if that is too long for a leader.
+// timed measures how long a write takes, and marks the disk as slow as soon as that is too long for a leader.
 func (s *Store) timed(h *histogram.Histogram, write func() error) error {
+	defer s.startWriteTimer().stop()
 	began := time.Now()
 	err := write()
-	took := time.Since(began)
-	h.Observe(int64(took))
-	if took > s.cfg.SlowWrite {
-		s.health.slow.Store(true) // set here so that it is visible before the write returns
-		wakeup.Signal(s.health.slowed)
-	}
+	h.Observe(int64(time.Since(began)))
 	return err
+}
+
+// writeTimer marks the disk as slow unless it is stopped in time.
+//
+// The duration of a write includes its waits for a CPU, which can be far longer than the disk needs. A writeTimer therefore
+// counts ticks instead of reading the clock. Each tick waits for a CPU too, and a write needs fewer such waits than there
+// are ticks.
+type writeTimer struct {
+	store *Store
+	timer *time.Timer
+
+	mu   sync.Mutex
+	left int // ticks until the disk is slow; 0 once the timer has been stopped
+}
+
+func (s *Store) startWriteTimer() *writeTimer {
+	w, reused := s.health.idleTimers.Get().(*writeTimer)
+	if !reused {
+		w = &writeTimer{store: s}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.left = ticksPerSlowWrite
+	if reused {
+		w.timer.Reset(w.interval())
+	} else {
+		w.timer = time.AfterFunc(w.interval(), w.tick)
+	}
+	return w
+}
+
+func (w *writeTimer) interval() time.Duration { return w.store.cfg.SlowWrite / ticksPerSlowWrite }
+
+func (w *writeTimer) tick() {
+	runtime.Gosched()             // a timer's goroutine runs ahead of the others
+	w.store.cfg.Clock.Monotonic() // blocks while a simulated machine is paused
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.left == 0 {
+		return
+	}
+	w.left--
+	if w.left > 0 {
+		w.timer.Reset(w.interval())
+		return
+	}
+	w.store.health.slow.Store(true)
+	wakeup.Signal(w.store.health.slowed)
+}
+
+// stop lets another write reuse the timer, unless a tick is pending, which would count against that write.
+func (w *writeTimer) stop() {
+	w.mu.Lock()
+	w.left = 0
+	reusable := w.timer.Stop()
+	w.mu.Unlock()
+	if reusable {
+		w.store.health.idleTimers.Put(w)
+	}
 }
 
 // WatchHealth probes a slow disk until it is fast enough for a leader again. It runs until ctx is
