@@ -49,7 +49,10 @@ func (s settings) jumps() (all []jump) {
 		}
 		for _, tls := range tlsModes[s.TLS] {
 			j := jump{System: system, TLS: tls, Planned: s.Runs}
-			if system == busy.GRPC && tls {
+			switch {
+			case system == busy.Etcd: // it has no goal
+				j.Planned = 1
+			case system == busy.GRPC && tls:
 				j.Planned = max(s.Runs, s.GRPCTLSRuns)
 			}
 			all = append(all, j)

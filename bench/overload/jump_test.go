@@ -116,7 +116,7 @@ func cpusOf(t *testing.T, pid int) (cpus []int) {
 func TestFlagsSelectJumps(t *testing.T) {
 	for args, want := range map[string]string{
 		"-cases sweep": "",
-		"-cases jump -systems gateway,etcd -runs 2":         "jump-etcd-run2 jump-etcd-tls-run2",
+		"-cases jump -systems gateway,etcd -runs 2":         "jump-etcd-run1 jump-etcd-tls-run1",
 		"-cases jump -systems grpc -grpc-tls-runs 5":        "jump-grpc-run1 jump-grpc-tls-run5",
 		"-cases jump,jump-kill -systems http -tls mutual":   "jump-http-tls-run1 jump-kill-grpc-tls-run1",
 		"-cases jump-kill -tls plain -runs 3 -cores shared": "jump-kill-grpc-run3",

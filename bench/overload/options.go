@@ -86,7 +86,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.RecoveryClients, "recovery-clients", 6400, "number of busy clients during a fault")
 	flags.IntVar(&o.JumpClients, "jump-clients", 9000, "number of busy clients after a jump")
 	flags.StringVar(&o.TLS, "tls", "both", "connections in the jumps: plain, mutual (TLS) or both")
-	flags.IntVar(&o.Runs, "runs", 1, "number of runs of each jump")
+	flags.IntVar(&o.Runs, "runs", 1, "number of runs of each of Sema's jumps")
 	flags.IntVar(&o.GRPCTLSRuns, "grpc-tls-runs", 0, "number of runs of the case jump for gRPC with mutual TLS, if more than -runs")
 	flags.DurationVar(&o.KillAfter, "kill-after", 2*time.Second, "time from the start of the burst to the SIGKILL in jump-kill")
 	cores := flags.String("cores", "", "whether servers and clients use separate or shared cores; by default separate only in the jumps")

@@ -62,7 +62,7 @@ func (b *bench) start(ctx context.Context, s setup) (_ *testbed, err error) {
 		return nil, err
 	}
 	t.target = busy.Target{Protocol: s.system, Endpoints: endpoints, TLS: t.cluster.ClientFiles()}
-	if t.load, err = busy.StartLoad(ctx, t.target, b.Processes); err != nil {
+	if t.load, err = busy.StartLoad(ctx, t.target, b.Processes, s.cores == separateCores); err != nil {
 		return nil, err
 	}
 	if t.holders, err = busy.StartHolders(ctx, t.target, s.locks, b.TTL); err != nil {

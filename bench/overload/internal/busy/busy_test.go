@@ -31,7 +31,7 @@ func (l *scriptedLocker) release(context.Context) error {
 
 func startEmptyLoad(t *testing.T) *Load {
 	t.Helper()
-	l, err := StartLoad(t.Context(), Target{}, 0)
+	l, err := StartLoad(t.Context(), Target{}, 0, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,11 +7,21 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"time"
 )
 
-// pollInterval is how often a load process checks whether to start more clients.
-const pollInterval = 20 * time.Millisecond
+const (
+	// pollInterval is how often a load process checks whether to start more clients.
+	pollInterval = 20 * time.Millisecond
+	// A paced process starts pacedGroup clients at a time, while its goroutines wait less than maxLag for a CPU.
+	pacedGroup = 16
+	maxLag     = 50 * time.Millisecond
+	// loadGCPercent trades the memory of a load process for its CPU time.
+	loadGCPercent = 400
+)
 
 // startCycles runs one process's share of the busy clients until ctx ends. The memory stays mapped, because the process
 // then exits.
@@ -25,19 +35,51 @@ func startCycles(ctx context.Context, cfg childConfig) error {
 	if err != nil {
 		return err
 	}
+	debug.SetGCPercent(loadGCPercent)
 	go func() {
 		for next := cfg.Index; Sleep(ctx, pollInterval) == nil; {
-			burst := make(chan struct{}) // running clients would delay this loop for many seconds
+			var ids []int
 			for ; next < int(s.clients.Load()); next += cfg.Processes {
-				go func(id int) {
-					<-burst
-					s.runClient(ctx, cfg.Target, id)
-				}(next)
+				ids = append(ids, next)
 			}
-			close(burst)
+			if !cfg.Paced {
+				s.startClients(ctx, cfg.Target, ids)
+				continue
+			}
+			for group := range slices.Chunk(ids, pacedGroup) {
+				s.startClients(ctx, cfg.Target, group)
+				awaitSpareCPU(ctx)
+			}
 		}
 	}()
 	return nil
+}
+
+// startClients starts clients at the same time.
+func (s *shared) startClients(ctx context.Context, target Target, ids []int) {
+	burst := make(chan struct{}) // running clients would delay this loop for many seconds
+	defer close(burst)
+	for _, id := range ids {
+		go func() {
+			<-burst
+			s.runClient(ctx, target, id)
+		}()
+	}
+}
+
+// awaitSpareCPU returns once a goroutine of this process gets a CPU within maxLag, or ctx has ended.
+//
+// The clients of a real fleet have their own CPUs. Thousands that connect on one core time out while they wait for each
+// other, and dial again. Hardly any completes a handshake, so the servers stay idle.
+func awaitSpareCPU(ctx context.Context) {
+	for {
+		began := time.Now()
+		time.Sleep(time.Millisecond) // makes the runtime poll the network
+		runtime.Gosched()
+		if time.Since(began) < maxLag || Sleep(ctx, pollInterval) != nil {
+			return
+		}
+	}
 }
 
 func (s *shared) runClient(ctx context.Context, target Target, id int) {

@@ -56,8 +56,9 @@ type Load struct {
 	current                  []Cycle // by client
 }
 
-// StartLoad starts processes that have no clients yet. The caller must call Stop.
-func StartLoad(ctx context.Context, target Target, processes int) (*Load, error) {
+// StartLoad starts processes that have no clients yet. If paced is set, each process starts clients only as fast as its
+// own CPU time allows. The caller must call Stop.
+func StartLoad(ctx context.Context, target Target, processes int, paced bool) (*Load, error) {
 	fd, err := unix.MemfdCreate("load", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("create shared memory: %w", err)
@@ -69,7 +70,7 @@ func StartLoad(ctx context.Context, target Target, processes int) (*Load, error)
 		return nil, err
 	}
 	for i := range processes {
-		p, err := start(ctx, childConfig{Target: target, Shared: f.Name(), Index: i, Processes: processes})
+		p, err := start(ctx, childConfig{Target: target, Shared: f.Name(), Index: i, Processes: processes, Paced: paced})
 		if err != nil {
 			return nil, errors.Join(err, l.Stop())
 		}
@@ -78,7 +79,7 @@ func StartLoad(ctx context.Context, target Target, processes int) (*Load, error)
 	return l, nil
 }
 
-// GrowTo starts clients, all at once, until there are n. It does not wait for them. Their first cycles begin now, and
+// GrowTo starts clients in one burst until there are n. It does not wait for them. Their first cycles begin now, and
 // so include the time to connect.
 func (l *Load) GrowTo(n int) {
 	for now := Now(); len(l.current) < n; {

@@ -38,6 +38,7 @@ type childConfig struct {
 	// For busy clients. The process runs those whose ID modulo Processes is Index.
 	Shared           string // path of the shared memory
 	Index, Processes int
+	Paced            bool // see StartLoad
 
 	// For holders, if Shared is empty.
 	Holders int
