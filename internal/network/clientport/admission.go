@@ -17,8 +17,8 @@ const HandshakeTimeout = 10 * time.Second
 // A round admits minSteps, and one more for each stepInterval that the previous round took. That keeps up a minimum rate on
 // a busy node. maxSteps limits the time for which a round delays other goroutines.
 const (
-	minSteps, maxSteps = 4, 16
-	stepInterval       = 10 * time.Millisecond
+	minSteps, maxSteps = 2, 8
+	stepInterval       = 20 * time.Millisecond
 )
 
 var errNotAdmitted = errors.New("the node is too busy with other clients that are connecting")

@@ -82,14 +82,15 @@ func (r *rounds) expectWaiting(t *testing.T, wantStarting, wantFinishing int) {
 func TestStartedHandshakesFinishFirstAndThenTheNewestStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := holdRounds(t, newAdmission())
-		for i := range 5 {
+		for i := range 3 {
 			r.enqueue(fmt.Sprint("finish ", i), finishing, nil, false)
 			r.enqueue(fmt.Sprint("start ", i), starting, nil, false)
 		}
-		r.expectRound(t, "finish 0", "finish 1", "finish 2", "finish 3")
+		r.expectRound(t, "finish 0", "finish 1")
 		r.enqueue("reconnecting holder", starting, nil, false)
-		r.expectRound(t, "finish 4", "reconnecting holder", "start 3", "start 4")
-		r.expectRound(t, "start 0", "start 1", "start 2")
+		r.expectRound(t, "finish 2", "reconnecting holder")
+		r.expectRound(t, "start 1", "start 2")
+		r.expectRound(t, "start 0")
 		r.expectRound(t)
 
 		r.enqueue("after the burst", starting, nil, false)
@@ -100,13 +101,13 @@ func TestStartedHandshakesFinishFirstAndThenTheNewestStart(t *testing.T) {
 func TestRoundsGrowWhileTheNodeIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := holdRounds(t, newAdmission())
-		for range 4 + 9 + 16 + 4 {
+		for range 2 + 5 + 8 + 2 {
 			r.enqueue("", starting, nil, false)
 		}
 		for _, round := range []struct {
 			previous time.Duration
 			want     int
-		}{{0, 4}, {50 * time.Millisecond, 9}, {time.Second, 16}, {time.Millisecond, 4}} {
+		}{{0, 2}, {60 * time.Millisecond, 5}, {time.Second, 8}, {time.Millisecond, 2}} {
 			time.Sleep(round.previous)
 			if got := len(r.runRound()); got != round.want {
 				t.Errorf("admitted %d steps after a round of %v, want %d", got, round.previous, round.want)
@@ -125,14 +126,13 @@ func TestEndedHandshakesUseNoAdmission(t *testing.T) {
 		r.expectRound(t, "a: "+errNotAdmitted.Error(), "b")
 
 		closed := make(chan struct{})
-		for _, name := range []string{"c", "d", "e", "f"} {
-			r.enqueue(name, starting, nil, false)
-		}
-		r.enqueue("g", starting, nil, true)
-		r.enqueue("h", finishing, closed, false)
+		r.enqueue("c", starting, nil, false)
+		r.enqueue("d", starting, nil, false)
+		r.enqueue("e", starting, nil, true)
+		r.enqueue("f", finishing, closed, false)
 		close(closed)
-		r.expectWaiting(t, 5, 0)
-		r.expectRound(t, "c", "d", "e", "f", "g: EOF", "h: "+net.ErrClosed.Error())
+		r.expectWaiting(t, 3, 0)
+		r.expectRound(t, "c", "d", "e: EOF", "f: "+net.ErrClosed.Error())
 	})
 }
 
