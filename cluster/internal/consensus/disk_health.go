@@ -82,12 +82,12 @@ func (w *writeTimer) tick() {
 		return
 	}
 	w.left--
-	if w.left > 0 {
-		w.timer.Reset(w.interval())
-		return
+	if w.left == 0 {
+		w.store.health.slow.Store(true)
+		wakeup.Signal(w.store.health.slowed)
+		w.left = ticksPerSlowWrite // probes may be fast although this write hangs
 	}
-	w.store.health.slow.Store(true)
-	wakeup.Signal(w.store.health.slowed)
+	w.timer.Reset(w.interval())
 }
 
 // stop lets another write reuse the timer, unless a tick is pending, which would count against that write.

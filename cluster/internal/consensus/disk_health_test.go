@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/semanode/sema/internal/host"
 )
 
@@ -51,4 +53,30 @@ func TestOnlyTheTimeOnTheDiskMakesAWriteSlow(t *testing.T) {
 			}
 		})
 	}
+}
+
+// probedDisk is a disk on which probes are fast.
+type probedDisk struct{ host.Disk }
+
+func (probedDisk) Set(_, _ []byte) error { return nil }
+
+func TestDiskStaysSlowWhileAWriteHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 200 * time.Millisecond
+		s := NewStore(StoreConfig{Disk: probedDisk{}, Clock: occupiedCPU{}, SlowWrite: limit, Timeout: time.Hour, Logger: hclog.NewNullLogger()})
+		go s.WatchHealth(t.Context())
+		write := s.startWriteTimer()
+		for range 4 * quickProbes {
+			time.Sleep(limit + time.Millisecond)
+			if !s.TooSlowToLead() {
+				t.Fatal("the disk counts as fast while a write hangs")
+			}
+		}
+		write.stop()
+		time.Sleep(2 * quickProbes * limit)
+		if s.TooSlowToLead() {
+			t.Error("the disk still counts as slow after the write has ended")
+		}
+	})
 }

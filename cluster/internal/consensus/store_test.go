@@ -59,12 +59,13 @@ func TestOperationStopDoesNotWaitForFail(t *testing.T) {
 	close(notified)
 }
 
-// It is not parallel, because allocations are counted for the whole process.
+// It is not parallel, because allocations are counted for the whole process. It needs many runs, because the race
+// detector makes a sync.Pool drop some of its items.
 func TestTimingAllocatesNothing(t *testing.T) {
 	s := NewStore(StoreConfig{SlowWrite: time.Minute})
 	write := func() error { return nil }
 	for _, h := range []*histogram.Histogram{nil, histogram.Durations(time.Millisecond, time.Second)} {
-		if n := testing.AllocsPerRun(20, func() { _ = s.timed(h, write) }); n != 0 {
+		if n := testing.AllocsPerRun(1000, func() { _ = s.timed(h, write) }); n != 0 {
 			t.Errorf("%v allocations for a write, counted: %v", n, h != nil)
 		}
 	}
