@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -346,10 +347,10 @@ func TestLargeRequestsReserveMoreMemory(t *testing.T) {
 		"bulk renewal": {func(ctx context.Context, n *limitedNode) error {
 			_, err := n.client.TouchAll(ctx, bulk)
 			return err
-		}, callBudget / 2},
+		}, callBudget / 4},
 		"batch": {func(ctx context.Context, n *limitedNode) error {
 			return n.request(ctx, "POST", "/v1/batch", `{"calls": [`+strings.Repeat(renewal+",", 255)+renewal+"]}")
-		}, callBudget / 2},
+		}, callBudget / 4},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			n := serveLimited(t, nil)
@@ -361,6 +362,44 @@ func TestLargeRequestsReserveMoreMemory(t *testing.T) {
 			n.expectAllMemoryFree()
 		})
 	}
+}
+
+func TestAcquiresLeaveMemoryForAFullBatchOfRenewals(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const renewal = `{"method": "touch", "request": {"name": "a", "token": "1"}}`
+		n := serveLimited(t, nil)
+		senders["unary"](n).flood(t, floodSize, transport.MethodAcquire).expectRejections(t, sema.ErrNotLeader)
+		batch := startFlood(t, 1, func(ctx context.Context) error {
+			return n.request(ctx, "POST", "/v1/batch", `{"calls": [`+strings.Repeat(renewal+",", 255)+renewal+"]}")
+		})
+		n.elect()
+		batch.expectSuccess(t)
+	})
+}
+
+// Without its undo, an acquire whose caller has left would block the lock for a whole TTL.
+func TestUndoNeedsNoFurtherMemory(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		n := serveLimited(t, nil)
+		var undone atomic.Bool
+		n.elect()
+		n.Intercept(func(ctx context.Context, req any, _ func() error) error {
+			if _, isRelease := req.(wire.ReleaseRequest); isRelease {
+				undone.Store(true)
+				return nil
+			}
+			<-ctx.Done()
+			return &sema.OutcomeUnknownError{Cause: ctx.Err()}
+		})
+		acquire := senders["http"](n).flood(t, 1, transport.MethodAcquire)
+		senders["unary"](n).flood(t, floodSize, transport.MethodTouch).expectRejections(t, sema.ErrOverloaded)
+		n.cfg.Waits.Bound(dispatch.CallBytes) // far less than is in use
+		acquire.cancel()
+		time.Sleep(settleTime)
+		if !undone.Load() {
+			t.Error("the acquire was not undone")
+		}
+	})
 }
 
 // Most of these calls wait for their connection's limit on large responses, and have not reached the dispatcher.
@@ -440,20 +479,16 @@ func TestUnauthenticatedRequestsReserveNoMemory(t *testing.T) {
 	})
 }
 
-// Waiters and watchers share a budget, and take nothing from that of the other calls.
+// Watchers and waiters take nothing from each other's budgets, or from that of the other calls.
 func TestWaitersAndWatchersWithoutLeaderStayWithinMemoryLimit(t *testing.T) {
 	for _, protocol := range []string{"unary", "stream", "process"} {
 		runVirtual(t, protocol, func(t *testing.T) {
 			n := serveLimited(t, nil)
 			send := senders[protocol](n)
+			n.Intercept(nil)
+			startFlood(t, floodSize, n.watch).expectRejections(t, sema.ErrFull)
+			n.loseLeader()
 			send.flood(t, floodSize, transport.MethodWait).expectRejections(t, sema.ErrFull)
-			watch, err := semav1.NewWatcherClient(n.conn).Watch(testContext(t), &semav1.WatchRequest{})
-			if err == nil {
-				_, err = watch.Recv()
-			}
-			if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrFull) {
-				t.Errorf("watch: got %v, want ErrFull", err)
-			}
 			renewal := send.flood(t, 1, transport.MethodTouch)
 			n.elect()
 			renewal.expectSuccess(t)
@@ -476,19 +511,23 @@ func TestHTTPWaitsWithoutLeaderStayWithinMemoryLimit(t *testing.T) {
 	})
 }
 
+// watch watches all names until that fails.
+func (n *testNode) watch(ctx context.Context) error {
+	stream, err := semav1.NewWatcherClient(n.conn).Watch(ctx, &semav1.WatchRequest{})
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	return transport.ErrorFromStatus(err)
+}
+
 func TestWatchReleasesItsMemory(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: transport.NewWaits("n1", dispatch.WatchBytes)})
-		watch := func(ctx context.Context) error {
-			stream, err := semav1.NewWatcherClient(node.conn).Watch(ctx, &semav1.WatchRequest{})
-			for err == nil {
-				_, err = stream.Recv()
-			}
-			return transport.ErrorFromStatus(err)
-		}
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: transport.NewWaits("n1", 4*dispatch.WatchBytes)})
 		for range 2 {
-			watches := startFlood(t, 2, watch)
-			watches.expectRejections(t, sema.ErrFull)
+			watches := startFlood(t, 6, node.watch)
+			if open := watches.expectRejections(t, sema.ErrFull); open != 5 {
+				t.Errorf("%d watches are open, want 5", open)
+			}
 			watches.cancel()
 			time.Sleep(settleTime)
 		}

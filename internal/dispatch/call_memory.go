@@ -10,7 +10,7 @@ import (
 )
 
 // Any call can wait for a leader, for the leader's response or for a commit. This file limits the memory of such calls.
-// Waiters and watchers stay much longer, so they have a budget of their own, of the same size: see wait_memory.go.
+// Waiters and watchers stay much longer, so they have budgets of their own: see wait_memory.go.
 
 // The resident memory that a node needs for each call in progress.
 const (
@@ -37,10 +37,11 @@ type callMemory struct {
 }
 
 // take reserves memory if the total then stays within the given eighths of the limit, and returns the amount to give
-// back. That is at most half of the limit, so that even the smallest node can serve the largest request.
+// back. That is at most a quarter of the limit, so that even on the smallest node the largest batch of renewals fits
+// beside all acquires.
 func (m *callMemory) take(bytes, eighths uint64) (taken uint64, ok bool) {
 	limit := m.limit.Load()
-	bytes = min(bytes, limit/2)
+	bytes = min(bytes, limit/4)
 	for {
 		used := m.used.Load()
 		if used+bytes > limit/8*eighths {
@@ -119,6 +120,10 @@ func (c *Caller) Reserve(ctx context.Context, priority wire.Priority, extraBytes
 	unauthenticated := c.d.cfg.Access != nil && c.Identity() == ""
 	if waits == nil || priority == wire.PriorityImmediate || unauthenticated || isReserved(ctx) {
 		return ctx, func() {}, nil
+	}
+	if priority == wire.PriorityFollowUp {
+		r := &reservation{Context: ctx}
+		return r, func() { r.released.Store(true) }, nil
 	}
 	taken, ok := waits.inProgress.take(c.requestBytes()+extraBytes, budgetEighths[priority])
 	if !ok {

@@ -128,7 +128,7 @@ func (c *Caller) List(ctx context.Context, req wire.ListRequest) (wire.ListResul
 // Watch implements [wire.Watcher]. It reports only the names that the caller may read. It ends when
 // those change, and with [sema.ErrClosed] when the node stops.
 func (c *Caller) Watch(ctx context.Context, req wire.WatchRequest, send func(wire.EncodedChange) error) error {
-	t := target{name: req.Prefix, within: req.Within, immediate: true} // its memory counts as that of a waiter
+	t := target{name: req.Prefix, within: req.Within, immediate: true} // watches have their own budget
 	return c.serveStream(ctx, cmdWatch, t, func(ctx context.Context, r *request) error {
 		if err := r.narrow(&req.Within); err != nil {
 			return err

@@ -13,12 +13,13 @@ import (
 // Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
 // share one Waits. A nil Waits has no limit.
 //
-// The limit applies twice: to waits and watches, and to all other calls in progress.
+// Waits, watches and all other calls in progress have separate budgets, so that one kind cannot displace another.
 type Waits struct {
 	node       string
 	inProgress callMemory // the budget for all calls but waits and watches
+	watches    callMemory
 
-	// The budget for waits and watches.
+	// The budget for waits.
 	mu    sync.Mutex
 	limit uint64 // bytes
 	calls uint64
@@ -72,6 +73,7 @@ func (w *Waits) Bound(limit uint64) {
 	defer w.mu.Unlock()
 	w.limit = limit
 	w.inProgress.limit.Store(limit)
+	w.watches.limit.Store(min(limit, math.MaxInt64) / 4 * 5) // a node with 1 GiB has memory for its maximum number of watches
 }
 
 // Read returns the current and the maximum number of waiting calls. It estimates the maximum from
@@ -131,10 +133,15 @@ func (w *Waits) reserveWatch(req wire.WatchRequest) (release func(), err error) 
 	for _, prefix := range req.Within {
 		bytes += partBytes + 2*uint64(len(prefix))
 	}
-	if err := w.take(0, bytes, 0); err != nil {
-		return nil, err
+	if w == nil {
+		return func() {}, nil
 	}
-	return func() { w.give(0, bytes) }, nil
+	taken, ok := w.watches.take(bytes, 8)
+	if !ok {
+		return nil, &sema.FullError{Of: "memory for watchers on node " + w.node, Used: w.watches.used.Load(), Most: w.watches.limit.Load(),
+			Advice: "reduce the number of watchers, give the node more memory, or use another node"}
+	}
+	return func() { w.watches.give(taken) }, nil
 }
 
 const unlimited = math.MaxUint64
@@ -148,7 +155,7 @@ func (w *Waits) take(calls, bytes, spareEighths uint64) error {
 	defer w.mu.Unlock()
 	if spareEighths != unlimited && w.bytes+bytes > w.limit+w.limit/8*spareEighths {
 		return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.limit,
-			Advice: "reduce the number of waiters and watchers, give the node more memory or, if it is a follower, use another node"}
+			Advice: "reduce the number of waiters, give the node more memory or, if it is a follower, use another node"}
 	}
 	w.calls += calls
 	w.bytes += bytes

@@ -107,7 +107,7 @@ func (op *operation) waitAndRenew(ctx context.Context, req wire.AcquireRequest,
 func (op *operation) undo(ctx context.Context, name string, attempt sema.Attempt) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTime)
 	defer cancel()
-	op.priority = wire.PriorityEssential
+	op.priority = wire.PriorityFollowUp
 	_, err := invoke(ctx, op, op.backend.Release, wire.ReleaseRequest{Name: name, Attempt: attempt})
 	if errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrAttemptFinished) {
 		return nil

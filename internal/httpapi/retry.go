@@ -233,7 +233,7 @@ func (op *operation) wait(ctx context.Context, req wire.AcquireRequest, until ti
 func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
 	op.submitted = true // if the renewal fails, the lock is still held
 	op.budget = nil
-	op.priority = wire.PriorityEssential
+	op.priority = wire.PriorityFollowUp
 	info, err := invoke(ctx, op, op.backend.Touch, wire.TouchRequest{Name: grant.Name, Token: grant.Token})
 	if cutoff := (*sema.CutoffError)(nil); errors.As(err, &cutoff) {
 		err = grantCutOffError{cutoff.Reason}

@@ -10,6 +10,7 @@ const (
 	PriorityOrdinary  Priority = iota // acquires and reads
 	PriorityEssential                 // renewals and releases
 	PriorityOperator                  // status, membership changes and backups
+	PriorityFollowUp                  // an undo or renewal that completes an admitted acquire, and is never rejected
 	PriorityImmediate                 // stale reads, which never wait and are never rejected
 )
 

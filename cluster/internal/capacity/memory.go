@@ -10,12 +10,12 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// The percentages of a node's memory that are available for each purpose. They add up to less than
+// The percentages of a node's memory that are available for each purpose. They add up to well below
 // 100, because a follower briefly holds the state twice while it installs a snapshot, and Go's heap is
 // larger than its live data.
 const (
 	stateShare = 40 // the replicated state
-	waitsShare = 20 // waiters and watchers at this node; other calls in progress get as much again
+	waitsShare = 20 // waiters at this node; see [Memory.WaitsLimit]
 )
 
 // MinMemory is the memory that a node needs even with few locks.
@@ -33,8 +33,8 @@ func (m Memory) total() uint64 { return cmp.Or(m.Configured, m.System()) }
 // StateLimit returns the node's limit for the replicated state, or zero if there is none.
 func (m Memory) StateLimit() uint64 { return m.total() / 100 * stateShare }
 
-// WaitsLimit returns the bytes that waiters and watchers at this node may use. The same limit applies
-// separately to other calls in progress.
+// WaitsLimit returns the bytes that waiters at this node may use. The budgets for watchers and for
+// other calls in progress are derived from it.
 func (m Memory) WaitsLimit() uint64 { return cmp.Or(m.total()/100*waitsShare, math.MaxInt64) }
 
 // startShare is the percentage of its memory that a starting node may fill with the state. Leaders keep
