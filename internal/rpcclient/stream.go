@@ -42,6 +42,7 @@ const (
 type Stream struct {
 	conn     grpc.ClientConnInterface
 	nodeConn *Conn // conn, if it is a *Conn, which monitors the node while calls are pending
+	forwards bool  // its calls are those that a follower forwards
 	life     context.Context
 	end      context.CancelFunc
 	wg       sync.WaitGroup
@@ -57,6 +58,7 @@ func NewStream(conn grpc.ClientConnInterface) *Stream { return newStream(context
 
 func newStream(ctx context.Context, conn grpc.ClientConnInterface) *Stream {
 	s := &Stream{conn: conn, idle: sync.Pool{New: func() any { return &pendingCall{changed: make(chan struct{}, 1)} }}}
+	s.forwards = ctx.Value(forwardedKey{}) != nil
 	s.life, s.end = context.WithCancel(ctx)
 	if s.nodeConn, _ = conn.(*Conn); s.nodeConn != nil {
 		nodeconn.Watch(s.nodeConn.Conn, s.pending)
@@ -91,6 +93,8 @@ type clientStream struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wake   chan struct{} // capacity 1; signals that there is something to send
+
+	callers wakeup.Pacer // only the receiving goroutine uses it
 
 	// sendMu serializes sending. It is locked before the Stream's mu, except by TryLock.
 	sendMu  sync.Mutex

@@ -172,11 +172,19 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 		}
 		woken = cs.assign(answers, draining, woken[:0])
 		// Wake the callers only after assign has released the mutex, which the first would need for its next call.
-		for _, p := range woken {
-			wakeup.Signal(p.changed)
-		}
+		cs.wakeCallers(woken)
 		clear(answers)
 		clear(woken)
+	}
+}
+
+// wakeCallers signals that calls have changed. A follower does that in turns, because the callers share its scheduler with Raft.
+func (cs *clientStream) wakeCallers(calls []*pendingCall) {
+	for _, p := range calls {
+		if cs.stream.forwards {
+			cs.callers.Next()
+		}
+		wakeup.Signal(p.changed)
 	}
 }
 

@@ -56,6 +56,8 @@ type Leader struct {
 
 	waiters   *waiters.Registry
 	deadlocks deadlocks
+
+	callers wakeup.Pacer // only resolveAll uses it
 }
 
 // New begins a term, which lasts until ctx is done. The caller must then call [Leader.Run]. Closing

@@ -296,8 +296,18 @@ func (l *Leader) completeEntry(e *entry, completed chan<- completedEntry) {
 	if stats.enabled && err == nil && len(e.commands) > 0 {
 		stats.countEntry(e, results) // first, because a caller may read the metrics as soon as it has its response
 	}
-	kept := err != nil // Raft may still apply a failed entry, so it cannot be reused
+	if kept := l.resolveAll(e, results, err); !kept {
+		e.release()
+	}
+	l.continueGrants()
+}
+
+// resolveAll delivers the outcome of an entry to its proposals, and reports whether the entry is still in use.
+func (l *Leader) resolveAll(e *entry, results []fsm.Result, err error) (kept bool) {
+	kept = err != nil // Raft may still apply a failed entry, so it cannot be reused
+	l.callers.Reset()
 	for _, p := range e.batch {
+		l.callers.Next()
 		l.countPending(p, -1)
 		if err != nil {
 			p.resolve(nil, err)
@@ -314,10 +324,7 @@ func (l *Leader) completeEntry(e *entry, completed chan<- completedEntry) {
 		p.resolve(results[:n:n], nil)
 		results = results[n:]
 	}
-	if !kept {
-		e.release()
-	}
-	l.continueGrants()
+	return kept
 }
 
 // awaitEntry waits for the results of an entry. It keeps waiting after the term has ended, because the

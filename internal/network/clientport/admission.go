@@ -36,7 +36,8 @@ const (
 //
 // Handshakes therefore run in rounds of a few steps, between which all other runnable goroutines get a turn. They still get
 // all the CPU time that nothing else needs. Those that have started finish first. Of the others, the newest starts first:
-// its client is the least likely to give up or to dial another node, and may be a holder that has to reconnect.
+// its client is the least likely to give up or to dial another node. That order applies only to accepted connections; see
+// [Port.Listen].
 //
 // A step waits only once the client has sent its input, and reserves nothing after it has been admitted. Silent and slow
 // clients, and a slow signer, therefore delay no other handshake.
@@ -111,7 +112,7 @@ func (a *admission) admit(count int) bool {
 		}
 		s := next.Value.(*step)
 		a.waiting[s.stage].Remove(next)
-		if s.abandoned() {
+		if s.stage == starting && s.abandoned() { // a client's response may be an alert that explains why it has left
 			s.result <- io.EOF
 			continue
 		}

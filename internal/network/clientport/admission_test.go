@@ -133,6 +133,9 @@ func TestEndedHandshakesUseNoAdmission(t *testing.T) {
 		close(closed)
 		r.expectWaiting(t, 3, 0)
 		r.expectRound(t, "c", "d", "e: EOF", "f: "+net.ErrClosed.Error())
+
+		r.enqueue("alert", finishing, nil, true)
+		r.expectRound(t, "alert")
 	})
 }
 

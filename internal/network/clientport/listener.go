@@ -2,8 +2,10 @@ package clientport
 
 import (
 	"container/list"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"runtime"
 	"sync"
 	"time"
@@ -109,6 +111,15 @@ type listenedConn struct {
 	toHTTP     *HTTPConn // set from the handshake until gRPC releases the connection
 	closed     chan struct{}
 	closeOnce  sync.Once
+}
+
+// Read implements [net.Conn].
+func (c *listenedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if !errors.Is(err, os.ErrDeadlineExceeded) { // net/http ends a read that way after every request
+		c.listener.port.reads.await()
+	}
+	return n, err
 }
 
 // awaitAdmission blocks until a step of the connection's TLS handshake may run. On an error it closes the connection, because

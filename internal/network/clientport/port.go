@@ -4,6 +4,7 @@
 //
 //   - connections, which each cost memory and a handshake: [Port.Listen]
 //   - TLS handshakes, to a share of the CPU time while the node has other work: [Port.Credentials]
+//   - reads, to a few dozen before other goroutines get a turn: [Port.Listen]
 //   - incomplete messages, to 8 MiB per connection (64 KiB if unauthenticated), which must make
 //     steady progress after 10 s and be complete in 60 s: [Conn]
 //   - stream resets, SETTINGS and PRIORITY frames, to one per two calls on a connection, plus 100
@@ -54,6 +55,7 @@ type Port struct {
 	identities bool
 	log        *ratelimit.Logger
 	admission  *admission
+	reads      *readTurns
 	http       *httpListener // nil if only gRPC is served
 
 	anonymousCalls atomic.Int64 // open calls from unauthenticated clients
@@ -62,7 +64,8 @@ type Port struct {
 
 // New returns a Port. It starts no goroutines.
 func New(cfg Config) *Port {
-	p := &Port{maxConns: cfg.MaxConns, identities: cfg.Identities, log: ratelimit.NewLogger(cfg.Logger), admission: newAdmission()}
+	p := &Port{maxConns: cfg.MaxConns, identities: cfg.Identities, log: ratelimit.NewLogger(cfg.Logger),
+		admission: newAdmission(), reads: newReadTurns()}
 	if cfg.HTTP && cfg.MaxConns > 0 {
 		p.http = &httpListener{conns: make(chan *HTTPConn), closed: make(chan struct{})}
 	}

@@ -1,0 +1,32 @@
+package leader
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/wakeup"
+)
+
+func TestCallersOfALargeEntryAreWokenInTurns(t *testing.T) {
+	l := testLeader(1)
+	for callers, want := range map[int][]int{
+		wakeup.PerTurn:       nil,
+		2*wakeup.PerTurn + 1: {wakeup.PerTurn, 2 * wakeup.PerTurn},
+	} {
+		woken := 0
+		var yieldedAt []int
+		l.callers.Yield = func() { yieldedAt = append(yieldedAt, woken) }
+		e := newEntry()
+		for range callers {
+			p := newProposal(fsm.Command{})
+			p.onResult = func(fsm.Result, error) { woken++ }
+			e.batch = append(e.batch, p)
+		}
+		l.resolveAll(e, nil, sema.ErrClosed)
+		if woken != callers || !slices.Equal(yieldedAt, want) {
+			t.Errorf("woke %d of %d callers and yielded after %v, want after %v", woken, callers, yieldedAt, want)
+		}
+	}
+}
