@@ -109,15 +109,25 @@ type listenedConn struct {
 	pending    *list.Element
 	identified connlimit.Entry
 	toHTTP     *HTTPConn // set from the handshake until gRPC releases the connection
+	leftInTurn int       // bytes; only the reading goroutine uses it
 	closed     chan struct{}
 	closeOnce  sync.Once
 }
 
-// Read implements [net.Conn].
+// Read implements [net.Conn]. It waits for the connection's turn, which lasts until a read has drained the socket, or for
+// bytesPerTurn. A connection that carries the renewals of thousands of locks would starve with one buffer per turn.
 func (c *listenedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if !errors.Is(err, os.ErrDeadlineExceeded) { // net/http ends a read that way after every request
+	if errors.Is(err, os.ErrDeadlineExceeded) { // net/http ends a read that way after every request
+		return n, err
+	}
+	if c.leftInTurn <= 0 {
 		c.listener.port.reads.await()
+		c.leftInTurn = bytesPerTurn
+	}
+	c.leftInTurn -= n
+	if n < len(b) {
+		c.leftInTurn = 0
 	}
 	return n, err
 }

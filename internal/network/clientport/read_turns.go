@@ -3,10 +3,16 @@ package clientport
 import (
 	"runtime"
 	"sync"
+
+	"github.com/semanode/sema/internal/wire"
 )
 
-// readsPerRound is the number of reads from clients after which all other runnable goroutines get a turn.
-const readsPerRound = 32
+const (
+	// readsPerRound is the number of connections that may read before all other runnable goroutines get a turn.
+	readsPerRound = 32
+	// bytesPerTurn is how much one of them may read. It is the size of the largest message.
+	bytesPerTurn = wire.MaxMessageBytes
+)
 
 // readTurns keeps the scheduler's queue short while thousands of connections have data. Raft's goroutines wait in that
 // queue too, at each step of a heartbeat. During a garbage collection, every goroutine that runs must first help with it, so

@@ -64,3 +64,35 @@ func TestReadsOfManyConnectionsTakeTurnsInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestOneTurnDrainsAConnectionUpToALimit(t *testing.T) {
+	const buffer = 4096
+	for name, test := range map[string]struct {
+		writes []int
+		turns  int
+	}{
+		"small messages":    {[]int{100, 100, 100}, 3},
+		"one large message": {[]int{100*buffer + 1, 100}, 2},
+		"endless data":      {[]int{3 * bytesPerTurn}, 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			port := New(Config{MaxConns: 1})
+			client, far := net.Pipe()
+			defer client.Close()
+			server := &listenedConn{Conn: far, listener: &listener{port: port}}
+			for _, size := range test.writes {
+				go func() { _, _ = client.Write(make([]byte, size)) }()
+				for left := size; left > 0; {
+					n, err := server.Read(make([]byte, buffer))
+					if err != nil {
+						t.Fatal(err)
+					}
+					left -= n
+				}
+			}
+			if turns := readsPerRound - port.reads.left; turns != test.turns {
+				t.Errorf("%s: took %d turns, want %d", name, turns, test.turns)
+			}
+		})
+	}
+}
