@@ -22,8 +22,8 @@ func NewCalls() *Calls { return dispatch.NewCalls() }
 type CallsOf = dispatch.CallsOf
 
 // Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
-// share one Waits. A nil Waits has no limit. The limit applies twice: to waits and watches, and to
-// all other calls in progress. Its methods are:
+// share one Waits. A nil Waits has no limit. Waits and other calls in progress may each use the limit, and
+// watches a quarter more. Its methods are:
 //
 //   - Bound(most uint64): changes the limit. Calls that are already waiting are not affected.
 //   - Read() (now, most uint64): the current and the estimated maximum number of waiting calls.

@@ -382,10 +382,13 @@ func TestUndoNeedsNoFurtherMemory(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n := serveLimited(t, nil)
 		var undone atomic.Bool
+		var reservedForUndo atomic.Uint64
 		n.elect()
 		n.Intercept(func(ctx context.Context, req any, _ func() error) error {
 			if _, isRelease := req.(wire.ReleaseRequest); isRelease {
 				undone.Store(true)
+				bytes, _ := n.cfg.Waits.CallMemory()
+				reservedForUndo.Store(bytes)
 				return nil
 			}
 			<-ctx.Done()
@@ -394,10 +397,12 @@ func TestUndoNeedsNoFurtherMemory(t *testing.T) {
 		acquire := senders["http"](n).flood(t, 1, transport.MethodAcquire)
 		senders["unary"](n).flood(t, floodSize, transport.MethodTouch).expectRejections(t, sema.ErrOverloaded)
 		n.cfg.Waits.Bound(dispatch.CallBytes) // far less than is in use
+		before, _ := n.cfg.Waits.CallMemory()
 		acquire.cancel()
 		time.Sleep(settleTime)
-		if !undone.Load() {
-			t.Error("the acquire was not undone")
+		if !undone.Load() || reservedForUndo.Load() != before {
+			t.Errorf("undone: %v, with %d bytes reserved; want an undo in place of the acquire, with %d",
+				undone.Load(), reservedForUndo.Load(), before)
 		}
 	})
 }

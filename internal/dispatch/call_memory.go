@@ -38,7 +38,7 @@ type callMemory struct {
 
 // take reserves memory if the total then stays within the given eighths of the limit, and returns the amount to give
 // back. That is at most a quarter of the limit, so that even on the smallest node the largest batch of renewals fits
-// beside all acquires.
+// into what acquires with a goroutine leave free.
 func (m *callMemory) take(bytes, eighths uint64) (taken uint64, ok bool) {
 	limit := m.limit.Load()
 	bytes = min(bytes, limit/4)
@@ -121,12 +121,12 @@ func (c *Caller) Reserve(ctx context.Context, priority wire.Priority, extraBytes
 	if waits == nil || priority == wire.PriorityImmediate || unauthenticated || isReserved(ctx) {
 		return ctx, func() {}, nil
 	}
-	if priority == wire.PriorityFollowUp {
-		r := &reservation{Context: ctx}
-		return r, func() { r.released.Store(true) }, nil
-	}
-	taken, ok := waits.inProgress.take(c.requestBytes()+extraBytes, budgetEighths[priority])
-	if !ok {
+	var taken uint64
+	var ok bool
+	if priority == wire.PriorityFollowUp { // new requests are rejected in its place
+		taken = ExclusiveCallBytes
+		waits.inProgress.used.Add(taken)
+	} else if taken, ok = waits.inProgress.take(c.requestBytes()+extraBytes, budgetEighths[priority]); !ok {
 		return nil, nil, c.d.noMemory()
 	}
 	r := &reservation{Context: ctx}

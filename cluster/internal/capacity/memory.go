@@ -10,8 +10,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// The percentages of a node's memory that are available for each purpose. They add up to well below
-// 100, because a follower briefly holds the state twice while it installs a snapshot, and Go's heap is
+// The percentages of a node's memory that are available for each purpose. They leave much of it
+// free, because a follower briefly holds the state twice while it installs a snapshot, and Go's heap is
 // larger than its live data.
 const (
 	stateShare = 40 // the replicated state
