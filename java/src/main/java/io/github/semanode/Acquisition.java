@@ -1,0 +1,220 @@
+package io.github.semanode;
+
+import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.proto.Info;
+import io.github.semanode.internal.proto.Status;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One acquire, from the caller's request until the caller has a {@link Hold} or an error. It is the only owner of its
+ * attempts and grants, and undoes each one that may exist in the cluster but does not reach the caller.
+ */
+final class Acquisition {
+    /** Receives the result on the loop's thread, so it must neither block nor run code of the program. */
+    interface Receiver {
+        void granted(Hold hold);
+
+        void failed(SemaException error);
+    }
+
+    /** An acquire fails if this many of its grants expire before the client can use them. */
+    private static final int MAX_EXPIRED_GRANTS = 3;
+
+    private final Session session;
+    private final LockOptions options;
+    private final boolean waits;
+    private final Receiver receiver;
+    private final Alarm limit;
+    private final long waitUntil;
+    /** When the acquire fails if the cluster has not responded. Even the shortest wait gets one response. */
+    private long respondBy;
+
+    // At most one of these is set, and neither once the acquisition has ended.
+    private @Nullable AcquireCall attempt;
+    private @Nullable Renewer unconfirmed;
+
+    private int expiredGrants;
+
+    /** Creates an acquisition that waits for at most {@code wait}, which may be 0 or {@link Timeouts#NEVER}. */
+    Acquisition(Session session, LockOptions options, long wait, Receiver receiver) {
+        this.session = session;
+        this.options = options;
+        this.waits = wait > 0;
+        this.receiver = receiver;
+        this.limit = new Alarm(session.loop());
+        long now = session.loop().now();
+        this.waitUntil = Timeouts.deadline(now, wait);
+        this.respondBy = Math.max(waitUntil, now + Timeouts.RESPONSE);
+    }
+
+    /** Starts the acquisition. Like {@link #cancel}, it may be called on any thread. */
+    void start() {
+        if (!session.loop().submit(this::begin)) {
+            receiver.failed(clientClosed());
+        }
+    }
+
+    /** Leaves the queue. The receiver may still get a hold, which it must undo. */
+    void cancel() {
+        session.loop().submit(() -> end(outcome -> {}));
+    }
+
+    void failBecauseClientCloses() {
+        fail(clientClosed());
+    }
+
+    /** Returns the latest time at which an attempt is given up. */
+    long deadline() {
+        return respondBy;
+    }
+
+    boolean isWaitOver(long now) {
+        return now >= waitUntil;
+    }
+
+    void queued() {
+        limit.set(waitUntil, this::giveUp);
+    }
+
+    void granted(AcquireCall call, Info grant) {
+        attempt = null;
+        call.key().close();
+        long now = session.loop().now();
+        boolean recent = now - call.firstSentAt() <= Timeouts.renewalInterval(options.usableTtl());
+        Renewer renewer = new Renewer(session, options, grant, call.key(), recent ? call.firstSentAt() : now);
+        unconfirmed = renewer;
+        if (recent) {
+            renewer.start();
+            deliver(renewer);
+            return;
+        }
+        // The cluster may have made the grant at any time since the first try, so only a renewal can start its lease.
+        respondBy = Math.max(respondBy, now + Timeouts.RESPONSE);
+        limit.set(respondBy, this::giveUp);
+        renewer.startWithRenewal(() -> deliver(renewer));
+    }
+
+    void refused(Info info) {
+        if (info.getStatus() == Status.OWNED_BY_SOMEONE_ELSE) {
+            fail(held(info));
+        } else {
+            newAttempt(); // the lock had expired, and is free now
+        }
+    }
+
+    void attemptFailed(AcquireCall call, Failure failure) {
+        if (failure.code() == ErrorCode.ATTEMPT_FINISHED) {
+            grantExpired();
+        } else if (call.key().mayBeCopied()) {
+            newAttempt();
+        } else {
+            fail(failure.toException(options.name()));
+        }
+    }
+
+    private void begin() {
+        if (session.add(this)) {
+            newAttempt();
+        } else {
+            receiver.failed(clientClosed());
+        }
+    }
+
+    private void newAttempt() {
+        discard(outcome -> {});
+        limit.set(respondBy, this::giveUp);
+        attempt = new AcquireCall(this, session, options, waits);
+        attempt.start();
+    }
+
+    private void deliver(Renewer renewer) {
+        LockLostException loss = renewer.lease().lossException();
+        if (loss instanceof LockRevokedException) {
+            fail(loss);
+        } else if (loss != null) {
+            grantExpired();
+        } else {
+            unconfirmed = null;
+            session.add(renewer);
+            end(outcome -> {});
+            receiver.granted(new Hold(session, options, renewer));
+        }
+    }
+
+    private void grantExpired() {
+        expiredGrants++;
+        if (expiredGrants < MAX_EXPIRED_GRANTS) {
+            newAttempt();
+        } else {
+            fail(unavailable("its grants expire before their responses arrive: use a longer TTL"));
+        }
+    }
+
+    /** Ends a wait whose time is over. The result waits for the undo, so that the caller leaves no waiter behind. */
+    private void giveUp() {
+        Info holder = attempt == null ? null : attempt.holder();
+        String causes = attempt == null ? "its renewal got no response" : attempt.describeFailures();
+        end(undo -> {
+            if (undo == Release.Outcome.UNCONFIRMED) {
+                String message = describe("no node responded, so it may stay held until it expires: " + causes);
+                receiver.failed(new OutcomeUnknownException(message, options.name()));
+            } else if (holder != null) {
+                receiver.failed(held(holder));
+            } else {
+                receiver.failed(unavailable("no node completed the request in time: " + causes));
+            }
+        });
+    }
+
+    private void fail(SemaException error) {
+        end(outcome -> {});
+        receiver.failed(error);
+    }
+
+    private void end(Consumer<Release.Outcome> afterUndo) {
+        limit.cancel();
+        discard(afterUndo);
+        session.remove(this);
+    }
+
+    /** Ends the current attempt or grant, and undoes it if it may exist in the cluster. */
+    private void discard(Consumer<Release.Outcome> afterUndo) {
+        AcquireCall call = attempt;
+        Renewer renewer = unconfirmed;
+        attempt = null;
+        unconfirmed = null;
+        if (renewer != null) {
+            renewer.undo(afterUndo);
+        } else if (call != null) {
+            discard(call, afterUndo);
+        }
+    }
+
+    private void discard(AcquireCall call, Consumer<Release.Outcome> afterUndo) {
+        call.abandon();
+        if (call.mayHaveApplied() && !call.key().mayBeCopied()) {
+            Release.undo(session, options, call.key(), afterUndo);
+        } else {
+            call.key().close();
+            afterUndo.accept(Release.Outcome.DONE);
+        }
+    }
+
+    private LockHeldException held(Info holder) {
+        String name = holder.getName().isEmpty() ? options.name() : holder.getName();
+        return new LockHeldException(name, holder.getOwner(), holder.getWaiting());
+    }
+
+    private UnavailableException unavailable(String reason) {
+        return new UnavailableException(describe(reason), options.name());
+    }
+
+    private ClientClosedException clientClosed() {
+        return new ClientClosedException(describe("the client was closed"), options.name());
+    }
+
+    private String describe(String reason) {
+        return "cannot acquire lock " + Text.quote(options.name()) + ": " + reason;
+    }
+}

@@ -1,0 +1,116 @@
+package io.github.semanode;
+
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One {@link NamedLock#callAsync}. The program can complete the future at any time, for example with a timeout, so the
+ * hold never passes through it.
+ */
+@SuppressWarnings("FutureReturnValueIgnored") // the actions of whenComplete do not throw
+final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receiver {
+    private final Threads threads;
+    private final NamedLock.AsyncBlock<T> block;
+    private final Executor executor;
+    private final CompletableFuture<T> result = new CompletableFuture<>();
+    /** Set by whichever comes first: the start of the block, or the undo of its grant. */
+    private final AtomicBoolean claimed = new AtomicBoolean();
+
+    private AsyncCall(Threads threads, NamedLock.AsyncBlock<T> block, Executor executor) {
+        this.threads = threads;
+        this.block = block;
+        this.executor = executor;
+    }
+
+    static <T extends @Nullable Object> CompletableFuture<T> start(
+            Session session, LockOptions options, NamedLock.AsyncBlock<T> block, Executor executor) {
+        AsyncCall<T> call = new AsyncCall<>(session.threads(), block, executor);
+        Acquisition acquisition = new Acquisition(session, options, options.waitLimit(), call);
+        acquisition.start();
+        call.result.whenComplete((value, error) -> acquisition.cancel());
+        return call.result;
+    }
+
+    @Override
+    public void granted(Hold hold) {
+        threads.callBack(() -> submit(hold));
+    }
+
+    @Override
+    public void failed(SemaException error) {
+        threads.callBack(() -> result.completeExceptionally(error));
+    }
+
+    private void submit(Hold hold) {
+        hold.onLost(loss -> failUnlessStarted(hold, loss));
+        result.whenComplete((value, error) -> {
+            undoUnlessStarted(hold);
+            hold.cancelWork();
+        });
+        try {
+            executor.execute(() -> run(hold));
+        } catch (RuntimeException | Error rejected) {
+            failUnlessStarted(hold, rejected);
+        }
+    }
+
+    private void run(Hold hold) {
+        LockLostException loss = hold.stopException();
+        if (loss != null) {
+            failUnlessStarted(hold, loss);
+        }
+        if (!claimed.compareAndSet(false, true)) {
+            return;
+        }
+        try {
+            CompletionStage<T> stage = Objects.requireNonNull(block.call(hold), "the block returned no stage");
+            stage.whenComplete((value, error) -> release(hold, value, error));
+        } catch (Exception | Error e) {
+            release(hold, null, e);
+        }
+    }
+
+    private void release(Hold hold, @Nullable T value, @Nullable Throwable error) {
+        hold.release(loss -> threads.callBack(() -> complete(value, error, loss)));
+    }
+
+    /** Like try-with-resources, this reports the block's own exception first. */
+    @SuppressWarnings("NullAway") // the value is null only if the stage's was
+    private void complete(@Nullable T value, @Nullable Throwable error, @Nullable LockLostException loss) {
+        if (error != null) {
+            Throwable cause = unwrap(error);
+            if (loss != null) {
+                cause.addSuppressed(loss);
+            }
+            result.completeExceptionally(cause);
+        } else if (loss != null) {
+            result.completeExceptionally(loss);
+        } else {
+            result.complete(value);
+        }
+    }
+
+    private void failUnlessStarted(Hold hold, Throwable error) {
+        if (undoUnlessStarted(hold)) {
+            result.completeExceptionally(error);
+        }
+    }
+
+    private boolean undoUnlessStarted(Hold hold) {
+        boolean unused = claimed.compareAndSet(false, true);
+        if (unused) {
+            hold.undo();
+        }
+        return unused;
+    }
+
+    private static Throwable unwrap(Throwable error) {
+        Throwable cause = error.getCause();
+        return error instanceof CompletionException && cause != null ? cause : error;
+    }
+}

@@ -1,0 +1,10 @@
+package io.github.semanode;
+
+/** The client was closed before the lock was granted. */
+public final class ClientClosedException extends SemaException {
+    private static final long serialVersionUID = 1;
+
+    ClientClosedException(String message, String lockName) {
+        super(message, lockName);
+    }
+}

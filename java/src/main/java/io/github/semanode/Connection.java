@@ -1,0 +1,179 @@
+package io.github.semanode;
+
+import java.io.IOException;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One TCP connection to one address of a node. It is never repaired: after a failure, its node makes a new one, which
+ * resolves the host name and reads the credentials again.
+ *
+ * <p>Renewals have a stream of their own. A node stops reading a stream after it has denied a call, and when too many
+ * acquires are pending on it.
+ */
+final class Connection {
+    private final Cluster cluster;
+    private final Node node;
+    private final CallStream calls;
+    private final CallStream renewals;
+    private final Alarm alarm;
+
+    private Dialer.@Nullable Link link;
+    private boolean established;
+    /** A try has timed out, and nothing has arrived since. */
+    private boolean silent;
+    /** A try has failed or timed out, and none has succeeded since. */
+    private boolean failing;
+    /** The connection gets no new tries, and is closed after its last one. */
+    private boolean retired;
+
+    private boolean closed;
+
+    /** Creates a connection that accepts tries at once, and dials at the given time. */
+    Connection(Cluster cluster, Node node, int addressIndex, long dialAt) {
+        this.cluster = cluster;
+        this.node = node;
+        this.calls = new CallStream(this, cluster.loop());
+        this.renewals = new CallStream(this, cluster.loop());
+        this.alarm = new Alarm(cluster.loop());
+        alarm.set(dialAt, () -> dial(addressIndex));
+    }
+
+    Node node() {
+        return node;
+    }
+
+    CallStream stream(boolean forRenewal) {
+        if (!forRenewal) {
+            return calls;
+        }
+        if (established && !renewals.isOpen()) {
+            open(renewals);
+        }
+        return renewals;
+    }
+
+    boolean isEstablished() {
+        return established;
+    }
+
+    boolean isRetired() {
+        return retired;
+    }
+
+    /** Reports whether a new try should use this connection rather than a new one to the same endpoint. */
+    boolean isUsable() {
+        boolean balancerMayDoBetter = failing && cluster.size() == 1;
+        return !retired && !silent && !balancerMayDoBetter;
+    }
+
+    boolean hasAddress(String hostAndPort) {
+        return link != null && link.address().equals(hostAndPort);
+    }
+
+    void retireUnlessItUses(Credentials.Snapshot credentials) {
+        if (link != null && link.credentials() != credentials) {
+            retire();
+        }
+    }
+
+    void established() {
+        if (established || closed) {
+            return;
+        }
+        established = true;
+        silent = false;
+        alarm.cancel();
+        if (!renewals.isIdle()) {
+            open(renewals);
+        }
+    }
+
+    void heard() {
+        silent = false;
+        cluster.firstResponse().received();
+    }
+
+    void succeeded() {
+        failing = false;
+    }
+
+    void failed(boolean isSilent) {
+        failing = true;
+        silent |= isSilent;
+    }
+
+    void streamEnded(Failure failure, boolean hadResponded) {
+        if (closed) {
+            return;
+        }
+        if (!hadResponded) {
+            cluster.unreachable(node, failure);
+        }
+        if (established) {
+            retire();
+        } else {
+            close(failure);
+        }
+    }
+
+    void retire() {
+        retired = true;
+        closeIfUnused();
+    }
+
+    void closeIfUnused() {
+        if (retired && calls.isIdle() && renewals.isIdle()) {
+            close(Failure.transport("the connection was closed"));
+        }
+    }
+
+    /** Closes the connection, and fails its open tries. */
+    void close(Failure failure) {
+        if (closed) {
+            return;
+        }
+        closed = true;
+        retired = true;
+        alarm.cancel();
+        node.remove(this);
+        calls.fail(failure);
+        renewals.fail(failure);
+        if (link != null) {
+            link.channel().shutdownNow();
+        }
+    }
+
+    private void dial(int addressIndex) {
+        Loop loop = cluster.loop();
+        alarm.set(loop.now() + Timeouts.OPEN_TRY, () -> dialFailed(Cluster.NO_RESPONSE));
+        cluster.threads().connectors().execute(() -> {
+            try {
+                Dialer.Link prepared = cluster.dialer().prepare(node.endpoint(), addressIndex);
+                if (!loop.submit(() -> connect(prepared))) {
+                    prepared.channel().shutdownNow();
+                }
+            } catch (IOException | RuntimeException | LinkageError e) {
+                loop.submit(() -> dialFailed(ConnectionErrors.describe(e)));
+            }
+        });
+    }
+
+    private void connect(Dialer.Link prepared) {
+        if (closed) {
+            prepared.channel().shutdownNow();
+            return;
+        }
+        link = prepared;
+        open(calls);
+    }
+
+    private void open(CallStream stream) {
+        if (link != null) {
+            stream.open(link.channel(), link.headers());
+        }
+    }
+
+    private void dialFailed(String cause) {
+        streamEnded(Failure.transport(cause), false);
+    }
+}

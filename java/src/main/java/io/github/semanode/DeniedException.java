@@ -1,0 +1,10 @@
+package io.github.semanode;
+
+/** The client lacks a permission. */
+public final class DeniedException extends SemaException {
+    private static final long serialVersionUID = 1;
+
+    DeniedException(String message, String lockName) {
+        super(message, lockName);
+    }
+}

@@ -1,0 +1,177 @@
+package io.github.semanode;
+
+import static io.github.semanode.Timeouts.SECOND;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
+import java.util.concurrent.CountDownLatch;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One candidate's part in a leader election; see {@link NamedLock#campaign}. Leadership is the lease of a lock and has
+ * no state of its own, so a leader is notified before the next one is elected.
+ *
+ * <p>The campaign continues through outages and exceptions of its task, which are logged. It ends when it or its client
+ * is closed, or at an error that no retry can fix, such as a missing permission.
+ */
+public final class Election implements AutoCloseable {
+    /** The least time between two requests, in case the task returns or the request fails at once. */
+    private static final long MIN_INTERVAL = SECOND;
+
+    private final Sema sema;
+    private final NamedLock lock;
+    private final NamedLock.Block<?, ?> task;
+    private final Thread thread;
+    private final CountDownLatch ended = new CountDownLatch(1);
+
+    // Guarded by this.
+    private @Nullable Hold term;
+    private boolean closed;
+
+    private boolean wasElected;
+    /** Written before the latch opens. */
+    private @Nullable RuntimeException failure;
+
+    private Election(Sema sema, NamedLock lock, NamedLock.Block<?, ?> task) {
+        this.sema = sema;
+        this.lock = lock;
+        this.task = task;
+        this.thread = sema.session().threads().newThread("sema-election", this::run);
+    }
+
+    static Election start(Sema sema, NamedLock lock, NamedLock.Block<?, ?> task) {
+        Election election = new Election(sema, lock, task);
+        sema.elections().add(election);
+        election.thread.start();
+        return election;
+    }
+
+    /** Reports whether this candidate holds the lock now. */
+    public synchronized boolean isLeader() {
+        return term != null && term.isHeld();
+    }
+
+    /**
+     * Waits until the campaign has ended. Its thread is a daemon, so call this if the program has nothing else to do.
+     *
+     * @throws SemaException if an error ended the campaign
+     */
+    public void await() throws InterruptedException {
+        ended.await();
+        if (failure != null) {
+            throw failure;
+        }
+    }
+
+    /**
+     * Leaves the election. A leader's task is interrupted, and its lock is released when the task has returned. This
+     * method waits up to 20 s for that, unless the calling thread is interrupted or is that of the task.
+     */
+    @Override
+    public void close() {
+        stop();
+        if (Thread.currentThread() == thread) {
+            return;
+        }
+        try {
+            if (!ended.await(Timeouts.SHUTDOWN, NANOSECONDS)) {
+                Log.warn(describe("the leader's task ignores its interrupt, and keeps the lock until it returns"));
+            }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    synchronized void stop() {
+        closed = true;
+        if (term != null) {
+            term.cancelWork();
+        } else {
+            thread.interrupt();
+        }
+    }
+
+    private void run() {
+        try {
+            while (!isClosed()) {
+                campaignOnce();
+            }
+        } catch (ClientClosedException expected) {
+            // Closing the client ends the campaign.
+        } catch (RuntimeException | Error e) {
+            failure = e instanceof SemaException known ? known : new SemaException(describe(e.toString()), e);
+            Log.error(describe("the campaign has ended"), e);
+        } finally {
+            sema.elections().remove(this);
+            ended.countDown();
+        }
+    }
+
+    private void campaignOnce() {
+        long start = System.nanoTime();
+        try {
+            Hold hold = acquire();
+            if (hold != null) {
+                lead(hold);
+            }
+            if (!isClosed()) {
+                NANOSECONDS.sleep(MIN_INTERVAL - (System.nanoTime() - start));
+            }
+        } catch (InterruptedException stopped) {
+            // The caller checks whether the election was closed.
+        }
+    }
+
+    /** Returns null after an error that a retry may fix. */
+    private @Nullable Hold acquire() throws InterruptedException {
+        try {
+            return lock.acquire();
+        } catch (ClientClosedException | InvalidRequestException | DeniedException e) {
+            throw e;
+        } catch (SemaException e) {
+            boolean credentialsNeverWorked = e instanceof UnauthenticatedException && !wasElected;
+            if (credentialsNeverWorked) {
+                throw e;
+            }
+            Log.warn(describe("retrying: " + e.getMessage()));
+            return null;
+        }
+    }
+
+    private void lead(Hold hold) {
+        if (!beginTerm(hold)) {
+            hold.undo();
+            return;
+        }
+        wasElected = true;
+        try {
+            RunningBlock.run(hold, task);
+        } catch (LockLostException e) {
+            if (!isClosed()) {
+                Log.warn(describe("the term has ended: " + e.getMessage()));
+            }
+        } catch (Exception e) {
+            Log.warn(describe("the leader's task has failed"), e);
+        } finally {
+            endTerm();
+        }
+    }
+
+    private synchronized boolean beginTerm(Hold hold) {
+        if (!closed) {
+            term = hold;
+        }
+        return !closed;
+    }
+
+    private synchronized void endTerm() {
+        term = null;
+    }
+
+    private synchronized boolean isClosed() {
+        return closed;
+    }
+
+    private String describe(String event) {
+        return "election " + Text.quote(lock.name()) + ": " + event;
+    }
+}

@@ -1,0 +1,121 @@
+package io.github.semanode;
+
+import com.google.protobuf.Any;
+import com.google.protobuf.ByteString;
+import com.google.protobuf.InvalidProtocolBufferException;
+import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.proto.ErrorDetail;
+import io.github.semanode.internal.proto.Limit;
+import io.grpc.Metadata;
+import io.grpc.Status;
+import java.time.Duration;
+import java.util.EnumSet;
+import java.util.Set;
+
+/**
+ * Why a try has failed.
+ *
+ * @param detail the node's error, or the default instance if the source is not a node
+ */
+record Failure(Source source, String message, ErrorDetail detail) {
+    enum Source {
+        /** A node rejected the call. */
+        NODE,
+        /** The connection failed, or the response was unusable. */
+        TRANSPORT,
+        /** One side of a TLS handshake rejected the other's certificate. */
+        CERTIFICATE,
+        /** Something other than a node rejected the call, possibly after it had forwarded it. */
+        INTERMEDIARY,
+    }
+
+    private static final Metadata.Key<byte[]> STATUS_DETAILS =
+            Metadata.Key.of("grpc-status-details-bin", Metadata.BINARY_BYTE_MARSHALLER);
+
+    private static final Set<Status.Code> REFUSALS = EnumSet.of(
+            Status.Code.INVALID_ARGUMENT,
+            Status.Code.NOT_FOUND,
+            Status.Code.ALREADY_EXISTS,
+            Status.Code.PERMISSION_DENIED,
+            Status.Code.RESOURCE_EXHAUSTED,
+            Status.Code.FAILED_PRECONDITION,
+            Status.Code.OUT_OF_RANGE,
+            Status.Code.UNIMPLEMENTED,
+            Status.Code.UNAUTHENTICATED);
+
+    static Failure of(Source source, String message) {
+        return new Failure(source, message, ErrorDetail.getDefaultInstance());
+    }
+
+    static Failure transport(String message) {
+        return of(Source.TRANSPORT, message);
+    }
+
+    /** Decodes the error of one call, which is a google.rpc.Status. */
+    static Failure decode(ByteString encoded) {
+        try {
+            com.google.rpc.Status status = com.google.rpc.Status.parseFrom(encoded);
+            for (Any detail : status.getDetailsList()) {
+                if (detail.getTypeUrl().endsWith("/sema.v1.ErrorDetail")) {
+                    return new Failure(Source.NODE, status.getMessage(), ErrorDetail.parseFrom(detail.getValue()));
+                }
+            }
+            return withoutDetail(Status.fromCodeValue(status.getCode()).getCode(), status.getMessage());
+        } catch (InvalidProtocolBufferException e) {
+            return transport("invalid error response: " + e.getMessage());
+        }
+    }
+
+    /** Returns the failure of all calls on a stream that ended before its first response. */
+    static Failure ofRejectedStream(Status status, Metadata trailers, Endpoint endpoint) {
+        byte[] details = trailers.get(STATUS_DETAILS);
+        Failure reported = details == null ? null : decode(ByteString.copyFrom(details));
+        if (reported != null && reported.rejectsCredentials()) {
+            return reported;
+        }
+        String cause = ConnectionErrors.describe(status, endpoint);
+        if (ConnectionErrors.concernsCertificate(status)) {
+            return of(Source.CERTIFICATE, cause);
+        }
+        return withoutDetail(status.getCode(), cause);
+    }
+
+    private static Failure withoutDetail(Status.Code code, String message) {
+        if (REFUSALS.contains(code)) {
+            return of(Source.INTERMEDIARY, message + ": check any proxy between the client and the nodes");
+        }
+        return transport(message);
+    }
+
+    ErrorCode code() {
+        return detail.getCode();
+    }
+
+    boolean rejectsCredentials() {
+        return code() == ErrorCode.UNAUTHENTICATED || code() == ErrorCode.DENIED;
+    }
+
+    /** Reports whether a call that was sent may have taken effect. */
+    boolean leavesOutcomeUnknown() {
+        return switch (code()) {
+            case ERROR_CODE_UNSPECIFIED, OUTCOME_UNKNOWN, UNRECOGNIZED -> true;
+            default -> false;
+        };
+    }
+
+    SemaException toException(String lockName) {
+        String text = "lock " + Text.quote(lockName) + ": " + message;
+        return switch (code()) {
+            case INVALID -> new InvalidRequestException(text, lockName);
+            case DENIED -> new DeniedException(text, lockName);
+            case UNAUTHENTICATED -> new UnauthenticatedException(text, lockName);
+            case UPGRADING -> new UpgradingException(text, lockName);
+            case LIMIT -> new LimitReachedException(text, lockName, retryAfter(detail.getLimit()));
+            default -> new UnavailableException(text, lockName);
+        };
+    }
+
+    private static Duration retryAfter(Limit limit) {
+        return Duration.ofNanos(Durations.fromProto(limit.getRetryAfter()));
+    }
+}

@@ -1,0 +1,191 @@
+package io.github.semanode;
+
+import io.github.semanode.internal.proto.Sharing;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One grant of a lock. The client renews it until {@link #close} is called or the lock is lost.
+ *
+ * <p>A hold belongs to no thread, so any thread may check or close it.
+ */
+public final class Hold implements AutoCloseable {
+    /**
+     * One name of a lock.
+     *
+     * @param name the name
+     * @param slots the slot numbers of that name; see {@link Hold#slots}
+     * @param fence the fence of that name; see {@link Hold#fence}
+     */
+    public record Part(String name, List<Integer> slots, String fence) {}
+
+    private final Session session;
+    private final LockOptions options;
+    private final Renewer renewer;
+    private final Lease lease;
+
+    Hold(Session session, LockOptions options, Renewer renewer) {
+        this.session = session;
+        this.options = options;
+        this.renewer = renewer;
+        this.lease = renewer.lease();
+    }
+
+    /** Returns the lock's name, or the first name of a multi-lock. */
+    public String name() {
+        return options.name();
+    }
+
+    /**
+     * Returns the fencing token, which is higher than that of every earlier grant in the cluster. Have the resource
+     * check it before you read or write, so that it can reject a holder that was paused.
+     */
+    public long token() {
+        return renewer.grant().getToken();
+    }
+
+    /** Returns the value to check instead of the token if the lock can have several holders, such as "42,31,17". */
+    public String fence() {
+        return part(0).fence();
+    }
+
+    /** Returns the lowest numbers that no other holder had, one for each permit taken. A shared lock has none. */
+    public List<Integer> slots() {
+        return part(0).slots();
+    }
+
+    /** Returns all names of the lock with their slots and fences, in the order of the request. */
+    public List<Part> parts() {
+        List<Part> parts = new ArrayList<>();
+        for (int i = 0; i < options.claims().size(); i++) {
+            parts.add(part(i));
+        }
+        return List.copyOf(parts);
+    }
+
+    /** Reports whether {@link #check} would succeed. */
+    public boolean isHeld() {
+        return lease.isHeld();
+    }
+
+    /**
+     * Throws unless the work may continue. It sends no request, but reads the clock, so it is accurate even directly
+     * after a pause of the process.
+     *
+     * @throws LockLostException if the lock was lost, was revoked or has reached its maximum hold time, or if the
+     *     client is closing
+     * @throws NotHeldException if the hold was closed
+     */
+    public void check() {
+        lease.check();
+    }
+
+    /**
+     * Calls the listener when {@link #check} begins to throw a LockLostException, or at once if it does already. The
+     * listener runs on a thread of its own, and may block. It is not called if the hold is closed first.
+     */
+    public void onLost(Consumer<? super LockLostException> listener) {
+        lease.onStop(Objects.requireNonNull(listener, "listener"));
+    }
+
+    /**
+     * Releases the lock. It waits up to 5 s for the cluster, and the release then continues in the background. After an
+     * expired lease, it does not wait. An interrupt has no effect on it, and further calls do nothing.
+     *
+     * @throws LockLostException if the lock was lost, was revoked or reached its maximum hold time before this call
+     */
+    @Override
+    public void close() {
+        Handoff handoff = new Handoff();
+        release(handoff::complete);
+        handoff.awaitUninterruptibly();
+        handoff.throwIfFailed();
+    }
+
+    @Override
+    public String toString() {
+        return "Hold[" + name() + ", token " + token() + "]";
+    }
+
+    LockOptions options() {
+        return options;
+    }
+
+    boolean belongsTo(Session other) {
+        return session == other;
+    }
+
+    /** Returns what {@link #check} would throw before the release. */
+    @Nullable
+    LockLostException stopException() {
+        return lease.stopException();
+    }
+
+    /** Notifies the work that it should stop. The lock is still renewed until it is released. */
+    void cancelWork() {
+        lease.requestStop(Loss.CANCELED);
+    }
+
+    /** Like {@link #close}, but does not wait. The listener gets the loss or null, and may run on the loop. */
+    void release(Consumer<@Nullable LockLostException> listener) {
+        if (!lease.release()) {
+            listener.accept(null);
+            return;
+        }
+        LockLostException loss = lease.lossException();
+        if (lease.hasEnded()) {
+            session.loop().submit(() -> renewer.release(outcome -> {}));
+            listener.accept(loss);
+            return;
+        }
+        Consumer<Release.Outcome> report = outcome -> {
+            boolean unnoticedLoss = loss == null && outcome == Release.Outcome.NOT_HELD;
+            listener.accept(unnoticedLoss ? Loss.GONE.toException(name(), "") : loss);
+        };
+        if (!session.loop().submit(() -> renewer.release(report))) {
+            listener.accept(loss);
+        }
+    }
+
+    /** Frees a lock under which no work has begun, regardless of its minimum hold time. It does not wait. */
+    void undo() {
+        if (lease.release()) {
+            session.loop().submit(() -> renewer.undo(outcome -> {}));
+        }
+    }
+
+    /** Returns this hold, or undoes it and throws if the work must not begin. */
+    Hold requireUsable() {
+        LockLostException lost = stopException();
+        if (lost != null) {
+            undo();
+            throw lost;
+        }
+        return this;
+    }
+
+    /** A node omits the slots and the fence of an exclusive name, which are slot 0 and the token. */
+    private Part part(int index) {
+        Sharing sharing = renewer.grant().getSharing();
+        Claim claim = options.claims().get(index);
+        String slots = index == 0 ? sharing.getSlots() : field(sharing.getAlsoSlots(), index - 1);
+        String fence = index == 0 ? sharing.getFence() : field(sharing.getAlsoFences(), index - 1);
+        return new Part(
+                claim.name(), claim.shared() ? List.of() : parseSlots(slots), fence.isEmpty() ? "" + token() : fence);
+    }
+
+    private static String field(String fields, int index) {
+        String[] all = fields.split(";", -1);
+        return index < all.length ? all[index] : "";
+    }
+
+    private static List<Integer> parseSlots(String slots) {
+        if (slots.isEmpty()) {
+            return List.of(0);
+        }
+        return List.of(slots.split(",", -1)).stream().map(Integer::valueOf).toList();
+    }
+}

@@ -1,0 +1,172 @@
+package io.github.semanode;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Executor;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The time until which a holder may rely on its lock. The holder's threads and the loop share it.
+ *
+ * <p>Every method reads the clock, because the work can resume from a pause before any timer fires. It does so inside
+ * the monitor, so once one thread has seen the lease end, no renewal revives it. No method waits.
+ */
+final class Lease {
+    private final String lockName;
+    private final Clock clock;
+    private final Executor callbacks;
+    private final List<Consumer<? super LockLostException>> listeners = new ArrayList<>(0);
+
+    private long deadline;
+    /** The end of the maximum hold time. */
+    private long maximum = Timeouts.NEVER;
+    /** The deadline has passed, or the cluster no longer has the lock. A cutoff alone does not end the lease. */
+    private boolean ended;
+    /** The first reason why the holder may no longer rely on the lock. */
+    private @Nullable Loss loss;
+    /** Why the holder should stop although the lock is intact. */
+    private @Nullable Loss stopRequest;
+
+    private String renewalFailure = "";
+    private boolean released;
+
+    Lease(String lockName, Clock clock, Executor callbacks, long deadline) {
+        this.lockName = lockName;
+        this.clock = clock;
+        this.callbacks = callbacks;
+        this.deadline = deadline;
+    }
+
+    /** Returns why the holder must stop, if it must. */
+    synchronized @Nullable Loss reasonToStop() {
+        update();
+        return loss != null ? loss : stopRequest;
+    }
+
+    /** Returns the exception that {@link #reasonToStop} implies. */
+    synchronized @Nullable LockLostException stopException() {
+        Loss reason = reasonToStop();
+        return reason == null ? null : exception(reason);
+    }
+
+    /** Like {@link #stopException}, but ignores a request to stop, under which the work was still exclusive. */
+    synchronized @Nullable LockLostException lossException() {
+        update();
+        return loss == null ? null : exception(loss);
+    }
+
+    synchronized boolean isHeld() {
+        return !released && reasonToStop() == null;
+    }
+
+    synchronized void check() {
+        LockLostException lost = stopException();
+        if (lost != null) {
+            throw lost;
+        }
+        if (released) {
+            throw new NotHeldException("lock " + Text.quote(lockName) + " was released", lockName);
+        }
+    }
+
+    synchronized boolean hasEnded() {
+        update();
+        return ended;
+    }
+
+    /** Returns the next time at which the state changes without a response. */
+    synchronized long nextChange() {
+        return loss == null ? Math.min(deadline, maximum) : deadline;
+    }
+
+    /** Calls the listener once there is a reason to stop, unless the lock is released before that. */
+    synchronized void onStop(Consumer<? super LockLostException> listener) {
+        Loss reason = reasonToStop();
+        if (reason != null) {
+            call(listener, reason);
+        } else if (!released) {
+            listeners.add(listener);
+        }
+    }
+
+    /** Ends the holder's use of the lock, after which its state no longer changes. It returns false the second time. */
+    synchronized boolean release() {
+        update();
+        listeners.clear();
+        boolean first = !released;
+        released = true;
+        return first;
+    }
+
+    synchronized void extend(long newDeadline) {
+        if (!hasEnded()) {
+            deadline = Math.max(deadline, newDeadline);
+            renewalFailure = "";
+        }
+    }
+
+    /** Records why renewals fail, for the message of a later loss. */
+    synchronized void renewalFailed(String cause) {
+        renewalFailure = cause;
+    }
+
+    synchronized void limit(long newMaximum) {
+        maximum = Math.min(maximum, newMaximum);
+        update();
+    }
+
+    /** Records a cutoff. The lease continues, so that the work can stop under the lock. */
+    synchronized void cutOff(Loss reason) {
+        update();
+        lose(reason);
+    }
+
+    synchronized void end(Loss reason) {
+        cutOff(reason);
+        ended |= !released;
+    }
+
+    synchronized void requestStop(Loss reason) {
+        if (isHeld()) {
+            stopRequest = reason;
+            notifyListeners(reason);
+        }
+    }
+
+    private void update() {
+        if (ended || released) {
+            return;
+        }
+        long now = clock.now();
+        if (maximum <= Math.min(now, deadline)) {
+            lose(Loss.MAXIMUM);
+        }
+        if (now >= deadline) {
+            ended = true;
+            lose(Loss.LAPSED);
+        }
+    }
+
+    private void lose(Loss reason) {
+        if (loss == null && !released) {
+            loss = reason;
+            notifyListeners(reason);
+        }
+    }
+
+    private void notifyListeners(Loss reason) {
+        for (Consumer<? super LockLostException> listener : listeners) {
+            call(listener, reason);
+        }
+        listeners.clear();
+    }
+
+    private void call(Consumer<? super LockLostException> listener, Loss reason) {
+        callbacks.execute(() -> listener.accept(exception(reason)));
+    }
+
+    private synchronized LockLostException exception(Loss reason) {
+        return reason.toException(lockName, reason == Loss.LAPSED ? renewalFailure : "");
+    }
+}

@@ -1,0 +1,29 @@
+package io.github.semanode;
+
+import java.util.Optional;
+
+/** The lock was busy for the whole wait. For a multi-lock, {@link #lockName} is the name that was busy. */
+public final class LockHeldException extends SemaException {
+    private static final long serialVersionUID = 1;
+
+    /** The holder's owner, or empty if it is unknown. */
+    private final String holder;
+    /** The number of waiters. */
+    private final int waiting;
+
+    LockHeldException(String lockName, String holder, int waiting) {
+        super("lock " + Text.quote(lockName) + " is held" + (holder.isEmpty() ? "" : " by " + holder), lockName);
+        this.holder = holder;
+        this.waiting = waiting;
+    }
+
+    /** Returns the owner that held the lock when the request arrived, unless the client may not read it. */
+    public Optional<String> holder() {
+        return holder.isEmpty() ? Optional.empty() : Optional.of(holder);
+    }
+
+    /** Returns the number of waiters at that time. */
+    public int waiting() {
+        return waiting;
+    }
+}

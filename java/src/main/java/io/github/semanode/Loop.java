@@ -1,0 +1,197 @@
+package io.github.semanode;
+
+import static io.github.semanode.Timeouts.NEVER;
+import static io.github.semanode.Timeouts.SECOND;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
+import io.grpc.netty.shaded.io.netty.channel.EventLoop;
+import io.grpc.netty.shaded.io.netty.channel.SingleThreadIoEventLoop;
+import io.grpc.netty.shaded.io.netty.channel.nio.NioIoHandler;
+import java.util.ArrayDeque;
+import java.util.Queue;
+import java.util.TreeSet;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ThreadFactory;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The thread that does a client's I/O and owns its state. It is also Netty's event loop, so a call needs only two
+ * thread switches. Only {@link #submit}, {@link #execute} and {@link #now} may be called on other threads.
+ */
+final class Loop implements Executor {
+    /** A task that runs at a time of the {@link Clock}. */
+    final class Timer implements Comparable<Timer> {
+        private final long time;
+        private final long order = timersCreated++;
+        private final Runnable task;
+
+        private Timer(long time, Runnable task) {
+            this.time = time;
+            this.task = task;
+        }
+
+        void cancel() {
+            timers.remove(this);
+        }
+
+        @Override
+        public int compareTo(Timer other) {
+            return time == other.time ? Long.compare(order, other.order) : Long.compare(time, other.time);
+        }
+    }
+
+    /** After this many tasks of one kind, the others and the sockets get a turn. No flood can then delay renewals. */
+    private static final int TASKS_PER_TURN = 256;
+    /** Netty's timers ignore a suspension of the machine, so the loop reads the clock at least this often. */
+    private static final long MAX_SLEEP = SECOND;
+
+    private final Clock clock;
+    private final Threads threads;
+    private final EventLoop eventLoop;
+
+    private final TreeSet<Timer> timers = new TreeSet<>();
+    private long timersCreated;
+    private @Nullable Future<?> alarm;
+    private long alarmTime = NEVER;
+
+    // Guarded by inbox.
+    private final Queue<Runnable> inbox = new ArrayDeque<>();
+    private boolean inboxScheduled;
+    private boolean stopped;
+
+    Loop(Clock clock, Threads threads) {
+        this.clock = clock;
+        this.threads = threads;
+        ThreadFactory factory = threads::newIoThread;
+        // A group of loops would start a thread that is not a daemon when it shuts down.
+        this.eventLoop = new SingleThreadIoEventLoop(null, factory, NioIoHandler.newFactory());
+    }
+
+    EventLoop eventLoop() {
+        return eventLoop;
+    }
+
+    long now() {
+        return clock.now();
+    }
+
+    /** Queues a task of a caller. It returns false if the loop has stopped. Otherwise the task will run. */
+    boolean submit(Runnable task) {
+        synchronized (inbox) {
+            if (stopped) {
+                return false;
+            }
+            inbox.add(task);
+            if (inboxScheduled) {
+                return true;
+            }
+            inboxScheduled = true;
+        }
+        execute(this::runInbox);
+        return true;
+    }
+
+    /** Runs a task after those that are ready, unless the loop has stopped. */
+    @Override
+    public void execute(Runnable task) {
+        try {
+            eventLoop.execute(task);
+        } catch (RejectedExecutionException e) {
+            if (!eventLoop.isShuttingDown()) {
+                throw e;
+            }
+        }
+    }
+
+    /** Logs on another thread, because a log handler is code of the program and may block. */
+    void warn(String message) {
+        threads.callBack(() -> Log.warn(message));
+    }
+
+    Timer after(long delay, Runnable task) {
+        return at(Timeouts.deadline(now(), delay), task);
+    }
+
+    Timer at(long time, Runnable task) {
+        Timer timer = new Timer(time, task);
+        timers.add(timer);
+        setAlarm(time);
+        return timer;
+    }
+
+    /** Runs the timers that are due. Tests call it after they have advanced the clock. */
+    void runTimers() {
+        long now = now();
+        for (int i = 0; i < TASKS_PER_TURN && nextTime() <= now; i++) {
+            Timer timer = timers.first();
+            timer.cancel();
+            run(timer.task);
+        }
+        setAlarm(nextTime());
+    }
+
+    /** Runs the tasks that were submitted, rejects further ones, and makes the thread exit. */
+    @SuppressWarnings("FutureReturnValueIgnored") // Threads waits for the exit
+    void stop() {
+        synchronized (inbox) {
+            stopped = true;
+        }
+        for (Runnable task = nextInInbox(); task != null; task = nextInInbox()) {
+            run(task);
+        }
+        timers.clear();
+        eventLoop.shutdownGracefully(0, SECOND, NANOSECONDS);
+    }
+
+    private long nextTime() {
+        return timers.isEmpty() ? NEVER : timers.first().time;
+    }
+
+    private void setAlarm(long time) {
+        if (time >= alarmTime || eventLoop.isShuttingDown()) {
+            return;
+        }
+        if (alarm != null) {
+            alarm.cancel(false);
+        }
+        long now = now();
+        alarmTime = Math.min(time, now + MAX_SLEEP);
+        alarm = eventLoop.schedule(this::ring, alarmTime - now, NANOSECONDS);
+    }
+
+    private void ring() {
+        alarm = null;
+        alarmTime = NEVER;
+        runTimers();
+    }
+
+    @SuppressWarnings("FutureReturnValueIgnored") // the task handles its exceptions
+    private void runInbox() {
+        for (int i = 0; i < TASKS_PER_TURN; i++) {
+            Runnable task = nextInInbox();
+            if (task == null) {
+                return;
+            }
+            run(task);
+        }
+        eventLoop.schedule(this::runInbox, 0, NANOSECONDS); // unlike execute, this polls the sockets first
+    }
+
+    private @Nullable Runnable nextInInbox() {
+        synchronized (inbox) {
+            Runnable task = inbox.poll();
+            inboxScheduled = task != null;
+            return task;
+        }
+    }
+
+    private void run(Runnable task) {
+        try {
+            task.run();
+        } catch (RuntimeException | Error e) {
+            threads.callBack(() -> Log.error("internal error in Sema's client", e)); // the loop must continue
+        }
+    }
+}

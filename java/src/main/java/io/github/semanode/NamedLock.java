@@ -1,0 +1,320 @@
+package io.github.semanode;
+
+import static io.github.semanode.Timeouts.NEVER;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Executor;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A lock's name and options. It is immutable and holds nothing, so it can be shared or created for each use.
+ *
+ * <p>Each acquire is a separate request in the lock's FIFO queue, even on the same thread: only {@link #asLock} is
+ * reentrant. An invalid option throws an {@link InvalidRequestException} when it is set, and an invalid combination
+ * when the lock is used.
+ */
+public final class NamedLock {
+    /**
+     * Work that runs under a lock and returns a value.
+     *
+     * @param <T> the type of the value
+     * @param <E> the checked exception that the work throws, if any
+     */
+    @FunctionalInterface
+    public interface Block<T extends @Nullable Object, E extends Exception> {
+        /** Does the work. It must be finished when this method returns. */
+        T call(Hold hold) throws E, InterruptedException;
+    }
+
+    /**
+     * Work that runs under a lock and has no result.
+     *
+     * @param <E> the checked exception that the work throws, if any
+     */
+    @FunctionalInterface
+    public interface Task<E extends Exception> {
+        /** Does the work. It must be finished when this method returns. */
+        void run(Hold hold) throws E, InterruptedException;
+    }
+
+    /**
+     * Asynchronous work that runs under a lock.
+     *
+     * @param <T> the type of its result
+     */
+    @FunctionalInterface
+    public interface AsyncBlock<T extends @Nullable Object> {
+        /** Starts the work, and returns a stage that completes once all of it has ended. */
+        CompletionStage<T> call(Hold hold) throws Exception;
+    }
+
+    private static final Duration MIN_TTL = Duration.ofMillis(100);
+    private static final Duration MAX_TIME = Duration.ofDays(7);
+
+    private final Sema sema;
+    private final LockOptions options;
+
+    NamedLock(Sema sema, LockOptions options) {
+        this.sema = sema;
+        this.options = options;
+    }
+
+    /** Returns the lock's name, or the first name of a multi-lock. */
+    public String name() {
+        return options.name();
+    }
+
+    /** Sets how long other clients must wait if this process dies: 100 ms to 7 days, and 30 s by default. */
+    public NamedLock ttl(Duration ttl) {
+        return with(options.withTtl(checkTime("ttl", ttl, MIN_TTL, "100 ms to 7 days")));
+    }
+
+    /** Sets the label that describes the holder to other clients. The default is that of the client. */
+    public NamedLock owner(String owner) {
+        return with(options.withOwner(Text.checkOwner(owner)));
+    }
+
+    /** Makes the lock a counting semaphore. If holders state different limits, the smallest applies. */
+    public NamedLock permits(int permits) {
+        Claim first = options.first();
+        return withFirst(new Claim(first.name(), checkCount("permits", permits), first.weight(), first.shared()));
+    }
+
+    /** Sets how many permits each hold takes. The default is 1. */
+    public NamedLock weight(int weight) {
+        Claim first = options.first();
+        return withFirst(new Claim(first.name(), first.permits(), checkCount("weight", weight), first.shared()));
+    }
+
+    /** Makes the lock a read lock. The same name without this option is the write lock. */
+    public NamedLock shared() {
+        Claim first = options.first();
+        return withFirst(new Claim(first.name(), first.permits(), first.weight(), true));
+    }
+
+    /** Sets the minimum hold time. The lock stays held for this long after the grant, even if it is released. */
+    public NamedLock atLeast(Duration minimum) {
+        return with(options.withAtLeast(checkTime("atLeast", minimum, Duration.ZERO, "0 to 7 days")));
+    }
+
+    /** Sets the maximum hold time. The holder is then notified as after a loss, and the lock is no longer renewed. */
+    public NamedLock atMost(Duration maximum) {
+        String range = "more than 0 and at most 7 days";
+        return with(options.withAtMost(checkTime("atMost", maximum, Duration.ofNanos(1), range)));
+    }
+
+    /** Reports a lock that cannot be renewed at least this long before it expires. The limit is half of the TTL. */
+    public NamedLock windDown(Duration windDown) {
+        return with(options.withWindDown(checkTime("windDown", windDown, Duration.ZERO, "0 to half of the TTL")));
+    }
+
+    /**
+     * Limits how long {@link #acquire}, {@link #call}, {@link #run} and {@link #callAsync} wait in the queue, after
+     * which they fail with a {@link LockHeldException}. With zero they do not queue. By default there is no limit.
+     */
+    public NamedLock waitLimit(Duration limit) {
+        return with(options.withWaitLimit(checkWait("waitLimit", limit)));
+    }
+
+    /** Adds exclusive names, which are granted together with this lock's, all or none. */
+    public NamedLock also(String... names) {
+        List<Claim> claims = new ArrayList<>(options.claims());
+        for (String name : names) {
+            claims.add(Claim.exclusive(name));
+        }
+        return with(options.withClaims(claims));
+    }
+
+    /**
+     * Adds the names of another lock, with their permits, weight and shared mode. A multi-lock has one token and one
+     * lease, so the other lock must have no further options.
+     */
+    public NamedLock also(NamedLock other) {
+        LockOptions added = other.options;
+        boolean sameClient = other.sema == sema;
+        if (!sameClient || !added.equals(sema.defaultOptions(added.claims()))) {
+            String message = "lock " + Text.quote(other.name()) + " cannot be added to " + Text.quote(name())
+                    + ": it must be of the same client, and set only permits, weight and shared";
+            throw new InvalidRequestException(message, other.name());
+        }
+        List<Claim> claims = new ArrayList<>(options.claims());
+        claims.addAll(added.claims());
+        return with(options.withClaims(claims));
+    }
+
+    /**
+     * Waits in the queue until the lock is granted. The wait outlasts any outage of the cluster. Close the result, or
+     * the lock is renewed forever.
+     *
+     * @throws InterruptedException if the thread is interrupted. The request then leaves the queue.
+     */
+    public Hold acquire() throws InterruptedException {
+        return acquire(options.waitLimit());
+    }
+
+    /**
+     * Acquires the lock if that needs no wait.
+     *
+     * @throws UnavailableException if no node completes the request within 10 s
+     */
+    public Optional<Hold> tryAcquire() throws InterruptedException {
+        return tryAcquire(Duration.ZERO);
+    }
+
+    /**
+     * Waits in the queue for at most the given time. The result is empty only if the cluster has reported that the lock
+     * is busy, so a short wait can take up to 10 s for that response.
+     *
+     * @throws UnavailableException if no node completes the request in time
+     * @throws OutcomeUnknownException if no node confirms within 5 s that the request has left the queue
+     */
+    public Optional<Hold> tryAcquire(Duration wait) throws InterruptedException {
+        try {
+            return Optional.of(acquire(checkWait("wait", wait)));
+        } catch (LockHeldException busy) {
+            return Optional.empty();
+        }
+    }
+
+    /**
+     * Runs the block on this thread while it holds the lock. The thread is interrupted if {@link Hold#check} begins to
+     * fail, and that interrupt is cleared before this method returns.
+     *
+     * @throws LockLostException if the lock was lost before the block ended, or if the block failed after that
+     *     interrupt. The block's exception is then attached as a suppressed one.
+     * @throws InvalidRequestException if the block returns an unfinished future, or if an enclosing block on this
+     *     thread holds the lock
+     */
+    public <T extends @Nullable Object, E extends Exception> T call(Block<T, E> block) throws E, InterruptedException {
+        Objects.requireNonNull(block, "block");
+        return RunningBlock.run(acquire(), block);
+    }
+
+    /** Like {@link #call}, for work without a result. */
+    public <E extends Exception> void run(Task<E> task) throws E, InterruptedException {
+        Objects.requireNonNull(task, "task");
+        RunningBlock.run(acquire(), asBlock(task));
+    }
+
+    /**
+     * Starts the block on the executor once the lock is granted, and releases the lock when the block's stage
+     * completes. The result completes after the release, with a {@link LockLostException} if the lock was lost.
+     *
+     * <p>Canceling the result, or completing it in another way, leaves the queue. If the block has started, that
+     * notifies it through its hold instead, and the lock is kept until its stage completes. Nothing is interrupted.
+     */
+    public <T extends @Nullable Object> CompletableFuture<T> callAsync(AsyncBlock<T> block, Executor executor) {
+        Objects.requireNonNull(block, "block");
+        Objects.requireNonNull(executor, "executor");
+        options.validate();
+        return AsyncCall.start(sema.session(), options, block, executor);
+    }
+
+    /**
+     * Joins a leader election. On a new daemon thread, the task runs whenever this candidate holds the lock, and is
+     * interrupted as in {@link #call}. After each term, the candidate joins the queue again.
+     */
+    public Election campaign(Task<? extends Exception> task) {
+        Objects.requireNonNull(task, "task");
+        options.validate();
+        if (!options.first().isExclusive()) {
+            throw new InvalidRequestException("an election has one leader: remove permits and shared", name());
+        }
+        if (options.waitLimit() != NEVER) {
+            throw new InvalidRequestException("a campaign lasts until it is closed: remove waitLimit", name());
+        }
+        return Election.start(sema, this, asBlock(task));
+    }
+
+    /** Returns a view of this lock that is reentrant and owned by a thread. All views of one name share that state. */
+    public SemaLock asLock() {
+        options.validate();
+        return new SemaLock(sema.threadHolds(), this);
+    }
+
+    @Override
+    public String toString() {
+        return "NamedLock[" + name() + "]";
+    }
+
+    LockOptions options() {
+        return options;
+    }
+
+    Hold acquire(long wait) throws InterruptedException {
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        Handoff handoff = new Handoff();
+        Acquisition acquisition = start(wait, handoff);
+        try {
+            handoff.await();
+        } catch (InterruptedException e) {
+            acquisition.cancel();
+            throw e;
+        }
+        return handoff.hold().requireUsable();
+    }
+
+    Hold acquireUninterruptibly(long wait) {
+        Handoff handoff = new Handoff();
+        start(wait, handoff);
+        handoff.awaitUninterruptibly();
+        return handoff.hold().requireUsable();
+    }
+
+    private Acquisition start(long wait, Handoff handoff) {
+        options.validate();
+        if (wait > 0) {
+            RunningBlock.rejectWaitForItself(sema.session(), options);
+        }
+        Acquisition acquisition = new Acquisition(sema.session(), options, wait, handoff);
+        acquisition.start();
+        return acquisition;
+    }
+
+    private NamedLock with(LockOptions changed) {
+        return new NamedLock(sema, changed);
+    }
+
+    private NamedLock withFirst(Claim first) {
+        List<Claim> claims = new ArrayList<>(options.claims());
+        claims.set(0, first);
+        return with(options.withClaims(claims));
+    }
+
+    private static <E extends Exception> Block<Boolean, E> asBlock(Task<E> task) {
+        return hold -> {
+            task.run(hold);
+            return true;
+        };
+    }
+
+    private long checkTime(String option, Duration value, Duration min, String range) {
+        Objects.requireNonNull(value, option);
+        if (value.compareTo(min) < 0 || value.compareTo(MAX_TIME) > 0) {
+            throw new InvalidRequestException(option + " must be " + range + ", not " + value, name());
+        }
+        return value.toNanos();
+    }
+
+    private long checkWait(String option, Duration value) {
+        if (Objects.requireNonNull(value, option).isNegative()) {
+            throw new InvalidRequestException(option + " must be 0 or more, not " + value, name());
+        }
+        return Durations.toNanos(value);
+    }
+
+    private int checkCount(String option, int value) {
+        if (value < 1 || value > Claim.MAX_PERMITS) {
+            throw new InvalidRequestException(option + " must be 1 to " + Claim.MAX_PERMITS + ", not " + value, name());
+        }
+        return value;
+    }
+}

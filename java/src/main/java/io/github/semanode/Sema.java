@@ -1,0 +1,168 @@
+package io.github.semanode;
+
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import javax.net.ssl.SSLContext;
+
+/**
+ * A client of a Sema cluster. It is safe for concurrent use, so create one for the whole program.
+ *
+ * <pre>{@code
+ * try (Sema sema = Sema.builder().endpoints("n1:7362", "n2:7362", "n3:7362").build();
+ *         Hold hold = sema.lock("report").acquire()) {
+ *     store.write(hold.token());
+ * }
+ * }</pre>
+ */
+public final class Sema implements AutoCloseable {
+    private final Session session;
+    private final String owner;
+    private final Map<SemaLock.Owner, SemaLock.State> threadHolds = new ConcurrentHashMap<>();
+    private final Set<Election> elections = ConcurrentHashMap.newKeySet();
+
+    private Sema(Session session, String owner) {
+        this.session = session;
+        this.owner = owner;
+    }
+
+    /** Returns a builder whose defaults are the {@code SEMANODE_} variables of the command-line tool. */
+    public static Builder builder() {
+        return new Builder();
+    }
+
+    /** Returns the lock with the given name, which is 1 to 512 bytes of UTF-8 without control characters. */
+    public NamedLock lock(String name) {
+        return new NamedLock(this, defaultOptions(List.of(Claim.exclusive(name))));
+    }
+
+    /**
+     * Cancels the waits, ends the elections and notifies the holders as after a loss. It then renews their locks until
+     * they are released or 20 s have passed, and waits up to 5 s more for releases that are in progress. It never
+     * releases a lock itself, because the work may still be running.
+     *
+     * <p>If the calling thread is interrupted, or runs a block or a listener of this client, the method returns at once
+     * and the client closes in the background.
+     */
+    @Override
+    public void close() {
+        elections.forEach(Election::stop);
+        session.close();
+        boolean wouldWaitForItself = RunningBlock.isInside(session) || session.threads().includesCurrentThread();
+        if (wouldWaitForItself) {
+            return;
+        }
+        try {
+            session.awaitClosed();
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    Session session() {
+        return session;
+    }
+
+    LockOptions defaultOptions(List<Claim> claims) {
+        return LockOptions.defaults(claims, owner);
+    }
+
+    Map<SemaLock.Owner, SemaLock.State> threadHolds() {
+        return threadHolds;
+    }
+
+    Set<Election> elections() {
+        return elections;
+    }
+
+    /** The settings of a client. One that is not set comes from its {@code SEMANODE_} variable. */
+    public static final class Builder {
+        private final Settings.Given given = new Settings.Given();
+        private Clock.Source clock = new Clock.Source() {};
+
+        private Builder() {}
+
+        /** Sets the addresses of the nodes, as HOST or HOST:PORT. The default is 127.0.0.1:7362. */
+        public Builder endpoints(String... endpoints) {
+            return endpoints(List.of(endpoints));
+        }
+
+        /** Like {@link #endpoints(String...)}. */
+        public Builder endpoints(List<String> endpoints) {
+            given.endpoints = List.copyOf(endpoints);
+            return this;
+        }
+
+        /** Sets the access token. */
+        public Builder token(String token) {
+            given.token = Objects.requireNonNull(token, "token");
+            return this;
+        }
+
+        /** Reads the access token from a file, and again when the file changes. */
+        public Builder tokenFile(Path file) {
+            given.tokenFile = Objects.requireNonNull(file, "file");
+            return this;
+        }
+
+        /** Enables TLS, and verifies the nodes against the CAs in a PEM file. */
+        public Builder ca(Path file) {
+            given.ca = Objects.requireNonNull(file, "file");
+            return this;
+        }
+
+        /** Enables TLS with a client certificate from PEM files. One file may contain both parts. */
+        public Builder certificate(Path certificateFile, Path keyFile) {
+            given.cert = Objects.requireNonNull(certificateFile, "certificateFile");
+            given.key = Objects.requireNonNull(keyFile, "keyFile");
+            return this;
+        }
+
+        /** Enables TLS with a context of the program, instead of PEM files. */
+        public Builder sslContext(SSLContext context) {
+            given.sslContext = Objects.requireNonNull(context, "context");
+            return this;
+        }
+
+        /** Sets the name to verify in the nodes' certificates instead of each endpoint's host. */
+        public Builder serverName(String name) {
+            given.serverName = Objects.requireNonNull(name, "name");
+            return this;
+        }
+
+        /** Sets the label that describes this client's holds to other clients. The default is HOST:PID. */
+        public Builder owner(String owner) {
+            given.owner = Text.checkOwner(owner);
+            return this;
+        }
+
+        /**
+         * Creates the client. It reads the files of the credentials, but does not use the network before the first
+         * acquire, so the nodes need not be running or their names resolvable yet.
+         *
+         * @throws InvalidRequestException if a setting or a file is invalid
+         */
+        public Sema build() {
+            Settings settings = Settings.of(given);
+            try {
+                return new Sema(new Session(settings, new Clock(clock)), settings.owner());
+            } catch (LinkageError e) {
+                String message = "the class path has an incompatible version of gRPC or protobuf:"
+                        + " use the semanode jar with the classifier \"shaded\"";
+                throw new SemaException(message, e);
+            }
+        }
+
+        Builder clock(Clock.Source source) {
+            clock = source;
+            return this;
+        }
+
+        Settings.Given given() {
+            return given;
+        }
+    }
+}

@@ -1,0 +1,27 @@
+package io.github.semanode;
+
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/** The base class of the client's exceptions. */
+public class SemaException extends RuntimeException {
+    private static final long serialVersionUID = 1;
+
+    /** The lock that the exception concerns, or null. */
+    private final @Nullable String lockName;
+
+    SemaException(String message, @Nullable String lockName) {
+        super(message);
+        this.lockName = lockName;
+    }
+
+    SemaException(String message, Throwable cause) {
+        super(message, cause);
+        this.lockName = null;
+    }
+
+    /** Returns the lock that the exception concerns, if any. */
+    public Optional<String> lockName() {
+        return Optional.ofNullable(lockName);
+    }
+}

@@ -1,0 +1,151 @@
+package io.github.semanode;
+
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+
+/** Everything that one client has in progress, and the order in which that ends when the client closes. */
+final class Session {
+    private enum State {
+        OPEN,
+        /** Acquires fail. The locks are renewed until their holders release them. */
+        WAITING_FOR_HOLDERS,
+        WAITING_FOR_RELEASES,
+        CLOSED,
+    }
+
+    /** How long closing waits for idle threads to exit. A thread that takes longer is running code of the program. */
+    private static final long THREAD_EXIT = 2 * Timeouts.SECOND;
+
+    private final Clock clock;
+    private final Threads threads = new Threads();
+    private final Loop loop;
+    private final Cluster cluster;
+    private final Attempts attempts;
+    private final Alarm closeTimeout;
+    private final CountDownLatch closed = new CountDownLatch(1);
+
+    private final Set<Acquisition> acquisitions = new LinkedHashSet<>();
+    private final Set<Renewer> held = new LinkedHashSet<>();
+    private final Set<Release> releases = new LinkedHashSet<>();
+    private State state = State.OPEN;
+
+    Session(Settings settings, Clock clock) {
+        this.clock = clock;
+        this.loop = new Loop(clock, threads);
+        this.cluster = new Cluster(settings, clock, loop, threads);
+        this.attempts = new Attempts(clock);
+        this.closeTimeout = new Alarm(loop);
+    }
+
+    Threads threads() {
+        return threads;
+    }
+
+    Loop loop() {
+        return loop;
+    }
+
+    Cluster cluster() {
+        return cluster;
+    }
+
+    Attempts attempts() {
+        return attempts;
+    }
+
+    Lease newLease(String lockName, long deadline) {
+        return new Lease(lockName, clock, threads::callBack, deadline);
+    }
+
+    /** Returns false if the client is closing. */
+    boolean add(Acquisition acquisition) {
+        return state == State.OPEN && acquisitions.add(acquisition);
+    }
+
+    void add(Renewer renewer) {
+        held.add(renewer);
+    }
+
+    /** Returns false if the client can no longer send anything. */
+    boolean add(Release release) {
+        return state != State.CLOSED && releases.add(release);
+    }
+
+    void remove(Acquisition acquisition) {
+        acquisitions.remove(acquisition);
+    }
+
+    void remove(Renewer renewer) {
+        held.remove(renewer);
+        continueClosingLater();
+    }
+
+    void remove(Release release) {
+        releases.remove(release);
+        continueClosingLater();
+    }
+
+    /** Starts to close the client. It may be called on any thread, and more than once. */
+    void close() {
+        loop.submit(this::beginClosing);
+    }
+
+    /** Waits until the client is closed and its threads have exited. */
+    void awaitClosed() throws InterruptedException {
+        if (closed.await(Timeouts.SHUTDOWN + Timeouts.CLEANUP + THREAD_EXIT, NANOSECONDS)) {
+            threads.join(THREAD_EXIT);
+        }
+    }
+
+    private void beginClosing() {
+        if (state != State.OPEN) {
+            return;
+        }
+        state = State.WAITING_FOR_HOLDERS;
+        closeTimeout.set(loop.now() + Timeouts.SHUTDOWN, this::abandonHolders);
+        List.copyOf(acquisitions).forEach(Acquisition::failBecauseClientCloses);
+        for (Renewer renewer : held) {
+            renewer.lease().requestStop(Loss.CLOSING);
+        }
+        continueClosingLater();
+    }
+
+    /** Stops renewing the locks. They expire instead of being released, because their work may still be running. */
+    private void abandonHolders() {
+        List<Renewer> remaining = List.copyOf(held);
+        if (!remaining.isEmpty()) {
+            String first = Text.quote(remaining.get(0).name());
+            loop.warn("the client was closed with " + remaining.size() + " unreleased lock(s), such as " + first);
+        }
+        remaining.forEach(renewer -> renewer.end(Loss.ABANDONED));
+    }
+
+    private void continueClosingLater() {
+        if (state != State.OPEN) {
+            loop.execute(this::continueClosing);
+        }
+    }
+
+    private void continueClosing() {
+        if (state == State.WAITING_FOR_HOLDERS && held.isEmpty()) {
+            state = State.WAITING_FOR_RELEASES;
+            closeTimeout.set(loop.now() + Timeouts.CLEANUP, this::finishClosing);
+        }
+        if (state == State.WAITING_FOR_RELEASES && releases.isEmpty()) {
+            finishClosing();
+        }
+    }
+
+    private void finishClosing() {
+        state = State.CLOSED;
+        List.copyOf(releases).forEach(Release::giveUp);
+        cluster.closeConnections("the client was closed");
+        loop.stop();
+        threads.stop();
+        closed.countDown();
+    }
+}

@@ -1,0 +1,46 @@
+package io.github.semanode;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.util.Objects;
+
+/** Checks and quotes lock names and owners. */
+final class Text {
+    private static final int MAX_NAME_BYTES = 512;
+    private static final int MAX_OWNER_BYTES = 256;
+
+    private Text() {}
+
+    static String checkName(String name) {
+        return check("name", name, MAX_NAME_BYTES);
+    }
+
+    static String checkOwner(String owner) {
+        return check("owner", owner, MAX_OWNER_BYTES);
+    }
+
+    static int utf8Length(String text) {
+        return text.getBytes(UTF_8).length;
+    }
+
+    static String quote(String text) {
+        return '"' + text + '"';
+    }
+
+    private static String check(String argument, String text, int maxBytes) {
+        int bytes = utf8Length(Objects.requireNonNull(text, argument));
+        if (bytes == 0 || bytes > maxBytes) {
+            throw new InvalidRequestException(argument + " must have 1 to " + maxBytes + " bytes of UTF-8, not " + bytes);
+        }
+        for (int i = 0; i < text.length(); i = text.offsetByCodePoints(i, 1)) {
+            int type = Character.getType(text.codePointAt(i));
+            if (type == Character.CONTROL) {
+                throw new InvalidRequestException(argument + " must not have a control character, as at index " + i);
+            }
+            if (type == Character.SURROGATE) { // it would be encoded as "?", so different names would be one lock
+                throw new InvalidRequestException(argument + " must not have an unpaired surrogate, as at index " + i);
+            }
+        }
+        return text;
+    }
+}

@@ -1,0 +1,53 @@
+package io.github.semanode;
+
+/** The times of the client policy in docs/architecture.md. Like all times inside the client, they are nanoseconds. */
+final class Timeouts {
+    static final long MILLISECOND = 1_000_000;
+    static final long SECOND = 1_000 * MILLISECOND;
+    /** A time that never comes, or a duration without a limit. */
+    static final long NEVER = Long.MAX_VALUE;
+
+    /** The slowest response that the lease contract covers. Even the shortest wait lasts this long for its first. */
+    static final long RESPONSE = 10 * SECOND;
+    /** How long a try stays open. Its node may first have to wait for an election. */
+    static final long OPEN_TRY = RESPONSE + 5 * SECOND;
+    /** How long a call waits for one node before it also tries the next, unless the cluster is slow. */
+    static final long TRY = 2 * SECOND;
+    /** The same for a connection that is not established yet. */
+    static final long CONNECT = SECOND;
+    /** How long a waiter stays after its node's last sign of life. The cluster keeps its queue position for 5 s. */
+    static final long WAITER_SILENCE = 2_900 * MILLISECOND;
+    /** The most by which slow responses extend a timeout. */
+    static final long SLOW_NODE = 8 * SECOND;
+    /** The time between two probes of a stream that has open tries. */
+    static final long PROBE_INTERVAL = SECOND;
+    /** How long a caller waits for a release or an undo. */
+    static final long CLEANUP = 5 * SECOND;
+    /** How long a client that is closing waits for its holders. */
+    static final long SHUTDOWN = 20 * SECOND;
+
+    private Timeouts() {}
+
+    /**
+     * Returns how long a holder may rely on a lock. A tenth of the TTL covers the strongest slewing of {@link
+     * System#nanoTime} by NTP, and the rest of the margin covers drift and the resolution of the clocks.
+     */
+    static long lease(long ttl) {
+        long margin = ttl / 10 + ttl / 100 + 20 * MILLISECOND;
+        return ttl - margin;
+    }
+
+    static long renewalInterval(long ttl) {
+        return ttl / 3;
+    }
+
+    /** Returns how long a renewal waits for one node before it also tries the next. */
+    static long switchTime(long ttl) {
+        return Math.min(Math.max(ttl / 15, 100 * MILLISECOND), TRY);
+    }
+
+    /** Returns the time at which a duration ends, which may be {@link #NEVER}. */
+    static long deadline(long now, long duration) {
+        return duration > NEVER - now ? NEVER : now + duration;
+    }
+}

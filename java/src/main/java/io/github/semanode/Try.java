@@ -1,0 +1,23 @@
+package io.github.semanode;
+
+/** One transmission of a request to one node. */
+final class Try {
+    final Request request;
+    final CallStream stream;
+    final long id;
+    /** When the try was queued. It is sent no earlier, so a lease may count from this time. */
+    final long startedAt;
+    /** Whether the try was handed to gRPC. Until then it cannot have had an effect. */
+    boolean sent;
+
+    Try(Request request, CallStream stream, long id, long startedAt) {
+        this.request = request;
+        this.stream = stream;
+        this.id = id;
+        this.startedAt = startedAt;
+    }
+
+    Connection connection() {
+        return stream.connection();
+    }
+}

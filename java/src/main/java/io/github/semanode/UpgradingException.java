@@ -1,0 +1,10 @@
+package io.github.semanode;
+
+/** A node runs a version that does not support the request yet. */
+public final class UpgradingException extends SemaException {
+    private static final long serialVersionUID = 1;
+
+    UpgradingException(String message, String lockName) {
+        super(message, lockName);
+    }
+}
