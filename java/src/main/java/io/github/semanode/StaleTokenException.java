@@ -1,0 +1,34 @@
+package io.github.semanode;
+
+/** The database has a higher token than the lock's. Roll back, and acquire the lock again before a retry. */
+public final class StaleTokenException extends LockLostException {
+    private static final long serialVersionUID = 1;
+
+    /** The token of the lock. */
+    private final long token;
+    /** The higher token in the database. */
+    private final long storedToken;
+
+    StaleTokenException(String lockName, long token, long storedToken) {
+        super(message(lockName, token, storedToken), lockName);
+        this.token = token;
+        this.storedToken = storedToken;
+    }
+
+    /** Returns the token of the lock. */
+    public long token() {
+        return token;
+    }
+
+    /** Returns the higher token in the database. */
+    public long storedToken() {
+        return storedToken;
+    }
+
+    private static String message(String lockName, long token, long storedToken) {
+        return "token " + token + " of lock " + Text.quote(lockName) + " is stale, because sema_fence has token "
+                + storedToken + ": roll back the transaction. Either another client has since acquired the lock, or the"
+                + " cluster is new, as after a restart of \"semanode dev\", and its tokens began at 1 again. In that"
+                + " case, stop all writers and empty sema_fence";
+    }
+}
