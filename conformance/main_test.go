@@ -21,7 +21,7 @@ import (
 	"github.com/semanode/sema/conformance/internal/proc"
 )
 
-var builtIn = []string{"go", "isolate", "cli", "python-threads", "python-asyncio", "typescript", "typescript-http1"}
+var builtIn = []string{"go", "isolate", "cli", "python-threads", "python-asyncio", "typescript", "typescript-http1", "java"}
 
 var (
 	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of `+strings.Join(builtIn, ", "))
@@ -81,10 +81,11 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 		case "isolate":
 			d.Args = []string{goDriver(), "-isolate"}
 		case "cli":
+			cli := semanode
 			if *clients != "" {
-				semanode = build(t, "./cmd/semanode", "-C", *clients)
+				cli = build(t, "./cmd/semanode", "-C", *clients)
 			}
-			d.Args = []string{build(t, "./drivers/cli"), semanode}
+			d.Args = []string{build(t, "./drivers/cli"), cli}
 			d.WindsDown = true
 		case "python-threads", "python-asyncio":
 			d.Args = []string{*python, "drivers/python/main.py", strings.TrimPrefix(name, "python-")}
@@ -100,6 +101,9 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			d.StartsWithHTTP1 = true
 			d.RejectHTTP2 = name == "typescript-http1"
 			d.RequireHTTP2 = !d.RejectHTTP2
+		case "java":
+			d.Args = javaCommand(t, semanode)
+			d.DriftMargin = slewMargin
 		default:
 			t.Fatalf("unknown driver %q in -drivers", name)
 		}

@@ -1,0 +1,164 @@
+package io.github.semanode;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.gson.JsonArray;
+import com.google.gson.JsonElement;
+import com.google.gson.JsonObject;
+import com.google.gson.JsonParser;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+
+/** The driver for the suite in conformance/, whose README specifies the protocol. */
+final class ConformanceDriver {
+    private static final List<String> FEATURES = List.of(
+            "in-process",
+            "cancel",
+            "slew",
+            "share",
+            "cutoff",
+            "multi",
+            "burst",
+            "ordered",
+            "prompt-loss",
+            "blocks",
+            "ping",
+            "wind-down",
+            "tls",
+            "access-token");
+
+    private final SlewedClock clock = new SlewedClock();
+    private final Map<String, Sema> clients = new HashMap<>();
+    private final Map<String, NamedLock> sharedLocks = new HashMap<>();
+    private final Map<String, ConformanceAcquisition> acquisitions = new HashMap<>();
+
+    private ConformanceDriver() {}
+
+    public static void main(String[] args) throws IOException {
+        JsonArray features = new JsonArray();
+        FEATURES.forEach(features::add);
+        JsonObject ready = event("ready");
+        ready.add("features", features);
+        emit(ready);
+
+        ConformanceDriver driver = new ConformanceDriver();
+        BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+        for (String line = input.readLine(); line != null; line = input.readLine()) {
+            driver.execute(JsonParser.parseString(line).getAsJsonObject());
+        }
+    }
+
+    static JsonObject event(String type) {
+        JsonObject event = new JsonObject();
+        event.addProperty("event", type);
+        return event;
+    }
+
+    static void emit(JsonObject event) {
+        System.out.writeBytes((event + "\n").getBytes(UTF_8));
+    }
+
+    /** Returns the text of a field, or "" if it is missing. */
+    static String text(JsonObject command, String field) {
+        return command.has(field) ? command.get(field).getAsString() : "";
+    }
+
+    static Duration duration(JsonObject command, String field) {
+        return Duration.ofNanos(number(command, field) * 1000);
+    }
+
+    private static long number(JsonObject command, String field) {
+        return command.has(field) ? command.get(field).getAsLong() : 0;
+    }
+
+    private void execute(JsonObject command) {
+        String id = text(command, "id");
+        switch (text(command, "op")) {
+            case "open" -> clients.put(text(command, "client"), open(command));
+            case "acquire" -> acquisitions.put(id, ConformanceAcquisition.start(lock(command), command));
+            case "release" -> acquisitions.get(id).release();
+            case "cancel" -> acquisitions.get(id).cancel();
+            case "ping" -> emit(event("pong"));
+            case "slew" -> slew(number(command, "ppm"));
+            case "shutdown" -> shutDown();
+            default -> throw new IllegalArgumentException("unsupported command " + command);
+        }
+    }
+
+    private Sema open(JsonObject command) {
+        List<JsonElement> endpoints = command.getAsJsonArray("endpoints").asList();
+        Sema.Builder builder = Sema.builder()
+                .endpoints(endpoints.stream().map(JsonElement::getAsString).toList())
+                .clock(clock);
+        if (command.has("ca")) {
+            builder.ca(Path.of(text(command, "ca")));
+        }
+        if (command.has("cert")) {
+            Path file = Path.of(text(command, "cert"));
+            builder.certificate(file, file);
+        }
+        if (command.has("serverName")) {
+            builder.serverName(text(command, "serverName"));
+        }
+        if (command.has("accessToken")) {
+            builder.token(text(command, "accessToken"));
+        }
+        return builder.build();
+    }
+
+    private NamedLock lock(JsonObject command) {
+        if (command.has("object")) {
+            return sharedLocks.computeIfAbsent(text(command, "object"), object -> newLock(command));
+        }
+        return newLock(command);
+    }
+
+    private NamedLock newLock(JsonObject command) {
+        Sema sema = clients.get(text(command, "client"));
+        NamedLock lock = part(sema, command)
+                .owner(text(command, "owner"))
+                .ttl(duration(command, "ttl"))
+                .atLeast(duration(command, "atLeast"))
+                .windDown(duration(command, "windDown"));
+        if (command.has("wait")) {
+            lock = lock.waitLimit(duration(command, "wait"));
+        }
+        if (command.has("atMost")) {
+            lock = lock.atMost(duration(command, "atMost"));
+        }
+        if (command.has("also")) {
+            for (JsonElement part : command.getAsJsonArray("also")) {
+                lock = lock.also(part(sema, part.getAsJsonObject()));
+            }
+        }
+        return lock;
+    }
+
+    private static NamedLock part(Sema sema, JsonObject fields) {
+        NamedLock lock = sema.lock(text(fields, "name"));
+        return fields.has("permits") ? lock.permits((int) number(fields, "permits")) : lock;
+    }
+
+    private void slew(long ppm) {
+        JsonObject slewed = event("slewed");
+        slewed.addProperty("lag", clock.slew(ppm) / 1000);
+        emit(slewed);
+    }
+
+    private void shutDown() {
+        List<Sema> open = List.copyOf(clients.values());
+        List<ConformanceAcquisition> started = List.copyOf(acquisitions.values());
+        Thread closing = new Thread(() -> {
+            open.forEach(Sema::close);
+            started.forEach(ConformanceAcquisition::awaitReport);
+            System.exit(0);
+        });
+        closing.start();
+    }
+}
