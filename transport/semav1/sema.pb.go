@@ -5,6 +5,10 @@
 //
 // Any node accepts any call. A follower forwards the call to the leader, once, with its original
 // deadline. The response metadata then contains "sema-leader", the leader's client address.
+// "Client policy" in docs/architecture.md has the rules and times for renewals and retries.
+//
+// An access token is sent as the metadata "authorization: Bearer TOKEN". By default, a node accepts it
+// only over TLS or on a loopback address. It takes precedence over a client certificate.
 //
 // When a node rejects a call, the status details contain an ErrorDetail. Nothing was changed unless
 // its code is OUTCOME_UNKNOWN.
@@ -208,24 +212,40 @@ func (SwapAction) EnumDescriptor() ([]byte, []int) {
 	return file_sema_v1_sema_proto_rawDescGZIP(), []int{2}
 }
 
-// ErrorCode enumerates Sema's errors. Values may only be appended. The comments give their gRPC codes.
+// ErrorCode enumerates Sema's errors. Values may only be appended, and a client treats one that it does not
+// support as an unknown outcome. The comment after each value is its gRPC code.
 type ErrorCode int32
 
 const (
 	ErrorCode_ERROR_CODE_UNSPECIFIED ErrorCode = 0
-	ErrorCode_INVALID                ErrorCode = 1  // INVALID_ARGUMENT
-	ErrorCode_NOT_HELD               ErrorCode = 2  // FAILED_PRECONDITION
-	ErrorCode_NOT_FOUND              ErrorCode = 3  // NOT_FOUND
-	ErrorCode_NOT_LEADER             ErrorCode = 4  // UNAVAILABLE
-	ErrorCode_OVERLOADED             ErrorCode = 5  // RESOURCE_EXHAUSTED
-	ErrorCode_OUTCOME_UNKNOWN        ErrorCode = 6  // UNKNOWN
-	ErrorCode_ATTEMPT_FINISHED       ErrorCode = 7  // ABORTED
-	ErrorCode_CLOSED                 ErrorCode = 8  // UNAVAILABLE
-	ErrorCode_MEMBERSHIP             ErrorCode = 9  // FAILED_PRECONDITION
-	ErrorCode_DENIED                 ErrorCode = 10 // PERMISSION_DENIED
-	ErrorCode_UNAUTHENTICATED        ErrorCode = 11 // UNAUTHENTICATED
-	ErrorCode_LIMIT                  ErrorCode = 12 // RESOURCE_EXHAUSTED
-	ErrorCode_UPGRADING              ErrorCode = 13 // FAILED_PRECONDITION
+	// A field is outside its limits. Do not retry.
+	ErrorCode_INVALID ErrorCode = 1 // INVALID_ARGUMENT
+	// The token does not hold the lock, or its cutoff has passed. After a renewal, stop the work.
+	ErrorCode_NOT_HELD ErrorCode = 2 // FAILED_PRECONDITION
+	// The semaphore has no holder, or the member does not exist.
+	ErrorCode_NOT_FOUND ErrorCode = 3 // NOT_FOUND
+	// The node could not reach a leader. Retry at ErrorDetail.leader or at another node.
+	ErrorCode_NOT_LEADER ErrorCode = 4 // UNAVAILABLE
+	// A queue is full. Retry after a backoff. Other nodes forward to the same leader.
+	ErrorCode_OVERLOADED ErrorCode = 5 // RESOURCE_EXHAUSTED
+	// The request may have taken effect, or may still do so. Retry with the same attempt, or undo it.
+	ErrorCode_OUTCOME_UNKNOWN ErrorCode = 6 // UNKNOWN
+	// The attempt can no longer be granted: its lock has ended, it was rejected or undone, or the client
+	// has acknowledged it. To keep trying, start a new attempt.
+	ErrorCode_ATTEMPT_FINISHED ErrorCode = 7 // ABORTED
+	// The node is shutting down. Retry at another node.
+	ErrorCode_CLOSED ErrorCode = 8 // UNAVAILABLE
+	// The membership change is not allowed, or the node is not a member.
+	ErrorCode_MEMBERSHIP ErrorCode = 9 // FAILED_PRECONDITION
+	// The caller lacks a permission. Nodes can disagree while their access files change, so try the others
+	// before giving up a lock or a queue position.
+	ErrorCode_DENIED ErrorCode = 10 // PERMISSION_DENIED
+	// The credentials are missing or invalid. Read them again, and proceed as for DENIED.
+	ErrorCode_UNAUTHENTICATED ErrorCode = 11 // UNAUTHENTICATED
+	// A quota, a rate or the cluster's capacity is exhausted. Report it to the caller.
+	ErrorCode_LIMIT ErrorCode = 12 // RESOURCE_EXHAUSTED
+	// A member's version does not support the request. Report it to the caller.
+	ErrorCode_UPGRADING ErrorCode = 13 // FAILED_PRECONDITION
 )
 
 // Enum value maps for ErrorCode.
@@ -310,7 +330,7 @@ type Info struct {
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	// The number of waiters in the queue.
 	Waiting uint32 `protobuf:"varint,9,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Absent for an exclusive lock with no minimum hold time.
+	// May be absent for an exclusive lock, which then has slot 0, and its token as the fence.
 	Sharing *Sharing `protobuf:"bytes,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
 	// The deadline has passed in cluster time, but the lock has not been reclaimed yet. Stale reads
 	// and watches judge by the last entry that the node has applied. Older nodes never set it.
@@ -827,9 +847,11 @@ type Sharing struct {
 	Holders uint32 `protobuf:"varint,2,opt,name=holders,proto3" json:"holders,omitempty"`
 	// The lock was released before its minimum hold time ended, and stays until expires_at.
 	Finished bool `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`
-	// The lock's slot numbers, one per permit taken, such as "0,3". A shared lock has none.
+	// The lock's slot numbers, one per permit taken, such as "0,3". A shared lock has none. For any other
+	// lock, an empty value means slot 0.
 	Slots string `protobuf:"bytes,4,opt,name=slots,proto3" json:"slots,omitempty"`
 	// The value that a resource checks before a read or write, such as "42,31,17". See docs/fencing-shared.md.
+	// If it is empty, the fence is the token.
 	Fence string `protobuf:"bytes,5,opt,name=fence,proto3" json:"fence,omitempty"`
 	// The permits that all holders take together, including finished and expired ones. 0 if the
 	// node's version does not report it.
@@ -1021,13 +1043,24 @@ func (x *Ticket) GetNames() uint32 {
 // Attempt is the idempotency key of an acquire. It is the same for all retries.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 random bytes that the client generates once. If empty, each retry counts as a new request.
+	// 16 random bytes that identify the client. If empty, each retry counts as a new request.
+	//
+	// Two processes with the same ID would receive the same grants. A process that was forked, or that may
+	// have been restored from a checkpoint or a VM snapshot, must therefore take a new ID from the system's
+	// entropy, and must neither repeat nor release the attempts that it had open.
 	Client []byte `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	// The sequence number of the acquire, starting at 1.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// The lowest seq for which the client still needs a response. At most 1,023 below seq.
+	// The lowest seq for which the client still needs a response. At most 1,023 below seq. It acknowledges
+	// all lower ones: the cluster discards their outcomes, and rejects them with ATTEMPT_FINISHED.
 	LowestOpen uint64 `protobuf:"varint,3,opt,name=lowest_open,json=lowestOpen,proto3" json:"lowest_open,omitempty"`
-	// True if the request was sent before and its response was lost.
+	// Set it if an earlier request with this attempt may have taken effect, or may still do so. Duplicates
+	// are detected without it, but it changes the following:
+	//   - A rejection because the lock is busy or the cluster is full is recorded in the log, so that a
+	//     delayed earlier request cannot be granted afterwards.
+	//   - An Acquire removes the waiter that a Wait with this attempt has queued.
+	//   - A Wait gets no initial position; see WaitRequest.positions.
+	//   - A Wait may exceed a node's limits on waiting calls, because it may be queued already.
 	Retry         bool `protobuf:"varint,4,opt,name=retry,proto3" json:"retry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1222,7 +1255,9 @@ type WaitRequest struct {
 	Timeout *durationpb.Duration   `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// Required, including seq. It identifies the waiter when the call is retried.
 	Attempt *Attempt `protobuf:"bytes,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Report changes of the queue position, at most once per second.
+	// Report changes of the queue position, at most once per second. Without it, a new waiter gets only
+	// its initial position, and a retry gets none unless it is part of a deadlock. With it, a retry gets
+	// its position within a second.
 	Positions bool `protobuf:"varint,5,opt,name=positions,proto3" json:"positions,omitempty"`
 	// Absent for an exclusive lock.
 	Terms *Terms `protobuf:"bytes,6,opt,name=terms,proto3" json:"terms,omitempty"`
@@ -1899,9 +1934,15 @@ func (x *TouchOutcome) GetCreatedAt() *timestamppb.Timestamp {
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The token of the lock to release. If it is 0 and attempt has a seq, the request cancels that
-	// attempt: it removes the waiter, releases any grant and prevents a later one.
-	Token         uint64   `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// The token of the lock to release. If it is 0 and attempt has a seq, the request undoes that
+	// attempt: it removes the waiter, frees any grant regardless of its minimum hold time, and prevents
+	// a later one. That also works after the attempt was acknowledged, or before its request has arrived.
+	//
+	// In both forms, NOT_HELD means that the caller has nothing to release, as does released = false.
+	// For an undo, both are a success. For a token, they show that the lock was lost, unless an earlier
+	// request may have released it.
+	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	// With a token, only client and lowest_open are used.
 	Attempt       *Attempt `protobuf:"bytes,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1960,7 +2001,7 @@ func (x *ReleaseRequest) GetAttempt() *Attempt {
 
 type ReleaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// False if the semaphore was already free.
+	// False if the semaphore was already free, or if the attempt had no grant.
 	Released      bool `protobuf:"varint,1,opt,name=released,proto3" json:"released,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3783,6 +3824,10 @@ type Call struct {
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// How long the caller will wait, counted from now. 0 means as long as the stream is open.
 	TimeoutMicros uint64 `protobuf:"varint,2,opt,name=timeout_micros,json=timeoutMicros,proto3" json:"timeout_micros,omitempty"`
+	// A call without a request serves as a probe, because the node rejects it at once, normally as
+	// UNIMPLEMENTED. It counts toward the caller's request rate. The response shows that the node reads
+	// the stream, but not that it has a leader. HTTP/2 pings are allowed only every 5 s.
+	//
 	// Types that are valid to be assigned to Request:
 	//
 	//	*Call_Acquire
@@ -3957,7 +4002,8 @@ type Call_Get struct {
 
 type Call_Cancel struct {
 	// Cancels the call with this id. The cancellation has no response, and neither does the
-	// canceled call if the cancellation arrives in time.
+	// canceled call if the cancellation arrives in time. It undoes nothing: the call may still take
+	// effect, and a Wait keeps its position as after a broken connection.
 	Cancel *Cancel `protobuf:"bytes,8,opt,name=cancel,proto3,oneof"`
 }
 
@@ -4238,7 +4284,8 @@ type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the call.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The same as the "sema-leader" metadata.
+	// The leader's client address, if this node has forwarded the call and the call has succeeded. It is
+	// empty if this node is the leader, but also with every error and every queue position.
 	Leader string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
 	// Types that are valid to be assigned to Response:
 	//

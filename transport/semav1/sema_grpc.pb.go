@@ -5,6 +5,10 @@
 //
 // Any node accepts any call. A follower forwards the call to the leader, once, with its original
 // deadline. The response metadata then contains "sema-leader", the leader's client address.
+// "Client policy" in docs/architecture.md has the rules and times for renewals and retries.
+//
+// An access token is sent as the metadata "authorization: Bearer TOKEN". By default, a node accepts it
+// only over TLS or on a loopback address. It takes precedence over a client certificate.
 //
 // When a node rejects a call, the status details contain an ErrorDetail. Nothing was changed unless
 // its code is OUTCOME_UNKNOWN.
@@ -64,9 +68,18 @@ type SemaClient interface {
 	// Wait acquires a semaphore, waiting in its FIFO queue if necessary. The stream reports the queue
 	// position and ends with the result.
 	//
-	// If the call is canceled or its connection breaks, the waiter keeps its position for a few
-	// seconds, and a retry with the same attempt resumes it on any node. A release by attempt removes
-	// the waiter immediately, as does the expiry of the call's deadline.
+	// A call can end without a result in these ways:
+	//   - It is canceled, or its connection breaks. The waiter keeps its position for 5 s, and can be
+	//     granted the lock in that time. A retry with the same attempt resumes it on any node.
+	//     Otherwise the leader removes the waiter, or frees a grant that it has not sent.
+	//   - Its deadline passes, or it is canceled in the last 100 ms before that. The leader does the
+	//     same, but without the delay. To keep the position, retry before the deadline.
+	//   - Another Wait with the same attempt reaches the leader. That call takes over the waiter, and
+	//     this one fails with OUTCOME_UNKNOWN. Retry only the latest, or the two keep ending each other.
+	//   - Its attempt is released, and it fails with ATTEMPT_FINISHED. Only that frees a grant whose
+	//     response is already on its way, so a client that gives up must release the attempt.
+	//
+	// The leader never frees a grant that it has sent in response to any call of the attempt.
 	//
 	// The TTL counts from the grant, which may be long after the request was sent, or shortly before
 	// it was retried. A client that computes its own deadline from the time of the request must renew
@@ -99,11 +112,21 @@ type SemaClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 	// Exchange multiplexes the concurrent calls of one client over a single stream. Pending requests
 	// are batched into one message, and so are pending responses. Each call behaves like the method
-	// of the same name and has its own timeout. Responses may arrive in any order.
+	// of the same name and has its own timeout. A message has at most 1 MiB.
 	//
-	// If a client does not read its responses, the node stops reading from the stream after 16,384
-	// calls. Other clients are not affected. Waits do not count toward that limit, but a stream that
-	// already has 65,536 waits gets LIMIT for further ones, or OVERLOADED if they are retries.
+	// A node may execute and answer calls in any order, even those of one message. In particular, a
+	// follower may reorder waits. To queue two in order, send the second once the first has a position.
+	//
+	// A node stops reading a stream while 16,384 of its calls are pending or have unread responses. Waits
+	// do not count toward that limit, but a stream that already has 65,536 waits gets LIMIT for further
+	// ones, or OVERLOADED if they are retries. The node also stops reading for up to 1 s after a call that
+	// it has denied or that exceeds the caller's request rate. Other streams are not affected, so send
+	// renewals on a stream of their own.
+	//
+	// The access token is fixed when the stream opens, so a new token needs a new stream. If the node cannot
+	// authenticate the caller, the stream fails with UNAUTHENTICATED and an ErrorDetail, before any call
+	// is read. If the credentials become invalid later, the stream fails without an ErrorDetail, because
+	// its pending calls may have taken effect. A missing permission fails only that call, with DENIED.
 	//
 	// A node that is shutting down sets draining. The client must then stop sending and half-close
 	// the stream. It still receives a response to every call that it sent.
@@ -281,9 +304,18 @@ type SemaServer interface {
 	// Wait acquires a semaphore, waiting in its FIFO queue if necessary. The stream reports the queue
 	// position and ends with the result.
 	//
-	// If the call is canceled or its connection breaks, the waiter keeps its position for a few
-	// seconds, and a retry with the same attempt resumes it on any node. A release by attempt removes
-	// the waiter immediately, as does the expiry of the call's deadline.
+	// A call can end without a result in these ways:
+	//   - It is canceled, or its connection breaks. The waiter keeps its position for 5 s, and can be
+	//     granted the lock in that time. A retry with the same attempt resumes it on any node.
+	//     Otherwise the leader removes the waiter, or frees a grant that it has not sent.
+	//   - Its deadline passes, or it is canceled in the last 100 ms before that. The leader does the
+	//     same, but without the delay. To keep the position, retry before the deadline.
+	//   - Another Wait with the same attempt reaches the leader. That call takes over the waiter, and
+	//     this one fails with OUTCOME_UNKNOWN. Retry only the latest, or the two keep ending each other.
+	//   - Its attempt is released, and it fails with ATTEMPT_FINISHED. Only that frees a grant whose
+	//     response is already on its way, so a client that gives up must release the attempt.
+	//
+	// The leader never frees a grant that it has sent in response to any call of the attempt.
 	//
 	// The TTL counts from the grant, which may be long after the request was sent, or shortly before
 	// it was retried. A client that computes its own deadline from the time of the request must renew
@@ -316,11 +348,21 @@ type SemaServer interface {
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	// Exchange multiplexes the concurrent calls of one client over a single stream. Pending requests
 	// are batched into one message, and so are pending responses. Each call behaves like the method
-	// of the same name and has its own timeout. Responses may arrive in any order.
+	// of the same name and has its own timeout. A message has at most 1 MiB.
 	//
-	// If a client does not read its responses, the node stops reading from the stream after 16,384
-	// calls. Other clients are not affected. Waits do not count toward that limit, but a stream that
-	// already has 65,536 waits gets LIMIT for further ones, or OVERLOADED if they are retries.
+	// A node may execute and answer calls in any order, even those of one message. In particular, a
+	// follower may reorder waits. To queue two in order, send the second once the first has a position.
+	//
+	// A node stops reading a stream while 16,384 of its calls are pending or have unread responses. Waits
+	// do not count toward that limit, but a stream that already has 65,536 waits gets LIMIT for further
+	// ones, or OVERLOADED if they are retries. The node also stops reading for up to 1 s after a call that
+	// it has denied or that exceeds the caller's request rate. Other streams are not affected, so send
+	// renewals on a stream of their own.
+	//
+	// The access token is fixed when the stream opens, so a new token needs a new stream. If the node cannot
+	// authenticate the caller, the stream fails with UNAUTHENTICATED and an ErrorDetail, before any call
+	// is read. If the credentials become invalid later, the stream fails without an ErrorDetail, because
+	// its pending calls may have taken effect. A missing permission fails only that call, with DENIED.
 	//
 	// A node that is shutting down sets draining. The client must then stop sending and half-close
 	// the stream. It still receives a response to every call that it sent.
