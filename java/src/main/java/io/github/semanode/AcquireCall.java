@@ -91,7 +91,7 @@ final class AcquireCall extends Request {
         Info info = infoOf(answer);
         if (isQueuePosition(answer)) {
             holder = answer.getWait().getHolder();
-            acquisition.queued();
+            acquisition.queued(holder);
         } else if (info.getStatus() == Status.ACQUIRED) {
             acquisition.granted(this, info);
         } else {

@@ -18,7 +18,7 @@ final class Acquisition {
         void failed(SemaException error);
     }
 
-    /** An acquire fails if this many of its grants expire before the client can use them. */
+    /** If this many grants expire before the client can use them, the TTL is probably too short. */
     private static final int MAX_EXPIRED_GRANTS = 3;
 
     private final Session session;
@@ -26,6 +26,9 @@ final class Acquisition {
     private final boolean waits;
     private final Receiver receiver;
     private final Alarm limit;
+    /** Warns if the wait stays behind a lock of the same client. */
+    private final Alarm leakCheck;
+
     private final long waitUntil;
     /** When the acquire fails if the cluster has not responded. Even the shortest wait gets one response. */
     private long respondBy;
@@ -43,6 +46,7 @@ final class Acquisition {
         this.waits = wait > 0;
         this.receiver = receiver;
         this.limit = new Alarm(session.loop());
+        this.leakCheck = new Alarm(session.loop());
         long now = session.loop().now();
         this.waitUntil = Timeouts.deadline(now, wait);
         this.respondBy = Math.max(waitUntil, now + Timeouts.RESPONSE);
@@ -51,7 +55,7 @@ final class Acquisition {
     /** Starts the acquisition. Like {@link #cancel}, it may be called on any thread. */
     void start() {
         if (!session.loop().submit(this::begin)) {
-            receiver.failed(clientClosed());
+            receiver.failed(new ClientClosedException(options.name()));
         }
     }
 
@@ -61,7 +65,7 @@ final class Acquisition {
     }
 
     void failBecauseClientCloses() {
-        fail(clientClosed());
+        fail(new ClientClosedException(options.name()));
     }
 
     /** Returns the latest time at which an attempt is given up. */
@@ -73,8 +77,12 @@ final class Acquisition {
         return now >= waitUntil;
     }
 
-    void queued() {
+    void queued(Info holder) {
         limit.set(waitUntil, this::giveUp);
+        Renewer own = session.heldUnder(holder.getToken());
+        if (own != null) {
+            leakCheck.set(session.loop().now() + own.suspiciousWait(), own::warnOfWaiter);
+        }
     }
 
     void granted(AcquireCall call, Info grant) {
@@ -117,7 +125,7 @@ final class Acquisition {
         if (session.add(this)) {
             newAttempt();
         } else {
-            receiver.failed(clientClosed());
+            receiver.failed(new ClientClosedException(options.name()));
         }
     }
 
@@ -144,11 +152,15 @@ final class Acquisition {
 
     private void grantExpired() {
         expiredGrants++;
-        if (expiredGrants < MAX_EXPIRED_GRANTS) {
-            newAttempt();
-        } else {
-            fail(unavailable("its grants expire before their responses arrive: use a longer TTL"));
+        String reason = "its grants expire before their responses arrive: use a longer TTL";
+        if (expiredGrants >= MAX_EXPIRED_GRANTS && isWaitOver(session.loop().now())) {
+            fail(unavailable(reason));
+            return;
         }
+        if (expiredGrants == MAX_EXPIRED_GRANTS) {
+            session.loop().warn(describe(reason));
+        }
+        newAttempt();
     }
 
     /** Ends a wait whose time is over. The result waits for the undo, so that the caller leaves no waiter behind. */
@@ -174,6 +186,7 @@ final class Acquisition {
 
     private void end(Consumer<Release.Outcome> afterUndo) {
         limit.cancel();
+        leakCheck.cancel();
         discard(afterUndo);
         session.remove(this);
     }
@@ -208,10 +221,6 @@ final class Acquisition {
 
     private UnavailableException unavailable(String reason) {
         return new UnavailableException(describe(reason), options.name());
-    }
-
-    private ClientClosedException clientClosed() {
-        return new ClientClosedException(describe("the client was closed"), options.name());
     }
 
     private String describe(String reason) {

@@ -47,7 +47,7 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
     }
 
     private void submit(Hold hold) {
-        hold.onLost(loss -> failUnlessStarted(hold, loss));
+        hold.onLost(loss -> failIfUnusable(hold));
         result.whenComplete((value, error) -> {
             undoUnlessStarted(hold);
             hold.cancelWork();
@@ -60,10 +60,7 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
     }
 
     private void run(Hold hold) {
-        LockLostException loss = hold.stopException();
-        if (loss != null) {
-            failUnlessStarted(hold, loss);
-        }
+        failIfUnusable(hold);
         if (!claimed.compareAndSet(false, true)) {
             return;
         }
@@ -92,6 +89,13 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
             result.completeExceptionally(loss);
         } else {
             result.complete(value);
+        }
+    }
+
+    private void failIfUnusable(Hold hold) {
+        SemaException error = hold.startException();
+        if (error != null) {
+            failUnlessStarted(hold, error);
         }
     }
 

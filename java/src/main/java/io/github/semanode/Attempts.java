@@ -59,6 +59,7 @@ final class Attempts {
     private final class Sequence {
         private final ByteString client = newClientId();
         private final int pauses = clock.pauses();
+        private final int wallJumps = clock.wallJumps();
         private final BitSet open = new BitSet(MAX_OPEN);
         private long lowestOpen = 1;
         private long next = 1;
@@ -67,8 +68,9 @@ final class Attempts {
             return pauses != clock.pauses();
         }
 
+        /** A new ID costs little, so even an unconfirmed gap is a reason for one. */
         boolean hasFreeKey() {
-            return next - lowestOpen < MAX_OPEN && !mayBeCopied();
+            return next - lowestOpen < MAX_OPEN && wallJumps == clock.wallJumps();
         }
 
         Key open() {
@@ -109,8 +111,10 @@ final class Attempts {
         return (int) (number % MAX_OPEN);
     }
 
-    /** Reads the system's entropy directly, because a generator's buffered state would be the same in every copy. */
+    /** Uses a new generator, because the state of an existing one would be the same in every copy. */
     private static ByteString newClientId() {
-        return ByteString.copyFrom(new SecureRandom().generateSeed(CLIENT_ID_BYTES));
+        byte[] id = new byte[CLIENT_ID_BYTES];
+        new SecureRandom().nextBytes(id);
+        return ByteString.copyFrom(id);
     }
 }

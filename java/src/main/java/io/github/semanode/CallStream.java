@@ -11,6 +11,7 @@ import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Status;
 import io.grpc.protobuf.ProtoUtils;
+import java.io.ByteArrayInputStream;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -35,6 +36,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
 
     private final Connection connection;
     private final Loop loop;
+    private final boolean sendsProbes;
 
     private @Nullable ClientCall<ExchangeRequest, ExchangeResponse> call;
     private final Set<Try> unsent = new LinkedHashSet<>();
@@ -46,14 +48,22 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     private boolean responded;
     private long heardAt;
     private long aliveAt;
-    /** When the stream last went from idle to having open tries, or 0 while it is idle. */
-    private long busySince;
+    private long probeTook = Timeouts.NEVER;
+    /** When the stream last went from idle to having open tries. */
+    private long busySince = Timeouts.NEVER;
     /** When each probe without a response was sent, by call ID. */
     private final Map<Long, Long> probes = new HashMap<>();
 
-    CallStream(Connection connection, Loop loop) {
+    CallStream(Connection connection, Loop loop, boolean sendsProbes) {
         this.connection = connection;
         this.loop = loop;
+        this.sendsProbes = sendsProbes;
+    }
+
+    /** Does the slowest part of a first call in advance, and reveals an incompatible gRPC or protobuf. */
+    static void loadClasses() {
+        ExchangeRequest message = ExchangeRequest.newBuilder().addCalls(Call.newBuilder()).build();
+        EXCHANGE.parseRequest(new ByteArrayInputStream(message.toByteArray()));
     }
 
     Connection connection() {
@@ -70,9 +80,9 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         return aliveAt;
     }
 
-    /** Reports whether the node responds to probes fast enough for a waiter. */
-    boolean isPrompt() {
-        return loop.now() - aliveAt < Timeouts.WAITER_SILENCE;
+    /** Reports whether the last response to a probe came before a waiter would have left. */
+    boolean isFastEnoughForWaiters() {
+        return probeTook < Timeouts.WAITER_SILENCE - Timeouts.PROBE_INTERVAL;
     }
 
     boolean isIdle() {
@@ -97,14 +107,14 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
             flushScheduled = true;
             loop.execute(this::flush);
         }
-        if (busySince == 0) {
+        if (busySince == Timeouts.NEVER) {
             busySince = now;
             loop.at(now + Timeouts.PROBE_INTERVAL, this::checkNode);
         }
         return queued;
     }
 
-    /** Ignores any response to a try. It sends no cancellation, which could undo a grant that another try received. */
+    /** Ignores any response to a try. No cancellation is needed: a repeat or an undo ends a wait at the leader. */
     void forget(Try closed) {
         if (closed.sent) {
             sent.remove(closed.id);
@@ -146,6 +156,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
                 answered.request.tryAnswered(answered, answer, now);
             } else if (probes.containsKey(answer.getId())) {
                 aliveAt = Math.max(aliveAt, probes.remove(answer.getId()));
+                probeTook = now - aliveAt;
             }
         }
     }
@@ -161,7 +172,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     }
 
     private void drain() {
-        connection.retire();
+        connection.draining();
         if (call != null && acceptsCalls) {
             acceptsCalls = false;
             call.halfClose();
@@ -200,14 +211,16 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     private void checkNode() {
         long now = loop.now();
         if (isIdle()) {
-            busySince = 0;
+            busySince = Timeouts.NEVER;
             return;
         }
         if (now - Math.max(busySince, heardAt) > Timeouts.OPEN_TRY) {
             connection.close(Failure.transport(Cluster.NO_RESPONSE));
             return;
         }
-        probe(now);
+        if (sendsProbes) {
+            probe(now);
+        }
         loop.at(now + Timeouts.PROBE_INTERVAL, this::checkNode);
     }
 

@@ -4,7 +4,7 @@ package io.github.semanode;
 public final class ClientClosedException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    ClientClosedException(String message, String lockName) {
-        super(message, lockName);
+    ClientClosedException(String lockName) {
+        super("cannot acquire lock " + Text.quote(lockName) + ": the client was closed", lockName);
     }
 }

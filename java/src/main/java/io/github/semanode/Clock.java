@@ -28,19 +28,34 @@ final class Clock {
 
         /** Returns the time since boot, including suspensions, if the system reports it. */
         default OptionalLong uptime() {
-            // An interrupt would close a channel, but has no effect on this stream.
-            try (InputStream file = new FileInputStream("/proc/uptime")) {
-                String text = new String(file.readAllBytes(), US_ASCII);
-                double seconds = Double.parseDouble(text.split(" ", 2)[0]);
+            try {
+                double seconds = Double.parseDouble(read("/proc/uptime").split(" ", 2)[0]);
                 return OptionalLong.of((long) (seconds * SECOND));
-            } catch (IOException | NumberFormatException notLinux) {
+            } catch (NumberFormatException notLinux) {
                 return OptionalLong.empty();
+            }
+        }
+
+        /** Identifies the boot from which the monotonic clock and the uptime count, or is empty. */
+        default String bootId() {
+            return read("/proc/sys/kernel/random/boot_id");
+        }
+
+        private static String read(String path) {
+            // An interrupt would close a channel, but has no effect on this stream.
+            try (InputStream file = new FileInputStream(path)) {
+                return new String(file.readAllBytes(), US_ASCII);
+            } catch (IOException notLinux) {
+                return "";
             }
         }
     }
 
-    /** How far the other clocks are ahead of the monotonic one, and the gaps that have been found so far. */
-    private record State(long wallLead, OptionalLong uptimeLead, long offset, int pauses) {}
+    /** How far the other clocks are ahead of the monotonic one. */
+    private record Reading(long wallLead, OptionalLong uptimeLead, String bootId) {}
+
+    /** The last reading, the sum of the gaps so far, and the counts of the long ones. */
+    private record State(Reading reading, long offset, int pauses, int wallJumps) {}
 
     /** Smaller differences are noise: the uptime has a resolution of 10 ms, and the wall clock of up to 16 ms. */
     private static final long TOLERANCE = 20 * MILLISECOND;
@@ -56,14 +71,14 @@ final class Clock {
 
     Clock(Source source) {
         this.source = source;
-        this.state = measure(-source.monotonic(), 0);
+        this.state = new State(read(), -source.monotonic(), 0, 0);
     }
 
     long now() {
         State known = state;
         long wall = source.wall();
         long monotonic = source.monotonic();
-        if (Math.abs(wall - monotonic - known.wallLead) <= TOLERANCE) {
+        if (Math.abs(wall - monotonic - known.reading.wallLead) <= TOLERANCE) {
             return monotonic + known.offset;
         }
         return addGap();
@@ -75,29 +90,36 @@ final class Clock {
         return state.pauses;
     }
 
+    /** Like {@link #pauses}, but also counts unconfirmed gaps. A restored virtual machine shows no more than those. */
+    int wallJumps() {
+        now();
+        return state.wallJumps;
+    }
+
     private synchronized long addGap() {
         State before = state;
-        State after = measure(before.offset, before.pauses);
-        long gap = gap(before, after);
-        int pauses = gap >= PAUSE ? before.pauses + 1 : before.pauses;
-        state = new State(after.wallLead, after.uptimeLead, before.offset + gap, pauses);
+        Reading reading = read();
+        long gap = gap(before.reading, reading);
+        boolean paused = gap >= PAUSE || !reading.bootId.equals(before.reading.bootId);
+        boolean jumped = paused || reading.wallLead - before.reading.wallLead >= PAUSE;
+        state = new State(
+                reading, before.offset + gap, before.pauses + (paused ? 1 : 0), before.wallJumps + (jumped ? 1 : 0));
         return source.monotonic() + state.offset;
     }
 
-    private static long gap(State before, State after) {
+    private static long gap(Reading before, Reading after) {
         long wallGain = Math.max(0, after.wallLead - before.wallLead);
         if (before.uptimeLead.isEmpty() || after.uptimeLead.isEmpty()) {
             return wallGain;
         }
         long uptimeGain = after.uptimeLead.getAsLong() - before.uptimeLead.getAsLong();
-        boolean onlyWallClockChanged = Math.abs(uptimeGain) <= TOLERANCE;
-        if (onlyWallClockChanged) {
-            return 0;
-        }
-        return Math.max(wallGain, uptimeGain); // the uptime is arbitrary after a restore on another machine
+        boolean sameBoot = after.bootId.equals(before.bootId);
+        boolean onlyWallClockChanged = sameBoot && Math.abs(uptimeGain) <= TOLERANCE;
+        return onlyWallClockChanged ? 0 : Math.max(wallGain, uptimeGain);
     }
 
-    private State measure(long offset, int pauses) {
+    private Reading read() {
+        String bootId = source.bootId();
         for (int readings = 1; ; readings++) {
             long start = source.monotonic();
             long wall = source.wall();
@@ -105,7 +127,7 @@ final class Clock {
             boolean prompt = source.monotonic() - start <= MAX_READING_TIME;
             if (prompt || readings == MAX_READINGS) {
                 OptionalLong uptimeLead = uptime.isPresent() ? OptionalLong.of(uptime.getAsLong() - start) : uptime;
-                return new State(wall - start, uptimeLead, offset, pauses);
+                return new Reading(wall - start, uptimeLead, bootId);
             }
         }
     }

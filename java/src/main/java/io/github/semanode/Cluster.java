@@ -140,8 +140,12 @@ final class Cluster {
         leave(connection.node(), now + (silent ? AVOID : AVOID_BRIEFLY));
     }
 
-    void unreachable(Node node, Failure failure) {
+    void avoid(Node node) {
         leave(node, loop.now() + AVOID);
+    }
+
+    void unreachable(Node node, Failure failure) {
+        avoid(node);
         firstResponse.failed(node, failure);
     }
 

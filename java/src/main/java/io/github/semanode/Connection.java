@@ -7,8 +7,8 @@ import org.jspecify.annotations.Nullable;
  * One TCP connection to one address of a node. It is never repaired: after a failure, its node makes a new one, which
  * resolves the host name and reads the credentials again.
  *
- * <p>Renewals have a stream of their own. A node stops reading a stream after it has denied a call, and when too many
- * acquires are pending on it.
+ * <p>Renewals have a stream of their own. A node stops reading a stream when too many calls are pending on it, and after
+ * it has denied or rate-limited one. That includes a probe, so this stream sends none.
  */
 final class Connection {
     private final Cluster cluster;
@@ -32,8 +32,8 @@ final class Connection {
     Connection(Cluster cluster, Node node, int addressIndex, long dialAt) {
         this.cluster = cluster;
         this.node = node;
-        this.calls = new CallStream(this, cluster.loop());
-        this.renewals = new CallStream(this, cluster.loop());
+        this.calls = new CallStream(this, cluster.loop(), /* sendsProbes= */ true);
+        this.renewals = new CallStream(this, cluster.loop(), /* sendsProbes= */ false);
         this.alarm = new Alarm(cluster.loop());
         alarm.set(dialAt, () -> dial(addressIndex));
     }
@@ -114,6 +114,11 @@ final class Connection {
         } else {
             close(failure);
         }
+    }
+
+    void draining() {
+        cluster.avoid(node);
+        retire();
     }
 
     void retire() {

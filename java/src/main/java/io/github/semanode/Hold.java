@@ -124,9 +124,24 @@ public final class Hold implements AutoCloseable {
         return lease.stopException();
     }
 
+    /** Like {@link #stopException}, for a caller that has not received the hold yet. */
+    @Nullable
+    SemaException startException() {
+        Loss reason = lease.reasonToStop();
+        if (reason == Loss.CLOSING || reason == Loss.ABANDONED) {
+            return new ClientClosedException(name());
+        }
+        return stopException();
+    }
+
     /** Notifies the work that it should stop. The lock is still renewed until it is released. */
     void cancelWork() {
         lease.requestStop(Loss.CANCELED);
+    }
+
+    /** Notifies the work that its maximum hold time is over, for a limit that the cluster does not enforce. */
+    void cutOffAtMaximum() {
+        lease.cutOff(Loss.MAXIMUM);
     }
 
     /** Like {@link #close}, but does not wait. The listener gets the loss or null, and may run on the loop. */
@@ -159,10 +174,10 @@ public final class Hold implements AutoCloseable {
 
     /** Returns this hold, or undoes it and throws if the work must not begin. */
     Hold requireUsable() {
-        LockLostException lost = stopException();
-        if (lost != null) {
+        SemaException error = startException();
+        if (error != null) {
             undo();
-            throw lost;
+            throw error;
         }
         return this;
     }

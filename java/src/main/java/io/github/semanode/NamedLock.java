@@ -83,19 +83,19 @@ public final class NamedLock {
     /** Makes the lock a counting semaphore. If holders state different limits, the smallest applies. */
     public NamedLock permits(int permits) {
         Claim first = options.first();
-        return withFirst(new Claim(first.name(), checkCount("permits", permits), first.weight(), first.shared()));
+        return withClaim(new Claim(first.name(), checkCount("permits", permits), first.weight(), first.shared()));
     }
 
     /** Sets how many permits each hold takes. The default is 1. */
     public NamedLock weight(int weight) {
         Claim first = options.first();
-        return withFirst(new Claim(first.name(), first.permits(), checkCount("weight", weight), first.shared()));
+        return withClaim(new Claim(first.name(), first.permits(), checkCount("weight", weight), first.shared()));
     }
 
     /** Makes the lock a read lock. The same name without this option is the write lock. */
     public NamedLock shared() {
         Claim first = options.first();
-        return withFirst(new Claim(first.name(), first.permits(), first.weight(), true));
+        return withClaim(new Claim(first.name(), first.permits(), first.weight(), true));
     }
 
     /** Sets the minimum hold time. The lock stays held for this long after the grant, even if it is released. */
@@ -235,12 +235,19 @@ public final class NamedLock {
     /** Returns a view of this lock that is reentrant and owned by a thread. All views of one name share that state. */
     public SemaLock asLock() {
         options.validate();
+        if (options.waitLimit() != NEVER) {
+            throw new InvalidRequestException("Lock.lock has no limit: remove waitLimit, and use tryLock", name());
+        }
         return new SemaLock(sema.threadHolds(), this);
     }
 
     @Override
     public String toString() {
         return "NamedLock[" + name() + "]";
+    }
+
+    Session session() {
+        return sema.session();
     }
 
     LockOptions options() {
@@ -283,10 +290,12 @@ public final class NamedLock {
         return new NamedLock(sema, changed);
     }
 
-    private NamedLock withFirst(Claim first) {
-        List<Claim> claims = new ArrayList<>(options.claims());
-        claims.set(0, first);
-        return with(options.withClaims(claims));
+    private NamedLock withClaim(Claim claim) {
+        if (!options.further().isEmpty()) {
+            String message = "permits, weight and shared apply to one name: set them before also, or on the added lock";
+            throw new InvalidRequestException(message, name());
+        }
+        return with(options.withClaims(List.of(claim)));
     }
 
     private static <E extends Exception> Block<Boolean, E> asBlock(Task<E> task) {

@@ -28,6 +28,7 @@ final class Renewer {
     /** The cluster no longer has the lock. A release could then only free another grant with the same token. */
     private boolean gone;
 
+    private boolean warned;
     private @Nullable Runnable confirmation;
 
     /** Creates a renewer whose lease counts from {@code since}, before which the TTL cannot have started. */
@@ -66,6 +67,20 @@ final class Renewer {
         confirmation = callback;
         nextRenewal = 0;
         start();
+    }
+
+    /** Returns how long a wait of the same client may be behind this lock until {@link #warnOfWaiter} is due. */
+    long suspiciousWait() {
+        return 3 * options.ttl();
+    }
+
+    void warnOfWaiter() {
+        if (warned || !lease.isHeld()) {
+            return;
+        }
+        warned = true;
+        session.warnOfLeak("a wait has been behind lock " + Text.quote(name()) + " of the same client for three TTLs:"
+                + " its holder is slow or stuck, was never closed, or is the waiter itself (locks are not reentrant)");
     }
 
     /** Releases the lock by its token. */

@@ -35,10 +35,8 @@ abstract class Request {
     private static final long USEFUL_WAIT = 250 * MILLISECOND;
     /** A request gives up after one refusal for each endpoint, and this many more for a load balancer. */
     private static final int EXTRA_REFUSALS = 3;
-    /** A waiter that has left this many silent connections in a row cannot expect a faster one. */
+    /** A waiter that has left this many slow connections in a row cannot expect a faster one. */
     private static final int MOVES_UNTIL_PATIENT = 3;
-    /** A try that lasts this long ends such a row. */
-    private static final long SETTLED = 30 * SECOND;
 
     private final Cluster cluster;
     private final Kind kind;
@@ -57,7 +55,7 @@ abstract class Request {
     private int moves;
     private boolean retried;
     private boolean retrying = true;
-    private boolean closedTryMayHaveApplied;
+    private boolean earlierTryMayHaveApplied;
 
     Request(Cluster cluster, Kind kind) {
         this.cluster = cluster;
@@ -136,7 +134,7 @@ abstract class Request {
                 return true;
             }
         }
-        return closedTryMayHaveApplied;
+        return earlierTryMayHaveApplied;
     }
 
     /** Lists the endpoints that were tried, each with its last failure. */
@@ -172,12 +170,15 @@ abstract class Request {
             return;
         }
         refusals = 0;
-        cluster.succeeded(answered.connection(), answer.getLeader(), now);
+        if (isQueuePosition(answer)) {
+            earlierTryMayHaveApplied = true;
+            answered.connection().node().succeeded(answered.connection()); // a position does not name the leader
+        } else {
+            cluster.succeeded(answered.connection(), answer.getLeader(), now);
+            finish(answered);
+        }
         if (kind != Kind.WAIT) {
             cluster.slowResponses().observe(now - answered.startedAt, now);
-        }
-        if (!isQueuePosition(answer)) {
-            finish(answered);
         }
         received(answer, answered.startedAt);
     }
@@ -185,7 +186,8 @@ abstract class Request {
     /** Called by the stream when a try has failed, or the stream has ended. */
     final void tryFailed(Try failed, Failure failure) {
         long now = cluster.loop().now();
-        close(failed, failure.leavesOutcomeUnknown());
+        boolean olderNodeMayHaveQueued = kind == Kind.WAIT && failure.detail().hasFull();
+        close(failed, failure.leavesOutcomeUnknown() || olderNodeMayHaveQueued);
         causes.put(failed.connection().node(), failure.message());
         countRefusal(failed, failure, now);
         if (isFinal(failure, now)) {
@@ -220,7 +222,7 @@ abstract class Request {
         Try next = connection.stream(kind == Kind.RENEW).enqueue(this, now);
         open.add(next);
         latest = next;
-        alarm.set(silentAt(next, now), () -> checkSilence(next));
+        checkSilenceAt(silentAt(next, now), next, now);
     }
 
     /** Returns the time at which the next try must start, unless the node gives a sign of life before. */
@@ -238,15 +240,19 @@ abstract class Request {
         return Math.max(current.startedAt, current.stream.aliveAt()) + Timeouts.WAITER_SILENCE;
     }
 
+    /** Checks earlier if the time is far off, because a patient waiter stops being patient at a fast node. */
+    private void checkSilenceAt(long time, Try current, long now) {
+        alarm.set(Math.min(time, now + Timeouts.WAITER_SILENCE), () -> checkSilence(current));
+    }
+
     private void checkSilence(Try current) {
         long now = cluster.loop().now();
-        boolean settled = now - current.startedAt >= SETTLED && current.stream.isPrompt();
-        if (settled) {
+        if (current.stream.isFastEnoughForWaiters()) {
             moves = 0;
         }
         long silentAt = silentAt(current, now);
         if (now < silentAt) {
-            alarm.set(silentAt, () -> checkSilence(current));
+            checkSilenceAt(silentAt, current, now);
             return;
         }
         if (current.sent) {
@@ -337,7 +343,7 @@ abstract class Request {
     }
 
     private void close(Try closed, boolean outcomeUnknown) {
-        closedTryMayHaveApplied |= closed.sent && outcomeUnknown;
+        earlierTryMayHaveApplied |= closed.sent && outcomeUnknown;
         open.remove(closed);
         closed.stream.forget(closed);
     }

@@ -2,10 +2,13 @@ package io.github.semanode;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
+import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CountDownLatch;
+import org.jspecify.annotations.Nullable;
 
 /** Everything that one client has in progress, and the order in which that ends when the client closes. */
 final class Session {
@@ -20,6 +23,8 @@ final class Session {
     /** How long closing waits for idle threads to exit. A thread that takes longer is running code of the program. */
     private static final long THREAD_EXIT = 2 * Timeouts.SECOND;
 
+    private static final long LEAK_WARNING_INTERVAL = 60 * Timeouts.SECOND;
+
     private final Clock clock;
     private final Threads threads = new Threads();
     private final Loop loop;
@@ -31,9 +36,14 @@ final class Session {
     private final Set<Acquisition> acquisitions = new LinkedHashSet<>();
     private final Set<Renewer> held = new LinkedHashSet<>();
     private final Set<Release> releases = new LinkedHashSet<>();
+    /** An index of {@link #held}. It can be incomplete, because tokens repeat if the cluster is created again. */
+    private final Map<Long, Renewer> heldByToken = new HashMap<>();
+
     private State state = State.OPEN;
+    private long nextLeakWarning;
 
     Session(Settings settings, Clock clock) {
+        CallStream.loadClasses();
         this.clock = clock;
         this.loop = new Loop(clock, threads);
         this.cluster = new Cluster(settings, clock, loop, threads);
@@ -61,6 +71,18 @@ final class Session {
         return new Lease(lockName, clock, threads::callBack, deadline);
     }
 
+    @Nullable
+    Renewer heldUnder(long token) {
+        return heldByToken.get(token);
+    }
+
+    void warnOfLeak(String message) {
+        if (loop.now() >= nextLeakWarning) {
+            nextLeakWarning = loop.now() + LEAK_WARNING_INTERVAL;
+            loop.warn(message);
+        }
+    }
+
     /** Returns false if the client is closing. */
     boolean add(Acquisition acquisition) {
         return state == State.OPEN && acquisitions.add(acquisition);
@@ -68,6 +90,7 @@ final class Session {
 
     void add(Renewer renewer) {
         held.add(renewer);
+        heldByToken.put(renewer.grant().getToken(), renewer);
     }
 
     /** Returns false if the client can no longer send anything. */
@@ -81,6 +104,7 @@ final class Session {
 
     void remove(Renewer renewer) {
         held.remove(renewer);
+        heldByToken.remove(renewer.grant().getToken(), renewer);
         continueClosingLater();
     }
 

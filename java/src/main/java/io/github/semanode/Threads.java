@@ -26,6 +26,9 @@ final class Threads {
     /** Starts the threads of callbacks. Thousands can be due at once, which would hold up the I/O thread. */
     private final ThreadPoolExecutor dispatcher = pool("sema-dispatch", 1, new LinkedBlockingQueue<>());
 
+    /** The size of {@link #started} at which its dead threads are removed. Guarded by this. */
+    private int pruneAt;
+
     /** Returns the executor for the blocking steps of a connection: name lookups, files and TLS handshakes. */
     Executor connectors() {
         return connectors;
@@ -36,9 +39,9 @@ final class Threads {
         dispatcher.execute(() -> callbacks.execute(task));
     }
 
-    /** Returns a thread for Netty, which pools its buffers only on threads of this class. */
+    /** Returns a thread on which Netty pools its objects. */
     Thread newIoThread(Runnable task) {
-        return register(new FastThreadLocalThread(task, "sema-io"));
+        return newThread("sema-io", () -> FastThreadLocalThread.runWithFastThreadLocal(task));
     }
 
     Thread newThread(String name, Runnable task) {
@@ -76,9 +79,12 @@ final class Threads {
                 (task, stopped) -> newThread(name, task).start());
     }
 
-    private Thread register(Thread thread) {
+    private synchronized Thread register(Thread thread) {
         thread.setDaemon(true);
-        started.removeIf(other -> other.getState() == Thread.State.TERMINATED);
+        if (started.size() >= pruneAt) {
+            started.removeIf(other -> other.getState() == Thread.State.TERMINATED);
+            pruneAt = 2 * started.size() + 1;
+        }
         started.add(thread);
         return thread;
     }

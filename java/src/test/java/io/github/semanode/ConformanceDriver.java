@@ -9,11 +9,16 @@ import com.google.gson.JsonParser;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.logging.Logger;
 
 /** The driver for the suite in conformance/, whose README specifies the protocol. */
 final class ConformanceDriver {
@@ -41,6 +46,7 @@ final class ConformanceDriver {
     private ConformanceDriver() {}
 
     public static void main(String[] args) throws IOException {
+        warmUp();
         JsonArray features = new JsonArray();
         FEATURES.forEach(features::add);
         JsonObject ready = event("ready");
@@ -52,6 +58,25 @@ final class ConformanceDriver {
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             driver.execute(JsonParser.parseString(line).getAsJsonObject());
         }
+    }
+
+    /**
+     * Lets a client connect to a socket of this process. On a machine that starts dozens of processes, loading gRPC
+     * would otherwise take longer than the time limit of a scenario's first acquire.
+     */
+    @SuppressWarnings("FutureReturnValueIgnored") // closing the client fails the call
+    private static void warmUp() throws IOException {
+        Logger log = Logger.getLogger("io.github.semanode");
+        log.setFilter(record -> false);
+        try (ServerSocket server = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
+            Sema sema = Sema.builder().endpoints("127.0.0.1:" + server.getLocalPort()).build();
+            sema.lock("warm-up").callAsync(CompletableFuture::completedFuture, Runnable::run);
+            try (Socket connection = server.accept()) {
+                int unused = connection.getInputStream().read();
+                sema.close();
+            }
+        }
+        log.setFilter(null);
     }
 
     static JsonObject event(String type) {
