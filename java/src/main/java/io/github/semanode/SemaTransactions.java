@@ -1,0 +1,132 @@
+package io.github.semanode;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** Ties locks to Spring's transactions. It needs {@code spring-tx} on the class path. */
+public final class SemaTransactions {
+    /** The holds of each thread's transactions, including suspended ones. JTA may complete one on another thread. */
+    private static final Map<Thread, List<Hold>> HOLDS = new ConcurrentHashMap<>();
+
+    private SemaTransactions() {}
+
+    /**
+     * Acquires the lock as {@link NamedLock#acquire} does, and releases it after the current transaction has committed
+     * or rolled back. Call it before the transaction's first read, and do not close the result. A further call in the
+     * same transaction returns the same hold.
+     *
+     * <p>If {@link Hold#check} fails before the commit, the transaction rolls back with that exception. The check and
+     * the commit are not atomic, so only fencing with {@link Hold#token} rules out a commit after a loss.
+     *
+     * @throws IllegalTransactionStateException if the thread has no active transaction
+     * @throws InvalidRequestException if the thread would wait for itself, because a suspended transaction holds one of
+     *     the lock's names, or because this transaction holds only a part of the lock
+     * @throws SemaException if the thread is interrupted, whose interrupt status then stays set. Spring would commit
+     *     after a checked exception.
+     */
+    public static Hold holdUntilCompletion(NamedLock lock) {
+        Objects.requireNonNull(lock, "lock");
+        requireTransaction(lock);
+        Thread thread = Thread.currentThread();
+        for (Hold hold : HOLDS.getOrDefault(thread, List.of())) {
+            if (overlaps(hold, lock)) {
+                return reuse(hold, lock);
+            }
+        }
+        Hold hold = acquire(lock);
+        TransactionSynchronizationManager.registerSynchronization(new ReleaseAfterCompletion(hold, thread));
+        TransactionSynchronizationManager.registerSynchronization(new CheckBeforeCommit(hold));
+        remember(thread, hold);
+        return hold;
+    }
+
+    private static void requireTransaction(NamedLock lock) {
+        boolean active = TransactionSynchronizationManager.isActualTransactionActive()
+                && TransactionSynchronizationManager.isSynchronizationActive();
+        if (!active) {
+            throw new IllegalTransactionStateException(describe(
+                    lock, "this thread has no active transaction: use @Transactional or a TransactionTemplate"));
+        }
+    }
+
+    private static boolean overlaps(Hold hold, NamedLock lock) {
+        return hold.belongsTo(lock.session())
+                && names(hold.options()).anyMatch(held -> names(lock.options()).anyMatch(held::equals));
+    }
+
+    private static Stream<String> names(LockOptions options) {
+        return options.claims().stream().map(Claim::name);
+    }
+
+    /** Two transactions never share a hold, because neither would see the other's writes. */
+    private static Hold reuse(Hold hold, NamedLock lock) {
+        if (!TransactionSynchronizationManager.getSynchronizations().contains(new CheckBeforeCommit(hold))) {
+            String reason = "a suspended transaction of this thread holds it: join that one instead of using REQUIRES_NEW";
+            throw new InvalidRequestException(describe(lock, reason), lock.name());
+        }
+        if (!hold.options().covers(lock.options())) {
+            String reason = "this transaction holds it in a weaker mode or with other names: acquire all of it at once";
+            throw new InvalidRequestException(describe(lock, reason), lock.name());
+        }
+        hold.check();
+        return hold;
+    }
+
+    private static Hold acquire(NamedLock lock) {
+        try {
+            return lock.acquire();
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new SemaException(describe(lock, "interrupted"), e);
+        }
+    }
+
+    private static String describe(NamedLock lock, String reason) {
+        return "cannot acquire lock " + Text.quote(lock.name()) + ": " + reason;
+    }
+
+    private static void remember(Thread thread, Hold hold) {
+        HOLDS.merge(thread, List.of(hold), (earlier, added) -> Stream.concat(earlier.stream(), added.stream()).toList());
+    }
+
+    private static void forget(Thread thread, Hold hold) {
+        HOLDS.computeIfPresent(thread, (key, holds) -> {
+            List<Hold> others = holds.stream().filter(other -> !other.equals(hold)).toList();
+            return others.isEmpty() ? null : others;
+        });
+    }
+
+    /** Has the lowest precedence, which is the default, so that the check is as close to the commit as possible. */
+    private record CheckBeforeCommit(Hold hold) implements TransactionSynchronization {
+        @Override
+        public void beforeCommit(boolean readOnly) {
+            hold.check();
+        }
+    }
+
+    /** Has the highest precedence, so that a listener of the completion can acquire the lock again. */
+    private record ReleaseAfterCompletion(Hold hold, Thread thread) implements TransactionSynchronization {
+        @Override
+        public int getOrder() {
+            return HIGHEST_PRECEDENCE;
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            forget(thread, hold);
+            try {
+                hold.close();
+            } catch (LockLostException loss) {
+                if (status != STATUS_ROLLED_BACK) {
+                    Log.warn("a transaction may have committed after the loss of its lock", loss);
+                }
+            }
+        }
+    }
+}
