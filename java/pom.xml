@@ -14,9 +14,27 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <!-- A fixed time for the entries of the jars makes them reproducible. -->
+    <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
+
     <grpc.version>1.85.1</grpc.version>
     <!-- The version that gRPC uses. Its generated code also runs on protobuf 4. -->
     <protobuf.version>3.25.9</protobuf.version>
+    <jspecify.version>1.0.1</jspecify.version>
+    <junit.version>6.1.3</junit.version>
+    <shedlock.version>7.10.1</shedlock.version>
+    <spring.version>7.1.0</spring.version>
+    <spring-integration.version>7.2.0</spring-integration.version>
+
+    <!-- These tests are slow, or need database servers. -->
+    <excludedGroups>scheduled,databases</excludedGroups>
+    <!-- The tests are too short to repay the optimizing compiler or a parallel collector. -->
+    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
+
+    <generated.sources>${project.build.directory}/generated-sources/protobuf</generated.sources>
+    <shaded.jar>${project.build.directory}/semanode-shaded-${project.version}.jar</shaded.jar>
+    <shaded.pom>${project.build.directory}/semanode-shaded-${project.version}.pom</shaded.pom>
+    <shaded.package>io.github.semanode.internal.shaded</shaded.package>
   </properties>
 
   <dependencies>
@@ -26,11 +44,13 @@
       <artifactId>grpc-netty-shaded</artifactId>
       <version>${grpc.version}</version>
     </dependency>
+    <!-- Encodes the messages of a gRPC stream. -->
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-protobuf</artifactId>
       <version>${grpc.version}</version>
     </dependency>
+    <!-- The runtime of the generated messages. -->
     <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>
@@ -40,27 +60,29 @@
     <dependency>
       <groupId>org.jspecify</groupId>
       <artifactId>jspecify</artifactId>
-      <version>1.0.1</version>
+      <version>${jspecify.version}</version>
     </dependency>
 
-    <!-- For SemaLockProvider and SemaTransactions. A program that uses one of them brings its own version. -->
+    <!-- For SemaLockProvider. A program that uses it brings its own version. -->
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-core</artifactId>
-      <version>7.10.1</version>
+      <version>${shedlock.version}</version>
       <optional>true</optional>
     </dependency>
+    <!-- For SemaTransactions. A program that uses it brings its own version. -->
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-tx</artifactId>
-      <version>7.1.0</version>
+      <version>${spring.version}</version>
       <optional>true</optional>
     </dependency>
 
+    <!-- The test framework and its assertions. -->
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>6.1.3</version>
+      <version>${junit.version}</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -69,24 +91,35 @@
       <version>3.27.7</version>
       <scope>test</scope>
     </dependency>
+    <!-- For RunTest, with which the mutation tests run one test without Maven. -->
+    <dependency>
+      <groupId>org.junit.platform</groupId>
+      <artifactId>junit-platform-launcher</artifactId>
+      <version>${junit.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <!-- ShedLock's tests for lock providers. -->
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-test-support</artifactId>
       <version>6.6.1</version>
       <scope>test</scope>
     </dependency>
+    <!-- LockRegistry and its leader initiator, which the tests run on the Lock view. -->
     <dependency>
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-core</artifactId>
-      <version>7.2.0</version>
+      <version>${spring-integration.version}</version>
       <scope>test</scope>
     </dependency>
+    <!-- A transaction manager for the tests of SemaTransactions. -->
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-jdbc</artifactId>
-      <version>7.1.0</version>
+      <version>${spring.version}</version>
       <scope>test</scope>
     </dependency>
+    <!-- The drivers for the tests of fencing. -->
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>
@@ -108,37 +141,106 @@
   </dependencies>
 
   <build>
+    <pluginManagement>
+      <plugins>
+        <plugin>
+          <artifactId>maven-clean-plugin</artifactId>
+          <version>3.5.0</version>
+        </plugin>
+        <plugin>
+          <artifactId>maven-resources-plugin</artifactId>
+          <version>3.5.0</version>
+        </plugin>
+        <plugin>
+          <artifactId>maven-deploy-plugin</artifactId>
+          <version>3.2.0</version>
+        </plugin>
+        <!-- "mvn spotless:apply" formats the sources. -->
+        <plugin>
+          <groupId>com.diffplug.spotless</groupId>
+          <artifactId>spotless-maven-plugin</artifactId>
+          <version>3.11.0</version>
+          <configuration>
+            <java>
+              <includes>
+                <include>**/src/*/java/**/*.java</include>
+              </includes>
+              <palantirJavaFormat>
+                <version>2.103.0</version>
+              </palantirJavaFormat>
+            </java>
+          </configuration>
+        </plugin>
+      </plugins>
+    </pluginManagement>
+
     <plugins>
-      <!-- Java's options are not part of the schema, because they would rename the classes that users generate from it. -->
       <plugin>
         <artifactId>maven-antrun-plugin</artifactId>
         <version>3.2.0</version>
         <executions>
           <execution>
+            <id>prepare</id>
             <phase>initialize</phase>
             <goals>
               <goal>run</goal>
             </goals>
             <configuration>
               <target>
+                <!-- Java's options are not in the schema, because they would rename the classes that users generate. -->
                 <concat destfile="${project.build.directory}/proto/sema/v1/sema.proto" overwrite="false">
                   <file file="${project.basedir}/../proto/sema/v1/sema.proto"/>
                   <file file="${project.basedir}/src/main/proto/options.txt"/>
                 </concat>
+
+                <!-- The conformance suite and the mutation tests start Java with these libraries. -->
+                <pathconvert property="runtime.jars">
+                  <restrict>
+                    <path refid="maven.runtime.classpath"/>
+                    <name name="*.jar"/>
+                  </restrict>
+                </pathconvert>
+                <pathconvert property="test.jars">
+                  <restrict>
+                    <path refid="maven.test.classpath"/>
+                    <name name="*.jar"/>
+                  </restrict>
+                </pathconvert>
+                <echo file="${project.build.directory}/runtime.classpath" message="${runtime.jars}"/>
+                <echo file="${project.build.directory}/test.classpath" message="${test.jars}"/>
+
+                <copy file="${project.basedir}/src/shaded/pom.xml" tofile="${shaded.pom}" overwrite="true">
+                  <filterset>
+                    <filter token="version" value="${project.version}"/>
+                    <filter token="jspecify.version" value="${jspecify.version}"/>
+                  </filterset>
+                </copy>
               </target>
             </configuration>
           </execution>
         </executions>
       </plugin>
+
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
+        <!-- Later versions need Maven 3.9. -->
         <version>3.10.3</version>
         <configuration>
           <protocVersion>${protobuf.version}</protocVersion>
           <sourceDirectories>
             <sourceDirectory>${project.build.directory}/proto</sourceDirectory>
           </sourceDirectories>
+          <outputDirectory>${generated.sources}</outputDirectory>
+          <!-- Otherwise it searches every dependency for schemas. -->
+          <ignoreProjectDependencies>true</ignoreProjectDependencies>
+          <importDependencies>
+            <importDependency>
+              <groupId>com.google.protobuf</groupId>
+              <artifactId>protobuf-java</artifactId>
+              <version>${protobuf.version}</version>
+            </importDependency>
+          </importDependencies>
         </configuration>
         <executions>
           <execution>
@@ -148,10 +250,262 @@
           </execution>
         </executions>
       </plugin>
+
+      <!-- The generated code is compiled separately, so that it is neither linted nor recompiled after an edit. -->
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.16.0</version>
+        <configuration>
+          <proc>none</proc>
+        </configuration>
+        <executions>
+          <execution>
+            <id>compile-generated</id>
+            <phase>process-resources</phase>
+            <goals>
+              <goal>compile</goal>
+            </goals>
+            <configuration>
+              <compileSourceRoots>${generated.sources}</compileSourceRoots>
+            </configuration>
+          </execution>
+          <execution>
+            <id>default-compile</id>
+            <configuration>
+              <compileSourceRoots>${project.build.sourceDirectory}</compileSourceRoots>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+
+      <plugin>
+        <artifactId>maven-surefire-plugin</artifactId>
+        <version>3.6.1</version>
+        <configuration>
+          <failIfNoTests>true</failIfNoTests>
+          <properties>
+            <!-- The tests mostly wait, so more classes run at once than there are CPUs. -->
+            <configurationParameters>
+              junit.jupiter.execution.parallel.enabled = true
+              junit.jupiter.execution.parallel.mode.classes.default = concurrent
+              junit.jupiter.execution.parallel.config.executor-service = worker_thread_pool
+              junit.jupiter.execution.parallel.config.strategy = fixed
+              junit.jupiter.execution.parallel.config.fixed.parallelism = 6
+              junit.jupiter.execution.timeout.default = 10 m
+            </configurationParameters>
+          </properties>
+        </configuration>
+      </plugin>
+
+      <plugin>
+        <artifactId>maven-jar-plugin</artifactId>
+        <version>3.5.1</version>
+        <configuration>
+          <archive>
+            <manifestEntries>
+              <Automatic-Module-Name>io.github.semanode</Automatic-Module-Name>
+            </manifestEntries>
+          </archive>
+        </configuration>
+      </plugin>
+
+      <!--
+        The shaded jar is the artifact semanode-shaded. As a classifier, it would share this file, and bring the
+        libraries that it exists to hide.
+      -->
+      <plugin>
+        <artifactId>maven-shade-plugin</artifactId>
+        <version>3.6.2</version>
+        <configuration>
+          <outputFile>${shaded.jar}</outputFile>
+          <createDependencyReducedPom>false</createDependencyReducedPom>
+          <!-- The other dependencies are optional, unused or only annotations. -->
+          <artifactSet>
+            <includes>
+              <include>com.google.code.gson:gson</include>
+              <include>com.google.guava:failureaccess</include>
+              <include>com.google.guava:guava</include>
+              <include>com.google.protobuf:protobuf-java</include>
+              <include>io.grpc:*</include>
+              <include>io.perfmark:perfmark-api</include>
+            </includes>
+          </artifactSet>
+          <relocations>
+            <relocation>
+              <pattern>com.google.</pattern>
+              <shadedPattern>${shaded.package}.com.google.</shadedPattern>
+            </relocation>
+            <relocation>
+              <pattern>io.grpc.</pattern>
+              <shadedPattern>${shaded.package}.io.grpc.</shadedPattern>
+            </relocation>
+            <relocation>
+              <pattern>io.perfmark.</pattern>
+              <shadedPattern>${shaded.package}.io.perfmark.</shadedPattern>
+            </relocation>
+          </relocations>
+          <filters>
+            <filter>
+              <artifact>*:*</artifact>
+              <excludes>
+                <!-- The client uses NIO and the JDK's TLS. -->
+                <exclude>META-INF/native/**</exclude>
+                <!-- These files refer to the original packages. -->
+                <exclude>**/module-info.class</exclude>
+                <exclude>META-INF/*.versions.properties</exclude>
+                <exclude>META-INF/native-image/**</exclude>
+                <exclude>META-INF/proguard/**</exclude>
+                <exclude>META-INF/services/reactor.*</exclude>
+                <exclude>google/**</exclude>
+              </excludes>
+            </filter>
+          </filters>
+          <transformers>
+            <transformer implementation="org.apache.maven.plugins.shade.resource.ManifestResourceTransformer"/>
+            <transformer implementation="org.apache.maven.plugins.shade.resource.ServicesResourceTransformer"/>
+            <transformer implementation="org.apache.maven.plugins.shade.resource.IncludeResourceTransformer">
+              <file>${project.basedir}/src/shaded/THIRD-PARTY.txt</file>
+              <resource>META-INF/THIRD-PARTY.txt</resource>
+            </transformer>
+          </transformers>
+        </configuration>
+        <executions>
+          <execution>
+            <goals>
+              <goal>shade</goal>
+            </goals>
+          </execution>
+        </executions>
+      </plugin>
+
+      <plugin>
+        <artifactId>maven-install-plugin</artifactId>
+        <version>3.2.0</version>
+        <executions>
+          <execution>
+            <id>install-shaded</id>
+            <phase>install</phase>
+            <goals>
+              <goal>install-file</goal>
+            </goals>
+            <configuration>
+              <file>${shaded.jar}</file>
+              <pomFile>${shaded.pom}</pomFile>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- The tests start nodes with the executable that $SEMANODE names. Building the jars does not need one. -->
+    <profile>
+      <id>without-node</id>
+      <activation>
+        <property>
+          <name>!env.SEMANODE</name>
+        </property>
+      </activation>
+      <properties>
+        <skipTests>true</skipTests>
+      </properties>
+    </profile>
+
+    <!-- Fails on any warning of javac, Error Prone or NullAway. Error Prone needs the flags in .mvn/jvm.config. -->
+    <profile>
+      <id>lint</id>
+      <properties>
+        <!-- The compiler stops at the first class with a warning. -Dwerror=false lists all warnings. -->
+        <werror>true</werror>
+      </properties>
+      <build>
+        <plugins>
+          <plugin>
+            <artifactId>maven-compiler-plugin</artifactId>
+            <configuration>
+              <annotationProcessorPaths>
+                <path>
+                  <groupId>com.google.errorprone</groupId>
+                  <artifactId>error_prone_core</artifactId>
+                  <!-- Later versions need JDK 21. -->
+                  <version>2.42.0</version>
+                </path>
+                <path>
+                  <groupId>com.uber.nullaway</groupId>
+                  <artifactId>nullaway</artifactId>
+                  <version>0.14.4</version>
+                </path>
+              </annotationProcessorPaths>
+            </configuration>
+            <executions>
+              <execution>
+                <id>default-compile</id>
+                <configuration>
+                  <failOnWarning>${werror}</failOnWarning>
+                  <compilerArgs>
+                    <arg>-Xlint:all</arg>
+                    <arg>-XDcompilePolicy=simple</arg>
+                    <arg>--should-stop=ifError=FLOW</arg>
+                    <arg>-Xplugin:ErrorProne -XepOpt:NullAway:OnlyNullMarked=true</arg>
+                  </compilerArgs>
+                </configuration>
+              </execution>
+              <execution>
+                <id>default-testCompile</id>
+                <configuration>
+                  <failOnWarning>${werror}</failOnWarning>
+                  <compilerArgs>
+                    <!-- A test often holds a lock in a try block that does not use the variable. -->
+                    <arg>-Xlint:all,-try</arg>
+                    <arg>-XDcompilePolicy=simple</arg>
+                    <arg>--should-stop=ifError=FLOW</arg>
+                    <arg>-Xplugin:ErrorProne -Xep:NullAway:OFF</arg>
+                  </compilerArgs>
+                </configuration>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+
+    <!-- Adds the jars of the sources and of the API documentation. -->
+    <profile>
+      <id>release</id>
+      <build>
+        <plugins>
+          <plugin>
+            <artifactId>maven-source-plugin</artifactId>
+            <version>3.4.0</version>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>jar-no-fork</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+          <plugin>
+            <artifactId>maven-javadoc-plugin</artifactId>
+            <version>3.12.0</version>
+            <configuration>
+              <sourcepath>${project.build.sourceDirectory}</sourcepath>
+              <!-- A comment need not repeat its parameters as tags. -->
+              <doclint>all,-missing</doclint>
+              <failOnWarnings>true</failOnWarnings>
+              <notimestamp>true</notimestamp>
+            </configuration>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>jar</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+  </profiles>
 </project>
