@@ -85,7 +85,10 @@ public final class Sema implements AutoCloseable {
 
         private Builder() {}
 
-        /** Sets the addresses of the nodes, as HOST or HOST:PORT. The default is 127.0.0.1:7362. */
+        /**
+         * Sets the addresses of the nodes, as HOST, HOST:PORT or https://HOST:PORT. One string may list several,
+         * separated by commas. The default is {@code SEMANODE_ENDPOINTS}, or else 127.0.0.1:7362.
+         */
         public Builder endpoints(String... endpoints) {
             return endpoints(List.of(endpoints));
         }
@@ -96,19 +99,19 @@ public final class Sema implements AutoCloseable {
             return this;
         }
 
-        /** Sets the access token. */
+        /** Sets the access token. The client sends it only over TLS or to a loopback address. */
         public Builder token(String token) {
             given.token = Objects.requireNonNull(token, "token");
             return this;
         }
 
-        /** Reads the access token from a file, and again when the file changes. */
+        /** Reads the access token from a file, and again when the file changes. It overrides {@link #token}. */
         public Builder tokenFile(Path file) {
             given.tokenFile = Objects.requireNonNull(file, "file");
             return this;
         }
 
-        /** Enables TLS, and verifies the nodes against the CAs in a PEM file. */
+        /** Enables TLS, and verifies the nodes against the CAs in a PEM file instead of the JVM's trust store. */
         public Builder ca(Path file) {
             given.ca = Objects.requireNonNull(file, "file");
             return this;
@@ -121,7 +124,7 @@ public final class Sema implements AutoCloseable {
             return this;
         }
 
-        /** Enables TLS with a context of the program, instead of PEM files. */
+        /** Enables TLS with a context of the program, instead of PEM files. The client still verifies host names. */
         public Builder sslContext(SSLContext context) {
             given.sslContext = Objects.requireNonNull(context, "context");
             return this;
@@ -151,7 +154,7 @@ public final class Sema implements AutoCloseable {
                 return new Sema(new Session(settings, new Clock(clock)), settings.owner());
             } catch (LinkageError e) {
                 String message = "the class path has an incompatible version of gRPC or protobuf:"
-                        + " use the semanode jar with the classifier \"shaded\"";
+                        + " use the artifact io.github.semanode:semanode-shaded instead";
                 throw new SemaException(message, e);
             }
         }

@@ -1,13 +1,29 @@
 package io.github.semanode;
 
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.UnknownHostException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Objects;
 import java.util.function.Function;
+import java.util.function.Supplier;
+import java.util.regex.Pattern;
 import javax.net.ssl.SSLContext;
 import org.jspecify.annotations.Nullable;
 
-/** The validated settings of a client. */
-record Settings(List<Endpoint> endpoints, Credentials credentials, String owner) {
+/**
+ * The validated settings of a client. Those of the builder take precedence over the variables.
+ *
+ * @param serverName the name to verify in certificates, or null for each endpoint's host
+ */
+record Settings(
+        List<Endpoint> endpoints,
+        Credentials credentials,
+        @Nullable ServerName serverName,
+        String owner,
+        Resolver resolver) {
     /** What the program has set in the builder. */
     static final class Given {
         @Nullable List<String> endpoints;
@@ -20,15 +36,123 @@ record Settings(List<Endpoint> endpoints, Credentials credentials, String owner)
         @Nullable String serverName;
         @Nullable String owner;
         Function<String, @Nullable String> environment = System::getenv;
+        Resolver resolver = host -> List.of(InetAddress.getAllByName(host));
     }
 
+    /** Looks up the addresses of a host, of which there is at least one. */
+    interface Resolver {
+        List<InetAddress> resolve(String host) throws UnknownHostException;
+    }
+
+    private static final Pattern SEPARATORS = Pattern.compile("[\\s,]+");
+    private static final Path KERNEL_HOST_NAME = Path.of("/proc/sys/kernel/hostname");
+    private static final int MAX_HOST_NAME = 200;
+
+    /** Validates the settings and reads their files. It does not use the network. */
     static Settings of(Given given) {
-        List<String> addresses = given.endpoints == null ? List.of("127.0.0.1:7362") : given.endpoints;
-        List<Endpoint> endpoints = addresses.stream()
-                .map(a -> new Endpoint(
-                        a.substring(0, a.lastIndexOf(':')), Integer.parseInt(a.substring(a.lastIndexOf(':') + 1)), false))
+        Variables variables = new Variables(given.environment);
+        List<String> addresses = addresses(given, variables);
+        boolean allPlaintext = parse(addresses, true).stream().noneMatch(Endpoint::tls);
+        boolean overridesTls = given.endpoints != null && allPlaintext;
+        Tls.Sources tls = tlsSources(given, overridesTls ? Variables.NONE : variables);
+        List<Endpoint> endpoints = parse(addresses, tls.enablesTls());
+
+        boolean usesTls = endpoints.stream().anyMatch(Endpoint::tls);
+        if (tls.enablesTls() && !usesTls) {
+            throw new InvalidRequestException(
+                    "the TLS settings have no effect because no endpoint uses TLS: use https://, or no scheme");
+        }
+        if (given.serverName != null && !usesTls) {
+            throw new InvalidRequestException(
+                    "serverName has no effect because no endpoint uses TLS: set ca (SEMANODE_TLS_CA)");
+        }
+        String name = given.serverName == null ? variables.text("SEMANODE_TLS_SERVER_NAME") : given.serverName;
+        ServerName serverName = name == null ? null : ServerName.parse(name);
+
+        Credentials credentials = credentials(given, variables, tls);
+        if (credentials.hasToken()) {
+            endpoints.forEach(Settings::checkMayReceiveToken);
+        }
+        String owner = given.owner == null ? defaultOwner(variables) : given.owner;
+        return new Settings(endpoints, credentials, serverName, owner, given.resolver);
+    }
+
+    /** Returns HOST:PID, which is a valid owner whatever the host name is. */
+    static String owner(String hostName, long pid) {
+        String printable = hostName.replaceAll("[^!-~]", "");
+        String host = printable.substring(0, Math.min(printable.length(), MAX_HOST_NAME));
+        return (host.isEmpty() ? "unknown" : host) + ":" + pid;
+    }
+
+    private static List<String> addresses(Given given, Variables variables) {
+        String list = given.endpoints == null
+                ? Objects.requireNonNullElse(variables.text("SEMANODE_ENDPOINTS"), "127.0.0.1")
+                : String.join(",", given.endpoints);
+        List<String> addresses = SEPARATORS
+                .splitAsStream(list)
+                .map(Variables::unquote)
+                .filter(address -> !address.isEmpty())
                 .toList();
-        String owner = given.owner == null ? "java:" + ProcessHandle.current().pid() : given.owner;
-        return new Settings(endpoints, new Credentials(given.token), owner);
+        if (addresses.isEmpty()) {
+            throw new InvalidRequestException("endpoints must contain the address of at least one node");
+        }
+        return addresses;
+    }
+
+    private static List<Endpoint> parse(List<String> addresses, boolean tlsByDefault) {
+        return addresses.stream()
+                .map(address -> Endpoint.parse(address, tlsByDefault))
+                .distinct()
+                .toList();
+    }
+
+    private static Tls.Sources tlsSources(Given given, Variables variables) {
+        if (given.sslContext != null) {
+            if (given.ca != null || given.cert != null) {
+                throw new InvalidRequestException("sslContext replaces ca and certificate: set only one of the two");
+            }
+            return new Tls.Sources(given.sslContext, null, null, null);
+        }
+        Path ca = given.ca == null ? variables.path("SEMANODE_TLS_CA") : given.ca;
+        Path cert = given.cert == null ? variables.path("SEMANODE_TLS_CERT") : given.cert;
+        Path key = given.key == null ? variables.path("SEMANODE_TLS_KEY") : given.key;
+        if (key != null && cert == null) {
+            throw new InvalidRequestException("SEMANODE_TLS_KEY is set without its certificate: set SEMANODE_TLS_CERT");
+        }
+        return new Tls.Sources(null, ca, cert, key == null ? cert : key);
+    }
+
+    private static Credentials credentials(Given given, Variables variables, Tls.Sources tls) {
+        boolean isExplicit = given.token != null || given.tokenFile != null;
+        Path tokenFile = isExplicit ? given.tokenFile : variables.path("SEMANODE_TOKEN_FILE");
+        if (tokenFile != null) {
+            CredentialFile file = CredentialFile.secret("token", tokenFile);
+            Supplier<String> token = new Reloader<>(List.of(file), read -> Secrets.checkToken(file.toString(), read.apply(file)));
+            return new Credentials(token, Tls.load(tls), true);
+        }
+        String text = isExplicit ? given.token : variables.text("SEMANODE_AUTH_TOKEN");
+        if (text == null) {
+            return new Credentials(null, Tls.load(tls), tls.hasFiles());
+        }
+        String token = Secrets.checkToken(isExplicit ? "token" : "SEMANODE_AUTH_TOKEN", text);
+        return new Credentials(() -> token, Tls.load(tls), tls.hasFiles());
+    }
+
+    private static void checkMayReceiveToken(Endpoint endpoint) {
+        if (!endpoint.tls() && !endpoint.isLoopback()) {
+            throw new InvalidRequestException("refusing to send the access token to " + endpoint.address()
+                    + " without TLS: set ca (SEMANODE_TLS_CA), or use https://");
+        }
+    }
+
+    /** Avoids {@link InetAddress#getLocalHost}, which resolves the name and can block for seconds or fail. */
+    private static String defaultOwner(Variables variables) {
+        long pid = ProcessHandle.current().pid();
+        try {
+            return owner(Files.readString(KERNEL_HOST_NAME), pid);
+        } catch (IOException notLinux) {
+            String unixName = Objects.requireNonNullElse(variables.text("HOSTNAME"), "");
+            return owner(Objects.requireNonNullElse(variables.text("COMPUTERNAME"), unixName), pid);
+        }
     }
 }

@@ -1,0 +1,48 @@
+package io.github.semanode;
+
+import java.nio.file.Files;
+import java.nio.file.InvalidPathException;
+import java.nio.file.Path;
+import java.util.Objects;
+import java.util.function.Function;
+import java.util.regex.Pattern;
+import org.jspecify.annotations.Nullable;
+
+/** Reads environment variables as the semanode command does. An empty variable counts as unset. */
+record Variables(Function<String, @Nullable String> environment) {
+    static final Variables NONE = new Variables(name -> null);
+
+    private static final Pattern QUOTED = Pattern.compile("^[\"'\u201c\u2018]([^\"'\u201c\u201d\u2018\u2019]*)[\"'\u201d\u2019]$");
+
+    /** Removes the spaces and quotes that remain when no shell reads a value, as with "docker run --env-file". */
+    static String unquote(String value) {
+        return QUOTED.matcher(value.strip()).replaceFirst("$1").strip();
+    }
+
+    @Nullable
+    String text(String name) {
+        String value = unquote(Objects.requireNonNullElse(environment.apply(name), ""));
+        return value.isEmpty() ? null : value;
+    }
+
+    @Nullable
+    Path path(String name) {
+        String value = text(name);
+        if (value == null) {
+            return null;
+        }
+        try {
+            boolean startsAtHome = value.startsWith("~/") || value.startsWith("~\\");
+            if (startsAtHome && !Files.exists(Path.of(value))) {
+                return Path.of(home(), value.substring(2));
+            }
+            return Path.of(value);
+        } catch (InvalidPathException e) {
+            throw new InvalidRequestException(name + " is not the path of a file: " + e.getReason());
+        }
+    }
+
+    private String home() {
+        return Objects.requireNonNullElse(text("HOME"), System.getProperty("user.home", "~"));
+    }
+}
