@@ -173,8 +173,12 @@ func (c *checker) findGap(l *lock) (found, explained bool) {
 	// The node knows only the times at both ends of what it skipped, which need not enclose those of a wrong clock.
 	i, _ := slices.BinarySearch(c.wrongClock, previous.Index-min(previous.Index, 1))
 	anyTime := i < len(c.wrongClock) && c.wrongClock[i] <= next.Index
+	endedAt := l.GrantedAt.Add(l.Duration)
+	if endedAt.After(l.removedAt) { // the wall clock was set back after the grant
+		endedAt = l.removedAt
+	}
 	for _, g := range c.node.Coverage.Gaps {
-		overlaps := !l.removedAt.Before(g.From) && !l.GrantedAt.Add(l.Duration).After(g.To)
+		overlaps := !l.removedAt.Before(g.From) && !endedAt.After(g.To)
 		if anyTime || overlaps {
 			found = true
 			explained = explained || next.Loaded || damaged || g.Reason == "retention" || g.Reason == "overflow"
