@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/wakeup"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/transport"
 )
@@ -84,6 +86,31 @@ func TestContractOfASession(t *testing.T) {
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
 		synctest.Test(t, func(t *testing.T) {
 			node := expiringNode{Node: new(fakenode.Node)}
+			check(t, func() sema.Service { return session.New(node, sema.ClientID{}) })
+		})
+	})
+}
+
+// slowNode applies an acquire immediately, and responds a second later.
+type slowNode struct{ expiringNode }
+
+func (n slowNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+	info, err := n.expiringNode.Acquire(ctx, req)
+	if err == nil && !wakeup.Sleep(ctx, time.Second) {
+		return sema.Info{}, &sema.OutcomeUnknownError{Cause: ctx.Err()}
+	}
+	return info, err
+}
+
+// A resumed acquire renews its lock, so slow responses move UpdatedAt away from CreatedAt.
+func TestContextChecksAcceptSlowResponses(t *testing.T) {
+	t.Parallel()
+	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
+		if !strings.Contains(t.Name(), "/context/") {
+			t.Skip("not a check of contexts")
+		}
+		synctest.Test(t, func(t *testing.T) {
+			node := slowNode{expiringNode{Node: new(fakenode.Node)}}
 			check(t, func() sema.Service { return session.New(node, sema.ClientID{}) })
 		})
 	})

@@ -102,6 +102,7 @@ func cancelInFlight(s *fixture, retry bool) {
 		name := fmt.Sprint("during ", i)
 		names = append(names, name)
 		ctx, cancel := context.WithTimeout(s.ctx, once*time.Duration(i)*2/moments)
+		sent := time.Now()
 		info, err := s.alice.Acquire(ctx, s.fullName(name), s.alice.owner, longTTL)
 		s.alice.trackGrant(info)
 		switch {
@@ -118,7 +119,7 @@ func cancelInFlight(s *fixture, retry bool) {
 		case slices.Contains(known, name):
 			continue
 		case retry && err != nil:
-			s.alice.mustAcquire(name, longTTL) // resumes the same attempt
+			s.alice.mustResume(name, longTTL, sent)
 		}
 		s.alice.mustRelease(name)
 	}

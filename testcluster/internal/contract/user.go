@@ -61,13 +61,34 @@ func (u *user) mustAcquire(name string, timeout time.Duration) hold {
 	return h
 }
 
+// mustResume repeats an acquire with an unknown outcome. If the first call was granted the lock, the second one
+// renews it.
+func (u *user) mustResume(name string, timeout time.Duration, firstSent time.Time) {
+	u.s.Helper()
+	h := u.tryAcquire(name, timeout)
+	if h.Status != sema.Acquired {
+		u.s.Fatalf("%s: repeated Acquire(%.40q) = %v; want ACQUIRED", u.owner, name, formatInfo(h.Info))
+	}
+	u.s.checkGrantDetails(u, name, timeout, h.Info)
+	maxAge := time.Since(firstSent)
+	if age := h.UpdatedAt.Sub(h.CreatedAt); age < -tolerance || age > maxAge+tolerance {
+		u.s.Errorf("%s: repeated Acquire(%.40q): UpdatedAt is %v after CreatedAt; want 0 to %v", u.owner, name, age, maxAge)
+	}
+}
+
+// checkGrant checks the response for a lock that has not been renewed yet.
 func (s *fixture) checkGrant(u *user, name string, timeout time.Duration, info sema.Info) {
+	s.Helper()
+	s.checkGrantDetails(u, name, timeout, info)
+	if !isNear(info.CreatedAt, info.UpdatedAt) {
+		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v and UpdatedAt is %v; want them equal", u.owner, name, info.CreatedAt, info.UpdatedAt)
+	}
+}
+
+func (s *fixture) checkGrantDetails(u *user, name string, timeout time.Duration, info sema.Info) {
 	s.Helper()
 	if info.Name != s.fullName(name) || info.Owner != u.owner || info.Timeout != timeout || info.Token == 0 {
 		s.Errorf("%s: Acquire(%.40q) with TTL %v returned mismatched details: %v", u.owner, name, timeout, formatInfo(info))
-	}
-	if !isNear(info.CreatedAt, info.UpdatedAt) {
-		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v and UpdatedAt is %v; want them equal", u.owner, name, info.CreatedAt, info.UpdatedAt)
 	}
 	if off := time.Since(info.CreatedAt).Abs(); off > time.Hour {
 		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v, which is %v from now", u.owner, name, info.CreatedAt, off)
