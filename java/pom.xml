@@ -10,6 +10,10 @@
   <name>Sema</name>
   <description>The Java client of Sema, a lock service with fair locks and fencing tokens.</description>
   <url>https://github.com/semanode/sema</url>
+  <scm>
+    <url>https://github.com/semanode/sema</url>
+    <connection>scm:git:https://github.com/semanode/sema.git</connection>
+  </scm>
 
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
@@ -28,6 +32,7 @@
 
     <!-- These tests are slow, or need database servers. -->
     <excludedGroups>scheduled,databases</excludedGroups>
+    <failIfNoTests>true</failIfNoTests>
     <!-- The tests are too short to repay the optimizing compiler or a parallel collector. -->
     <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
 
@@ -105,6 +110,13 @@
       <version>6.6.1</version>
       <scope>test</scope>
     </dependency>
+    <!-- The annotations in the manual's ShedLock example. -->
+    <dependency>
+      <groupId>net.javacrumbs.shedlock</groupId>
+      <artifactId>shedlock-spring</artifactId>
+      <version>${shedlock.version}</version>
+      <scope>test</scope>
+    </dependency>
     <!-- LockRegistry and its leader initiator, which the tests run on the Lock view. -->
     <dependency>
       <groupId>org.springframework.integration</groupId>
@@ -164,6 +176,7 @@
             <java>
               <includes>
                 <include>**/src/*/java/**/*.java</include>
+                <include>../examples/chaos/spring/src/**/*.java</include>
               </includes>
               <palantirJavaFormat>
                 <version>2.103.0</version>
@@ -282,7 +295,6 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.6.1</version>
         <configuration>
-          <failIfNoTests>true</failIfNoTests>
           <properties>
             <!-- The tests mostly wait, so more classes run at once than there are CPUs. -->
             <configurationParameters>

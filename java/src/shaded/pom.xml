@@ -10,6 +10,10 @@
   <name>Sema, shaded</name>
   <description>The Java client of Sema, with private copies of gRPC, Netty, protobuf and Guava.</description>
   <url>https://github.com/semanode/sema</url>
+  <scm>
+    <url>https://github.com/semanode/sema</url>
+    <connection>scm:git:https://github.com/semanode/sema.git</connection>
+  </scm>
 
   <dependencies>
     <!-- Nullness annotations, which tools recognize only under their original names. -->
