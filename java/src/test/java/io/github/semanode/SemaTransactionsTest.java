@@ -153,7 +153,7 @@ class SemaTransactionsTest {
     void lockOfANestedTransactionLastsUntilTheOuterOneEnds() {
         inTransaction(() -> {
             inTransaction(PROPAGATION_NESTED, () -> holdUntilCompletion(lock));
-            assertThat(lock.asLock().tryLock()).isFalse();
+            assertThat(sema.lock(name).asLock().tryLock()).isFalse();
         });
         cluster.awaitFree(name);
     }
