@@ -50,8 +50,8 @@ exit, and injects faults. It then stops them with SIGTERM and runs --check,
 which must test an invariant of your data. It needs Linux, but not root.
 
 CMD gets its number in $SEMA_WORKER, and must take its endpoints from
-$SEMANODE_ENDPOINTS. The CLI and the Python and TypeScript clients do so by
-default. In Go, create the client with client.FromEnv(). Other connection
+$SEMANODE_ENDPOINTS. The CLI and the Python, TypeScript and Java clients do so
+by default. In Go, create the client with client.FromEnv(). Other connection
 settings are removed from the environment.
 
 Faults:

@@ -17,7 +17,7 @@ final class Attempts {
     private static final int CLIENT_ID_BYTES = 16;
 
     /** The idempotency key of one acquire and of all its tries. */
-    final class Key {
+    static final class Key {
         private final Sequence sequence;
         private final long number;
 

@@ -70,6 +70,7 @@ final class Connection {
         return link != null && link.address().equals(hostAndPort);
     }
 
+    @SuppressWarnings("ReferenceEquality") // a snapshot stays the same instance until a file changes
     void retireUnlessItUses(Credentials.Snapshot credentials) {
         if (link != null && link.credentials() != credentials) {
             retire();

@@ -13,7 +13,7 @@ final class Durations {
 
     /** Returns the nanoseconds of a duration that is not negative, or {@link Timeouts#NEVER} for a very long one. */
     static long toNanos(Duration duration) {
-        return duration.getSeconds() > MAX_SECONDS ? Timeouts.NEVER : duration.toNanos();
+        return duration.toSeconds() > MAX_SECONDS ? Timeouts.NEVER : duration.toNanos();
     }
 
     static com.google.protobuf.Duration toProto(long nanos) {

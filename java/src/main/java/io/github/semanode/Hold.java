@@ -114,6 +114,10 @@ public final class Hold implements AutoCloseable {
         return options;
     }
 
+    boolean isClosed() {
+        return lease.isReleased();
+    }
+
     boolean belongsTo(Session other) {
         return session == other;
     }

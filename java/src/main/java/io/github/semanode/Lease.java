@@ -60,6 +60,10 @@ final class Lease {
         return !released && reasonToStop() == null;
     }
 
+    synchronized boolean isReleased() {
+        return released;
+    }
+
     synchronized void check() {
         LockLostException lost = stopException();
         if (lost != null) {
