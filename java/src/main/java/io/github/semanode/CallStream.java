@@ -163,10 +163,10 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
 
     @Override
     public void onClose(Status status, Metadata trailers) {
-        Endpoint endpoint = connection.node().endpoint();
-        Failure failure = responded
-                ? Failure.transport(ConnectionErrors.describe(status, endpoint))
-                : Failure.ofRejectedStream(status, trailers, endpoint);
+        String cause = connection.isEstablished()
+                ? ConnectionErrors.describe(status)
+                : ConnectionErrors.describeHandshake(status, connection.node().endpoint());
+        Failure failure = responded ? Failure.transport(cause) : Failure.ofRejectedStream(status, trailers, cause);
         connection.streamEnded(failure, responded);
         fail(failure);
     }

@@ -5,6 +5,7 @@ import io.grpc.netty.shaded.io.netty.handler.ssl.NotSslRecordException;
 import java.net.ConnectException;
 import java.net.UnknownHostException;
 import java.nio.channels.ClosedChannelException;
+import java.security.cert.CertPathBuilderException;
 import java.security.cert.CertificateException;
 import java.util.List;
 import java.util.Objects;
@@ -30,14 +31,15 @@ final class ConnectionErrors {
     private ConnectionErrors() {}
 
     /** Describes the failure of a connection that was never established. Only then can TLS settings be the cause. */
-    static String describe(Status status, Endpoint endpoint) {
+    static String describeHandshake(Status status, Endpoint endpoint) {
         if (!wasClosedByPeer(status)) {
             return describe(status);
         }
-        // A node closes the connection without a response if the client does not start with the expected protocol.
-        return endpoint.tls()
-                ? "the connection was closed during the handshake: check that the node uses TLS"
-                : "the connection was closed during the handshake: if the node uses TLS, set ca (SEMANODE_TLS_CA)";
+        // A node closes the connection if the client starts with another protocol, and a reset can overtake an alert.
+        String fix = endpoint.tls()
+                ? "check that the node uses TLS, and whether it requires SEMANODE_TLS_CERT"
+                : "if the node uses TLS, set ca (SEMANODE_TLS_CA)";
+        return "the connection was closed during the handshake: " + fix;
     }
 
     static String describe(Status status) {
@@ -80,6 +82,9 @@ final class ConnectionErrors {
     }
 
     private static @Nullable String certificateError(Throwable error) {
+        if (find(error, CertPathBuilderException.class) != null) {
+            return "the node's certificate is from an unknown CA: set ca (SEMANODE_TLS_CA), or check the trust store";
+        }
         Throwable rejection = find(error, CertificateException.class);
         if (rejection != null) {
             return "the node's certificate is rejected: " + rejection.getMessage();

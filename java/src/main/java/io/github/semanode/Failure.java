@@ -67,13 +67,12 @@ record Failure(Source source, String message, ErrorDetail detail) {
     }
 
     /** Returns the failure of all calls on a stream that ended before its first response. */
-    static Failure ofRejectedStream(Status status, Metadata trailers, Endpoint endpoint) {
+    static Failure ofRejectedStream(Status status, Metadata trailers, String cause) {
         byte[] details = trailers.get(STATUS_DETAILS);
         Failure reported = details == null ? null : decode(ByteString.copyFrom(details));
         if (reported != null && reported.rejectsCredentials()) {
             return reported;
         }
-        String cause = ConnectionErrors.describe(status, endpoint);
         if (ConnectionErrors.concernsCertificate(status)) {
             return of(Source.CERTIFICATE, cause);
         }

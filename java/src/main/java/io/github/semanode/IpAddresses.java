@@ -14,6 +14,7 @@ final class IpAddresses {
     private IpAddresses() {}
 
     /** Returns the address without its zone, or null if the text is not an IP address. */
+    @SuppressWarnings("AddressSelection") // a literal has only one address
     static @Nullable InetAddress parse(String text) {
         try {
             if (V4.matcher(text).matches()) {
