@@ -25,6 +25,7 @@ var (
 	runs      = flag.Int("runs", 0, "number of runs of each worker with fencing, and also without, in TestDetectionRate")
 	languages = flag.String("languages", "python,go,typescript,shell", "workers of TestDetectionRate")
 	duration  = flag.Duration("duration", time.Minute, "duration of each run of TestDetectionRate")
+	springJar = flag.String("spring-jar", "", "jar that was built in spring/, for TestSpringBootLosesUpdateOnlyWithoutFencing")
 )
 
 // Exit codes of "semanode chaos".
@@ -55,6 +56,19 @@ func TestPauseLosesUpdateOnlyWithoutFencing(t *testing.T) {
 			t.Parallel()
 			e.test(t, semanode, fenced, "--faults", "pause")
 		})
+	}
+}
+
+// The variants take turns, because starting a JVM needs much CPU time.
+func TestSpringBootLosesUpdateOnlyWithoutFencing(t *testing.T) {
+	if *springJar == "" {
+		t.Skip("build spring/ as README.md shows, and pass -spring-jar")
+	}
+	semanode := buildSemanode(t)
+	worker := []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", abs(t, *springJar)}
+	e := example{worker, []string{abs(t, "check.sh")}, postgresOnLoopback(t)}
+	for name, fenced := range variants {
+		t.Run(name, func(t *testing.T) { e.test(t, semanode, fenced) })
 	}
 }
 
@@ -121,7 +135,7 @@ func (e example) test(t *testing.T, semanode string, fenced bool, flags ...strin
 	dir := t.TempDir()
 	env := os.Environ()
 	if e.postgres != nil {
-		env = append(env, "DATABASE_URL="+e.postgres.createDatabase(t))
+		env = append(env, e.postgres.createDatabase(t)...)
 	}
 	run := func(args []string) (string, int) {
 		cmd := exec.Command(args[0], args[1:]...)

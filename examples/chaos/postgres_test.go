@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"crypto/rand"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"strings"
@@ -14,9 +15,22 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// postgres is a throwaway PostgreSQL server that listens only on a Unix socket.
+// postgres is a throwaway PostgreSQL server.
 type postgres struct {
-	params string // the connection parameters, except the database
+	params string   // the connection parameters, except the database
+	url    *url.URL // nil if the server listens only on a Unix socket, which JDBC cannot use
+}
+
+// postgresOnLoopback returns the server that .ci/with-databases has started.
+func postgresOnLoopback(t *testing.T) *postgres {
+	t.Helper()
+	address, err := url.Parse(os.Getenv("SEMA_TEST_POSTGRES"))
+	testutil.Must(t, err)
+	if address.Host == "" {
+		t.Fatal("$SEMA_TEST_POSTGRES is not set: run the test with .ci/with-databases")
+	}
+	params := fmt.Sprintf("host=%s port=%s user=%s", address.Hostname(), address.Port(), address.User.Username())
+	return &postgres{params: params, url: address}
 }
 
 // startPostgres starts a server with Debian's pg_virtualenv, which removes it when its command exits. That
@@ -52,7 +66,7 @@ func startPostgres(t *testing.T) *postgres {
 	})
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if params, ok := strings.CutPrefix(lines.Text(), "ready "); ok {
-			return &postgres{params}
+			return &postgres{params: params}
 		}
 		t.Log(lines.Text())
 	}
@@ -60,12 +74,17 @@ func startPostgres(t *testing.T) *postgres {
 	return nil
 }
 
-// createDatabase creates a database with the example's schema, and returns its connection string.
-func (p *postgres) createDatabase(t *testing.T) string {
+// createDatabase creates a database with the example's schema, and returns the variables that select it.
+func (p *postgres) createDatabase(t *testing.T) []string {
 	t.Helper()
 	name := "bank_" + strings.ToLower(rand.Text())
 	database := fmt.Sprintf("%s dbname=%s", p.params, name)
 	mustRun(t, "psql", "-X", "-c", "CREATE DATABASE "+name, p.params+" dbname=postgres")
 	mustRun(t, "psql", "-X", "-v", "ON_ERROR_STOP=1", "-f", "schema.sql", database)
-	return database
+	env := []string{"DATABASE_URL=" + database}
+	if p.url != nil {
+		jdbc := fmt.Sprintf("jdbc:postgresql://%s/%s?user=%s", p.url.Host, name, p.url.User.Username())
+		env = append(env, "SPRING_DATASOURCE_URL="+jdbc)
+	}
+	return env
 }
