@@ -1,0 +1,119 @@
+package io.github.semanode;
+
+import static java.util.concurrent.TimeUnit.DAYS;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+
+class SemaLockTest extends RealNodeFixture {
+    private final SemaLock view = lock.asLock();
+
+    @Test
+    void allViewsOfANameShareTheCountOfAThread() throws Exception {
+        view.lock();
+        long token = view.hold().token();
+        SemaLock other = sema.lock(name).asLock();
+        assertThat(other.tryLock()).isTrue();
+        assertThat(other.hold().token()).isEqualTo(token);
+        view.unlock();
+        assertBusy(lock);
+        other.unlock();
+        cluster.awaitFree(name);
+    }
+
+    @Test
+    void anotherThreadCanNeitherEnterNorUnlock() {
+        view.lock();
+        assertThat(Background.call(view::tryLock).result()).isFalse();
+        assertThat(Background.call(() -> view.tryLock(1, MILLISECONDS)).result()).isFalse();
+        assertThat(Background.run(view::unlock).failure()).isInstanceOf(IllegalMonitorStateException.class);
+        view.unlock();
+    }
+
+    @Test
+    void reenteringALostLockThrowsAndKeepsTheCount() {
+        view.lock();
+        pauseClient();
+        assertThatThrownBy(view::tryLock).isInstanceOf(LockLostException.class);
+        assertThatThrownBy(() -> view.tryLock(1, DAYS)).isInstanceOf(LockLostException.class);
+        assertThatThrownBy(view::lock).isInstanceOf(LockLostException.class);
+        assertThatThrownBy(view::unlock).isInstanceOf(LockLostException.class);
+        assertThatThrownBy(view::unlock).isInstanceOf(IllegalMonitorStateException.class);
+        assertThat(Thread.interrupted()).isFalse();
+    }
+
+    @Test
+    void lockKeepsWaitingAfterAnInterrupt() {
+        view.lock();
+        Background<Boolean> waiter = Background.call(() -> {
+            view.lock();
+            view.unlock();
+            return Thread.interrupted();
+        });
+        cluster.awaitWaiters(name, 1);
+        waiter.thread().interrupt();
+        view.unlock();
+        assertThat(waiter.result()).isTrue();
+    }
+
+    @Test
+    void lockInterruptiblyLeavesTheQueueAfterAnInterrupt() {
+        view.lock();
+        Background<Boolean> waiter = Background.run(view::lockInterruptibly);
+        cluster.awaitWaiters(name, 1);
+        waiter.thread().interrupt();
+        assertThat(waiter.failure()).isInstanceOf(InterruptedException.class);
+        cluster.awaitWaiters(name, 0);
+        view.unlock();
+    }
+
+    @Test
+    void writerMayReenterAsReaderButReaderCannotUpgrade() {
+        SemaLock reader = lock.shared().asLock();
+        view.lock();
+        assertThat(reader.tryLock()).isTrue();
+        reader.unlock();
+        view.unlock();
+
+        reader.lock();
+        assertThatThrownBy(view::tryLock).isInstanceOf(InvalidRequestException.class);
+        reader.unlock();
+    }
+
+    @Test
+    void namesWithOneHashCodeAreSeparateLocksWhoseStateEndsWithTheUnlock() {
+        SemaLock one = sema.lock(name + "Aa").ttl(TTL).asLock();
+        SemaLock other = sema.lock(name + "BB").ttl(TTL).asLock();
+        one.lock();
+        other.lock();
+        assertThat(other.hold().token()).isNotEqualTo(one.hold().token());
+        assertThat(Background.call(one::tryLock).result()).isFalse();
+        assertThat(sema.threadHolds()).hasSize(2);
+        one.unlock();
+        other.unlock();
+        assertThat(sema.threadHolds()).isEmpty();
+    }
+
+    @Test
+    void threadsExcludeEachOtherAndSeeEarlierWrites() {
+        int[] counter = {0};
+        Background.Action increments = () -> {
+            for (int i = 0; i < 15; i++) {
+                view.lock();
+                try {
+                    int read = counter[0];
+                    LockSupport.parkNanos(100_000);
+                    counter[0] = read + 1;
+                } finally {
+                    view.unlock();
+                }
+            }
+        };
+        Stream.generate(() -> Background.run(increments)).limit(8).toList().forEach(Background::result);
+        assertThat(counter[0]).isEqualTo(8 * 15);
+    }
+}

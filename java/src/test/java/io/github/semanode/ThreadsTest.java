@@ -1,0 +1,60 @@
+package io.github.semanode;
+
+import static java.util.concurrent.CompletableFuture.completedFuture;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.lang.management.ManagementFactory;
+import java.lang.management.ThreadInfo;
+import java.util.List;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+
+class ThreadsTest extends RealNodeFixture {
+    /** A thread joins the group of the thread that creates it, so this group gets those of one client. */
+    private final ThreadGroup group = new ThreadGroup("client");
+
+    @Test
+    void clientHasOnlyDaemonThreadsAndNoneAfterClose() throws Exception {
+        FutureTask<Sema> program = new FutureTask<>(() -> {
+            Sema client = cluster.client();
+            assertThat(threads()).containsExactly(Thread.currentThread());
+            NamedLock used = client.lock(name).ttl(TTL);
+            Background.resultOf(used.callAsync(hold -> completedFuture(true), Runnable::run));
+            Await.until("the candidate leads", used.campaign(hold -> Background.sleepUntilInterrupted())::isLeader);
+            return client;
+        });
+        Thread main = new Thread(group, program);
+        main.setDaemon(false);
+        main.start();
+        Sema client = Background.resultOf(program);
+        main.join();
+        assertThat(threads()).isNotEmpty().allMatch(Thread::isDaemon);
+
+        client.close();
+        assertThat(threads()).allMatch(Thread::isDaemon);
+        // gRPC shares its own threads with the other clients of this JVM.
+        Await.until("the threads have exited", () -> threads().stream()
+                .allMatch(thread -> thread.getName().startsWith("grpc-")));
+    }
+
+    @Test
+    void waiterParksOutsideAnyMonitor() throws Exception {
+        Hold hold = lock.acquire();
+        Background<Boolean> waiter = Background.run(() -> lock.run(Hold::check));
+        cluster.awaitWaiters(name, 1);
+        Await.until("the waiter has parked", () -> LockSupport.getBlocker(waiter.thread()) != null);
+        @SuppressWarnings("deprecation") // its replacement needs JDK 19
+        long[] ids = {waiter.thread().getId()};
+        ThreadInfo info = ManagementFactory.getThreadMXBean().getThreadInfo(ids, true, false)[0];
+        assertThat(info.getLockedMonitors()).isEmpty();
+        hold.close();
+        waiter.result();
+    }
+
+    private List<Thread> threads() {
+        Thread[] threads = new Thread[100];
+        return Stream.of(threads).limit(group.enumerate(threads)).toList();
+    }
+}
