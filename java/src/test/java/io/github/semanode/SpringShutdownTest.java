@@ -1,6 +1,7 @@
 package io.github.semanode;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.time.Duration;
 import java.time.Instant;
@@ -17,13 +18,14 @@ import org.springframework.context.support.GenericApplicationContext;
 /** Closes a Spring context while a ShedLock job runs. The TTL is so long that only a release frees the lock. */
 class SpringShutdownTest {
     private final LocalCluster cluster = LocalCluster.shared();
+    private final SkippingClock clock = new SkippingClock();
     private final String name = LocalCluster.uniqueName();
     private final GenericApplicationContext context = new GenericApplicationContext();
     private final CompletableFuture<Void> finishJob = new CompletableFuture<>();
 
     @BeforeEach
     void registerBeans() {
-        context.registerBean("sema", Sema.class, cluster::client);
+        context.registerBean("sema", Sema.class, () -> cluster.builder().clock(clock).build());
         context.registerBean(
                 "provider",
                 LockProvider.class,
@@ -59,11 +61,14 @@ class SpringShutdownTest {
     @Test
     void closeNotifiesARunningJobAndWaitsForItsUnlock() throws Exception {
         context.refresh();
+        Sema sema = context.getBean(Sema.class);
         Hold hold = startJob();
         Thread closing = new Thread(context::close);
         closing.start();
 
         Await.until("the job is notified", () -> !hold.isHeld());
+        clock.skip(sema, Duration.ofSeconds(1));
+        assertThatThrownBy(hold::check).hasMessageContaining("its client is closing");
         assertThat(cluster.get(name).get("free").getAsBoolean()).isFalse();
         assertThat(closing.isAlive()).isTrue();
 
