@@ -1,0 +1,259 @@
+package io.github.semanode;
+
+import static java.util.concurrent.TimeUnit.SECONDS;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.DynamicTest.dynamicTest;
+
+import java.io.IOException;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.api.io.TempDir;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.transaction.annotation.EnableTransactionManagement;
+
+/** Runs the examples of the manual. A comment "prints: TEXT" in an example specifies one line of its output. */
+final class ManualTest {
+    /** A program that adds an amount to account 7. */
+    private interface Deposit {
+        void run(DataSource db, long amount) throws Exception;
+    }
+
+    @EnableTransactionManagement
+    static class Transactions {}
+
+    private static Manual manual;
+
+    @BeforeAll
+    static void compile(@TempDir Path dir) throws IOException {
+        manual = new Manual(dir);
+    }
+
+    @AfterAll
+    static void close() throws IOException {
+        manual.close();
+    }
+
+    @Test
+    void dependencyIsThatOfPom() throws IOException {
+        Matcher coordinates = Pattern.compile("(?s)<groupId>.*?</version>").matcher(Manual.read("java"));
+        assertThat(coordinates.find()).isTrue();
+        assertThat(Files.readString(Path.of("pom.xml"))).containsIgnoringWhitespaces(coordinates.group());
+    }
+
+    @Test
+    void everyDeclarationHasItsOwnTest() {
+        List<Manual.Example> declarations = manual.examples().stream()
+                .filter(example -> !example.isStatements())
+                .toList();
+        Stream<String> tested = Stream.of(
+                "class Report", "class SemaConfig", "class Accounts", "class Jobs", "class Leadership", "static void deposit");
+        assertThat(declarations).containsExactlyInAnyOrderElementsOf(tested.map(manual::find).toList());
+    }
+
+    @Test
+    void quickStartPrintsItsToken() throws Exception {
+        Manual.Example example = manual.find("class Report");
+        Manual.clearOutput();
+        call(manual.load(example), null, "main", (Object) new String[0]);
+        assertThat(Manual.output()).isNotEmpty().isEqualTo(example.prints());
+    }
+
+    @TestFactory
+    Stream<DynamicTest> statementsPrintDocumentedOutput() {
+        return manual.examples().stream()
+                .filter(Manual.Example::isStatements)
+                .map(example -> dynamicTest(example.code().lines().findFirst().orElseThrow(), () -> run(example)));
+    }
+
+    @Test
+    void springElectsLeaderAndRunsJobOnce() throws Exception {
+        Manual.Example jobs = manual.find("class Jobs");
+        Manual.Example leadership = manual.find("class Leadership");
+        List<String> expected = new ArrayList<>(jobs.prints());
+        expected.addAll(leadership.prints());
+        Manual.clearOutput();
+        try (AnnotationConfigApplicationContext context = newContext()) {
+            context.register(manual.load(jobs), manual.load(leadership));
+            context.refresh();
+            Object bean = context.getBean(manual.load(jobs));
+            call(manual.load(jobs), bean, "report");
+            call(manual.load(jobs), bean, "report");
+            Await.until("the candidate is elected", () -> Manual.output().containsAll(leadership.prints()));
+        }
+        assertThat(Manual.output()).hasSize(2).containsExactlyInAnyOrderElementsOf(expected);
+    }
+
+    @Test
+    @Tag("databases")
+    void jdbcDepositLosesNoUpdateOfPausedHolder() throws Exception {
+        Class<?> program = manual.load(manual.find("static void deposit"));
+        checkPausedHolder((db, amount) -> {
+            try (Sema sema = Manual.builder().build()) {
+                call(program, null, "deposit", sema, db, 7L, amount);
+            }
+        });
+    }
+
+    @Test
+    @Tag("databases")
+    void springDepositLosesNoUpdateOfPausedHolder() throws Exception {
+        Class<?> service = manual.load(manual.find("class Accounts"));
+        checkPausedHolder((db, amount) -> {
+            try (AnnotationConfigApplicationContext context = newContext()) {
+                context.register(service, Transactions.class);
+                context.registerBean(JdbcTemplate.class, () -> new JdbcTemplate(db));
+                context.registerBean(DataSourceTransactionManager.class, () -> new DataSourceTransactionManager(db));
+                context.refresh();
+                call(service, context.getBean(service), "deposit", 7L, amount);
+            }
+        });
+    }
+
+    private static void run(Manual.Example example) throws Exception {
+        Manual.clearOutput();
+        Future<?> result;
+        try (Sema sema = Manual.builder().build()) {
+            result = start(() -> call(manual.load(example), null, "run", sema));
+            boolean runsUntilClosed = example.code().contains("election.await()");
+            if (runsUntilClosed) {
+                Await.until("it has printed", () -> result.isDone() || !Manual.output().isEmpty());
+            } else {
+                Await.until("it has ended", result::isDone);
+            }
+        }
+        result.get(Await.LIMIT.toSeconds(), SECONDS);
+        assertThat(Manual.output()).isNotEmpty().isEqualTo(example.prints());
+    }
+
+    /** Takes the lock from a holder that is about to commit, and gives the next holder the chance to read before that. */
+    private static void checkPausedHolder(Deposit deposit) throws Exception {
+        try (Database database = new Database(Database.Server.POSTGRES)) {
+            database.execute("ALTER TABLE account ADD id bigint DEFAULT 7");
+            Connection observer = database.connect("");
+            PausedCommit commit = new PausedCommit(database.connect(""));
+            DataSource firstDb = dataSource(commit.connection());
+            DataSource secondDb = dataSource(database.connect(""));
+
+            Future<?> first = start(deposit, firstDb, 1);
+            Await.until("the first holder is paused", () -> first.isDone() || commit.reached.get());
+            if (first.isDone()) {
+                first.get(); // throws its error
+            }
+            assertThat(commit.reached).isTrue();
+            LocalCluster.shared().cli("release", "account/7", "--force");
+            Future<?> second = start(deposit, secondDb, 10);
+            String blocked = "SELECT count(*) FROM pg_stat_activity"
+                    + " WHERE wait_event_type = 'Lock' AND datname = current_database()";
+            Await.until("the second holder is blocked", () -> second.isDone() || Database.number(observer, blocked) > 0);
+            commit.resume.countDown();
+
+            second.get(Await.LIMIT.toSeconds(), SECONDS);
+            Await.until("the first holder has ended", first::isDone);
+            // After a stall of 10 s, PostgreSQL has ended the first transaction.
+            assertThat(database.balance()).isEqualTo(commit.succeeded.get() ? 11 : 10);
+        }
+    }
+
+    /** Returns a context with the manual's bean for the client. */
+    private static AnnotationConfigApplicationContext newContext() throws ClassNotFoundException {
+        AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext();
+        context.setClassLoader(manual.loader());
+        context.register(manual.load(manual.find("class SemaConfig")));
+        return context;
+    }
+
+    private static DataSource dataSource(Connection connection) {
+        return new DelegatingDataSource() {
+            @Override
+            public Connection getConnection() {
+                return connection;
+            }
+        };
+    }
+
+    private static Object call(Class<?> type, Object instance, String name, Object... arguments) throws Exception {
+        Method method = Stream.of(type.getDeclaredMethods())
+                .filter(declared -> declared.getName().equals(name))
+                .findFirst()
+                .orElseThrow();
+        method.setAccessible(true);
+        return method.invoke(instance, arguments);
+    }
+
+    private static Future<?> start(Deposit deposit, DataSource db, long amount) {
+        return start(() -> {
+            deposit.run(db, amount);
+            return null;
+        });
+    }
+
+    private static Future<?> start(Callable<?> work) {
+        FutureTask<?> task = new FutureTask<>(work);
+        Thread thread = new Thread(task);
+        thread.setDaemon(true);
+        thread.start();
+        return task;
+    }
+
+    /** Delays the commit of a connection. */
+    private static final class PausedCommit implements InvocationHandler {
+        final AtomicBoolean reached = new AtomicBoolean();
+        final AtomicBoolean succeeded = new AtomicBoolean();
+        final CountDownLatch resume = new CountDownLatch(1);
+        private final Connection target;
+
+        PausedCommit(Connection target) {
+            this.target = target;
+        }
+
+        Connection connection() {
+            return (Connection) Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {Connection.class}, this);
+        }
+
+        @Override
+        public Object invoke(Object proxy, Method method, Object[] arguments) throws Throwable {
+            if (method.getName().equals("commit")) {
+                commit();
+                return null;
+            }
+            try {
+                return method.invoke(target, arguments);
+            } catch (InvocationTargetException e) {
+                throw e.getCause();
+            }
+        }
+
+        private void commit() throws SQLException, InterruptedException {
+            reached.set(true);
+            resume.await();
+            target.commit();
+            succeeded.set(true);
+        }
+    }
+}
