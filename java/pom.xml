@@ -364,6 +364,7 @@
                 <exclude>META-INF/native/**</exclude>
                 <!-- These files refer to the original packages. -->
                 <exclude>**/module-info.class</exclude>
+                <exclude>META-INF/MANIFEST.MF</exclude>
                 <exclude>META-INF/*.versions.properties</exclude>
                 <exclude>META-INF/native-image/**</exclude>
                 <exclude>META-INF/proguard/**</exclude>
@@ -472,7 +473,8 @@
                     <arg>-Xlint:all,-try</arg>
                     <arg>-XDcompilePolicy=simple</arg>
                     <arg>--should-stop=ifError=FLOW</arg>
-                    <arg>-Xplugin:ErrorProne -Xep:NullAway:OFF</arg>
+                    <!-- AddressSelection reports the literal 127.0.0.1, on which the nodes listen. -->
+                    <arg>-Xplugin:ErrorProne -Xep:NullAway:OFF -Xep:AddressSelection:OFF</arg>
                   </compilerArgs>
                 </configuration>
               </execution>
@@ -502,7 +504,7 @@
             <artifactId>maven-javadoc-plugin</artifactId>
             <version>3.12.0</version>
             <configuration>
-              <sourcepath>${project.build.sourceDirectory}</sourcepath>
+              <excludePackageNames>io.github.semanode.internal.*</excludePackageNames>
               <!-- A comment need not repeat its parameters as tags. -->
               <doclint>all,-missing</doclint>
               <failOnWarnings>true</failOnWarnings>
