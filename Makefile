@@ -73,6 +73,7 @@ ci:
 RUNS ?= 1
 conformance:
 	cd typescript && npm ci --prefer-offline --no-audit --no-fund --ignore-scripts && npm run build
+	mvn -B -q -f java test-compile
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
 # Compares Sema with other systems and rewrites docs/benchmarks.md, in about ten minutes. It needs

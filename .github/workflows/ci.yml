@@ -63,7 +63,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [scripts unit long deploy, python typescript conformance, fencing web, webui postgres redis examples mutations-core]
+        steps: [scripts unit long deploy, python typescript conformance, java fencing web,
+          webui postgres redis examples mutations-core]
     steps:
       - uses: actions/checkout@v4
         with:

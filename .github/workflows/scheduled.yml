@@ -40,8 +40,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [go-versions, python-versions, node-versions, shedlock, race-full, soak, soak-clients, suites, failpoint,
-          mutations, detection, web-chaos, bench, docker, kubernetes, release, windows]
+        steps: [go-versions, python-versions, node-versions, java-versions, shedlock, race-full, soak, soak-clients,
+          suites, failpoint, mutations, detection, web-chaos, spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
       - uses: actions/checkout@v4
         with:

@@ -11,7 +11,7 @@ import (
 )
 
 // A condition such as a || b && c is easy to misread. The test only parses the files, so it covers every module and
-// every build tag.
+// every build tag. In Java, Error Prone's OperatorPrecedence rejects such conditions.
 func TestConditionsDoNotMixAndWithOr(t *testing.T) {
 	t.Chdir(root)
 	testutil.SkipRace(t)

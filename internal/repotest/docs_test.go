@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,7 +82,7 @@ func TestMentionedPagesExist(t *testing.T) {
 	testutil.Slow(t)
 	walk(t, func(path string) {
 		switch filepath.Ext(path) {
-		case ".go", ".py", ".ts", ".proto", ".yaml", ".json", ".service", ".tmpl":
+		case ".go", ".py", ".ts", ".java", ".proto", ".yaml", ".json", ".service", ".tmpl":
 		default:
 			if path != "Makefile" {
 				return
@@ -160,7 +161,7 @@ func walk(t *testing.T, visit func(path string)) {
 		switch hidden := strings.HasPrefix(entry.Name(), ".") && path != "."; {
 		case err != nil:
 			return err
-		case entry.IsDir() && (hidden || entry.Name() == "testdata" || entry.Name() == "node_modules"):
+		case entry.IsDir() && (hidden || slices.Contains([]string{"testdata", "node_modules", "target"}, entry.Name())):
 			return filepath.SkipDir
 		case entry.Type().IsRegular() && !hidden:
 			visit(filepath.ToSlash(path))

@@ -13,22 +13,27 @@ ROOT = Path()
 # The tests of the documentation, the layout and the mutations read files of every kind.
 REPOSITORY_TESTS = ["./internal/repotest", "./internal/mutation"]
 
+JAVA_CLIENT = r"java/(src/|pom\.xml)"
+
 # The steps that cover more of a change than a quick run does, by a pattern for its files.
 FURTHER_STEPS = {
     r"proto/|buf\.|.*go\.mod$": "lint",
     r"python/|compat/python/|tools/changes/": "python",
     r"typescript/": "typescript",
+    r"java/(?!bench/)|docs/java\.md": "java",
+    r"java/(pom\.xml|consumers/|src/shaded/)": "java-versions",
     r"client/|internal/(session|retry|httpapi)/|conformance/": "conformance",
     r"cluster/internal/(datadir|disklog|consensus)/": "long",
     r"compat/|fsm/|proto/": "compat",
     r"internal/redis/": "redis",
     r"internal/webui/": "webui",
     r"fence/": "postgres",
-    r"fence/|python/semanode/fence|typescript/src/fence|docs/fencing": "fencing",
+    r"fence/|python/semanode/fence|typescript/src/fence|java/.*(Fence|Statements|Database)|docs/fencing": "fencing",
     r"examples/web/|docs/web\.md": "web",
     r"examples/(chaos|replicated)/": "examples",
+    r"examples/chaos/spring/": "spring-chaos",
     r"deploy/": "deploy",
-    r"bench/": "bench",
+    r"(java/)?bench/": "bench",
 }
 
 
@@ -56,6 +61,10 @@ def linters(files: set[str]) -> list[Check]:
             )
         for script in ("lint", "build"):  # the build checks the types
             checks.append(Check(["npm", "run", "--silent", script], Path("typescript")))
+    if any_match(JAVA_CLIENT, files):
+        checks.append(Check([".ci/build-java"]))
+    if any_match(r".*\.java$", files):
+        checks.append(Check(["mvn", "-B", "-q", "spotless:check"], Path("java")))
     return checks
 
 
@@ -75,6 +84,21 @@ def go_tests(files: set[str]) -> list[Check]:
     return checks + [Check(["go", "vet", "./..."], module) for module in sorted(modules)]
 
 
+def java_tests(files: set[str]) -> list[Check]:
+    """Return the changed test classes, and those that are named after a changed class."""
+    changed = {Path(file).stem.removesuffix("Test") + "Test" for file in files if re.match(JAVA_CLIENT, file)}
+    classes = changed & {path.stem for path in Path("java/src/test/java").rglob("*Test.java")}
+    if not classes:
+        return []
+    semanode = str(Path("java/target/semanode").absolute())
+    selection = ["-Dtest=" + ",".join(sorted(classes))]
+    selection += ["-DfailIfNoTests=false", "-Dsurefire.failIfNoSpecifiedTests=false"]  # all may be slow
+    return [
+        Check(["go", "build", "-o", semanode, "./cmd/semanode"]),
+        Check(["env", f"SEMANODE={semanode}", "mvn", "-B", "-q", "surefire:test", *selection], Path("java")),
+    ]
+
+
 def conformance(files: set[str]) -> list[Check]:
     """Return the fixed scenarios for one driver of each changed client. The Go client has tests in virtual time."""
     drivers = []
@@ -82,6 +106,8 @@ def conformance(files: set[str]) -> list[Check]:
         drivers.append("python-asyncio")
     if any_match(r"typescript/src/", files):
         drivers.append("typescript")
+    if any_match(r"java/src/main/", files):
+        drivers.append("java")
     if not drivers:
         return []
     flags = ["-skip", "TestConformance/Generated", "-drivers", ",".join(drivers), "-python", sys.executable]

@@ -52,7 +52,7 @@ def main() -> int:
     if not files:
         print(f"Nothing has changed since {args.base[:8]}. Set SEMA_BASE to compare with an earlier commit.")
         return 0
-    commands = checks.linters(files) + checks.go_tests(files) + checks.conformance(files)
+    commands = checks.linters(files) + checks.go_tests(files) + checks.java_tests(files) + checks.conformance(files)
     tests = select_tests(args.base, files)
     if args.list:
         print(*map(describe, commands), sep="\n")
