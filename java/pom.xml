@@ -362,9 +362,11 @@
               <excludes>
                 <!-- The client uses NIO and the JDK's TLS. -->
                 <exclude>META-INF/native/**</exclude>
+                <!-- LICENSE.txt has the same text, and the manifest comes from the plain jar. -->
+                <exclude>META-INF/LICENSE</exclude>
+                <exclude>META-INF/MANIFEST.MF</exclude>
                 <!-- These files refer to the original packages. -->
                 <exclude>**/module-info.class</exclude>
-                <exclude>META-INF/MANIFEST.MF</exclude>
                 <exclude>META-INF/*.versions.properties</exclude>
                 <exclude>META-INF/native-image/**</exclude>
                 <exclude>META-INF/proguard/**</exclude>
