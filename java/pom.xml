@@ -96,7 +96,7 @@
       <version>3.27.7</version>
       <scope>test</scope>
     </dependency>
-    <!-- For RunTest, with which the mutation tests run one test without Maven. -->
+    <!-- For RunMethod, with which the mutation tests run one test without Maven. -->
     <dependency>
       <groupId>org.junit.platform</groupId>
       <artifactId>junit-platform-launcher</artifactId>

@@ -22,7 +22,8 @@ func TestEntryPagesLinkToRules(t *testing.T) {
 	t.Chdir(root)
 	pages := []string{
 		"README.md", "python/README.md", "typescript/README.md",
-		"docs/getting-started.md", "docs/go.md", "docs/python.md", "docs/typescript.md", "docs/cli.md", "docs/http.md",
+		"docs/getting-started.md", "docs/go.md", "docs/python.md", "docs/typescript.md", "docs/java.md",
+		"docs/cli.md", "docs/http.md",
 	}
 	for _, page := range pages {
 		if !strings.Contains(read(t, page), filepath.Base(rulesPage)+")") {
