@@ -138,7 +138,9 @@ final class Acquisition {
 
     private void deliver(Renewer renewer) {
         LockLostException loss = renewer.lease().lossException();
-        if (loss instanceof LockRevokedException) {
+        if (renewer.mayBeCopied()) {
+            newAttempt(); // every copy of the process could receive this grant
+        } else if (loss instanceof LockRevokedException) {
             fail(loss);
         } else if (loss != null) {
             grantExpired();
@@ -152,7 +154,7 @@ final class Acquisition {
 
     private void grantExpired() {
         expiredGrants++;
-        String reason = "its grants expire before their responses arrive: use a longer TTL";
+        String reason = "its grants expire before they can be renewed: check the network, or use a longer TTL";
         if (expiredGrants >= MAX_EXPIRED_GRANTS && isWaitOver(session.loop().now())) {
             fail(unavailable(reason));
             return;
@@ -206,7 +208,7 @@ final class Acquisition {
 
     private void discard(AcquireCall call, Consumer<Release.Outcome> afterUndo) {
         call.abandon();
-        if (call.mayHaveApplied() && !call.key().mayBeCopied()) {
+        if (call.mayHaveApplied()) {
             Release.undo(session, options, call.key(), afterUndo);
         } else {
             call.key().close();

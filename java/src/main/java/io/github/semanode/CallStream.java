@@ -35,6 +35,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     private static final int CALLS_PER_MESSAGE = 256;
 
     private final Connection connection;
+    private final Cluster cluster;
     private final Loop loop;
     private final boolean sendsProbes;
 
@@ -46,6 +47,9 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     private boolean acceptsCalls = true;
 
     private boolean responded;
+    /** A try has timed out, and nothing has arrived since. */
+    private boolean silent;
+
     private long heardAt;
     private long aliveAt;
     private long probeTook = Timeouts.NEVER;
@@ -54,9 +58,10 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     /** When each probe without a response was sent, by call ID. */
     private final Map<Long, Long> probes = new HashMap<>();
 
-    CallStream(Connection connection, Loop loop, boolean sendsProbes) {
+    CallStream(Connection connection, Cluster cluster, boolean sendsProbes) {
         this.connection = connection;
-        this.loop = loop;
+        this.cluster = cluster;
+        this.loop = cluster.loop();
         this.sendsProbes = sendsProbes;
     }
 
@@ -83,6 +88,14 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     /** Reports whether the last response to a probe came before a waiter would have left. */
     boolean isFastEnoughForWaiters() {
         return probeTook < Timeouts.WAITER_SILENCE - Timeouts.PROBE_INTERVAL;
+    }
+
+    boolean isSilent() {
+        return silent;
+    }
+
+    void setSilent(boolean isSilent) {
+        silent = isSilent;
     }
 
     boolean isIdle() {
@@ -146,7 +159,8 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         long now = loop.now();
         responded = true;
         heardAt = now;
-        connection.heard();
+        silent = false;
+        cluster.firstResponse().received();
         if (message.getDraining()) {
             drain();
         }
@@ -209,6 +223,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     }
 
     private void checkNode() {
+        cluster.checkForPause();
         long now = loop.now();
         if (isIdle()) {
             busySince = Timeouts.NEVER;

@@ -124,7 +124,7 @@ final class Cluster {
     }
 
     void failed(Connection connection, Failure failure, long now) {
-        connection.failed(false);
+        connection.failed();
         if (failure.code() == ErrorCode.UNAUTHENTICATED) {
             connection.retire(); // its streams carry the token that was current when they were opened
         }
@@ -135,9 +135,10 @@ final class Cluster {
         }
     }
 
-    void timedOut(Connection connection, boolean silent, long now) {
-        connection.failed(silent);
-        leave(connection.node(), now + (silent ? AVOID : AVOID_BRIEFLY));
+    void timedOut(CallStream stream, long now) {
+        Connection connection = stream.connection();
+        connection.failed();
+        leave(connection.node(), now + (stream.isSilent() ? AVOID : AVOID_BRIEFLY));
     }
 
     void avoid(Node node) {

@@ -19,8 +19,6 @@ final class Connection {
 
     private Dialer.@Nullable Link link;
     private boolean established;
-    /** A try has timed out, and nothing has arrived since. */
-    private boolean silent;
     /** A try has failed or timed out, and none has succeeded since. */
     private boolean failing;
     /** The connection gets no new tries, and is closed after its last one. */
@@ -32,8 +30,8 @@ final class Connection {
     Connection(Cluster cluster, Node node, int addressIndex, long dialAt) {
         this.cluster = cluster;
         this.node = node;
-        this.calls = new CallStream(this, cluster.loop(), /* sendsProbes= */ true);
-        this.renewals = new CallStream(this, cluster.loop(), /* sendsProbes= */ false);
+        this.calls = new CallStream(this, cluster, /* sendsProbes= */ true);
+        this.renewals = new CallStream(this, cluster, /* sendsProbes= */ false);
         this.alarm = new Alarm(cluster.loop());
         alarm.set(dialAt, () -> dial(addressIndex));
     }
@@ -56,6 +54,10 @@ final class Connection {
         return established;
     }
 
+    boolean isIdle() {
+        return calls.isIdle() && renewals.isIdle();
+    }
+
     boolean isRetired() {
         return retired;
     }
@@ -63,6 +65,7 @@ final class Connection {
     /** Reports whether a new try should use this connection rather than a new one to the same endpoint. */
     boolean isUsable() {
         boolean balancerMayDoBetter = failing && cluster.size() == 1;
+        boolean silent = calls.isSilent() || renewals.isSilent();
         return !retired && !silent && !balancerMayDoBetter;
     }
 
@@ -82,25 +85,20 @@ final class Connection {
             return;
         }
         established = true;
-        silent = false;
+        calls.setSilent(false);
+        renewals.setSilent(false);
         alarm.cancel();
         if (!renewals.isIdle()) {
             open(renewals);
         }
     }
 
-    void heard() {
-        silent = false;
-        cluster.firstResponse().received();
-    }
-
     void succeeded() {
         failing = false;
     }
 
-    void failed(boolean isSilent) {
+    void failed() {
         failing = true;
-        silent |= isSilent;
     }
 
     void streamEnded(Failure failure, boolean hadResponded) {
@@ -128,7 +126,7 @@ final class Connection {
     }
 
     void closeIfUnused() {
-        if (retired && calls.isIdle() && renewals.isIdle()) {
+        if (retired && isIdle()) {
             close(Failure.transport("the connection was closed"));
         }
     }

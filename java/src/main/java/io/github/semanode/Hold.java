@@ -93,7 +93,8 @@ public final class Hold implements AutoCloseable {
 
     /**
      * Releases the lock. It waits up to 5 s for the cluster, and the release then continues in the background. After an
-     * expired lease, it does not wait. An interrupt has no effect on it, and further calls do nothing.
+     * expired lease, it does not wait. It also works on an interrupted thread, whose status it keeps. Further
+     * calls do nothing.
      *
      * @throws LockLostException if the lock was lost, was revoked or reached its maximum hold time before this call
      */

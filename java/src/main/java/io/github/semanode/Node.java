@@ -112,14 +112,23 @@ final class Node {
 
     private Connection dial(long now) {
         if (connections.size() >= MAX_CONNECTIONS) {
-            // On a slow network, the older ones are the closest to their responses.
-            connections.get(connections.size() - 1).close(Failure.transport(Cluster.NO_RESPONSE));
+            leastPromising().close(Failure.transport(Cluster.NO_RESPONSE));
         }
         long dialAt = Math.max(now, nextDialAt);
         nextDialAt = Math.min(dialAt, now + DIAL_INTERVAL) + DIAL_INTERVAL;
         Connection connection = new Connection(cluster, this, dials++, dialAt);
         connections.add(connection);
         return connection;
+    }
+
+    /** Returns a connection without tries, or else the newest. On a slow network, the others will respond sooner. */
+    private Connection leastPromising() {
+        for (Connection connection : connections) {
+            if (connection.isIdle()) {
+                return connection;
+            }
+        }
+        return connections.get(connections.size() - 1);
     }
 
     @Override

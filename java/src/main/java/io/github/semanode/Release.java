@@ -47,6 +47,12 @@ final class Release extends Request {
     }
 
     static void undo(Session session, LockOptions options, Attempts.Key key, Consumer<Outcome> listener) {
+        if (key.mayBeCopied()) {
+            session.cluster().checkForPause(); // the leader removes the waiters of a closed connection
+            key.close();
+            listener.accept(Outcome.DONE);
+            return;
+        }
         new Release(session, options.name(), UNDO, key, listener).run(Math.max(options.ttl(), options.atLeast()));
     }
 

@@ -46,6 +46,10 @@ final class Renewer {
         return lease;
     }
 
+    boolean mayBeCopied() {
+        return key.mayBeCopied();
+    }
+
     String name() {
         return options.name();
     }
@@ -97,8 +101,6 @@ final class Renewer {
     void undo(Consumer<Release.Outcome> listener) {
         if (gone) {
             listener.accept(Release.Outcome.DONE);
-        } else if (key.mayBeCopied()) {
-            Release.byToken(session, options, grant.getToken(), key, listener);
         } else {
             Release.undo(session, options, key, listener);
         }
@@ -128,6 +130,9 @@ final class Renewer {
     }
 
     private void tick() {
+        if (lease.isReleased()) {
+            return; // the holder's release is on its way to the loop
+        }
         if (lease.hasEnded()) {
             end(Loss.LAPSED);
             return;

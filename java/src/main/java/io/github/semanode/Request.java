@@ -203,7 +203,7 @@ abstract class Request {
             backoff = FIRST_BACKOFF;
         }
         if (!affectsAllNodes(failure)) {
-            leave(failed.connection().node());
+            leave(failed, now);
             cluster.failed(failed.connection(), failure, now);
         }
         retryAfter(nextBackoff(now), now);
@@ -261,16 +261,20 @@ abstract class Request {
             connectTimeout = Timeouts.TRY;
         }
         latest = null;
-        Node node = current.connection().node();
-        causes.putIfAbsent(node, Cluster.NO_RESPONSE);
-        leave(node);
-        boolean silent = kind == Kind.WAIT || current.stream.heardAt() < current.startedAt;
-        cluster.timedOut(current.connection(), silent, now);
+        causes.putIfAbsent(current.connection().node(), Cluster.NO_RESPONSE);
+        leave(current, now);
+        if (kind == Kind.WAIT || current.stream.heardAt() < current.startedAt) {
+            current.stream.setSilent(true);
+        }
+        cluster.timedOut(current.stream, now);
         retryAfter(0, now);
     }
 
-    private void leave(Node node) {
-        tried.add(node);
+    private void leave(Try left, long now) {
+        if (left.wasAccepted(now)) {
+            tried.clear(); // the earlier failures are out of date
+        }
+        tried.add(left.connection().node());
         if (tried.size() >= cluster.size()) {
             tried.clear();
         }
@@ -300,8 +304,7 @@ abstract class Request {
     }
 
     private void countRefusal(Try failed, Failure failure, long now) {
-        boolean wasAccepted = failed.sent && now - failed.startedAt >= Timeouts.RESPONSE;
-        if (wasAccepted) {
+        if (failed.wasAccepted(now)) {
             refusals = 0; // for example, a proxy ends every long wait with an error
         }
         boolean refusedByNode = failure.rejectsCredentials() || failure.code() == ErrorCode.UNRECOGNIZED;

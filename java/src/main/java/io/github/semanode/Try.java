@@ -17,6 +17,11 @@ final class Try {
         this.startedAt = startedAt;
     }
 
+    /** Reports whether the try has lasted so long that its node must have accepted it, however it ends. */
+    boolean wasAccepted(long now) {
+        return sent && now - startedAt >= Timeouts.RESPONSE;
+    }
+
     Connection connection() {
         return stream.connection();
     }
