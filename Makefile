@@ -2,7 +2,7 @@
 tool = go tool -modfile=tools/go.mod
 
 .PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python typescript test ci
-.PHONY: conformance bench size overload race chaos verdicts disk vulncheck generate fuzz
+.PHONY: conformance bench bench-java size overload race chaos verdicts disk vulncheck generate fuzz
 
 # Builds a static, reproducible binary. If the sources have no Git history, set the version
 # yourself: VERSION=v1.2.3 COMMIT=… DATE=….
@@ -76,11 +76,20 @@ conformance:
 	mvn -B -q -f java test-compile
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
-# Compares Sema with other systems and rewrites docs/benchmarks.md, in about ten minutes. It needs
-# ".ci/setup redis postgres python". BENCH passes flags, such as BENCH='-cases cycle/processes/64'; -help lists them.
+# Compares Sema with other systems and rewrites docs/benchmarks.md, in about 15 minutes. It needs
+# ".ci/setup redis postgres python", Maven, and JDK 21 or later in JAVA_HOME or PATH.
+# BENCH passes flags, such as BENCH='-cases cycle/processes/64'; -help lists them.
 bench:
+	if command -v mvn >/dev/null; then $(MAKE) bench-java; fi
 	cd typescript && { test -d node_modules || npm ci --ignore-scripts; } && npm run build
 	. .ci/env && cd bench && SEMA_PYTHON="$$SEMA_TOOLS/python/bin/python" PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
+
+# Installs the Java client in the local Maven repository, and builds the Java part of the benchmark.
+# MAVEN passes flags to that build, such as MAVEN=-Plint.
+bench-java:
+	rm -rf java/bench/target # or it would keep older versions of the libraries
+	mvn -q -B -f java install -Dmaven.test.skip=true
+	mvn -q -B -f java/bench compile $(MAVEN)
 
 # Measures the cost of a million locks and prints a report. SIZE passes flags, such as
 # SIZE='-only latency,touch'; -help lists them.

@@ -1,9 +1,9 @@
 //go:build unix
 
 // Bench runs the same load against Sema and other lock services on one machine, and writes
-// docs/benchmarks.md. "make bench" builds the TypeScript client and runs it. In the bench directory:
+// docs/benchmarks.md. "make bench" builds the TypeScript and Java clients and runs it. In the bench directory:
 //
-//	go run .          # the whole document, about ten minutes
+//	go run .          # the whole document, about 15 minutes
 //	go run . -render  # regenerate the document from benchmarks.json
 //
 // The document always comes from one complete run. A run of some cases or systems only prints its results.
@@ -13,11 +13,15 @@
 //	go run . -only sema -rounds 1 -cases cycle/each/64,cycle/http/64 -profile profiles
 //	go run . -only sema -cases cycle/each/64 -baseline OLD_SEMANODE
 //	go run . -only sema -cases cycle/each/64 -pin -sema-flags '--processors 4'
+//	go run . -only sema -cases cycle/java/64 -java-flags -XX:StartFlightRecording=filename=java.jfr
 //
-// The other systems, called peers, are etcd, Redis and PostgreSQL. etcd's server code is linked
+// The other systems, called peers, are etcd, Redis, PostgreSQL and ZooKeeper. etcd's server code is linked
 // into this binary and runs in child processes. Bench skips a system that is not installed, and
 // notes that in the document. The same applies to the Python and TypeScript clients and their peers,
 // redis-py and redlock. On Debian, ".ci/setup redis postgres python" installs them all.
+//
+// "make bench-java" builds the Java client with Maven, and fetches Curator, Redisson and ZooKeeper. Bench
+// uses the JDK in $JAVA_HOME or $PATH. The case java-capacity needs JDK 21 or later.
 //
 // # Other measurements
 //
@@ -44,6 +48,9 @@
 // systems take turns within a round, so that background load affects them equally. Each table cell
 // shows the median across rounds for the best client configuration. Ratios are computed per round.
 //
+// The Java cases differ, because a JVM needs a long warm-up: their systems and clients start once and
+// keep running for all rounds.
+//
 // Package internal/load generates the load, as it does for semanode bench. Workers in separate
 // processes run a plain loop instead, and the other languages have scripts in their bench directories.
 //
@@ -57,7 +64,7 @@
 // # Files
 //
 // main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
-// runs one. external.go runs the load in other processes.
+// runs one. external.go runs the load in other processes, and java.go and java_capacity.go in JVMs.
 // counters.go collects additional counters, and usage.go CPU times and profiles. idle.go
 // measures idle clients, and failover.go and rolling.go failovers.
 // benchmarks.md.tmpl is the document's template. The internal packages

@@ -34,19 +34,28 @@ func script(language string, args ...string) proc.Spec {
 // whose script does not start.
 func (b *bench) findScripts(ctx context.Context) {
 	for _, language := range []string{"Python", "TypeScript"} {
-		needs := func(c workload.Case) bool { return c.Clients.Language() == language }
-		if !slices.ContainsFunc(b.cases, needs) {
-			continue
+		if slices.ContainsFunc(b.cases, func(c workload.Case) bool { return c.Clients.Language() == language }) {
+			b.findLanguage(ctx, language, script(language, "--version"))
 		}
-		version, err := proc.Run(ctx, script(language, "--version"))
-		if err != nil {
-			b.logf("skipped: %v", err)
-			b.data.Absent = append(b.data.Absent, language+" clients: not installed")
-			b.cases = slices.DeleteFunc(b.cases, needs)
-			continue
-		}
-		b.data.Libraries = append(b.data.Libraries, version)
 	}
+	if slices.ContainsFunc(b.cases, isJava) || b.javaLocks > 0 {
+		b.checkJavaCapacity(b.findLanguage(ctx, "Java", peer.JavaVersions()))
+	}
+}
+
+// findLanguage records and returns the output of a command that prints versions. If the command fails, it
+// drops the cases of the language and returns "".
+func (b *bench) findLanguage(ctx context.Context, language string, command proc.Spec) string {
+	versions, err := proc.Run(ctx, command)
+	if err != nil {
+		b.logf("skipped: %v", err)
+		b.data.Absent = append(b.data.Absent, language+" clients: not installed")
+		b.cases = slices.DeleteFunc(b.cases, func(c workload.Case) bool { return c.Clients.Language() == language })
+		return ""
+	}
+	b.logf("%s", versions)
+	b.data.Libraries = append(b.data.Libraries, versions)
+	return versions
 }
 
 // measureExternal runs the load in other processes.

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/bench/internal/peer"
+	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/internal/load"
 )
@@ -114,6 +115,36 @@ func TestWorkerProcesses(t *testing.T) {
 	}
 }
 
+// TestJavaClients runs each Java library briefly. It needs "make bench-java".
+func TestJavaClients(t *testing.T) {
+	dir := t.TempDir()
+	o, err := parse(briefly(t, dir, "-only sema,zookeeper,redis -single -cases cycle/java/2,handoff/java/2,java-capacity -duration 2s "+
+		"-java-warmup 1s -java-locks 20 -java-waiters 10 -idle-for 100ms"), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := proc.Run(t.Context(), peer.JavaVersions()); err != nil {
+		if os.Getenv("SEMA_REQUIRE_JAVA") != "" {
+			t.Fatal(err)
+		}
+		t.Skip(err)
+	}
+	data, err := measure(t.Context(), o, t.Output())
+	if err != nil || len(data.Failures) > 0 {
+		t.Fatal(err, data.Failures)
+	}
+	if len(data.Peers) < 2 || len(data.Runs) != 2*len(data.Peers) {
+		t.Errorf("got %+v; want two runs for Sema, ZooKeeper and any Redis", data)
+	}
+	skipped := strings.Contains(data.Warnings(), "capacity needs")
+	if skipped != (data.Capacity == nil) {
+		t.Errorf("capacity %+v with the warnings %q; want either a result or a warning", data.Capacity, data.Warnings())
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
 func TestOnlyCompleteRunWritesDocument(t *testing.T) {
 	for args, writes := range map[string]bool{
 		"": true, "-rounds 5": true, "-only sema": false, "-cases failover": false, "-baseline old": false, "-sema-flags=--page": false,
@@ -171,13 +202,13 @@ func TestParseOptions(t *testing.T) {
 	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || !slices.Equal(o.cases, report.Cases()) || o.failover == 0 || o.idle == 0 || o.rolling != 0 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	_, err = parse([]string{"-only", "zookeeper", "-cases", "sleep,cycle/processes/2000", "-rounds", "0", "-duration", "-1s"}, io.Discard)
-	for _, want := range []string{"zookeeper", "sleep", "1024 processes", "-rounds", "-duration"} {
+	_, err = parse([]string{"-only", "consul", "-cases", "sleep,cycle/processes/2000", "-rounds", "0", "-duration", "-1s"}, io.Discard)
+	for _, want := range []string{"consul", "sleep", "1024 processes", "-rounds", "-duration"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in %v", want, err)
 		}
 	}
-	for _, args := range []string{"-pin", "-out nowhere/x.md", "-render -only sema"} {
+	for _, args := range []string{"-pin", "-pin -cases cycle/java/1", "-java-flags=-Xint", "-out nowhere/x.md", "-render -only sema"} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil {
 			t.Errorf("no error for %s", args)
 		}

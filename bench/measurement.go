@@ -27,6 +27,8 @@ type measurement struct {
 	workload.Case
 	peer  peer.Peer
 	round int // from 1
+
+	java *peer.JavaClient // nil unless the clients are [workload.Java]
 }
 
 // run starts the peer, measures each variant that is needed, and stops the peer.
@@ -57,21 +59,30 @@ func (t measurement) describe(variant peer.Variant) string {
 
 // withPeer starts a peer in an empty directory and calls do. It then stops the peer and removes the
 // directory.
-func (b *bench) withPeer(ctx context.Context, p peer.Peer, opts peer.Options, do func(peer.Running) error) (err error) {
-	dir, err := os.MkdirTemp(b.dir, p.Name())
+func (b *bench) withPeer(ctx context.Context, p peer.Peer, opts peer.Options, do func(peer.Running) error) error {
+	running, stop, err := b.startPeer(ctx, p, opts)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		err = errors.Join(err, os.RemoveAll(dir))
-		host.Settle() // so that the disk is idle when the next peer starts
-	}()
+	return errors.Join(do(running), stop())
+}
+
+// startPeer starts a peer in an empty directory. stop stops the peer and removes the directory.
+func (b *bench) startPeer(ctx context.Context, p peer.Peer, opts peer.Options) (_ peer.Running, stop func() error, _ error) {
+	dir, err := os.MkdirTemp(b.dir, p.Name())
+	if err != nil {
+		return nil, nil, err
+	}
+	remove := func() error {
+		defer host.Settle() // so that the disk is idle when the next peer starts
+		return os.RemoveAll(dir)
+	}
 	running, err := p.Start(ctx, dir, opts)
 	if err != nil {
-		return fmt.Errorf("start %s: %w", p.Name(), err)
+		return nil, nil, errors.Join(fmt.Errorf("start %s: %w", p.Name(), err), remove())
 	}
 	host.Settle()
-	return errors.Join(do(running), running.Stop())
+	return running, func() error { return errors.Join(running.Stop(), remove()) }, nil
 }
 
 // measure runs the load with one variant, and records the result.
@@ -88,9 +99,12 @@ func (t measurement) measure(ctx context.Context, running peer.Running, variant 
 		defer func() { err = errors.Join(err, unpin()) }()
 	}
 	var run report.Run
-	if t.Clients.External() {
+	switch {
+	case isJava(t.Case):
+		run, err = t.measureJava(ctx, running, servers, variant)
+	case t.Clients.External():
 		run, err = t.measureExternal(ctx, variant)
-	} else {
+	default:
 		run, err = t.measureInProcess(ctx, running, servers, variant)
 	}
 	if err != nil {
@@ -140,7 +154,7 @@ func (t measurement) measureInProcess(ctx context.Context, running peer.Running,
 		l, err := dial(worker)
 		if err == nil && worker == workers-1 { // the warm-up starts after the last dial
 			observer.Go(func() (err error) {
-				cores, err = t.observe(ctx, running, servers, variant)
+				cores, err = t.observe(ctx, running, os.Getpid(), servers, variant)
 				return err
 			})
 		}
@@ -171,7 +185,7 @@ func (t measurement) measureInProcess(ctx context.Context, running peer.Running,
 }
 
 // observe waits for the warm-up, and then measures the CPU usage and takes the requested profiles.
-func (t measurement) observe(ctx context.Context, running peer.Running, servers []int,
+func (t measurement) observe(ctx context.Context, running peer.Running, loadPid int, servers []int,
 	variant peer.Variant) (cores report.Cores, err error) {
 	var nodes []string
 	if p, ok := running.(peer.Profiler); ok && t.profile != "" {
@@ -190,7 +204,7 @@ func (t measurement) observe(ctx context.Context, running peer.Running, servers 
 		})
 	}
 	if runtime.GOOS == "linux" {
-		cores, err = measureCores(ctx, t.duration, []int{os.Getpid()}, servers)
+		cores, err = measureCores(ctx, t.duration, []int{loadPid}, servers)
 	}
 	return cores, errors.Join(err, profiles.Wait())
 }

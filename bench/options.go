@@ -35,6 +35,11 @@ type options struct {
 	dir      string
 	render   bool
 
+	javaWarmup  time.Duration
+	javaFlags   []string
+	javaLocks   int // 0 skips the measurement of the capacity
+	javaWaiters int
+
 	semanode, baseline       string
 	semaFlags, baselineFlags []string
 
@@ -46,17 +51,21 @@ func parse(args []string, usage io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(usage)
-	only := flags.String("only", "", "systems to measure, from sema,etcd,redis,postgres (default all)")
+	only := flags.String("only", "", "systems to measure, from sema,etcd,redis,postgres,zookeeper (default all)")
 	cases := flags.String("cases", "", fmt.Sprintf("cases to measure instead of those of the document\n"+
-		"a case is failover, rolling, idle or MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v",
+		"a case is failover, rolling, idle, java-capacity or MODE/CLIENTS/WORKERS, with a mode from %v and clients from %v",
 		workload.Modes(), workload.Arrangements()))
 	flags.DurationVar(&o.duration, "duration", 2*time.Second, "duration of each measurement")
 	flags.DurationVar(&o.warmup, "warmup", 500*time.Millisecond, "warm-up time before each measurement")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds")
 	flags.IntVar(&o.idle, "idle", 1000, "number of idle clients")
-	flags.DurationVar(&o.idleFor, "idle-for", peer.HolderTTL, "how long to measure idle clients")
+	flags.DurationVar(&o.idleFor, "idle-for", peer.HolderTTL, "how long to measure idle clients, and the Java client with its many locks")
 	flags.IntVar(&o.failover, "failover", 5, "number of times to kill the leader, and to stop it")
 	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader")
+	flags.DurationVar(&o.javaWarmup, "java-warmup", time.Minute, "how long each system runs the Java cases before the first round")
+	javaFlags := flags.String("java-flags", "", "with -cases: flags to add to the JVMs of the clients")
+	flags.IntVar(&o.javaLocks, "java-locks", 10_000, "number of locks that the Java client holds in java-capacity")
+	flags.IntVar(&o.javaWaiters, "java-waiters", 5000, "number of virtual threads that wait in java-capacity")
 	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to write, with charts and JSON in the same directory\n"+
 		"a run with -cases, -only, -baseline or -sema-flags only prints its results")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
@@ -78,22 +87,26 @@ func parse(args []string, usage io.Writer) (options, error) {
 	o.only = splitList(*only)
 	o.semaFlags = strings.Fields(*semaFlags)
 	o.baselineFlags = strings.Fields(*baselineFlags)
+	o.javaFlags = strings.Fields(*javaFlags)
 	names := splitList(*cases)
 	if o.allColumns = len(names) > 0; !o.allColumns {
 		o.cases = report.Cases()
-		names = []string{"idle", "failover"}
+		names = []string{"idle", "failover", "java-capacity"}
 	}
 	if o.allColumns || len(o.only) > 0 || o.baseline != "" || len(o.semaFlags) > 0 {
 		o.out = ""
 	}
 	errs := []error{o.validate()}
-	counts := map[string]*int{"failover": &o.failover, "rolling": &o.rolling, "idle": &o.idle}
+	counts := map[string]*int{"failover": &o.failover, "rolling": &o.rolling, "idle": &o.idle, "java-capacity": &o.javaLocks}
 	for _, name := range names {
 		if counts[name] == nil {
 			c, err := workload.ParseCase(name)
 			o.cases = append(o.cases, c)
 			errs = append(errs, err)
 		}
+	}
+	if o.pin && slices.ContainsFunc(o.cases, isJava) {
+		errs = append(errs, errors.New("-pin does not support the Java cases, whose JVMs start before the measurement"))
 	}
 	for name, count := range counts {
 		if !slices.Contains(names, name) {
@@ -116,7 +129,7 @@ func (o options) validate() error {
 		}
 	}
 	for _, name := range o.only {
-		check(slices.Contains([]string{"sema", "etcd", "redis", "postgres"}, name), "-only: no peer %q", name)
+		check(slices.Contains([]string{"sema", "etcd", "redis", "postgres", "zookeeper"}, name), "-only: no peer %q", name)
 	}
 	check(o.duration > 0, "-duration %v: want more than 0", o.duration)
 	check(o.warmup >= 0, "-warmup %v: want 0 or more", o.warmup)
@@ -125,11 +138,14 @@ func (o options) validate() error {
 	check(o.idleFor > 0, "-idle-for %v: want more than 0", o.idleFor)
 	check(o.failover >= 0, "-failover %d: want 0 or more", o.failover)
 	check(o.rolling >= 0, "-rolling %d: want 0 or more", o.rolling)
-	needsCases := o.profile != "" || o.single || o.pin
-	check(o.allColumns || !needsCases, "-profile, -single and -pin need -cases")
+	check(o.javaWarmup >= 0, "-java-warmup %v: want 0 or more", o.javaWarmup)
+	check(o.javaLocks >= 1, "-java-locks %d: want 1 or more", o.javaLocks)
+	check(o.javaWaiters >= 0, "-java-waiters %d: want 0 or more", o.javaWaiters)
+	needsCases := o.profile != "" || o.single || o.pin || len(o.javaFlags) > 0
+	check(o.allColumns || !needsCases, "-profile, -single, -pin and -java-flags need -cases")
 	check(o.baseline != "" || len(o.baselineFlags) == 0, "-baseline-flags needs -baseline")
 	check(!o.render || o.out != "", "-render needs -out, and no flags that select measurements")
-	if o.out != "" { // fail now instead of after ten minutes of measurements
+	if o.out != "" { // fail now instead of after all measurements
 		_, err := os.Stat(filepath.Dir(o.out))
 		check(err == nil, "-out: %w", err)
 	}

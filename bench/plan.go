@@ -55,16 +55,22 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	b.data = report.Data{
 		Day:      time.Now().UTC().Format(time.DateOnly),
 		Machine:  host.Describe(dir),
-		Settings: report.Settings{Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds},
+		Settings: report.Settings{Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds, JavaWarmup: o.javaWarmup},
 	}
+	b.findScripts(ctx)
 	if err := b.find(ctx); err != nil {
 		return report.Data{}, err
 	}
-	b.findScripts(ctx)
 	if b.data.Before, err = host.MeasureSync(dir); err != nil {
 		return report.Data{}, err
 	}
 	if err := b.rounds(ctx); err != nil {
+		return report.Data{}, err
+	}
+	if err := b.javaRounds(ctx); err != nil {
+		return report.Data{}, err
+	}
+	if err := b.javaCapacity(ctx); err != nil {
 		return report.Data{}, err
 	}
 	if err := b.idleClients(ctx); err != nil {
@@ -89,6 +95,9 @@ func (b *bench) find(ctx context.Context) error {
 		}
 	}
 	all := peer.All(peer.Config{Scratch: b.dir, Semanode: b.semanode, SemaFlags: b.semaFlags, Waiters: waiters})
+	if slices.ContainsFunc(b.cases, isJava) {
+		all = append(all, peer.ZooKeeper())
+	}
 	if b.baseline != "" {
 		all = slices.Insert(all, 1, peer.OtherSema(report.Baseline, peer.Config{Semanode: b.baseline, SemaFlags: b.baselineFlags}))
 	}
@@ -117,10 +126,13 @@ func (b *bench) addPeer(p peer.Peer, about peer.About) availablePeer {
 	return f
 }
 
-// rounds measures every case with every peer, once in each round.
+// rounds measures every case but Java's with every peer, once in each round.
 func (b *bench) rounds(ctx context.Context) error {
 	for round := range b.options.rounds {
 		for _, c := range b.cases {
+			if isJava(c) {
+				continue
+			}
 			for _, p := range b.peers {
 				err := measurement{bench: b, peer: p, Case: c, round: round + 1}.run(ctx)
 				if ctx.Err() != nil {

@@ -46,8 +46,11 @@ func leaderFirst[T any](ctx context.Context, c Cluster, items []T) ([]T, error) 
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(items[i:], items[:i]), nil
+	return rotate(items, i), nil
 }
+
+// rotate returns a copy of items that starts with the element at index first.
+func rotate[T any](items []T, first int) []T { return slices.Concat(items[first:], items[:first]) }
 
 // Cluster is a replicated peer whose leader can be stopped.
 type Cluster interface {

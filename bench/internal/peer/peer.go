@@ -110,6 +110,12 @@ type Indexer interface {
 	LogIndex(ctx context.Context) (uint64, error)
 }
 
+// Queuer is a peer that reports the length of a lock's queue.
+type Queuer interface {
+	// WaitQueued waits until n waiters are in the queue of a lock.
+	WaitQueued(ctx context.Context, name string, n int) error
+}
+
 // Profiler is a peer that serves CPU profiles if it was started with [Options.Profile].
 type Profiler interface {
 	// ProfileAddrs returns the addresses that serve /debug/pprof/, the leader's first.

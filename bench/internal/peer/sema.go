@@ -151,6 +151,7 @@ type semaRunning struct {
 var (
 	_ Cluster        = (*semaRunning)(nil)
 	_ Indexer        = (*semaRunning)(nil)
+	_ Queuer         = (*semaRunning)(nil)
 	_ Profiler       = (*semaRunning)(nil)
 	_ GatewayStarter = (*semaRunning)(nil)
 )
@@ -279,6 +280,19 @@ func (r *semaRunning) LogIndex(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	return status.Nodes[leader].CommitIndex, nil
+}
+
+func (r *semaRunning) WaitQueued(ctx context.Context, name string, n int) error {
+	return until(ctx, fmt.Sprintf("wait for %d waiters", n), func() error {
+		info, err := r.admin.Get(ctx, name)
+		if err != nil {
+			return err
+		}
+		if info.Waiting != n {
+			return fmt.Errorf("the queue has %d", info.Waiting)
+		}
+		return nil
+	})
 }
 
 func (r *semaRunning) WaitCaughtUp(ctx context.Context) error {

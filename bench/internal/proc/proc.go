@@ -34,6 +34,9 @@ type Spec struct {
 	Env []string
 	// Stdin is the standard input of a process from Start, or nil.
 	Stdin io.Reader
+	// Stdout, if set, receives the standard output of a process from Start, which Ready, LogFile and
+	// [Process.Output] then do not see.
+	Stdout io.Writer
 	// Ready is a substring of the line that the process prints when it is ready.
 	Ready string
 	// As is the user to run it as; nil for the current one.
@@ -69,6 +72,9 @@ func Start(spec Spec) (*Process, error) {
 	cmd.WaitDelay = outputDelay
 	p := &Process{spec: spec, cmd: cmd, out: newOutput(spec.Ready), ended: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.out, p.out
+	if spec.Stdout != nil {
+		cmd.Stdout = spec.Stdout
+	}
 	if err := p.out.copyTo(spec.LogFile); err != nil {
 		return nil, err
 	}

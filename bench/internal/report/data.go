@@ -25,14 +25,15 @@ type Data struct {
 	After     host.Sync  `json:"syncAfter"`
 	Settings  Settings   `json:"settings"`
 	Peers     []About    `json:"peers"`
-	Libraries []string   `json:"libraries,omitempty"` // versions of the other languages and their Redis clients
+	Libraries []string   `json:"libraries,omitempty"` // versions of the other languages and their lock libraries
 	Absent    []string   `json:"absent,omitempty"`    // one line for each system that is not installed
 	Runs      []Run      `json:"runs,omitempty"`
 	Failures  []string   `json:"failures,omitempty"` // one line for each failed measurement
 	Outages   []Outage   `json:"outages,omitempty"`
 
-	Idle    []IdleUsage   `json:"idle,omitempty"`
-	Rolling *RollingKills `json:"rolling,omitempty"`
+	Idle     []IdleUsage   `json:"idle,omitempty"`
+	Rolling  *RollingKills `json:"rolling,omitempty"`
+	Capacity *JavaCapacity `json:"javaCapacity,omitempty"`
 }
 
 // Settings are the settings of the measurement.
@@ -40,6 +41,8 @@ type Settings struct {
 	Duration time.Duration `json:"duration"`
 	Warmup   time.Duration `json:"warmup"`
 	Rounds   int           `json:"rounds"`
+	// JavaWarmup is how long each system runs the Java cases before the first round.
+	JavaWarmup time.Duration `json:"javaWarmup"`
 }
 
 // JITWarmup returns the warm-up time of Node.js, whose compiler needs longer than the servers.

@@ -30,7 +30,8 @@ var (
 
 // Cases returns the cases that the document shows.
 func Cases() []workload.Case {
-	return slices.Concat(processCases, sharedCases, httpCases, gatewayCases, handoffCases, permitCases, readerCases, pythonCases, typeScriptCases)
+	return slices.Concat(processCases, sharedCases, httpCases, gatewayCases, handoffCases, permitCases, readerCases, pythonCases, typeScriptCases,
+		javaCases)
 }
 
 // Shows reports whether the document shows a column in case c. For cycles it omits etcd's full locks,

@@ -58,6 +58,9 @@ const (
 	PythonProcesses Clients = "python-processes"
 	PythonTasks     Clients = "python-tasks"
 	TypeScript      Clients = "typescript"
+
+	// Java is threads that share one Java client: Sema's, Curator for ZooKeeper, or Redisson for Redis.
+	Java Clients = "java"
 )
 
 // maxProcesses limits the workers of the arrangements that start a process for each.
@@ -65,7 +68,7 @@ const maxProcesses = 1024
 
 // Arrangements returns all values of Clients.
 func Arrangements() []Clients {
-	return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower, Redsync, Processes, PythonThreads, PythonProcesses, PythonTasks, TypeScript}
+	return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower, Redsync, Processes, PythonThreads, PythonProcesses, PythonTasks, TypeScript, Java}
 }
 
 // Language returns the language of the workers.
@@ -75,6 +78,8 @@ func (c Clients) Language() string {
 		return "Python"
 	case TypeScript:
 		return "TypeScript"
+	case Java:
+		return "Java"
 	}
 	return "Go"
 }
@@ -84,6 +89,17 @@ func (c Clients) External() bool { return c == Processes || c.Language() != "Go"
 
 // OverHTTP reports whether the workers use HTTP instead of a native client.
 func (c Clients) OverHTTP() bool { return c == HTTP || c == HTTPFollower }
+
+// modes returns the modes that the clients support.
+func (c Clients) modes() []load.Mode {
+	switch {
+	case c == Java:
+		return []load.Mode{load.Cycle, load.Handoff}
+	case c.OverHTTP(), c.External(), c == Redsync:
+		return []load.Mode{load.Cycle}
+	}
+	return Modes()
+}
 
 // Count returns the number of clients that the workers use.
 func (c Clients) Count(workers int) int {
@@ -120,8 +136,8 @@ func ParseCase(text string) (Case, error) {
 		return Case{}, fmt.Errorf("invalid case %q: want 1 to %d workers", text, load.MaxWorkers)
 	case (c.Clients == Processes || c.Clients == PythonProcesses) && workers > maxProcesses:
 		return Case{}, fmt.Errorf("invalid case %q: want at most %d processes", text, maxProcesses)
-	case (c.Clients.OverHTTP() || c.Clients.External() || c.Clients == Redsync) && c.Mode != load.Cycle:
-		return Case{}, fmt.Errorf("invalid case %q: %s supports only the mode %s", text, c.Clients, load.Cycle)
+	case !slices.Contains(c.Clients.modes(), c.Mode):
+		return Case{}, fmt.Errorf("invalid case %q: %s supports only the modes %v", text, c.Clients, c.Clients.modes())
 	}
 	return c, nil
 }
