@@ -116,8 +116,7 @@ public final class Fence {
     }
 
     private static void requireOpen(Hold hold) {
-        boolean closed = !hold.isHeld() && hold.stopException() == null;
-        if (closed) {
+        if (hold.isClosed()) {
             throw new NotHeldException(
                     "lock " + Text.quote(hold.name()) + " was released: finish the transaction before closing the hold",
                     hold.name());
