@@ -11,22 +11,26 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Chains on which the JDK and Go disagree, and which the conformance suite lacks. */
+/** Chains that the conformance suite lacks. A row has the result, then the options of the three certificates. */
 class NodeVerifierTest {
     @ParameterizedTest
     @CsvSource(
             delimiter = '|',
             textBlock =
                     """
-            true  | CA:true,pathlen:1                           | CA:true                                     | -sha256
-            true  | CA:true                                     | CA:true                                     | -addext keyUsage=keyAgreement
-            false | CA:true,pathlen:0                           | CA:true                                     | -sha256
-            false | CA:true -addext keyUsage=digitalSignature   | CA:true                                     | -sha256
-            false | CA:true -addext 1.2.3.4=critical,ASN1:NULL  | CA:true                                     | -sha256
-            false | CA:true                                     | CA:false                                    | -sha256
-            false | CA:true                                     | CA:true -addext extendedKeyUsage=clientAuth | -sha256
-            false | CA:true                                     | CA:true -sha1                               | -sha256
-            false | CA:true                                     | CA:true                                     | -sha1
+            true  | CA:true,pathlen:1 | CA:true | -sha256
+            true  | CA:true | CA:true | -addext keyUsage=keyAgreement
+            true  | CA:true -addext nameConstraints=permitted;DNS:.sema | CA:true | -sha256
+            true  | CA:true | CA:true -addext nameConstraints=permitted;DNS:.sema | -sha256
+            false | CA:true -addext nameConstraints=excluded;DNS:.sema | CA:true | -sha256
+            false | CA:true | CA:true -addext nameConstraints=excluded;DNS:.sema | -sha256
+            false | CA:true,pathlen:0 | CA:true | -sha256
+            false | CA:true -addext keyUsage=digitalSignature | CA:true | -sha256
+            false | CA:true -addext 1.2.3.4=critical,ASN1:NULL | CA:true | -sha256
+            false | CA:true | CA:false | -sha256
+            false | CA:true | CA:true -addext extendedKeyUsage=clientAuth | -sha256
+            false | CA:true | CA:true -sha1 | -sha256
+            false | CA:true | CA:true | -sha1
             """)
     void agreesWithGo(boolean accepted, String anchor, String intermediate, String leaf, @TempDir Path dir)
             throws Exception {
