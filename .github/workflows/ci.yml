@@ -63,7 +63,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [scripts unit long deploy, python typescript conformance, java fencing web,
+        steps: [scripts unit long deploy, python typescript conformance, java-lint java fencing web,
           webui postgres redis examples mutations-core]
     steps:
       - uses: actions/checkout@v4
