@@ -116,10 +116,15 @@ public final class Fence {
     }
 
     private static void requireOpen(Hold hold) {
-        if (hold.isClosed()) {
-            throw new NotHeldException(
-                    "lock " + Text.quote(hold.name()) + " was released: finish the transaction before closing the hold",
-                    hold.name());
+        if (!hold.isClosed()) {
+            return;
         }
+        LockLostException loss = hold.stopException();
+        if (loss != null) {
+            throw loss; // for example, ShedLock's provider has released the lock of a job that ran for too long
+        }
+        throw new NotHeldException(
+                "lock " + Text.quote(hold.name()) + " was released: finish the transaction before closing the hold",
+                hold.name());
     }
 }

@@ -20,8 +20,9 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.X509ExtendedTrustManager;
 
 /**
- * Verifies a node's certificate against a CA file, with the result that Go has. The JDK builds and validates the chain.
- * It uses only the name and the key of a trust anchor, so this class adds the anchor's dates, usages and constraints.
+ * Verifies a node's certificate against a CA file, by Go's rules. The JDK builds and validates the chain. It uses only
+ * the name and the key of a trust anchor, so this class adds the anchor's dates and usages, and applies its name
+ * constraints to the node's certificate.
  */
 final class NodeVerifier extends X509ExtendedTrustManager {
     private static final String NAME_CONSTRAINTS = "2.5.29.30";

@@ -39,7 +39,7 @@ final class PostgresFence {
         statements.execute(LIMIT_IDLE);
         requireTransactionAndTable();
         for (String name : names) {
-            if (statements.update(ADVANCE, name, token) == 0) {
+            if (statements.update(ADVANCE, name, token) != 1) {
                 long storedToken = statements.queryRow(READ_TOKEN, name).get(0);
                 throw new StaleTokenException(name, token, storedToken);
             }

@@ -22,7 +22,9 @@ public final class SemaTransactions {
      * same transaction returns the same hold.
      *
      * <p>If {@link Hold#check} fails before the commit, the transaction rolls back with that exception. The check and
-     * the commit are not atomic, so only fencing with {@link Hold#token} rules out a commit after a loss.
+     * the commit are not atomic, so only fencing with {@link Hold#token} rules out a commit after a loss. A lock
+     * that is acquired during the commit, as by a {@code BEFORE_COMMIT} listener, is not checked. With several
+     * transaction managers, the current transaction is the one that began last on this thread.
      *
      * @throws IllegalTransactionStateException if the thread has no active transaction
      * @throws InvalidRequestException if the thread would wait for itself, because a suspended transaction holds one of

@@ -54,20 +54,12 @@ record Settings(
         List<String> addresses = addresses(given, variables);
         boolean allPlaintext = parse(addresses, true).stream().noneMatch(Endpoint::tls);
         boolean overridesTls = given.endpoints != null && allPlaintext;
-        Tls.Sources tls = tlsSources(given, overridesTls ? Variables.NONE : variables);
+        Variables tlsVariables = overridesTls ? Variables.NONE : variables;
+        Tls.Sources tls = tlsSources(given, tlsVariables);
         List<Endpoint> endpoints = parse(addresses, tls.enablesTls());
-
-        boolean usesTls = endpoints.stream().anyMatch(Endpoint::tls);
-        if (tls.enablesTls() && !usesTls) {
-            throw new InvalidRequestException(
-                    "the TLS settings have no effect because no endpoint uses TLS: use https://, or no scheme");
-        }
-        if (given.serverName != null && !usesTls) {
-            throw new InvalidRequestException(
-                    "serverName has no effect because no endpoint uses TLS: set ca (SEMANODE_TLS_CA)");
-        }
-        String name = given.serverName == null ? variables.text("SEMANODE_TLS_SERVER_NAME") : given.serverName;
+        String name = given.serverName == null ? tlsVariables.text("SEMANODE_TLS_SERVER_NAME") : given.serverName;
         ServerName serverName = name == null ? null : ServerName.parse(name);
+        checkTls(endpoints, tls, serverName);
 
         Credentials credentials = credentials(given, variables, tls);
         if (credentials.hasToken()) {
@@ -122,20 +114,49 @@ record Settings(
         return new Tls.Sources(null, ca, cert, key == null ? cert : key);
     }
 
+    /** Rejects settings that ask for TLS, but would leave a connection without it. */
+    private static void checkTls(List<Endpoint> endpoints, Tls.Sources tls, @Nullable ServerName serverName) {
+        boolean usesTls = endpoints.stream().anyMatch(Endpoint::tls);
+        if (tls.enablesTls() && !usesTls) {
+            throw new InvalidRequestException(
+                    "the TLS settings have no effect because no endpoint uses TLS: use https://, or no scheme");
+        }
+        if (serverName != null && !usesTls) {
+            throw new InvalidRequestException("serverName has no effect because no endpoint uses TLS:"
+                    + " set ca (SEMANODE_TLS_CA), or remove serverName (SEMANODE_TLS_SERVER_NAME)");
+        }
+        for (Endpoint endpoint : endpoints) {
+            if (usesTls && !endpoint.tls() && !endpoint.isLoopback()) {
+                throw new InvalidRequestException("endpoint " + endpoint.address()
+                        + " has no TLS, although another has: use https:// for all endpoints");
+            }
+        }
+    }
+
     private static Credentials credentials(Given given, Variables variables, Tls.Sources tls) {
         boolean isExplicit = given.token != null || given.tokenFile != null;
         Path tokenFile = isExplicit ? given.tokenFile : variables.path("SEMANODE_TOKEN_FILE");
+        Supplier<String> token;
         if (tokenFile != null) {
-            CredentialFile file = CredentialFile.secret("token", tokenFile);
-            Supplier<String> token = new Reloader<>(List.of(file), read -> Secrets.checkToken(file.toString(), read.apply(file)));
-            return new Credentials(token, Tls.load(tls), true);
+            token = reloadedToken(CredentialFile.secret("token", tokenFile));
+        } else if (isExplicit) {
+            token = fixedToken("token", given.token);
+        } else {
+            token = fixedToken("SEMANODE_AUTH_TOKEN", variables.text("SEMANODE_AUTH_TOKEN"));
         }
-        String text = isExplicit ? given.token : variables.text("SEMANODE_AUTH_TOKEN");
+        return new Credentials(token, Tls.load(tls), tokenFile != null || tls.hasFiles());
+    }
+
+    private static Supplier<String> reloadedToken(CredentialFile file) {
+        return new Reloader<>(List.of(file), read -> Secrets.checkToken(file.toString(), read.apply(file)));
+    }
+
+    private static @Nullable Supplier<String> fixedToken(String source, @Nullable String text) {
         if (text == null) {
-            return new Credentials(null, Tls.load(tls), tls.hasFiles());
+            return null;
         }
-        String token = Secrets.checkToken(isExplicit ? "token" : "SEMANODE_AUTH_TOKEN", text);
-        return new Credentials(() -> token, Tls.load(tls), tls.hasFiles());
+        String token = Secrets.checkToken(source, text);
+        return () -> token;
     }
 
     private static void checkMayReceiveToken(Endpoint endpoint) {

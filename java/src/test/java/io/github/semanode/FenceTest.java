@@ -227,7 +227,7 @@ final class FenceTest {
 
         assertThatThrownBy(() -> Fence.advance(tx, lost)).isInstanceOf(StaleTokenException.class);
         assertThatThrownBy(lost::close).isInstanceOf(LockLostException.class);
-        assertThatThrownBy(() -> Fence.advance(tx, lost)).isInstanceOf(NotHeldException.class);
+        assertThatThrownBy(() -> Fence.advance(tx, lost)).isInstanceOf(LockLostException.class);
     }
 
     @Test

@@ -144,7 +144,7 @@ class SettingsTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"n1", "192.0.2.1", "127.0.0.1.example", "localhost.example", "https://n1,http://n2"})
+    @ValueSource(strings = {"n1", "192.0.2.1", "127.0.0.1.example", "localhost.example", "localhost,http://n2"})
     void refusesTokenWithoutTls(String endpoints) {
         builder.endpoints(endpoints).token(TOKEN);
         assertInvalid("refusing to send the access token");
@@ -194,6 +194,21 @@ class SettingsTest {
         assertInvalid("must be a host name");
         builder.ca(Path.of("ca.pem"));
         assertInvalid("sslContext replaces ca");
+    }
+
+    @Test
+    void rejectsServerNameVariableWithoutTls() {
+        variables.put("SEMANODE_TLS_SERVER_NAME", "node.sema");
+        assertInvalid("serverName has no effect");
+
+        builder.endpoints("grpc://n1"); // the program asks for plaintext, whatever the variables are
+        assertThat(settings().serverName()).isNull();
+    }
+
+    @Test
+    void rejectsEndpointsOfWhichOnlySomeUseTls() {
+        variables.put("SEMANODE_ENDPOINTS", "https://n1:7362,n2:7362");
+        assertInvalid("n2:7362 has no TLS");
     }
 
     @Test
