@@ -109,9 +109,55 @@ jobs:
           CHANNEL: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
         run: npm publish "./semanode-${GITHUB_REF_NAME#v}.tgz" --tag "$CHANNEL"
 
+  # Maven Central has no trusted publishing, so this job needs secrets.
+  publish-maven:
+    needs: [build, publishable]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+      - name: Sign the files, in the layout of a repository
+        env:
+          SIGNING_KEY: ${{ secrets.MAVEN_SIGNING_KEY }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          gpg --batch --import <<<"$SIGNING_KEY"
+          for artifact in semanode semanode-shaded; do
+            prefix=io/github/semanode/$artifact/$version/$artifact-$version
+            install -D -m 644 "$artifact-$version.pom" "$prefix.pom"
+            cp "$artifact-$version.jar" "$prefix.jar"
+            cp "semanode-$version-sources.jar" "$prefix-sources.jar"
+            cp "semanode-$version-javadoc.jar" "$prefix-javadoc.jar"
+            for file in "$prefix"*; do
+              gpg --batch --armor --detach-sign "$file"
+              md5sum <"$file" | cut -d ' ' -f 1 >"$file.md5"
+              sha1sum <"$file" | cut -d ' ' -f 1 >"$file.sha1"
+            done
+          done
+          zip -r bundle.zip io
+      - name: Upload them, and wait until they are accepted
+        env:
+          TOKEN: ${{ secrets.MAVEN_CENTRAL_TOKEN }}
+        run: |
+          post() {
+            curl -sS --fail-with-body -X POST -H "Authorization: Bearer $TOKEN" "https://central.sonatype.com/api/v1/publisher/$1" "${@:2}"
+          }
+          id=$(post 'upload?publishingType=AUTOMATIC' --form bundle=@bundle.zip)
+          while sleep 10; do
+            status=$(post "status?id=$id")
+            echo "$status"
+            case $(jq -r .deploymentState <<<"$status") in
+              PUBLISHING | PUBLISHED) exit 0 ;;
+              FAILED) exit 1 ;;
+            esac
+          done
+
   # This job runs last, because a GitHub release notifies users.
   publish-github:
-    needs: [publishable, publish-image, publish-pypi, publish-npm]
+    needs: [publishable, publish-image, publish-pypi, publish-npm, publish-maven]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: release

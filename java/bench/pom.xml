@@ -11,14 +11,13 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <semanode.version>0.1.0</semanode.version>
   </properties>
 
   <dependencies>
     <dependency>
       <groupId>io.github.semanode</groupId>
       <artifactId>semanode</artifactId>
-      <version>${semanode.version}</version>
+      <version>0.1.0</version>
     </dependency>
     <dependency>
       <groupId>org.redisson</groupId>
