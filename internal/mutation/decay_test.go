@@ -61,6 +61,8 @@ func isDeclared(t *testing.T, test test) bool {
 		return strings.Contains(readFiles(t, "conformance", "*_test.go"), `"`+test.name+`"`)
 	case "pytest":
 		return strings.Contains(readFiles(t, "python", test.place), "def "+test.name+"(")
+	case "junit":
+		return strings.Contains(readFiles(t, javaTests, test.place+".java"), "void "+test.name+"(")
 	default:
 		return hasTitle(readFiles(t, "typescript", test.place), test.name)
 	}
@@ -109,9 +111,9 @@ var (
 	predeclared   = []string{"False", "True", "None", "pass", "false", "true", "void", "BigInt", "Number"}
 )
 
-// checkNames returns an error if the replacement of a Python or TypeScript mutation uses a name that its source file
-// lacks, or a member that the files of its directory lack. After a rename, such a mutation would fail any Python test
-// with a NameError, and so would seem to be caught.
+// checkNames returns an error if the replacement of a mutation outside Go uses a name that its source file lacks, or a
+// member that the files of its directory lack. After a rename, such a mutation would fail any Python test with a
+// NameError, and so would seem to be caught.
 func checkNames(replacement, source, siblings string) error {
 	for _, match := range nameOrMember.FindAllString(stringLiteral.ReplaceAllString(replacement, ""), -1) {
 		name, isMember := strings.CutPrefix(match, ".")

@@ -5,23 +5,22 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 )
 
-// test names one test. The place is its package, file or conformance driver.
+// test names one test. The place is its package, file, class or conformance driver.
 type test struct{ framework, place, name string }
 
 func (t test) String() string { return t.place + " " + t.name }
 
+// separators has the text between the place and the name for each framework.
+var separators = map[string]string{"go": " ", "pytest": "::", "node": " ", "junit": "#", "conformance": " "}
+
 func parseTest(text string) (t test, err error) {
 	t.framework, t.place, _ = strings.Cut(text, " ")
-	separator := " "
-	if t.framework == "pytest" {
-		separator = "::"
-	}
+	separator, known := separators[t.framework]
 	t.place, t.name, _ = strings.Cut(t.place, separator)
-	if t.name == "" || !slices.Contains([]string{"go", "pytest", "node", "conformance"}, t.framework) {
+	if !known || t.name == "" {
 		return t, fmt.Errorf("invalid test %q: see doc.go for the valid forms", text)
 	}
 	return t, nil
@@ -51,6 +50,8 @@ func (t test) invocation(semanode string) invocation {
 			pass: "^PASSED " + regexp.QuoteMeta(id),
 			fail: "^FAILED " + regexp.QuoteMeta(id),
 		}
+	case "junit":
+		return junitTest(t.place + "#" + t.name)
 	default:
 		line := `ok \d+ - ` + regexp.QuoteMeta(strings.NewReplacer(`\`, `\\`, "#", `\#`).Replace(t.name)) + "$"
 		return invocation{
@@ -75,14 +76,20 @@ func goTest(pkg, name string, flags ...string) invocation {
 
 // run builds what the test needs, and runs it. It returns an error unless the test either passed or failed.
 func (t test) run(w *workspace) (failed bool, output string, err error) {
-	if t.framework != "go" {
+	if t.framework != "go" && !w.built {
 		if err := w.build(".", "go", "build", "-o", w.semanode, "./cmd/semanode"); err != nil {
 			return false, "", err
 		}
+		w.built = true
 	}
 	typescriptDriver := t.framework == "conformance" && strings.HasPrefix(t.place, "typescript")
 	if t.framework == "node" || typescriptDriver {
 		if err := w.build("typescript", "npm", "run", "build"); err != nil {
+			return false, "", err
+		}
+	}
+	if t.framework == "junit" {
+		if err := w.writeJavaOptions(); err != nil {
 			return false, "", err
 		}
 	}

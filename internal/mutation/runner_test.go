@@ -87,6 +87,8 @@ func TestRenamedTestsAreDetected(t *testing.T) {
 		"conformance go Renamed":                                      false,
 		"pytest tests/test_loss.py::test_lease_ends_before_the_ttl":   true,
 		"pytest tests/test_direct.py::test_lease_ends_before_the_ttl": false,
+		"junit LeaseTest#firstLeaseStartsWhenTheAcquireIsSent":        true,
+		"junit LeaseTest#firstLease":                                  false,
 		"node test/lease.test.js a suspension ends a lease":           true,
 		"node test/lease.test.js a suspension":                        false,
 		"node test/contract.test.js a title that no template matches": false,

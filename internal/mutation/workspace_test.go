@@ -32,6 +32,7 @@ var python = cmp.Or(os.Getenv("SEMA_PYTHON"), "python3")
 type workspace struct {
 	dir      string
 	semanode string        // the path of the executable, once a test has needed it
+	built    bool          // the executable matches the sources
 	passes   map[test]bool // on the original code
 	env      []string      // additional variables for all commands
 }
@@ -112,6 +113,12 @@ func (w *workspace) write(t *testing.T, file, contents string) {
 	if err := os.WriteFile(filepath.Join(w.dir, file), []byte(contents), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	if path.Ext(file) != ".java" {
+		w.built = false
+	}
+	if err := os.RemoveAll(filepath.Join(w.dir, javaMutated)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // compile checks a mutated file, because a test that builds or imports it would report an error in it as a failure.
@@ -120,6 +127,8 @@ func (w *workspace) compile(m mutation) error {
 	switch file := m.file; {
 	case path.Ext(file) == ".go" && m.test.place != "./"+path.Dir(file):
 		return w.build(path.Dir(file), "go", "build", "-o", os.DevNull)
+	case path.Ext(file) == ".java":
+		return w.compileJava(file)
 	case path.Ext(file) == ".py":
 		return w.build(".", python, "-c", "import sys; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')", file)
 	}
