@@ -176,7 +176,6 @@
             <java>
               <includes>
                 <include>**/src/*/java/**/*.java</include>
-                <include>../examples/chaos/spring/src/**/*.java</include>
               </includes>
               <palantirJavaFormat>
                 <version>2.103.0</version>

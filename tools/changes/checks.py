@@ -63,7 +63,7 @@ def linters(files: set[str]) -> list[Check]:
             checks.append(Check(["npm", "run", "--silent", script], Path("typescript")))
     if any_match(JAVA_CLIENT, files):
         checks.append(Check([".ci/build-java"]))
-    if any_match(r".*\.java$", files):
+    if any_match(r"java/.*\.java$", files):
         checks.append(Check(["mvn", "-B", "-q", "spotless:check"], Path("java")))
     return checks
 

@@ -11,7 +11,8 @@ public class UseOwnLibraries {
         Duration.parseFrom(Duration.newBuilder().setSeconds(1).build().toByteArray());
 
         // This call loads every gRPC provider on the class path.
-        ManagedChannel channel = ManagedChannelBuilder.forTarget(System.getenv("SEMANODE_ENDPOINTS")).build();
+        ManagedChannel channel = ManagedChannelBuilder.forTarget(System.getenv("SEMANODE_ENDPOINTS"))
+                .build();
         try {
             TakeLock.main(command);
         } finally {
