@@ -20,6 +20,9 @@ const (
 	capacityPrefix = "capacity/"
 	capacityQueue  = capacityPrefix + "0" // the first of the held locks
 
+	// capacityPatience is the time for the acquires, and for granting the lock to each waiter in turn.
+	capacityPatience = 5 * time.Minute
+
 	virtualThreadsSince = 21 // version of Java
 )
 
@@ -57,7 +60,7 @@ func (b *bench) checkJavaCapacity(versions string) {
 }
 
 func (b *bench) measureCapacity(ctx context.Context, s javaSystem) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, b.idleFor+scriptPatience)
+	ctx, cancel := context.WithTimeout(ctx, b.idleFor+capacityPatience)
 	defer cancel()
 	result := report.JavaCapacity{Locks: b.javaLocks, TTL: capacityTTL, Duration: b.idleFor, Waiters: b.javaWaiters}
 	servers, err := s.running.Pids(ctx)
