@@ -74,12 +74,29 @@ class ClockTest extends VirtualTimeFixture {
 
     @Test
     void waiterNeitherRepeatsNorUndoesItsKeyAfterASuspension() {
+        assertReplaced(suspendWhileQueued());
+    }
+
+    @Test
+    void grantWhoseKeyPredatesASuspensionIsNeitherUsedNorUndone() {
+        FakeCall wait = suspendWhileQueued();
+        wait.grant();
+        assertReplaced(wait);
+    }
+
+    private FakeCall suspendWhileQueued() {
         Background.call(lock::acquire);
-        FakeCall before = next(WAIT);
-        before.queue();
+        FakeCall wait = next(WAIT);
+        wait.queue();
         settle();
-        clock.suspend(5_000);
-        assertThat(next(WAIT).attempt().getClient()).isNotEqualTo(before.attempt().getClient());
+        clock.suspend(1_500);
+        return wait;
+    }
+
+    private void assertReplaced(FakeCall wait) {
+        Await.until("the client has closed the connection", () -> !wait.exchange().isOpen());
+        jumpTo(BACKOFF);
+        assertThat(next(WAIT).attempt().getClient()).isNotEqualTo(wait.attempt().getClient());
         assertThat(arrived(RELEASE)).isEmpty();
     }
 

@@ -161,7 +161,7 @@ class RetryTest extends VirtualTimeFixture {
 
     private void rejectAcquires(int count) {
         for (int i = 0; i < count; i++) {
-            lock.waitLimit(Duration.ZERO).callAsync(hold -> completedFuture(true), Runnable::run);
+            var unused = lock.waitLimit(Duration.ZERO).callAsync(hold -> completedFuture(true), Runnable::run);
         }
         next(ACQUIRE, count).forEach(call -> call.fail(ErrorCode.OVERLOADED));
     }

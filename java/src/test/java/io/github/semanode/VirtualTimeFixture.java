@@ -130,7 +130,9 @@ abstract class VirtualTimeFixture {
     final void settle() {
         Await.until("no message is in transit", () -> {
             List<?> before = traffic();
-            return isQuiet() && isQuiet() && traffic().equals(before);
+            boolean delivered = isQuiet();
+            boolean handled = delivered && isQuiet(); // the loop runs again, and may send more
+            return handled && traffic().equals(before);
         });
     }
 
