@@ -48,6 +48,8 @@ async def test_lapsed_lease_raises_unless_the_release_is_confirmed(monkeypatch, 
             return True
         return False
 
+    # A try that timed out would consume a scripted response.
+    monkeypatch.setattr("semanode._transport._direct.DIRECT_TRY_TIME", PATIENCE)
     async with ScriptedNode(grant("1h"), *responses) as node, semanode.Client(node.address) as client:
         assert await asyncio.to_thread(work, client) == raises
 
