@@ -57,6 +57,11 @@ abstract class VirtualTimeFixture {
         nodes.forEach(FakeNode::close);
     }
 
+    /** Returns the client's endpoints. It is called before the fields of a subclass are set. */
+    List<String> endpoints() {
+        return nodes.stream().map(FakeNode::address).toList();
+    }
+
     /** Acquires a lock without any delay. */
     final Hold hold(NamedLock wanted) {
         Background<Hold> acquire = Background.call(wanted::acquire);
@@ -139,8 +144,7 @@ abstract class VirtualTimeFixture {
     private Sema newClient() {
         Sema.Builder builder = Sema.builder().clock(clock);
         builder.given().environment = name -> null;
-        return builder.endpoints(first.address(), second.address(), third.address())
-                .build();
+        return builder.endpoints(endpoints()).build();
     }
 
     private List<?> traffic() {
