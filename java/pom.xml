@@ -359,7 +359,9 @@
             <filter>
               <artifact>*:*</artifact>
               <excludes>
-                <!-- The client uses NIO and the JDK's TLS. -->
+                <!-- The client uses NIO and the JDK's TLS. Newer JDKs warn if Netty even looks for native code. -->
+                <exclude>**/netty/channel/epoll/**</exclude>
+                <exclude>**/netty/internal/tcnative/**</exclude>
                 <exclude>META-INF/native/**</exclude>
                 <!-- LICENSE.txt has the same text, and the manifest comes from the plain jar. -->
                 <exclude>META-INF/LICENSE</exclude>
@@ -509,6 +511,8 @@
               <!-- A comment need not repeat its parameters as tags. -->
               <doclint>all,-missing</doclint>
               <failOnWarnings>true</failOnWarnings>
+              <!-- The jar is not a module, although it reserves a module name. -->
+              <legacyMode>true</legacyMode>
               <notimestamp>true</notimestamp>
             </configuration>
             <executions>
