@@ -92,7 +92,7 @@ func TestFailpointLostVotes(t *testing.T) {
 }
 
 // If a deposed leader keeps replicating, a follower receives entries from two logs, and the replicas
-// diverge.
+// diverge. The follower usually detects that and quarantines itself before the replicas can be compared.
 func TestFailpointStaleSenders(t *testing.T) {
 	failpoint.Set(failpoint.StaleSenders)
 	defer failpoint.Set(failpoint.Nothing)
@@ -100,13 +100,16 @@ func TestFailpointStaleSenders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	diverged := func(v history.Violation) bool {
+		return v.Verdict == "replicas equal" || strings.Contains(v.Text, "the node's log has diverged")
+	}
 	for run := range 30 {
 		report := chaos(t, ChaosOptions{Duration: time.Minute, Gap: 10 * time.Second, Faults: []Fault{f},
 			Options: Options{Nodes: 5, ElectionTimeout: time.Second}, Artifacts: t.TempDir()})
 		for _, v := range report.Violations {
 			t.Logf("run %d: %s: %.200s", run+1, v.Verdict, v.Text)
 		}
-		if slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == "replicas equal" }) {
+		if slices.ContainsFunc(report.Violations, diverged) {
 			return
 		}
 	}
