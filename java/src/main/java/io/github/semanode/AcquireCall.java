@@ -144,7 +144,9 @@ final class AcquireCall extends Request {
                 return false;
             }
         }
-        return grant.getToken() != 0 && hasName(grant, options.name()) && grant.getOwner().equals(options.owner());
+        return grant.getToken() != 0
+                && hasName(grant, options.name())
+                && grant.getOwner().equals(options.owner());
     }
 
     /** A refusal describes whichever name blocks the request. */

@@ -67,7 +67,8 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
 
     /** Does the slowest part of a first call in advance, and reveals an incompatible gRPC or protobuf. */
     static void loadClasses() {
-        ExchangeRequest message = ExchangeRequest.newBuilder().addCalls(Call.newBuilder()).build();
+        ExchangeRequest message =
+                ExchangeRequest.newBuilder().addCalls(Call.newBuilder()).build();
         EXCHANGE.parseRequest(new ByteArrayInputStream(message.toByteArray()));
     }
 

@@ -46,7 +46,8 @@ record Claim(String name, int permits, int weight, boolean shared) {
                     "lock " + Text.quote(name) + " is shared, so it has no permit limit: remove permits", name);
         }
         if (weight > limit()) {
-            String message = "lock " + Text.quote(name) + " has weight " + weight + ", but only " + limit() + " permits";
+            String message =
+                    "lock " + Text.quote(name) + " has weight " + weight + ", but only " + limit() + " permits";
             throw new InvalidRequestException(message, name);
         }
     }

@@ -44,7 +44,8 @@ final class ClientCertificate {
             case "EC" -> "SHA256withECDSA";
             case "RSA" -> "SHA256withRSA";
             case "EdDSA", "Ed25519" -> "Ed25519";
-            default -> throw certFile.invalid("has a key of type " + key.getAlgorithm() + ": use ECDSA, RSA or Ed25519");
+            default ->
+                throw certFile.invalid("has a key of type " + key.getAlgorithm() + ": use ECDSA, RSA or Ed25519");
         };
     }
 

@@ -118,7 +118,9 @@ final class Cluster {
             current = nodes.indexOf(node);
         }
         Node reported = find(leader);
-        if (reported != null && !reported.isAvoided(now) && reported.connection(now).isEstablished()) {
+        if (reported != null
+                && !reported.isAvoided(now)
+                && reported.connection(now).isEstablished()) {
             current = nodes.indexOf(reported);
         }
     }

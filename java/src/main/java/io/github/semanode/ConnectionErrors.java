@@ -60,7 +60,8 @@ final class ConnectionErrors {
         }
         List<Throwable> causes = causes(error);
         Throwable root = causes.get(causes.size() - 1);
-        String message = Objects.requireNonNullElse(root.getMessage(), root.getClass().getName());
+        String message =
+                Objects.requireNonNullElse(root.getMessage(), root.getClass().getName());
         if (root instanceof ConnectException && message.contains("refused")) {
             return "connection refused: " + CHECK_ENDPOINTS + ", and that the node is running";
         }
@@ -78,7 +79,8 @@ final class ConnectionErrors {
         if (cause == null) {
             return CLOSED.matcher(String.valueOf(status.getDescription())).find();
         }
-        return find(cause, ClosedChannelException.class) != null || CLOSED.matcher(describe(cause)).find();
+        return find(cause, ClosedChannelException.class) != null
+                || CLOSED.matcher(describe(cause)).find();
     }
 
     private static @Nullable String certificateError(Throwable error) {

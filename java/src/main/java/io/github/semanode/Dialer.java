@@ -83,7 +83,8 @@ final class Dialer {
                     .sslContext(forHttp2(credentials.tls().context(name)))
                     .addTransportFilter(new NameCheck(name));
         } else {
-            channel.overrideAuthority(authority(ServerName.of(endpoint), endpoint)).usePlaintext();
+            channel.overrideAuthority(authority(ServerName.of(endpoint), endpoint))
+                    .usePlaintext();
         }
         String resolved = new Endpoint(NetUtil.toAddressString(ip), endpoint.port(), false).address();
         return new Link(channel.build(), resolved, credentials);

@@ -93,7 +93,8 @@ public final class Fence {
 
     static InvalidRequestException missingTable(String schema, SQLException cause) {
         InvalidRequestException missing = new InvalidRequestException(
-                "Fence.advance cannot find the table sema_fence: create it once, by running the SQL in Fence." + schema);
+                "Fence.advance cannot find the table sema_fence: create it once, by running the SQL in Fence."
+                        + schema);
         missing.initCause(cause);
         return missing;
     }

@@ -16,7 +16,8 @@ import java.util.Set;
  * @param claims the lock's own name, followed by the further names of a multi-lock
  * @param atMost the maximum hold time, or 0
  */
-record LockOptions(List<Claim> claims, String owner, long ttl, long atLeast, long atMost, long windDown, long waitLimit) {
+record LockOptions(
+        List<Claim> claims, String owner, long ttl, long atLeast, long atMost, long windDown, long waitLimit) {
     private static final long DEFAULT_TTL = 30 * SECOND;
     private static final int MAX_NAMES = 32;
     private static final int MAX_NAME_BYTES = 2048;

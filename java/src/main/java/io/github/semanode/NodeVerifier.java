@@ -135,6 +135,8 @@ final class NodeVerifier extends X509ExtendedTrustManager {
     private static boolean mayIssueForServers(X509Certificate authority) {
         boolean[] keyUsage = authority.getKeyUsage();
         boolean maySign = keyUsage == null || keyUsage[CERTIFICATE_SIGNING];
-        return maySign && !authority.hasUnsupportedCriticalExtension() && Certificates.isUsable(authority, Usage.SERVER);
+        return maySign
+                && !authority.hasUnsupportedCriticalExtension()
+                && Certificates.isUsable(authority, Usage.SERVER);
     }
 }

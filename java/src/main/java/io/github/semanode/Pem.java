@@ -43,7 +43,8 @@ final class Pem {
         if (certificates.isEmpty() && !text.contains("-----BEGIN CERTIFICATE")) {
             throw file.invalid("contains no PEM certificate: convert other formats with openssl, or use sslContext");
         }
-        if (certificates.isEmpty() || START_OF_BLOCK.matcher(text.substring(end)).find()) {
+        if (certificates.isEmpty()
+                || START_OF_BLOCK.matcher(text.substring(end)).find()) {
             throw file.invalid("ends in the middle of a PEM block: replace it with an atomic rename");
         }
         return List.copyOf(certificates);

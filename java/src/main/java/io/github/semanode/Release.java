@@ -42,7 +42,8 @@ final class Release extends Request {
         this.listener = listener;
     }
 
-    static void byToken(Session session, LockOptions options, long token, Attempts.Key key, Consumer<Outcome> listener) {
+    static void byToken(
+            Session session, LockOptions options, long token, Attempts.Key key, Consumer<Outcome> listener) {
         new Release(session, options.name(), token, key, listener).run(options.ttl());
     }
 

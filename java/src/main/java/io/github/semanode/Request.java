@@ -165,7 +165,8 @@ abstract class Request {
             return;
         }
         if (!matches(answer)) {
-            String message = "the response belongs to another request: check any proxy between the client and the nodes";
+            String message =
+                    "the response belongs to another request: check any proxy between the client and the nodes";
             answered.connection().close(Failure.transport(message));
             return;
         }

@@ -14,8 +14,9 @@ final class Secrets {
     static String checkToken(String source, String text) {
         String token = text.strip();
         if (!TOKEN.matcher(token).matches()) {
-            throw new InvalidRequestException(source
-                    + " does not contain an access token: expected sema_ and 48 characters, from \"semanode token new\"");
+            throw new InvalidRequestException(
+                    source
+                            + " does not contain an access token: expected sema_ and 48 characters, from \"semanode token new\"");
         }
         return token;
     }

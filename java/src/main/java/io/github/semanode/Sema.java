@@ -51,7 +51,8 @@ public final class Sema implements AutoCloseable {
     public void close() {
         elections.forEach(Election::stop);
         session.close();
-        boolean wouldWaitForItself = RunningBlock.isInside(session) || session.threads().includesCurrentThread();
+        boolean wouldWaitForItself =
+                RunningBlock.isInside(session) || session.threads().includesCurrentThread();
         if (wouldWaitForItself) {
             return;
         }

@@ -69,7 +69,8 @@ public final class SemaTransactions {
     /** Two transactions never share a hold, because neither would see the other's writes. */
     private static Hold reuse(Hold hold, NamedLock lock) {
         if (!TransactionSynchronizationManager.getSynchronizations().contains(new CheckBeforeCommit(hold))) {
-            String reason = "a suspended transaction of this thread holds it: join that one instead of using REQUIRES_NEW";
+            String reason =
+                    "a suspended transaction of this thread holds it: join that one instead of using REQUIRES_NEW";
             throw new InvalidRequestException(describe(lock, reason), lock.name());
         }
         if (!hold.options().covers(lock.options())) {
@@ -94,12 +95,17 @@ public final class SemaTransactions {
     }
 
     private static void remember(Thread thread, Hold hold) {
-        HOLDS.merge(thread, List.of(hold), (earlier, added) -> Stream.concat(earlier.stream(), added.stream()).toList());
+        HOLDS.merge(
+                thread,
+                List.of(hold),
+                (earlier, added) ->
+                        Stream.concat(earlier.stream(), added.stream()).toList());
     }
 
     private static void forget(Thread thread, Hold hold) {
         HOLDS.computeIfPresent(thread, (key, holds) -> {
-            List<Hold> others = holds.stream().filter(other -> !other.equals(hold)).toList();
+            List<Hold> others =
+                    holds.stream().filter(other -> !other.equals(hold)).toList();
             return others.isEmpty() ? null : others;
         });
     }

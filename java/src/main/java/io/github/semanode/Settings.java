@@ -26,15 +26,33 @@ record Settings(
         Resolver resolver) {
     /** What the program has set in the builder. */
     static final class Given {
-        @Nullable List<String> endpoints;
-        @Nullable String token;
-        @Nullable Path tokenFile;
-        @Nullable Path ca;
-        @Nullable Path cert;
-        @Nullable Path key;
-        @Nullable SSLContext sslContext;
-        @Nullable String serverName;
-        @Nullable String owner;
+        @Nullable
+        List<String> endpoints;
+
+        @Nullable
+        String token;
+
+        @Nullable
+        Path tokenFile;
+
+        @Nullable
+        Path ca;
+
+        @Nullable
+        Path cert;
+
+        @Nullable
+        Path key;
+
+        @Nullable
+        SSLContext sslContext;
+
+        @Nullable
+        String serverName;
+
+        @Nullable
+        String owner;
+
         Function<String, @Nullable String> environment = System::getenv;
         Resolver resolver = host -> List.of(InetAddress.getAllByName(host));
     }

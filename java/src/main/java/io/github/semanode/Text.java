@@ -30,7 +30,8 @@ final class Text {
     private static String check(String argument, String text, int maxBytes) {
         int bytes = utf8Length(Objects.requireNonNull(text, argument));
         if (bytes == 0 || bytes > maxBytes) {
-            throw new InvalidRequestException(argument + " must have 1 to " + maxBytes + " bytes of UTF-8, not " + bytes);
+            throw new InvalidRequestException(
+                    argument + " must have 1 to " + maxBytes + " bytes of UTF-8, not " + bytes);
         }
         for (int i = 0; i < text.length(); i = text.offsetByCodePoints(i, 1)) {
             int type = Character.getType(text.codePointAt(i));

@@ -16,7 +16,11 @@ import org.jspecify.annotations.Nullable;
 /** One version of a client's TLS settings. */
 interface Tls {
     /** Where the settings come from: the program's context, or else any of the files. */
-    record Sources(@Nullable SSLContext context, @Nullable Path ca, @Nullable Path cert, @Nullable Path key) {
+    record Sources(
+            @Nullable SSLContext context,
+            @Nullable Path ca,
+            @Nullable Path cert,
+            @Nullable Path key) {
         boolean hasFiles() {
             return ca != null || cert != null;
         }
@@ -40,7 +44,8 @@ interface Tls {
         CredentialFile ca = sources.ca() == null ? null : CredentialFile.of("CA", sources.ca());
         CredentialFile cert = sources.cert() == null ? null : CredentialFile.of("certificate", sources.cert());
         CredentialFile key = sources.key() == null ? null : CredentialFile.secret("key", sources.key());
-        List<CredentialFile> files = Stream.of(ca, cert, key).filter(Objects::nonNull).toList();
+        List<CredentialFile> files =
+                Stream.of(ca, cert, key).filter(Objects::nonNull).toList();
         return new Reloader<>(files, read -> {
             List<X509Certificate> authorities = ca == null ? List.of() : NodeVerifier.authorities(ca, read.apply(ca));
             List<KeyManager> keys = cert == null || key == null

@@ -12,7 +12,8 @@ import org.jspecify.annotations.Nullable;
 record Variables(Function<String, @Nullable String> environment) {
     static final Variables NONE = new Variables(name -> null);
 
-    private static final Pattern QUOTED = Pattern.compile("^[\"'\u201c\u2018]([^\"'\u201c\u201d\u2018\u2019]*)[\"'\u201d\u2019]$");
+    private static final Pattern QUOTED =
+            Pattern.compile("^[\"'\u201c\u2018]([^\"'\u201c\u201d\u2018\u2019]*)[\"'\u201d\u2019]$");
 
     /** Removes the spaces and quotes that remain when no shell reads a value, as with "docker run --env-file". */
     static String unquote(String value) {

@@ -82,7 +82,9 @@ class AccessTest {
                 Files.move(pki.certificate("new"), pki.certificate("old"), ATOMIC_MOVE);
                 Files.move(pki.key("new"), pki.key("old"), ATOMIC_MOVE);
                 admit("new", List.of(newToken));
-                Await.until("the node rejects the old token", () -> isUnauthenticated(builder().token(oldToken)));
+                Await.until(
+                        "the node rejects the old token",
+                        () -> isUnauthenticated(builder().token(oldToken)));
                 firstHold.check();
                 secondHold.check();
             }

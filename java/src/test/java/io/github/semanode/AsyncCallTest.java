@@ -123,8 +123,8 @@ class AsyncCallTest extends RealNodeFixture {
 
     @Test
     void dependentStageMayBlockOnTheClient() {
-        CompletableFuture<Long> token =
-                startWork().thenApply(done -> Background.call(() -> lock.call(Hold::token)).result());
+        CompletableFuture<Long> token = startWork()
+                .thenApply(done -> Background.call(() -> lock.call(Hold::token)).result());
         work.complete("done");
         assertThat(Background.resultOf(token)).isPositive();
     }

@@ -28,7 +28,9 @@ class ClassFilesTest {
             if (isPublic(type)) {
                 signatures.add(String.valueOf(type.getGenericSuperclass()));
                 Stream.of(type.getGenericInterfaces()).map(Type::getTypeName).forEach(signatures::add);
-                Stream.of(type.getConstructors()).map(Constructor::toGenericString).forEach(signatures::add);
+                Stream.of(type.getConstructors())
+                        .map(Constructor::toGenericString)
+                        .forEach(signatures::add);
                 Stream.of(type.getMethods()).map(Method::toGenericString).forEach(signatures::add);
                 Stream.of(type.getFields()).map(Field::toGenericString).forEach(signatures::add);
             }

@@ -94,7 +94,8 @@ class ClockTest extends VirtualTimeFixture {
     }
 
     private void assertReplaced(FakeCall wait) {
-        Await.until("the client has closed the connection", () -> !wait.exchange().isOpen());
+        Await.until(
+                "the client has closed the connection", () -> !wait.exchange().isOpen());
         jumpTo(BACKOFF);
         assertThat(next(WAIT).attempt().getClient()).isNotEqualTo(wait.attempt().getClient());
         assertThat(arrived(RELEASE)).isEmpty();

@@ -87,7 +87,8 @@ final class ConformanceAcquisition {
             reenter();
         }
         if (variant.equals("background")) {
-            background = CompletableFuture.runAsync(() -> workUntilStopped(hold), task -> daemon(task).start());
+            background = CompletableFuture.runAsync(
+                    () -> workUntilStopped(hold), task -> daemon(task).start());
         }
         JsonObject acquired = event("acquired");
         acquired.addProperty("token", Long.toString(hold.token()));

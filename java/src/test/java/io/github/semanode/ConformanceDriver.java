@@ -69,7 +69,9 @@ final class ConformanceDriver {
         Logger log = Logger.getLogger("io.github.semanode");
         log.setFilter(record -> false);
         try (ServerSocket server = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
-            Sema sema = Sema.builder().endpoints("127.0.0.1:" + server.getLocalPort()).build();
+            Sema sema = Sema.builder()
+                    .endpoints("127.0.0.1:" + server.getLocalPort())
+                    .build();
             sema.lock("warm-up").callAsync(CompletableFuture::completedFuture, Runnable::run);
             try (Socket connection = server.accept()) {
                 int unused = connection.getInputStream().read();

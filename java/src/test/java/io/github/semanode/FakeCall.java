@@ -74,7 +74,8 @@ final class FakeCall {
 
     void queueBehind(long token) {
         Info.Builder holder = info(token).setOwner("the holder");
-        respond(Answer.newBuilder().setWait(WaitResponse.newBuilder().setPosition(1).setHolder(holder)));
+        respond(Answer.newBuilder()
+                .setWait(WaitResponse.newBuilder().setPosition(1).setHolder(holder)));
     }
 
     void grant() {
@@ -82,7 +83,8 @@ final class FakeCall {
     }
 
     void grant(UnaryOperator<Info.Builder> change) {
-        String owner = call.hasWait() ? call.getWait().getOwner() : call.getAcquire().getOwner();
+        String owner =
+                call.hasWait() ? call.getWait().getOwner() : call.getAcquire().getOwner();
         Info.Builder info = change.apply(info(TOKENS.incrementAndGet()).setOwner(owner));
         if (call.hasWait()) {
             respond(Answer.newBuilder().setWait(WaitResponse.newBuilder().setInfo(info)));

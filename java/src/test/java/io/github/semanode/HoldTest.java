@@ -28,7 +28,8 @@ class HoldTest extends RealNodeFixture {
         try (Hold hold = lock.owner("first").acquire()) {
             assertBusy(lock);
             assertThatThrownBy(lock.waitLimit(Duration.ZERO)::acquire)
-                    .isInstanceOfSatisfying(LockHeldException.class, e -> assertThat(e.holder()).contains("first"));
+                    .isInstanceOfSatisfying(
+                            LockHeldException.class, e -> assertThat(e.holder()).contains("first"));
             hold.check();
         }
     }

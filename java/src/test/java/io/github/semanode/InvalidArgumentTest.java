@@ -63,7 +63,8 @@ class InvalidArgumentTest extends VirtualTimeFixture {
         assertThatThrownBy(() -> sema.lock(null)).hasMessage("name");
         assertThatThrownBy(() -> lock.ttl(null)).hasMessage("ttl");
         assertThatThrownBy(() -> lock.call(null)).hasMessage("block");
-        assertThatThrownBy(() -> lock.callAsync(hold -> completedFuture(true), null).join())
+        assertThatThrownBy(() ->
+                        lock.callAsync(hold -> completedFuture(true), null).join())
                 .hasMessage("executor");
     }
 
@@ -75,7 +76,10 @@ class InvalidArgumentTest extends VirtualTimeFixture {
         assertRejected(invalid::asLock, reason);
         assertRejected(invalid::acquire, reason);
         assertRejected(() -> invalid.campaign(Hold::check), reason);
-        assertRejected(() -> invalid.callAsync(hold -> completedFuture(true), Runnable::run).join(), reason);
+        assertRejected(
+                () -> invalid.callAsync(hold -> completedFuture(true), Runnable::run)
+                        .join(),
+                reason);
     }
 
     private static void assertRejected(ThrowingCallable call, String reason) {

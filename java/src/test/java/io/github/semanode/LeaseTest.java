@@ -155,7 +155,8 @@ class LeaseTest extends VirtualTimeFixture {
     @Test
     void renewalOfAnotherGrantEndsTheLeaseWithoutARelease() {
         Hold hold = hold(lock);
-        nextAt(TOUCH, INTERVAL).renew(info -> info.setCreatedAt(Timestamp.newBuilder().setSeconds(2_000)));
+        nextAt(TOUCH, INTERVAL)
+                .renew(info -> info.setCreatedAt(Timestamp.newBuilder().setSeconds(2_000)));
         settle();
         assertThatThrownBy(hold::check).hasMessageContaining("another grant");
         assertThatThrownBy(hold::close).isInstanceOf(LockLostException.class);

@@ -110,7 +110,8 @@ final class LocalCluster implements AutoCloseable {
         HttpURLConnection request = (HttpURLConnection) uri.toURL().openConnection(Proxy.NO_PROXY);
         request.setReadTimeout((int) Await.LIMIT.toMillis());
         try (InputStream body = request.getResponseCode() < 400 ? request.getInputStream() : request.getErrorStream()) {
-            return JsonParser.parseString(new String(body.readAllBytes(), UTF_8)).getAsJsonObject();
+            return JsonParser.parseString(new String(body.readAllBytes(), UTF_8))
+                    .getAsJsonObject();
         }
     }
 
@@ -128,14 +129,18 @@ final class LocalCluster implements AutoCloseable {
     }
 
     void awaitWaiters(String name, int count) {
-        Await.until(name + " has " + count + " waiters", () -> get(name).get("waiting").getAsInt() == count);
+        Await.until(
+                name + " has " + count + " waiters",
+                () -> get(name).get("waiting").getAsInt() == count);
     }
 
     /** Returns the index of the leader. */
     int leader() throws IOException {
         for (JsonElement node : http(0, "/v1/status").getAsJsonArray("nodes")) {
             if (node.getAsJsonObject().get("state").getAsString().equals("leader")) {
-                return Integer.parseInt(node.getAsJsonObject().get("id").getAsString().substring(1)) - 1;
+                return Integer.parseInt(
+                                node.getAsJsonObject().get("id").getAsString().substring(1))
+                        - 1;
             }
         }
         throw new IOException("the cluster has no leader");

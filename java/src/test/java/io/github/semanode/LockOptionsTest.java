@@ -42,7 +42,8 @@ class LockOptionsTest extends RealNodeFixture {
         NamedLock both = lock.also(otherName).waitLimit(Duration.ZERO);
         NamedLock other = sema.lock(otherName).ttl(TTL);
         other.run(hold -> assertThatThrownBy(both::acquire)
-                .isInstanceOfSatisfying(LockHeldException.class, e -> assertThat(e.lockName()).contains(otherName)));
+                .isInstanceOfSatisfying(
+                        LockHeldException.class, e -> assertThat(e.lockName()).contains(otherName)));
         cluster.awaitFree(name);
         cluster.awaitFree(otherName);
         both.run(hold -> {
@@ -76,8 +77,9 @@ class LockOptionsTest extends RealNodeFixture {
         hold.check();
         pauseClient();
         assertThatThrownBy(hold::close)
-                .isInstanceOfSatisfying(LockRevokedException.class, e -> assertThat(e.reason())
-                        .isEqualTo(LockRevokedException.Reason.MAXIMUM));
+                .isInstanceOfSatisfying(
+                        LockRevokedException.class,
+                        e -> assertThat(e.reason()).isEqualTo(LockRevokedException.Reason.MAXIMUM));
         cluster.awaitFree(name);
     }
 

@@ -99,7 +99,10 @@ public final class Manual implements AutoCloseable {
 
     /** Returns the lines that the examples have printed, with 1 in the place of each token. */
     static List<String> output() {
-        return PRINTED.toString(UTF_8).replaceAll("token \\d+", "token 1").lines().toList();
+        return PRINTED.toString(UTF_8)
+                .replaceAll("token \\d+", "token 1")
+                .lines()
+                .toList();
     }
 
     static void clearOutput() {

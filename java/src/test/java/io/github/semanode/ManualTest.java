@@ -72,8 +72,14 @@ final class ManualTest {
                 .filter(example -> !example.isStatements())
                 .toList();
         Stream<String> tested = Stream.of(
-                "class Report", "class SemaConfig", "class Accounts", "class Jobs", "class Leadership", "static void deposit");
-        assertThat(declarations).containsExactlyInAnyOrderElementsOf(tested.map(manual::find).toList());
+                "class Report",
+                "class SemaConfig",
+                "class Accounts",
+                "class Jobs",
+                "class Leadership",
+                "static void deposit");
+        assertThat(declarations)
+                .containsExactlyInAnyOrderElementsOf(tested.map(manual::find).toList());
     }
 
     @Test
@@ -142,7 +148,9 @@ final class ManualTest {
             result = start(() -> call(manual.load(example), null, "run", sema));
             boolean runsUntilClosed = example.code().contains("election.await()");
             if (runsUntilClosed) {
-                Await.until("it has printed", () -> result.isDone() || !Manual.output().isEmpty());
+                Await.until(
+                        "it has printed",
+                        () -> result.isDone() || !Manual.output().isEmpty());
             } else {
                 Await.until("it has ended", result::isDone);
             }
@@ -170,7 +178,8 @@ final class ManualTest {
             Future<?> second = start(deposit, secondDb, 10);
             String blocked = "SELECT count(*) FROM pg_stat_activity"
                     + " WHERE wait_event_type = 'Lock' AND datname = current_database()";
-            Await.until("the second holder is blocked", () -> second.isDone() || Database.number(observer, blocked) > 0);
+            Await.until(
+                    "the second holder is blocked", () -> second.isDone() || Database.number(observer, blocked) > 0);
             commit.resume.countDown();
 
             second.get(Await.LIMIT.toSeconds(), SECONDS);
@@ -233,7 +242,8 @@ final class ManualTest {
         }
 
         Connection connection() {
-            return (Connection) Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {Connection.class}, this);
+            return (Connection)
+                    Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {Connection.class}, this);
         }
 
         @Override

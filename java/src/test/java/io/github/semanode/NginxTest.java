@@ -36,9 +36,11 @@ class NginxTest {
         assumeTrue(isInstalled() || System.getenv("SEMA_REQUIRE_PROXIES") != null, "nginx is not in $PATH");
         LocalCluster cluster = LocalCluster.shared();
         String address = LocalCluster.freeAddress();
-        Files.writeString(dir.resolve("nginx.conf"), config(address, cluster.endpoints().get(0)));
+        Files.writeString(
+                dir.resolve("nginx.conf"), config(address, cluster.endpoints().get(0)));
         Path log = dir.resolve("nginx.log");
-        Process nginx = new ProcessBuilder("nginx", "-p", dir.toString(), "-c", "nginx.conf", "-e", log.toString()).start();
+        Process nginx =
+                new ProcessBuilder("nginx", "-p", dir.toString(), "-c", "nginx.conf", "-e", log.toString()).start();
         try (Sema sema = cluster.builder().endpoints(address).build()) {
             Await.until("nginx has started", () -> Files.exists(dir.resolve("nginx.pid")) || !nginx.isAlive());
             assertThat(nginx.isAlive()).as(Files.readString(log)).isTrue();
@@ -62,7 +64,12 @@ class NginxTest {
     }
 
     private static String expiry(LocalCluster cluster, String name) throws IOException {
-        return cluster.get(name).getAsJsonArray("holders").get(0).getAsJsonObject().get("expiresAt").getAsString();
+        return cluster.get(name)
+                .getAsJsonArray("holders")
+                .get(0)
+                .getAsJsonObject()
+                .get("expiresAt")
+                .getAsString();
     }
 
     private static String config(String grpcAddress, String node) throws IOException {

@@ -15,7 +15,8 @@ class NodeSelectionTest extends VirtualTimeFixture {
     @Test
     void clientMovesToTheLeaderThatAResponseNames() {
         grantThroughFollower();
-        Await.until("the client has connected to the leader", () -> !third.traffic().isEmpty());
+        Await.until(
+                "the client has connected to the leader", () -> !third.traffic().isEmpty());
         settle();
         grantThroughFollower();
         tryAcquire(lock);
@@ -53,7 +54,8 @@ class NodeSelectionTest extends VirtualTimeFixture {
         assertThat(next(ACQUIRE).node()).isSameAs(second);
         pending.grant();
         holdOf(acquire);
-        Await.until("the client has closed the connection", () -> first.traffic().isEmpty());
+        Await.until(
+                "the client has closed the connection", () -> first.traffic().isEmpty());
     }
 
     @Test

@@ -14,10 +14,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 /** Chains that the conformance suite lacks. A row has the result, then the options of the three certificates. */
 class NodeVerifierTest {
     @ParameterizedTest
-    @CsvSource(
-            delimiter = '|',
-            textBlock =
-                    """
+    @CsvSource(delimiter = '|', textBlock = """
             true  | CA:true,pathlen:1 | CA:true | -sha256
             true  | CA:true | CA:true | -addext keyUsage=keyAgreement
             true  | CA:true -addext nameConstraints=permitted;DNS:.sema | CA:true | -sha256
@@ -44,7 +41,8 @@ class NodeVerifierTest {
         pki.issue("leaf", "intermediate", "-addext subjectAltName=DNS:node.sema " + leaf);
 
         NodeVerifier verifier = new NodeVerifier(List.of(read(pki, "anchor")), new ServerName("node.sema"));
-        assertThat(accepts(verifier, read(pki, "leaf"), read(pki, "intermediate"))).isEqualTo(accepted);
+        assertThat(accepts(verifier, read(pki, "leaf"), read(pki, "intermediate")))
+                .isEqualTo(accepted);
     }
 
     private static boolean accepts(NodeVerifier verifier, X509Certificate... chain) {
@@ -58,6 +56,7 @@ class NodeVerifierTest {
 
     private static X509Certificate read(Pki pki, String name) throws Exception {
         Path path = pki.certificate(name);
-        return Pem.certificates(CredentialFile.of(name, path), Files.readString(path)).get(0);
+        return Pem.certificates(CredentialFile.of(name, path), Files.readString(path))
+                .get(0);
     }
 }

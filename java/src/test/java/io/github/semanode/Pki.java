@@ -44,8 +44,9 @@ record Pki(Path dir) {
 
     /** Issues NAME.pem for the existing key NAME-key.pem, with further options of "openssl req". */
     void issue(String name, String issuer, String options) throws Exception {
-        openssl("req -x509 -config /dev/null -subj /CN=%1$s -key %1$s-key.pem -out %1$s.pem -CA %2$s.pem -CAkey %2$s-key.pem %3$s"
-                .formatted(name, issuer, options));
+        openssl(
+                "req -x509 -config /dev/null -subj /CN=%1$s -key %1$s-key.pem -out %1$s.pem -CA %2$s.pem -CAkey %2$s-key.pem %3$s"
+                        .formatted(name, issuer, options));
     }
 
     /** Returns the flags of a node that uses the certificate from "semanode cert node n1" and verifies its clients. */
@@ -58,7 +59,8 @@ record Pki(Path dir) {
     }
 
     private void run(String program, String arguments) throws IOException, InterruptedException {
-        List<String> command = new ArrayList<>(List.of("sh", "-c", "cd \"$0\" && exec \"$@\"", dir.toString(), program));
+        List<String> command =
+                new ArrayList<>(List.of("sh", "-c", "cd \"$0\" && exec \"$@\"", dir.toString(), program));
         command.addAll(List.of(arguments.split(" ")));
         LocalCluster.run(command);
     }

@@ -69,7 +69,8 @@ final class PostgresFenceTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"preferQueryMode=simple", "autosave=always", "stringtype=unspecified", "prepareThreshold=-1"})
+    @ValueSource(
+            strings = {"preferQueryMode=simple", "autosave=always", "stringtype=unspecified", "prepareThreshold=-1"})
     void driverOptionsDoNotChangeResult(String options) throws SQLException {
         Connection tx = database.connect(options);
         assertThatThrownBy(() -> advance(tx, 9)).isInstanceOf(InvalidRequestException.class);

@@ -19,7 +19,8 @@ class ResolverTest {
     /** It comes before {@link #NODE} in the order in which the client tries addresses. */
     private static final InetAddress VACATED = IpAddresses.parse("127.0.0.0");
 
-    private final int port = Endpoint.parse(LocalCluster.shared().endpoints().get(0), false).port();
+    private final int port =
+            Endpoint.parse(LocalCluster.shared().endpoints().get(0), false).port();
     private final AtomicInteger lookups = new AtomicInteger();
 
     @Test
@@ -88,7 +89,9 @@ class ResolverTest {
 
     private void assertAcquires(Settings.Resolver resolver) throws InterruptedException {
         try (Sema sema = client(resolver);
-                Hold hold = sema.lock(LocalCluster.uniqueName()).tryAcquire(Await.LIMIT).orElseThrow()) {
+                Hold hold = sema.lock(LocalCluster.uniqueName())
+                        .tryAcquire(Await.LIMIT)
+                        .orElseThrow()) {
             assertThat(hold.isHeld()).isTrue();
         }
     }

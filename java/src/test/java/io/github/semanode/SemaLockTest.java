@@ -29,7 +29,8 @@ class SemaLockTest extends RealNodeFixture {
     void anotherThreadCanNeitherEnterNorUnlock() {
         view.lock();
         assertThat(Background.call(view::tryLock).result()).isFalse();
-        assertThat(Background.call(() -> view.tryLock(1, MILLISECONDS)).result()).isFalse();
+        assertThat(Background.call(() -> view.tryLock(1, MILLISECONDS)).result())
+                .isFalse();
         assertThat(Background.run(view::unlock).failure()).isInstanceOf(IllegalMonitorStateException.class);
         view.unlock();
     }

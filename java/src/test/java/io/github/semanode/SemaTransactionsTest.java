@@ -142,7 +142,8 @@ class SemaTransactionsTest {
             assertThat(holdUntilCompletion(sema.lock(other).waitLimit(Duration.ZERO)))
                     .isSameAs(hold);
             for (int propagation : new int[] {PROPAGATION_REQUIRED, PROPAGATION_NESTED}) {
-                inTransaction(propagation, () -> assertThat(holdUntilCompletion(lock)).isSameAs(hold));
+                inTransaction(
+                        propagation, () -> assertThat(holdUntilCompletion(lock)).isSameAs(hold));
                 hold.check();
             }
         });
@@ -245,7 +246,8 @@ class SemaTransactionsTest {
     }
 
     private static <T> T stub(Class<T> type, InvocationHandler handler) {
-        return type.cast(Proxy.newProxyInstance(SemaTransactionsTest.class.getClassLoader(), new Class<?>[] {type}, handler));
+        return type.cast(
+                Proxy.newProxyInstance(SemaTransactionsTest.class.getClassLoader(), new Class<?>[] {type}, handler));
     }
 
     private final class RecordingDataSource extends AbstractDataSource {

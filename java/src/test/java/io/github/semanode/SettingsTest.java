@@ -40,10 +40,7 @@ class SettingsTest {
     }
 
     @ParameterizedTest
-    @CsvSource(
-            delimiter = '|',
-            textBlock =
-                    """
+    @CsvSource(delimiter = '|', textBlock = """
             n1                       | n1           | 7362 | false
             sema_node_1:1            | sema_node_1  | 1    | false
             :7000                    | 127.0.0.1    | 7000 | false
@@ -63,10 +60,7 @@ class SettingsTest {
     }
 
     @ParameterizedTest
-    @CsvSource(
-            delimiter = '|',
-            textBlock =
-                    """
+    @CsvSource(delimiter = '|', textBlock = """
             ','               | at least one node
             7362              | use HOST, HOST:PORT
             10.0.0.256        | use HOST, HOST:PORT
@@ -214,7 +208,8 @@ class SettingsTest {
     @Test
     void defaultOwnerIsHostAndProcess() throws Exception {
         String host = LocalCluster.run(List.of("uname", "-n")).strip();
-        assertThat(settings().owner()).isEqualTo(host + ":" + ProcessHandle.current().pid());
+        assertThat(settings().owner())
+                .isEqualTo(host + ":" + ProcessHandle.current().pid());
     }
 
     @Test

@@ -87,7 +87,8 @@ class SpringIntegrationTest {
         Duration ttl = Duration.ofSeconds(30);
         Duration windDown = Duration.ofSeconds(15);
         try (LocalCluster cluster = new LocalCluster(3);
-                Sema cutOff = cluster.builder().endpoints(cluster.endpoints().get(0)).build();
+                Sema cutOff =
+                        cluster.builder().endpoints(cluster.endpoints().get(0)).build();
                 Sema connected = cluster.client();
                 Candidate first = new Candidate(registry(cutOff, ttl, windDown), () -> false)) {
             first.awaitEvents("granted");

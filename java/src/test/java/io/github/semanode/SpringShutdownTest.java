@@ -25,7 +25,8 @@ class SpringShutdownTest {
 
     @BeforeEach
     void registerBeans() {
-        context.registerBean("sema", Sema.class, () -> cluster.builder().clock(clock).build());
+        context.registerBean(
+                "sema", Sema.class, () -> cluster.builder().clock(clock).build());
         context.registerBean(
                 "provider",
                 LockProvider.class,

@@ -35,8 +35,9 @@ class ThreadsTest extends RealNodeFixture {
         client.close();
         assertThat(threads()).allMatch(Thread::isDaemon);
         // gRPC shares its own threads with the other clients of this JVM.
-        Await.until("the threads have exited", () -> threads().stream()
-                .allMatch(thread -> thread.getName().startsWith("grpc-")));
+        Await.until(
+                "the threads have exited",
+                () -> threads().stream().allMatch(thread -> thread.getName().startsWith("grpc-")));
     }
 
     @Test

@@ -154,7 +154,8 @@ class TlsTest {
         assertThat(connect(trusting())).contains("requires", "SEMANODE_TLS_CERT");
         assertThat(connect(trusting().certificate(foreign.certificate("jobs"), foreign.key("jobs"))))
                 .contains("SEMANODE_TLS_CERT");
-        assertThat(connect(cluster.builder().endpoints("https://" + cluster.endpoints().get(0))))
+        assertThat(connect(cluster.builder()
+                        .endpoints("https://" + cluster.endpoints().get(0))))
                 .contains("certificate", "SEMANODE_TLS_CA");
     }
 

@@ -43,7 +43,8 @@ class VirtualThreadTest {
             List<Future<Long>> waiters = startWaiters(lock);
             cluster.awaitWaiters(name, WAITERS);
             hold.close();
-            assertThat(waiters.stream().map(Background::resultOf).distinct().count()).isEqualTo(WAITERS);
+            assertThat(waiters.stream().map(Background::resultOf).distinct().count())
+                    .isEqualTo(WAITERS);
         }
     }
 

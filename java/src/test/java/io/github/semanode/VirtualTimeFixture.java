@@ -86,7 +86,9 @@ abstract class VirtualTimeFixture {
     }
 
     final List<FakeCall> next(RequestCase kind, int count) {
-        Await.until(count + " " + kind + " call(s) have arrived", () -> arrived(kind).size() >= count);
+        Await.until(
+                count + " " + kind + " call(s) have arrived",
+                () -> arrived(kind).size() >= count);
         List<FakeCall> taken = arrived(kind).subList(0, count);
         calls.removeAll(Set.copyOf(taken));
         return taken;
@@ -156,7 +158,8 @@ abstract class VirtualTimeFixture {
         if (hasLoopStopped()) {
             return nodes.stream().allMatch(node -> node.traffic().isEmpty());
         }
-        ThreadPoolExecutor connectors = (ThreadPoolExecutor) sema.session().threads().connectors();
+        ThreadPoolExecutor connectors =
+                (ThreadPoolExecutor) sema.session().threads().connectors();
         if (connectors.getActiveCount() > 0) {
             return false;
         }
