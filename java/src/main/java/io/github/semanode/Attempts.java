@@ -9,8 +9,8 @@ import java.util.Deque;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Allocates idempotency keys. The cluster stores the outcomes of a client ID from its lowest open key onward, and limits
- * their number. If one key stays open for long, later ones therefore use another ID.
+ * Allocates idempotency keys. The cluster stores the outcomes of a client ID from its lowest open key onward, and
+ * limits their number. If one key stays open for long, later ones therefore use another ID.
  */
 final class Attempts {
     private static final int MAX_OPEN = 1024;

@@ -81,7 +81,9 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         return heardAt;
     }
 
-    /** Returns when the last probe that got a response was sent. Its arrival could be long after the node has frozen. */
+    /**
+     * Returns when the last probe that got a response was sent. Its arrival could be long after the node has frozen.
+     */
     long aliveAt() {
         return aliveAt;
     }

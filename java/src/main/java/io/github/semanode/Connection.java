@@ -7,8 +7,8 @@ import org.jspecify.annotations.Nullable;
  * One TCP connection to one address of a node. It is never repaired: after a failure, its node makes a new one, which
  * resolves the host name and reads the credentials again.
  *
- * <p>Renewals have a stream of their own. A node stops reading a stream when too many calls are pending on it, and after
- * it has denied or rate-limited one. That includes a probe, so this stream sends none.
+ * <p>Renewals have a stream of their own. A node stops reading a stream when too many calls are pending on it, and
+ * after it has denied or rate-limited one. That includes a probe, so this stream sends none.
  */
 final class Connection {
     private final Cluster cluster;

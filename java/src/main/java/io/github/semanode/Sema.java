@@ -44,8 +44,8 @@ public final class Sema implements AutoCloseable {
      * they are released or 20 s have passed, and waits up to 5 s more for releases that are in progress. It never
      * releases a lock itself, because the work may still be running.
      *
-     * <p>If the calling thread is interrupted, or is inside a listener, {@link NamedLock#call}, {@link NamedLock#run} or
-     * a campaign of this client, the method returns at once and the client closes in the background.
+     * <p>If the calling thread is interrupted, or is inside a listener, {@link NamedLock#call}, {@link NamedLock#run}
+     * or a campaign of this client, the method returns at once and the client closes in the background.
      */
     @Override
     public void close() {

@@ -8,8 +8,8 @@ import java.util.List;
 import java.util.Locale;
 
 /**
- * The host name or IP address that a node's certificate must cover. The rules are those of Go. The JDK would also accept
- * the common name and partial wildcards, and would reject names with underscores.
+ * The host name or IP address that a node's certificate must cover. The rules are those of Go. The JDK would also
+ * accept the common name and partial wildcards, and would reject names with underscores.
  *
  * @param host a name in lower case without a final dot, or an IP address without a zone
  */

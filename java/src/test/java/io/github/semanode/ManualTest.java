@@ -159,7 +159,9 @@ final class ManualTest {
         assertThat(Manual.output()).isNotEmpty().isEqualTo(example.prints());
     }
 
-    /** Takes the lock from a holder that is about to commit, and gives the next holder the chance to read before that. */
+    /**
+     * Takes the lock from a holder that is about to commit, and gives the next holder the chance to read before that.
+     */
     private static void checkPausedHolder(Deposit deposit) throws Exception {
         try (Database database = new Database(Database.Server.POSTGRES)) {
             database.execute("ALTER TABLE account ADD id bigint DEFAULT 7");
