@@ -31,7 +31,7 @@ func TestFailpointsOfTiming(t *testing.T) {
 			"2s all rolling-kill 115s", "responds in time"},
 		{"SilentGrant", failpoint.SilentGrant, ChaosOptions{Duration: 30 * time.Second, Workload: few, MinOps: 1},
 			"2s all silent-follower 0s", "expires in time"},
-		{"WholeRenewal", failpoint.WholeRenewal, ChaosOptions{Duration: 45 * time.Second, Workload: Workload{Clients: 1, Workers: 1, Locks: 8000},
+		{"WholeRenewal", failpoint.WholeRenewal, ChaosOptions{Duration: 45 * time.Second, Workload: Workload{Clients: 1, Workers: 1, Locks: 30_000},
 			Options: Options{MinLatency: 90 * time.Millisecond, MaxLatency: 100 * time.Millisecond, ElectionTimeout: 2 * time.Second}},
 			"", "renewed in time"},
 	} {
