@@ -1,6 +1,9 @@
 # The commands in CONTRIBUTING.md, for people and for CI.
 tool = go tool -modfile=tools/go.mod
 
+# Recipes source .ci/env, which is written for Bash.
+SHELL := bash
+
 .PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python typescript test ci
 .PHONY: conformance bench bench-java size overload race chaos verdicts disk vulncheck generate fuzz
 
@@ -77,12 +80,14 @@ conformance:
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
 # Compares Sema with other systems and rewrites docs/benchmarks.md, in about 15 minutes. It needs
-# ".ci/setup redis postgres python", Maven, and JDK 21 or later in JAVA_HOME or PATH.
+# ".ci/setup bench postgres python". JAVA_HOME selects another JDK than the newest.
 # BENCH passes flags, such as BENCH='-cases cycle/processes/64'; -help lists them.
 bench:
 	if command -v mvn >/dev/null; then $(MAKE) bench-java; fi
 	cd typescript && { test -d node_modules || npm ci --ignore-scripts; } && npm run build
-	. .ci/env && cd bench && SEMA_PYTHON="$$SEMA_TOOLS/python/bin/python" PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
+	. .ci/env && cd bench && newest="$$SEMA_TOOLS/java-newest/lib/jvm" && \
+		if [ -d "$$newest" ]; then export JAVA_HOME="$${JAVA_HOME:-$$newest}"; fi && \
+		SEMA_PYTHON="$$SEMA_TOOLS/python/bin/python" PATH="$$PATH:$$SEMA_TOOLS/redis/bin" go run . $(BENCH)
 
 # Installs the Java client in the local Maven repository, and builds the Java part of the benchmark.
 # MAVEN passes flags to that build, such as MAVEN=-Plint.
