@@ -110,6 +110,13 @@
       <version>6.6.1</version>
       <scope>test</scope>
     </dependency>
+    <!-- The application contexts of the tests. Without this entry, ShedLock would select the version. -->
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-context</artifactId>
+      <version>${spring.version}</version>
+      <scope>test</scope>
+    </dependency>
     <!-- The annotations in the manual's ShedLock example. -->
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
