@@ -3,6 +3,9 @@ module github.com/semanode/sema
 // The oldest Go that works: the tests need testing/synctest.
 go 1.25.0
 
+// Maven rewrites java/target while patterns such as ./... are being expanded.
+ignore ./java
+
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0 // semanode bench and bench/: latencies in bounded memory
 	github.com/KimMachineGun/automemlimit v1.0.2 // reads the cgroup memory limit (v1, v2 and nested); depends only on pbnjay/memory

@@ -61,7 +61,7 @@ def linters(files: set[str]) -> list[Check]:
             )
         for script in ("lint", "build"):  # the build checks the types
             checks.append(Check(["npm", "run", "--silent", script], Path("typescript")))
-    if any_match(JAVA_CLIENT, files):
+    if any_match(JAVA_CLIENT, files) or "docs/java.md" in files:
         checks.append(Check([".ci/build-java"]))
     if any_match(r"java/.*\.java$", files):
         checks.append(Check(["mvn", "-B", "-q", "spotless:check"], Path("java")))
@@ -87,6 +87,8 @@ def go_tests(files: set[str]) -> list[Check]:
 def java_tests(files: set[str]) -> list[Check]:
     """Return the changed test classes, and those that are named after a changed class."""
     changed = {Path(file).stem.removesuffix("Test") + "Test" for file in files if re.match(JAVA_CLIENT, file)}
+    if "docs/java.md" in files:
+        changed.add("ManualTest")
     classes = changed & {path.stem for path in Path("java/src/test/java").rglob("*Test.java")}
     if not classes:
         return []

@@ -114,8 +114,8 @@ type SemaClient interface {
 	// are batched into one message, and so are pending responses. Each call behaves like the method
 	// of the same name and has its own timeout. A message has at most 1 MiB.
 	//
-	// A node may execute and answer calls in any order, even those of one message. In particular, a
-	// follower may reorder waits. To queue two in order, send the second once the first has a position.
+	// Responses may arrive in any order. A working leader starts the untraced waits of a stream in order, but a
+	// follower may reorder them. To be sure of the order of two, send the second once the first has a position.
 	//
 	// A node stops reading a stream while 16,384 of its calls are pending or have unread responses. Waits
 	// do not count toward that limit, but a stream that already has 65,536 waits gets LIMIT for further
@@ -350,8 +350,8 @@ type SemaServer interface {
 	// are batched into one message, and so are pending responses. Each call behaves like the method
 	// of the same name and has its own timeout. A message has at most 1 MiB.
 	//
-	// A node may execute and answer calls in any order, even those of one message. In particular, a
-	// follower may reorder waits. To queue two in order, send the second once the first has a position.
+	// Responses may arrive in any order. A working leader starts the untraced waits of a stream in order, but a
+	// follower may reorder them. To be sure of the order of two, send the second once the first has a position.
 	//
 	// A node stops reading a stream while 16,384 of its calls are pending or have unread responses. Waits
 	// do not count toward that limit, but a stream that already has 65,536 waits gets LIMIT for further

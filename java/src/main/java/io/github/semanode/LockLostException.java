@@ -1,6 +1,6 @@
 package io.github.semanode;
 
-/** The work must stop: the lock was lost or may have been lost, or its holder was asked to release it. */
+/** The work must stop: its lock was lost or may have been lost, its client is closing, or the work was canceled. */
 public class LockLostException extends SemaException {
     private static final long serialVersionUID = 1;
 

@@ -1,7 +1,5 @@
 package io.github.semanode;
 
-import static java.util.concurrent.TimeUnit.NANOSECONDS;
-
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -118,11 +116,10 @@ final class Session {
         loop.submit(this::beginClosing);
     }
 
-    /** Waits until the client is closed and its threads have exited. */
+    /** Waits until the client is closed, which the loop's timers limit, and until its threads have exited. */
     void awaitClosed() throws InterruptedException {
-        if (closed.await(Timeouts.SHUTDOWN + Timeouts.CLEANUP + THREAD_EXIT, NANOSECONDS)) {
-            threads.join(THREAD_EXIT);
-        }
+        closed.await();
+        threads.join(THREAD_EXIT);
     }
 
     private void beginClosing() {

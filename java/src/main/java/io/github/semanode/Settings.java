@@ -132,7 +132,7 @@ record Settings(
         return new Tls.Sources(null, ca, cert, key == null ? cert : key);
     }
 
-    /** Rejects settings that ask for TLS, but would leave a connection without it. */
+    /** Rejects settings that imply TLS, but would leave a connection without it. */
     private static void checkTls(List<Endpoint> endpoints, Tls.Sources tls, @Nullable ServerName serverName) {
         boolean usesTls = endpoints.stream().anyMatch(Endpoint::tls);
         if (tls.enablesTls() && !usesTls) {

@@ -73,7 +73,12 @@ class ClosingTest extends VirtualTimeFixture {
 
     @Test
     void closeInsideABlockDoesNotWaitForThatBlock() {
-        Background<Boolean> block = Background.run(() -> lock.run(hold -> sema.close()));
+        Background<Boolean> block = Background.run(() -> lock.run(hold -> {
+            sema.session().close();
+            Background.parkUntilInterrupted();
+            boolean unused = Thread.interrupted(); // the notice of the closing would end the wait
+            sema.close();
+        }));
         next(WAIT).grant();
         next(RELEASE).release();
         block.result();

@@ -33,6 +33,7 @@ class LoadBalancerTest extends VirtualTimeFixture {
             next(WAIT).fail(ErrorCode.NOT_LEADER);
             jumpTo(second * 1_000L);
         }
+        next(WAIT);
         runTo(INTERVAL);
         assertThat(first.traffic()).hasSize(8);
 

@@ -28,6 +28,11 @@ import java.util.stream.Stream;
 final class LocalCluster implements AutoCloseable {
     static final String SEMANODE = System.getenv().getOrDefault("SEMANODE", "semanode");
 
+    private static final int FIRST_PORT = 7_400;
+    private static final int PORTS = 2_600;
+    /** Starts at a random port, in case another JVM runs tests too, and never returns one twice. */
+    private static final AtomicInteger NEXT_PORT = new AtomicInteger(ThreadLocalRandom.current().nextInt(PORTS));
+
     private static final AtomicInteger NAMES = new AtomicInteger();
     private static LocalCluster shared;
 
@@ -78,7 +83,7 @@ final class LocalCluster implements AutoCloseable {
     /** Returns an address that neither an outgoing connection nor a Go test takes before it is used. */
     static String freeAddress() throws IOException {
         for (int tries = 1; ; tries++) {
-            int port = ThreadLocalRandom.current().nextInt(7_400, 10_000);
+            int port = FIRST_PORT + NEXT_PORT.getAndIncrement() % PORTS;
             try (ServerSocket socket = new ServerSocket(port, 1, InetAddress.getByName("127.0.0.1"))) {
                 return "127.0.0.1:" + socket.getLocalPort();
             } catch (IOException inUse) {

@@ -149,6 +149,7 @@ public final class Manual implements AutoCloseable {
 
     private static String source(Example example) {
         String code = example.code()
+                .replace("0 0 * * * *", "-") // the full hour must not start the job during a test
                 .replace("System.out", "io.github.semanode.Manual.OUT")
                 .replace("Sema.builder()", "io.github.semanode.Manual.builder()");
         if (example.isStatements()) {

@@ -2,9 +2,11 @@ package io.github.semanode;
 
 import static io.github.semanode.Timeouts.MILLISECOND;
 
+import java.time.Duration;
 import java.util.OptionalLong;
+import java.util.concurrent.CountDownLatch;
 
-/** Clocks that a test moves. All arguments are milliseconds. */
+/** Clocks that a test moves. Numbers are milliseconds. */
 final class ManualClock implements Clock.Source {
     private static final int SLOWDOWN = 10;
 
@@ -32,6 +34,18 @@ final class ManualClock implements Clock.Source {
     /** Moves all clocks, as during a pause of the process. */
     synchronized void advance(long millis) {
         offset += millis * MILLISECOND;
+    }
+
+    /** Like {@link #advance}, and waits until the client has run the timers that are then due. */
+    void skip(Sema client, Duration duration) {
+        Loop loop = client.session().loop();
+        CountDownLatch done = new CountDownLatch(1);
+        loop.submit(() -> {
+            advance(duration.toMillis());
+            loop.runTimers();
+            done.countDown();
+        });
+        Await.until("the timers have run", () -> done.getCount() == 0);
     }
 
     /** Moves all clocks but the monotonic one, as during a suspension of the machine. */

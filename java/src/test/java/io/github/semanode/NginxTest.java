@@ -7,7 +7,6 @@ import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
@@ -33,7 +32,7 @@ class NginxTest {
 
     @Test
     void waitsRenewsAndReleasesThroughNginx(@TempDir Path dir) throws Exception {
-        assumeTrue(isInstalled() || System.getenv("SEMA_REQUIRE_PROXIES") != null, "nginx is not in $PATH");
+        assumeTrue(isInstalled(), "nginx is not in $PATH");
         LocalCluster cluster = LocalCluster.shared();
         String address = LocalCluster.freeAddress();
         Files.writeString(
@@ -41,20 +40,22 @@ class NginxTest {
         Path log = dir.resolve("nginx.log");
         Process nginx =
                 new ProcessBuilder("nginx", "-p", dir.toString(), "-c", "nginx.conf", "-e", log.toString()).start();
-        try (Sema sema = cluster.builder().endpoints(address).build()) {
+        ManualClock clock = ManualClock.running();
+        try (Sema sema = cluster.builder().endpoints(address).clock(clock).build()) {
             Await.until("nginx has started", () -> Files.exists(dir.resolve("nginx.pid")) || !nginx.isAlive());
             assertThat(nginx.isAlive()).as(Files.readString(log)).isTrue();
 
             String name = LocalCluster.uniqueName();
-            NamedLock lock = sema.lock(name).ttl(Duration.ofSeconds(15));
+            NamedLock lock = sema.lock(name).ttl(RealNodeFixture.TTL);
             CompletableFuture<Long> next;
             long token;
             try (Hold hold = lock.tryAcquire(Await.LIMIT).orElseThrow()) {
                 token = hold.token();
                 String acquired = expiry(cluster, name);
+                clock.skip(sema, RealNodeFixture.TTL.dividedBy(3));
+                Await.until("the lock is renewed", () -> !expiry(cluster, name).equals(acquired));
                 next = lock.callAsync(waiter -> CompletableFuture.completedFuture(waiter.token()), Runnable::run);
                 cluster.awaitWaiters(name, 1);
-                Await.until("the lock is renewed", () -> !expiry(cluster, name).equals(acquired));
             }
             assertThat(next.get(Await.LIMIT.toSeconds(), TimeUnit.SECONDS)).isGreaterThan(token);
             cluster.awaitFree(name);

@@ -33,7 +33,7 @@ class SemaLockProviderTest {
     private static final Duration TTL = ofDays(7);
 
     private final LocalCluster cluster = LocalCluster.shared();
-    private final SkippingClock clock = new SkippingClock();
+    private final ManualClock clock = ManualClock.running();
     private final Sema sema = cluster.builder().clock(clock).build();
     private final SemaLockProvider provider = new SemaLockProvider(sema, "jobs/", TTL);
     private final String job = LocalCluster.uniqueName();

@@ -34,7 +34,7 @@ class SemaTransactionsTest {
     private static final Duration TTL = Duration.ofHours(1);
 
     private final LocalCluster cluster = LocalCluster.shared();
-    private final SkippingClock clock = new SkippingClock();
+    private final ManualClock clock = ManualClock.running();
     private final Sema sema = cluster.builder().clock(clock).build();
     private final String name = LocalCluster.uniqueName();
     private final NamedLock lock = sema.lock(name).ttl(TTL).waitLimit(Await.LIMIT);

@@ -195,7 +195,7 @@ class SettingsTest {
         variables.put("SEMANODE_TLS_SERVER_NAME", "node.sema");
         assertInvalid("serverName has no effect");
 
-        builder.endpoints("grpc://n1"); // the program asks for plaintext, whatever the variables are
+        builder.endpoints("grpc://n1"); // the program selects plaintext, whatever the variables are
         assertThat(settings().serverName()).isNull();
     }
 

@@ -28,8 +28,8 @@ class SpringIntegrationTest {
     @Test
     void executeLockedIsReentrantAndExcludesOtherClients() throws Throwable {
         LocalCluster cluster = LocalCluster.shared();
-        try (Sema sema = cluster.client();
-                Sema rival = cluster.client()) {
+        try (Sema sema = cluster.builder().clock(ManualClock.running()).build();
+                Sema rival = cluster.builder().clock(ManualClock.running()).build()) {
             LockRegistry registry = registry(sema, TTL, Duration.ZERO);
             LockRegistry rivals = registry(rival, TTL, Duration.ZERO);
             CheckedCallable<String, RuntimeException> inner = () -> "result";
@@ -62,7 +62,7 @@ class SpringIntegrationTest {
 
     @Test
     void executeLockedReportsALoss() {
-        SkippingClock clock = new SkippingClock();
+        ManualClock clock = ManualClock.running();
         try (Sema sema = LocalCluster.shared().builder().clock(clock).build()) {
             CheckedRunnable<RuntimeException> work = () -> clock.skip(sema, TTL);
             assertThatThrownBy(() -> registry(sema, TTL, Duration.ZERO).executeLocked(key, work))
@@ -72,7 +72,7 @@ class SpringIntegrationTest {
 
     @Test
     void leaderIsRevokedAfterALossAndLeadsAgain() {
-        SkippingClock clock = new SkippingClock();
+        ManualClock clock = ManualClock.running();
         try (Sema sema = LocalCluster.shared().builder().clock(clock).build();
                 Candidate candidate = new Candidate(registry(sema, TTL, Duration.ZERO), () -> false)) {
             candidate.awaitEvents("granted");

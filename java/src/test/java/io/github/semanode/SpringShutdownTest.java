@@ -18,7 +18,7 @@ import org.springframework.context.support.GenericApplicationContext;
 /** Closes a Spring context while a ShedLock job runs. The TTL is so long that only a release frees the lock. */
 class SpringShutdownTest {
     private final LocalCluster cluster = LocalCluster.shared();
-    private final SkippingClock clock = new SkippingClock();
+    private final ManualClock clock = ManualClock.running();
     private final String name = LocalCluster.uniqueName();
     private final GenericApplicationContext context = new GenericApplicationContext();
     private final CompletableFuture<Void> finishJob = new CompletableFuture<>();
