@@ -37,7 +37,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     private final Connection connection;
     private final Cluster cluster;
     private final Loop loop;
-    private final boolean sendsProbes;
+    private final boolean forRenewals;
 
     private @Nullable ClientCall<ExchangeRequest, ExchangeResponse> call;
     private final Set<Try> unsent = new LinkedHashSet<>();
@@ -45,6 +45,8 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     private long lastId;
     private boolean flushScheduled;
     private boolean acceptsCalls = true;
+    /** The number of responses in the last message. Their callers are likely to make further calls at once. */
+    private int expectedCalls;
 
     private boolean responded;
     /** A try has timed out, and nothing has arrived since. */
@@ -58,11 +60,11 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
     /** When each probe without a response was sent, by call ID. */
     private final Map<Long, Long> probes = new HashMap<>();
 
-    CallStream(Connection connection, Cluster cluster, boolean sendsProbes) {
+    CallStream(Connection connection, Cluster cluster, boolean forRenewals) {
         this.connection = connection;
         this.cluster = cluster;
         this.loop = cluster.loop();
-        this.sendsProbes = sendsProbes;
+        this.forRenewals = forRenewals;
     }
 
     /** Does the slowest part of a first call in advance, and reveals an incompatible gRPC or protobuf. */
@@ -121,7 +123,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         unsent.add(queued);
         if (!flushScheduled) {
             flushScheduled = true;
-            loop.execute(this::flush);
+            loop.execute(this::gatherAndFlush);
         }
         if (busySince == Timeouts.NEVER) {
             busySince = now;
@@ -162,6 +164,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         long now = loop.now();
         responded = true;
         heardAt = now;
+        expectedCalls = forRenewals ? 0 : message.getAnswersCount();
         silent = false;
         cluster.firstResponse().received();
         if (message.getDraining()) {
@@ -204,6 +207,18 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         }
     }
 
+    /** Yields once to the callers that were just woken, so that their calls share a message and a log entry. */
+    @SuppressWarnings("ThreadPriorityCheck") // only the speed depends on the scheduler
+    private void gatherAndFlush() {
+        if (unsent.size() >= expectedCalls) {
+            flush();
+            return;
+        }
+        expectedCalls = 0;
+        Thread.yield();
+        loop.execute(this::flush);
+    }
+
     private void flush() {
         flushScheduled = false;
         while (call != null && acceptsCalls && !unsent.isEmpty() && call.isReady()) {
@@ -236,7 +251,7 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
             connection.close(Failure.transport(Cluster.NO_RESPONSE));
             return;
         }
-        if (sendsProbes) {
+        if (!forRenewals) {
             probe(now);
         }
         loop.at(now + Timeouts.PROBE_INTERVAL, this::checkNode);

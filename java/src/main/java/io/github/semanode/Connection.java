@@ -30,8 +30,8 @@ final class Connection {
     Connection(Cluster cluster, Node node, int addressIndex, long dialAt) {
         this.cluster = cluster;
         this.node = node;
-        this.calls = new CallStream(this, cluster, /* sendsProbes= */ true);
-        this.renewals = new CallStream(this, cluster, /* sendsProbes= */ false);
+        this.calls = new CallStream(this, cluster, /* forRenewals= */ false);
+        this.renewals = new CallStream(this, cluster, /* forRenewals= */ true);
         this.alarm = new Alarm(cluster.loop());
         alarm.set(dialAt, () -> dial(addressIndex));
     }

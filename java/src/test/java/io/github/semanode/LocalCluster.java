@@ -31,7 +31,8 @@ final class LocalCluster implements AutoCloseable {
     private static final int FIRST_PORT = 7_400;
     private static final int PORTS = 2_600;
     /** Starts at a random port, in case another JVM runs tests too, and never returns one twice. */
-    private static final AtomicInteger NEXT_PORT = new AtomicInteger(ThreadLocalRandom.current().nextInt(PORTS));
+    private static final AtomicInteger NEXT_PORT =
+            new AtomicInteger(ThreadLocalRandom.current().nextInt(PORTS));
 
     private static final AtomicInteger NAMES = new AtomicInteger();
     private static LocalCluster shared;
