@@ -139,6 +139,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 func TestEmptyReplicaIsNotReadyUntilReplaced(t *testing.T) {
 	all := startReplicas(t, longTTL, realClock, realClock, realClock)
+	all.awaitRuns(1) // a new cluster needs all members before it grants the first lock with a minimum hold time
 	for _, r := range all[:testutil.Scale(2, 3)] {
 		others := all.without(r)
 		r.stop()
