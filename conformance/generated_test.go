@@ -74,8 +74,6 @@ func (r *results) fail(report string) {
 
 // testGenerated runs the schedule of each seed with all drivers at once, and reports the results in a subtest for each.
 func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
-	// A seed needs about 3 s of CPU time for each driver. At this pace, two cores have time to spare.
-	startInterval := time.Duration(len(drivers)) * 2 * time.Second
 	all := map[string]*results{}
 	tallies := map[string]*judge.Tally{}
 	for _, d := range drivers {
@@ -91,6 +89,8 @@ func testGenerated(t *testing.T, semanode string, drivers []driver.Config) {
 	plan.MinPercent, plan.RarePercent = minJudgedPercents()
 	ran := plan.Run(tallies, func(seeds judge.Seeds, names []string) (passed bool) {
 		selected := slices.DeleteFunc(slices.Clone(drivers), func(d driver.Config) bool { return !slices.Contains(names, d.Name) })
+		// A seed needs about 3 s of CPU time for each driver. At this pace, two cores have time to spare.
+		startInterval := time.Duration(len(selected)) * 2 * time.Second
 		runSeeds(seeds, startInterval, func(seed uint64) {
 			r := &seedRun{seed: seed, schedule: schedule.Draw(seed)}
 			if err := r.run(t, semanode, selected, all); err != nil {
