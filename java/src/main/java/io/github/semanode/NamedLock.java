@@ -149,8 +149,8 @@ public final class NamedLock {
     }
 
     /**
-     * Waits in the queue until the lock is granted. The wait outlasts any outage of the cluster. Close the result, or
-     * the lock is renewed forever.
+     * Waits in the queue until the lock is granted. Without a {@link #waitLimit}, the wait outlasts any outage of the
+     * cluster. Close the result, or the lock is renewed forever.
      *
      * @throws InterruptedException if the thread is interrupted. The request then leaves the queue.
      */
