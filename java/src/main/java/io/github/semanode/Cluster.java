@@ -39,7 +39,7 @@ final class Cluster {
         this.loop = loop;
         this.threads = threads;
         this.credentials = settings.credentials();
-        this.dialer = new Dialer(settings, loop, threads.connectors());
+        this.dialer = new Dialer(settings, loop, threads::connect);
         this.firstResponse = new FirstResponse(loop);
         for (Endpoint endpoint : settings.endpoints()) {
             nodes.add(new Node(this, endpoint));
@@ -214,7 +214,7 @@ final class Cluster {
             return;
         }
         checkCredentialsAt = Timeouts.NEVER;
-        threads.connectors().execute(() -> {
+        threads.connect(() -> {
             Credentials.Snapshot latest = credentials.load();
             loop.submit(() -> useOnly(latest));
         });

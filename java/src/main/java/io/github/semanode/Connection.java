@@ -150,7 +150,7 @@ final class Connection {
     private void dial(int addressIndex) {
         Loop loop = cluster.loop();
         alarm.set(loop.now() + Timeouts.OPEN_TRY, () -> dialFailed(Cluster.NO_RESPONSE));
-        cluster.threads().connectors().execute(() -> {
+        cluster.threads().connect(() -> {
             try {
                 Dialer.Link prepared = cluster.dialer().prepare(node.endpoint(), addressIndex);
                 if (!loop.submit(() -> connect(prepared))) {

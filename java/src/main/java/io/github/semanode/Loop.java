@@ -59,6 +59,7 @@ final class Loop implements Executor {
     // Guarded by inbox.
     private final Queue<Runnable> inbox = new ArrayDeque<>();
     private boolean inboxScheduled;
+    private boolean started;
     private boolean stopped;
 
     Loop(Clock clock, Threads threads) {
@@ -82,6 +83,9 @@ final class Loop implements Executor {
         synchronized (inbox) {
             if (stopped) {
                 return false;
+            }
+            if (!started) {
+                start();
             }
             inbox.add(task);
             if (inboxScheduled) {
@@ -143,6 +147,13 @@ final class Loop implements Executor {
         }
         timers.clear();
         eventLoop.shutdownGracefully(0, SECOND, NANOSECONDS);
+    }
+
+    /** Starts the threads. If that fails, the caller gets the error before its task is queued, and can try again. */
+    private void start() {
+        threads.reserve();
+        eventLoop.execute(() -> {});
+        started = true;
     }
 
     private long nextTime() {

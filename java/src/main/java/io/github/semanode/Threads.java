@@ -1,5 +1,6 @@
 package io.github.semanode;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
@@ -11,32 +12,59 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 
 /**
- * The threads of one client. They are daemon platform threads that start on demand. The program shares none of the
- * pools, and its code runs only on the threads of {@link #callBack}, so it cannot delay a renewal.
+ * The threads of one client, which are daemon platform threads. The program shares none of the pools, and its code runs
+ * only on the threads of {@link #callBack}, so it cannot delay a renewal.
+ *
+ * <p>The program can still exhaust the threads of the process. A holder must be notified of a loss even then, so after
+ * {@link #reserve}, no task depends on starting a thread.
  */
 final class Threads {
     private static final int IDLE_SECONDS = 10;
+    private static final int START_RETRY_MILLISECONDS = 250;
 
+    private final ThreadFactory factory;
     private final Set<Thread> started = ConcurrentHashMap.newKeySet();
-    private final ThreadPoolExecutor connectors = pool("sema-connect", Integer.MAX_VALUE, new SynchronousQueue<>());
-    private final ThreadPoolExecutor callbacks = pool("sema-callback", Integer.MAX_VALUE, new SynchronousQueue<>());
+    private final ThreadPoolExecutor connectors = pool("sema-connect", 0, Integer.MAX_VALUE, new SynchronousQueue<>());
+    private final ThreadPoolExecutor callbacks = pool("sema-callback", 1, Integer.MAX_VALUE, new SynchronousQueue<>());
     /** Starts the threads of callbacks. Thousands can be due at once, which would hold up the I/O thread. */
-    private final ThreadPoolExecutor dispatcher = pool("sema-dispatch", 1, new LinkedBlockingQueue<>());
+    private final ThreadPoolExecutor dispatcher = pool("sema-dispatch", 1, 1, new LinkedBlockingQueue<>());
 
     /** The size of {@link #started} at which its dead threads are removed. Guarded by this. */
     private int pruneAt;
 
-    /** Returns the executor for the blocking steps of a connection: name lookups, files and TLS handshakes. */
-    Executor connectors() {
-        return connectors;
+    Threads() {
+        this(task -> new Thread(null, task, "", 0, /* inheritThreadLocals= */ false));
+    }
+
+    Threads(ThreadFactory factory) {
+        this.factory = factory;
+    }
+
+    /** Starts the threads that run until {@link #stop}. */
+    void reserve() {
+        dispatcher.prestartCoreThread();
+        callbacks.prestartCoreThread();
+    }
+
+    /** Runs a blocking step of a connection: a name lookup, reading files, or a TLS handshake. */
+    void connect(Runnable task) {
+        if (!tryExecute(connectors, task)) {
+            callBack(task);
+        }
+    }
+
+    /** Reports whether a task of {@link #connect} is running. Tests wait for it before they advance the clock. */
+    boolean isConnecting() {
+        return connectors.getActiveCount() > 0;
     }
 
     /** Runs code of the program. Each task has a thread to itself, so it may block. */
     void callBack(Runnable task) {
-        dispatcher.execute(() -> callbacks.execute(task));
+        dispatcher.execute(() -> dispatch(task));
     }
 
     /** Returns a thread on which Netty pools its objects. */
@@ -45,8 +73,9 @@ final class Threads {
     }
 
     Thread newThread(String name, Runnable task) {
-        boolean inheritThreadLocals = false;
-        return register(new Thread(null, task, name, 0, inheritThreadLocals));
+        Thread thread = factory.newThread(task);
+        thread.setName(name);
+        return register(thread);
     }
 
     boolean includesCurrentThread() {
@@ -68,9 +97,32 @@ final class Threads {
         }
     }
 
-    private ThreadPoolExecutor pool(String name, int size, BlockingQueue<Runnable> queue) {
+    /** Waits until a thread has started for the task, or one has become idle. */
+    private void dispatch(Runnable task) {
+        while (!tryExecute(callbacks, task)) {
+            try {
+                if (callbacks.getQueue().offer(task, START_RETRY_MILLISECONDS, MILLISECONDS)) {
+                    return;
+                }
+            } catch (InterruptedException e) {
+                // The client never interrupts this thread, and the task must still run.
+            }
+        }
+    }
+
+    /** Returns false if the task needs a new thread, and the process cannot start one. */
+    private static boolean tryExecute(Executor pool, Runnable task) {
+        try {
+            pool.execute(task);
+            return true;
+        } catch (OutOfMemoryError e) {
+            return false;
+        }
+    }
+
+    private ThreadPoolExecutor pool(String name, int reserved, int size, BlockingQueue<Runnable> queue) {
         return new ThreadPoolExecutor(
-                0,
+                reserved,
                 size,
                 IDLE_SECONDS,
                 SECONDS,

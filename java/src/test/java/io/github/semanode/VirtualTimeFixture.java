@@ -11,7 +11,6 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.AfterEach;
 
@@ -158,9 +157,7 @@ abstract class VirtualTimeFixture {
         if (hasLoopStopped()) {
             return nodes.stream().allMatch(node -> node.traffic().isEmpty());
         }
-        ThreadPoolExecutor connectors =
-                (ThreadPoolExecutor) sema.session().threads().connectors();
-        if (connectors.getActiveCount() > 0) {
+        if (sema.session().threads().isConnecting()) {
             return false;
         }
         return first.isInStepWithClient() && second.isInStepWithClient() && third.isInStepWithClient();
