@@ -110,6 +110,9 @@ final class Cluster {
 
     /** Records a successful response. If the node has forwarded the call, {@code leader} is the leader's address. */
     void succeeded(Connection connection, String leader, long now) {
+        if (connection.isRetired()) {
+            return; // its node may be shutting down
+        }
         Node node = connection.node();
         node.succeeded(connection);
         Node preferred = nodes.get(current);

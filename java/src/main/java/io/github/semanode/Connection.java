@@ -58,6 +58,10 @@ final class Connection {
         return calls.isIdle() && renewals.isIdle();
     }
 
+    boolean hasRenewals() {
+        return !renewals.isIdle();
+    }
+
     boolean isRetired() {
         return retired;
     }

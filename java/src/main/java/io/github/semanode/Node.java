@@ -91,7 +91,7 @@ final class Node {
     void succeeded(Connection successful) {
         avoidedUntil = 0;
         successful.succeeded();
-        if (connections.size() == 1 || successful.isRetired()) {
+        if (connections.size() == 1) {
             return;
         }
         for (Connection other : connections()) {
@@ -121,10 +121,18 @@ final class Node {
         return connection;
     }
 
-    /** Returns a connection without tries, or else the newest. On a slow network, the others will respond sooner. */
+    /**
+     * Returns a connection without tries, or else a retired one without renewals, whose waiters can resume on another.
+     * The last choice is the newest, because on a slow network the others will respond sooner.
+     */
     private Connection leastPromising() {
         for (Connection connection : connections) {
             if (connection.isIdle()) {
+                return connection;
+            }
+        }
+        for (Connection connection : connections) {
+            if (connection.isRetired() && !connection.hasRenewals()) {
                 return connection;
             }
         }

@@ -44,4 +44,34 @@ class LoadBalancerTest extends VirtualTimeFixture {
         slow.renew();
         assertHeldUntil(hold, INTERVAL + LEASE);
     }
+
+    @Test
+    void waitersOnRetiredConnectionsDoNotDisplaceARenewal() {
+        Hold hold = hold(lock);
+        for (int second = 1; second <= 7; second++) {
+            Background.call(sema.lock("busy/" + second)::acquire);
+            next(WAIT).queue();
+            retireConnection(); // as new credentials do
+            runTo(second * 1_000L);
+        }
+        runTo(INTERVAL);
+        FakeCall slow = next(TOUCH);
+        assertThat(first.traffic()).hasSize(8);
+
+        runTo(INTERVAL + SWITCH_TIME);
+        next(TOUCH);
+        assertThat(slow.exchange().isOpen()).isTrue();
+        slow.renew();
+        assertHeldUntil(hold, INTERVAL + LEASE);
+    }
+
+    private void retireConnection() {
+        Session session = sema.session();
+        settle();
+        session.loop().submit(() -> {
+            Connection inUse =
+                    session.cluster().pick(List.of(), false, session.loop().now());
+            inUse.retire();
+        });
+    }
 }

@@ -59,6 +59,18 @@ class NodeSelectionTest extends VirtualTimeFixture {
     }
 
     @Test
+    void drainingNodeStaysAvoidedAfterItsLastResponse() {
+        Background<Hold> acquire = tryAcquire(lock);
+        FakeCall pending = next(ACQUIRE);
+        pending.exchange().send(ExchangeResponse.newBuilder().setDraining(true));
+        pending.grant();
+        holdOf(acquire);
+
+        tryAcquire(sema.lock("other"));
+        assertThat(next(ACQUIRE).node()).isSameAs(second);
+    }
+
+    @Test
     void grantForAnotherOwnerClosesTheConnection() {
         assertTreatedAsLost(info -> info.setOwner("another client"));
     }
