@@ -19,7 +19,7 @@ import (
 const previousRelease = "2e654401"
 
 // TestLifecycle runs the commands in docs/helm.md and the repairs in docs/kubernetes.md, while an application holds
-// locks with its access token. It installs the previous release as v1.0.0, and upgrades to this checkout as v1.0.1.
+// locks with its access token. It installs the previous release, and upgrades to this checkout as v1.0.1.
 //
 // Helm, the control plane, the kubelets and the containers are real. The machines are network namespaces, the volumes
 // are local directories, and nothing enforces the network policy. The test causes the quarantine by starting a copy of
@@ -27,8 +27,10 @@ const previousRelease = "2e654401"
 func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.Publish("v1.0.1")
-	h.pushPreviousRelease("v1.0.0")
-	h.Run(strings.Replace(h.docs("Certificates without cert-manager")[0], "kubectl create namespace sema\n", "", 1))
+	h.pushPreviousRelease()
+	install := strings.NewReplacer("kubectl create namespace sema\n", "", "image.tag=v1.0.0", "image.tag=previous")
+	h.Run(install.Replace(h.docs("Certificates without cert-manager")[0]))
+	expectContains(t, h.field("pod/semanode-0", ".spec.containers[0].image"), ":previous")
 	h.withoutRestarts(func() { h.Run(upgrade + "image.jobsTag=v1.0.1") })
 	h.done("installed")
 
@@ -89,12 +91,13 @@ func TestLifecycle(t *testing.T) {
 // asBilling begins a command that uses the application's access token.
 const asBilling = "SEMANODE_ENDPOINTS=semanode.sema.svc:7362 SEMANODE_TLS_CA=ca.pem SEMANODE_TOKEN_FILE=billing.token semanode "
 
-func (h *host) pushPreviousRelease(tag string) {
+// pushPreviousRelease uses a tag of its own, because the machines may have cached the v1.0.0 of another test.
+func (h *host) pushPreviousRelease() {
 	sources, err := filepath.Abs("../../compat/sources")
 	must(h.t, err)
 	h.Run(fmt.Sprintf(`'%s' %s release
 		CGO_ENABLED=0 go build -C release -trimpath -buildvcs=false -o ../release.bin ./cmd/semanode`, sources, previousRelease))
-	h.Push("release.bin", tag)
+	h.Push("release.bin", "previous")
 }
 
 // addApplication gives the application billing access, and waits until every node accepts its token.
@@ -176,7 +179,8 @@ func (h *host) protectMajority() {
 func (h *host) rollBackStuckUpgrade() {
 	working := h.field("statefulset/semanode", ".status.updateRevision")
 	revision := h.deployedRevision()
-	h.wantFailure(upgrade+"image.jobsTag=v1.0.0,podAnnotations.restart=now", "pre-upgrade hooks failed") // leaves a failed revision
+	// The previous release cannot run the hook, so this leaves a failed revision.
+	h.wantFailure(upgrade+"image.jobsTag=previous,podAnnotations.restart=now", "pre-upgrade hooks failed")
 	volume := h.field("pv/"+h.field("pvc/data-semanode-2", ".spec.volumeName"), ".spec.local.path")
 	must(h.t, os.WriteFile(filepath.Join(volume, "extra.yaml"), []byte("log-level: info\n"), 0o644))
 	h.Run(upgrade + "'extraEnv[0].name=SEMANODE_CONFIG,extraEnv[0].value=/data/extra.yaml'")
