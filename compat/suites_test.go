@@ -81,6 +81,10 @@ const outdatedPythonTest = "tests/test_contract.py::test_a_refused_attempt_may_a
 // flakyPythonTest of aff331e fails if the released client needs a millisecond to send its first request. It uses no node.
 const flakyPythonTest = "tests/test_cluster.py::test_acquire_that_waits_keeps_its_place"
 
+// laggingWatchTest of eae0766d expects a new watch to show the latest grant, although a follower may lag. Later
+// releases have a corrected test of the same name.
+const laggingWatchTest = "tests/test_cluster.py::test_watch_fails_over_to_another_node"
+
 // TestSuitePython runs the tests of the released Python package.
 func TestSuitePython(t *testing.T) {
 	forSuites(t, func(t *testing.T, r release) {
@@ -90,6 +94,9 @@ func TestSuitePython(t *testing.T) {
 		forNodeVersions(t, r, func(t *testing.T, semanode string) {
 			cmd := exec.Command(pythonForSuite(t, r), "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider",
 				"--deselect", outdatedPythonTest, "--deselect", flakyPythonTest)
+			if r.commit == "eae0766d" {
+				cmd.Args = append(cmd.Args, "--deselect", laggingWatchTest)
+			}
 			runSuite(t, cmd, r.pythonPath(t), "SEMANODE="+semanode)
 		})
 	})
