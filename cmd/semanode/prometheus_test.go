@@ -143,8 +143,9 @@ func ignoreEnd(ctx context.Context, err error) error {
 // prometheusServer is a running Prometheus.
 type prometheusServer struct{ addr string }
 
+// The timeout of a scrape cannot exceed its interval, so a shorter interval fails on a busy machine.
 const scrapeConfig = `
-global: {scrape_interval: 200ms, scrape_timeout: 200ms, evaluation_interval: 200ms}
+global: {scrape_interval: 2s, scrape_timeout: 2s, evaluation_interval: 200ms}
 rule_files: [%q]
 scrape_configs: [{job_name: sema, static_configs: [{targets: [%s]}]}]
 `
@@ -249,7 +250,7 @@ func (p *prometheusServer) checkDashboard(t *testing.T) {
 	must(t, err)
 	must(t, json.Unmarshal(data, &d))
 	// The steps of subqueries are adapted to the fast scrapes of this test.
-	fill := []string{"$__rate_interval", "5s", ":15s]", ":1s]"}
+	fill := []string{"$__rate_interval", "20s", ":15s]", ":1s]"}
 	for _, v := range d.Templating.List {
 		if v.Type == "query" {
 			fill = append(fill, "$"+v.Name, p.variableValue(t, v.Definition))
