@@ -66,6 +66,7 @@ func TestLifecycle(t *testing.T) {
 
 	h.withoutRestarts(func() { h.Run(h.docs("Scale")[1]) })
 	h.AwaitVoters(3)
+	h.SpreadThreePods()
 	clients.AwaitProgress()
 	h.done("shrunk to three")
 
