@@ -125,7 +125,7 @@ class Client:
             one_of: Acquire any one of these names, the members of a pool. `name` is then only their FIFO queue.
             reentrant: Let a thread or task that holds the lock through this client enter it again.
             wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
-            on_lost: Called with the error, in a thread of its own, when the lock is lost.
+            on_lost: Called with the error, in a separate thread, when the lock is lost.
         """
         name = _arguments.text("name", name)
         owner = _arguments.text("owner", owner or "")

@@ -122,6 +122,40 @@ def test_event_and_callback_report_a_loss() -> None:
     assert not released.wait() and reports.empty()
 
 
+@pytest.mark.parametrize("limit_reached", ["after the acquire", "before the acquire"])
+def test_callbacks_run_if_no_thread_can_start(limit_reached) -> None:
+    script = f"""
+        import queue, sys
+        from semanode._runtime import _native
+        from semanode.testing import FakeCluster
+
+        def refuse(*args):
+            raise RuntimeError("can't start new thread")
+
+        def on_lost(error):
+            reports.put(error.name)
+            sys.exit()
+
+        fake, reports, start = FakeCluster(), queue.SimpleQueue(), _native.start_hidden_thread
+        client = fake.client()
+        client.lock("starts the I/O thread").acquire()
+        early = {limit_reached == "before the acquire"}
+        if early:
+            _native.start_thread = _native.start_hidden_thread = refuse
+        locks = [client.lock(name, on_lost=on_lost) for name in "ab"]
+        assert all(lock.acquire() for lock in locks)
+        _native.start_thread = _native.start_hidden_thread = refuse
+        for name, lock in zip("ab", locks):
+            fake.lose(name)
+            assert lock.lost.wait({PATIENCE})
+            if early:
+                _native.start_hidden_thread = start
+            print(reports.get(timeout={PATIENCE}))
+        """
+    warning = "on_lost callbacks share one thread: can't start new thread"
+    assert sorted(output_of(script).splitlines()) == ["a", "b", warning, warning]
+
+
 async def test_explicit_acquire_reports_a_loss_without_cancelling() -> None:
     fake = FakeCluster()
     lock = fake.client().lock("a")

@@ -11,7 +11,7 @@ from typing import Any
 from semanode._blocks import _offload
 from semanode._errors import LockLost
 from semanode._leases._lease import Lease
-from semanode._runtime import _green, _log, _native
+from semanode._runtime import _green, _log, _spare_thread
 from semanode._runtime._promise import Promise
 
 
@@ -62,17 +62,17 @@ def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
             except Exception as error:
                 _log.log(logging.ERROR, "the on_lost callback of %r failed", lease.request.name, error=error)
 
-    def start() -> None:
-        try:
-            if lease.ended.result():
-                _native.start_thread(call)
-        except RuntimeError as error:
-            _log.log(logging.ERROR, "could not start the on_lost callback of %r: %s", lease.request.name, error)
-
     if library := _green.library():
         library.spawn(call)
-    else:
-        lease.ended.subscribe(start)
+        return
+    spare = _spare_thread.reserve()
+
+    def start() -> None:
+        was_lost = lease.ended.result()
+        if was_lost:
+            spare.run(call)
+
+    lease.ended.subscribe(start)
 
 
 class CancelOnLoss:

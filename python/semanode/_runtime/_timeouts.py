@@ -120,6 +120,11 @@ SWEEP_INTERVAL = 0.1
 MIN_DIRECT_TTL = 10 * SWEEP_INTERVAL
 """With a shorter TTL, that delay could exceed a tenth of the TTL."""
 
+# Threads.
+
+THREAD_RETRY = 0.25
+"""The pause before the next try to start the spare thread."""
+
 # Warnings.
 
 FIRST_CONTACT_TIME = SWITCH_TIME
