@@ -7,7 +7,7 @@ import contextvars
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from nodes import Nodes
@@ -193,6 +193,27 @@ async def test_queued_function_does_not_run_after_its_block(fake: FakeCluster, e
     with pytest.raises(error):
         await task
     assert await busy and not calls and not await lock.locked_async()
+
+
+@pytest.mark.parametrize("taken", [False, True])
+async def test_call_raises_or_runs_if_no_thread_can_start(fake: FakeCluster, monkeypatch, taken) -> None:
+    loop, unblock, called = asyncio.get_running_loop(), threading.Event(), threading.Event()
+
+    def refuse(thread):
+        if taken:  # the busy thread takes the function before the executor raises
+            unblock.set()
+            called.wait(PATIENCE)
+        raise RuntimeError("can't start new thread")
+
+    loop.set_default_executor(executor := ThreadPoolExecutor(2))
+    busy = loop.run_in_executor(None, unblock.wait, PATIENCE)
+    async with fake.client().lock("a") as lock:
+        with monkeypatch.context() as patch, nullcontext() if taken else pytest.raises(RuntimeError):
+            patch.setattr(threading.Thread, "start", refuse)
+            await lock.to_thread(called.set)
+        unblock.set()
+        executor.shutdown()
+    assert await busy and called.is_set() == taken
 
 
 async def test_call_ends_if_the_executor_drops_it(fake: FakeCluster) -> None:

@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 from semanode._blocks._caller import Caller, Entry, in_inherited_context
 from semanode._errors import LockLost, NotHeld
 from semanode._leases._lease import Lease
-from semanode._runtime import _log
+from semanode._runtime import _log, _native
 from semanode._runtime._promise import Promise
 
 T = TypeVar("T")
@@ -49,7 +49,8 @@ class Work(Generic[T]):
         self._entries = entries
         self._function = function
         self._result: Promise[T] = Promise()
-        self._started = False
+        self._claim = _native.allocate_lock()
+        """Taken by the thread, or by a task that has raised instead of waiting for it."""
         self._cancelled = False
 
     @property
@@ -66,8 +67,7 @@ class Work(Generic[T]):
 
     async def run(self) -> T:
         """Run the function in the loop's default executor. A cancellation is raised only after it has returned."""
-        job = asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, self._run_in_thread)
-        job.add_done_callback(self._reject_if_dropped)
+        self._submit()
         cancellation: asyncio.CancelledError | None = None
         while not self._result.done:
             try:
@@ -77,7 +77,7 @@ class Work(Generic[T]):
                 cancellation = error
                 self._cancelled = True
                 self._stop()
-                if not self._started:  # the thread sets _started before it reads _cancelled, so it will not begin
+                if self._claim.acquire(False):
                     raise
         if cancellation:
             self._log_error()
@@ -85,6 +85,17 @@ class Work(Generic[T]):
         result = self._result.result()
         self.check()  # the function may have returned early because of a loss
         return result
+
+    def _submit(self) -> None:
+        loop = asyncio.get_running_loop()
+        try:
+            job = loop.run_in_executor(None, contextvars.copy_context().run, self._run_in_thread)
+        except RuntimeError:
+            # An executor that cannot start a thread has queued the function already, and another thread may take it.
+            if self._claim.acquire(False):
+                raise
+        else:
+            job.add_done_callback(self._reject_if_dropped)
 
     def _reject_if_dropped(self, job: asyncio.Future[Any]) -> None:
         """End the wait if the executor was shut down, or broke, before it ran the function."""
@@ -106,7 +117,8 @@ class Work(Generic[T]):
         self.stopped.resolve(None)
 
     def _run_in_thread(self) -> None:
-        self._started = True
+        if not self._claim.acquire(False):
+            return
         _current.set(self)
         try:
             with ExitStack() as stack:
