@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from semanode import _credentials, _endpoint
 from semanode._credentials import Path
 from semanode._endpoint import Endpoint
 from semanode._errors import InvalidRequest
+from semanode._runtime import _log
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +46,9 @@ def read(
     if not parsed:
         raise InvalidRequest("no endpoint was given: pass the address of at least one node")
     plaintext = all(endpoint.tls is False for endpoint in parsed)
+    server_name = None
     if endpoints is None or not plaintext:
+        server_name = _variable("SEMANODE_TLS_SERVER_NAME")
         ca = ca or _variable("SEMANODE_TLS_CA")
         cert = cert or _variable("SEMANODE_TLS_CERT")
         key = key or _variable("SEMANODE_TLS_KEY")
@@ -60,7 +64,12 @@ def read(
         token = None
     elif not callable(token):
         token = _credentials.check_token(token)
-    server_name = _variable("SEMANODE_TLS_SERVER_NAME")
+    uses_tls = has_tls_files or any(endpoint.tls for endpoint in parsed)
+    if server_name and not uses_tls:
+        _log.log(
+            logging.WARNING,
+            "SEMANODE_TLS_SERVER_NAME has no effect, and connections are not encrypted: set a CA or use https://",
+        )
     return Settings(parsed, _path(ca), _path(cert), _path(key), server_name, token, _path(token_file))
 
 

@@ -456,6 +456,26 @@ def test_http_endpoint_rejects_ca_argument_but_ignores_ca_variable(
     connect("http://n1:1")
 
 
+@pytest.mark.parametrize(
+    ("variable", "arguments", "warns"),
+    [
+        ("n1", {}, True),
+        ("http://n1", {}, True),
+        ("n1", {"endpoints": "n2"}, True),
+        ("https://n1", {}, False),
+        ("n1", {"ca": "ca.pem"}, False),
+        ("n1", {"endpoints": "http://n2"}, False),
+    ],
+)
+def test_server_name_without_tls_causes_a_warning(monkeypatch: pytest.MonkeyPatch, variable, arguments, warns) -> None:
+    messages = []
+    monkeypatch.setattr("semanode._runtime._log.log", lambda level, message, *_, **__: messages.append(message))
+    monkeypatch.setenv("SEMANODE_ENDPOINTS", variable)
+    monkeypatch.setenv("SEMANODE_TLS_SERVER_NAME", "node.sema")
+    _settings.read(**arguments)
+    assert any("not encrypted" in message for message in messages) == warns
+
+
 async def test_settings_come_from_the_environment(
     tls_cluster: Nodes, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

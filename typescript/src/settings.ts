@@ -43,17 +43,22 @@ const ADDRESS =
 
 export function readSettings(options: ClientOptions): Settings {
   const addresses = readAddresses(options);
-  const { ca, cert, key } = readTls(options, addresses);
+  const { ca, cert, key, serverName } = readTls(options, addresses);
   const tlsByDefault = Boolean(ca || cert);
   const settings: Settings = {
     endpoints: addresses.map((address) => parseEndpoint(address, tlsByDefault)),
     ca,
     cert,
     key,
-    serverName: options.serverName || variable("TLS_SERVER_NAME"),
+    serverName,
     ...readToken(options),
   };
   checkCredentials(settings);
+  const usesTls = settings.endpoints.some(({ tls }) => tls);
+  if (serverName && !usesTls) {
+    const warning = "the TLS server name has no effect, and connections are not encrypted: set a CA or use https://";
+    process.emitWarning(warning, "SemaWarning");
+  }
   return settings;
 }
 
@@ -66,7 +71,7 @@ function readAddresses(options: ClientOptions): string[] {
   return [...new Set<string>(addresses)];
 }
 
-function readTls(options: ClientOptions, addresses: string[]): Pem {
+function readTls(options: ClientOptions, addresses: string[]): Pem & Pick<Settings, "serverName"> {
   const plaintext = addresses.every((address) => !parseEndpoint(address, true).tls);
   const ignoresVariables = options.endpoints && plaintext;
   const fallback = (name: string) => (ignoresVariables ? undefined : variable(name));
@@ -78,7 +83,8 @@ function readTls(options: ClientOptions, addresses: string[]): Pem {
     throw new InvalidRequestError("ca, cert and key have no effect because no endpoint uses TLS: use https://");
   }
   if (key && !cert) throw new InvalidRequestError("key was given without its certificate: pass cert as well");
-  return { ca, cert, key: key ?? cert };
+  const serverName = options.serverName || fallback("TLS_SERVER_NAME");
+  return { ca, cert, key: key ?? cert, serverName };
 }
 
 function readToken(options: ClientOptions): Pick<Settings, "token" | "tokenFile"> {

@@ -25,6 +25,25 @@ test("endpoints accept the forms of the command line", () => {
   }
 });
 
+test("a server name without TLS causes a warning", (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  process.env.SEMANODE_TLS_SERVER_NAME = "node.sema";
+  t.after(() => {
+    delete process.env.SEMANODE_TLS_SERVER_NAME;
+  });
+  for (const [options, warnings] of [
+    [{}, 1],
+    [{ endpoints: "n1" }, 1],
+    [{ endpoints: "http://n1", serverName: "node.sema" }, 1],
+    [{ endpoints: "https://n1" }, 0],
+    [{ endpoints: "http://n1" }, 0],
+  ]) {
+    mock.resetCalls();
+    readSettings(options);
+    assert.equal(mock.callCount(), warnings, JSON.stringify(options));
+  }
+});
+
 test("options take precedence over variables", (t) => {
   Object.assign(process.env, { SEMANODE_ENDPOINTS: '"localhost:1, localhost:2"', SEMANODE_AUTH_TOKEN: token("a") });
   t.after(() => {
