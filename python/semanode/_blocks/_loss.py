@@ -51,7 +51,10 @@ class LossEvent:
 
 
 def call_on_loss(lease: Lease, callback: Callable[[LockLost], object]) -> None:
-    """Run the callback in a thread or greenlet of its own, so that it cannot delay any other report."""
+    """Run the callback in a thread or greenlet of its own, so that it cannot delay any other report.
+
+    While no thread can start, callbacks share the spare thread.
+    """
 
     def call() -> None:
         lease.ended.wait()
