@@ -11,7 +11,6 @@ from semanode import _credentials, _endpoint
 from semanode._credentials import Path
 from semanode._endpoint import Endpoint
 from semanode._errors import InvalidRequest
-from semanode._runtime import _log
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,9 +65,8 @@ def read(
         token = _credentials.check_token(token)
     uses_tls = has_tls_files or any(endpoint.tls for endpoint in parsed)
     if server_name and not uses_tls:
-        _log.log(
-            logging.WARNING,
-            "SEMANODE_TLS_SERVER_NAME has no effect, and connections are not encrypted: set a CA or use https://",
+        logging.getLogger("semanode").warning(
+            "connections are not encrypted, although SEMANODE_TLS_SERVER_NAME is set: use https:// endpoints"
         )
     return Settings(parsed, _path(ca), _path(cert), _path(key), server_name, token, _path(token_file))
 

@@ -467,13 +467,11 @@ def test_http_endpoint_rejects_ca_argument_but_ignores_ca_variable(
         ("n1", {"endpoints": "http://n2"}, False),
     ],
 )
-def test_server_name_without_tls_causes_a_warning(monkeypatch: pytest.MonkeyPatch, variable, arguments, warns) -> None:
-    messages = []
-    monkeypatch.setattr("semanode._runtime._log.log", lambda level, message, *_, **__: messages.append(message))
+def test_server_name_without_tls_causes_a_warning(monkeypatch, caplog, variable, arguments, warns) -> None:
     monkeypatch.setenv("SEMANODE_ENDPOINTS", variable)
     monkeypatch.setenv("SEMANODE_TLS_SERVER_NAME", "node.sema")
     _settings.read(**arguments)
-    assert any("not encrypted" in message for message in messages) == warns
+    assert ("SEMANODE_TLS_SERVER_NAME is set" in caplog.text) == warns
 
 
 async def test_settings_come_from_the_environment(

@@ -56,7 +56,7 @@ export function readSettings(options: ClientOptions): Settings {
   checkCredentials(settings);
   const usesTls = settings.endpoints.some(({ tls }) => tls);
   if (serverName && !usesTls) {
-    const warning = "the TLS server name has no effect, and connections are not encrypted: set a CA or use https://";
+    const warning = "connections are not encrypted, although a TLS server name is set: use https:// endpoints";
     process.emitWarning(warning, "SemaWarning");
   }
   return settings;
