@@ -117,7 +117,12 @@ final class Acquisition {
         } else if (call.key().mayBeCopied()) {
             newAttempt();
         } else {
-            fail(failure.toException(options.name()));
+            SemaException error = failure.toException(options.name());
+            if (error instanceof UnavailableException) {
+                failAfterUndo(error, failure.message());
+            } else {
+                fail(error);
+            }
         }
     }
 
@@ -156,7 +161,7 @@ final class Acquisition {
         expiredGrants++;
         String reason = "its grants expire before they can be renewed: check the network, or use a longer TTL";
         if (expiredGrants >= MAX_EXPIRED_GRANTS && isWaitOver(session.loop().now())) {
-            fail(unavailable(reason));
+            failAfterUndo(unavailable(reason), reason);
             return;
         }
         if (expiredGrants == MAX_EXPIRED_GRANTS) {
@@ -165,18 +170,25 @@ final class Acquisition {
         newAttempt();
     }
 
-    /** Ends a wait whose time is over. The result waits for the undo, so that the caller leaves no waiter behind. */
+    /** Ends a wait whose time is over. */
     private void giveUp() {
         Info holder = attempt == null ? null : attempt.holder();
         String causes = attempt == null ? "its renewal got no response" : attempt.describeFailures();
+        if (holder != null) {
+            failAfterUndo(held(holder), causes);
+        } else {
+            failAfterUndo(unavailable("no node completed the request in time: " + causes), causes);
+        }
+    }
+
+    /** Reports an error that guarantees that no waiter or grant remains, or else an unknown outcome. */
+    private void failAfterUndo(SemaException error, String causes) {
         end(undo -> {
             if (undo == Release.Outcome.UNCONFIRMED) {
                 String message = describe("no node responded, so it may stay held until it expires: " + causes);
                 receiver.failed(new OutcomeUnknownException(message, options.name()));
-            } else if (holder != null) {
-                receiver.failed(held(holder));
             } else {
-                receiver.failed(unavailable("no node completed the request in time: " + causes));
+                receiver.failed(error);
             }
         });
     }

@@ -118,6 +118,15 @@ final class FakeCall {
         respond(Answer.newBuilder().setError(status.toByteString()));
     }
 
+    /** Fails the call without the details that a node adds. */
+    void rejectAsProxy() {
+        com.google.rpc.Status status = com.google.rpc.Status.newBuilder()
+                .setCode(com.google.rpc.Code.PERMISSION_DENIED_VALUE)
+                .setMessage("scripted rejection")
+                .build();
+        respond(Answer.newBuilder().setError(status.toByteString()));
+    }
+
     @Override
     public String toString() {
         return call + " at " + node();

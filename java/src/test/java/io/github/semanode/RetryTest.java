@@ -100,6 +100,23 @@ class RetryTest extends VirtualTimeFixture {
     }
 
     @Test
+    void acquireThatAProxyRejectsFailsAsUnavailableOnceItsUndoIsConfirmed() {
+        Background<Hold> acquire = tryAcquire(lock);
+        rejectAsProxyUntilUndo();
+        next(RELEASE).release();
+        assertThat(acquire.failure()).isInstanceOf(UnavailableException.class).hasMessageContaining("proxy");
+    }
+
+    @Test
+    void acquireThatAProxyRejectsReportsAnUnknownOutcomeIfItsUndoGetsNoResponse() {
+        Background<Hold> acquire = tryAcquire(lock);
+        jumpTo(rejectAsProxyUntilUndo() + 5_000);
+        assertThat(acquire.failure())
+                .isInstanceOf(OutcomeUnknownException.class)
+                .hasMessageContaining("proxy");
+    }
+
+    @Test
     void rejectedRetryUndoesTheEarlierTry() {
         Background<Hold> acquire = tryAcquire(lock);
         FakeCall lost = next(ACQUIRE);
@@ -157,6 +174,18 @@ class RetryTest extends VirtualTimeFixture {
         jumpTo(LEASE);
         assertThat(Background.run(hold::close).failure()).isInstanceOf(LockLostException.class);
         next(RELEASE);
+    }
+
+    /** Returns the time of the last rejection. */
+    private long rejectAsProxyUntilUndo() {
+        long time = 0;
+        next(ACQUIRE).rejectAsProxy();
+        while (arrived(RELEASE).isEmpty()) {
+            time += 1_000;
+            jumpTo(time);
+            next(ACQUIRE).rejectAsProxy();
+        }
+        return time;
     }
 
     private void rejectAcquires(int count) {
