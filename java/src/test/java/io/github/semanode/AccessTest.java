@@ -53,6 +53,14 @@ class AccessTest {
     }
 
     @Test
+    void denialEndsACampaign() {
+        try (Sema sema = builder().token(newToken).build();
+                Election election = sema.lock("shipping/1").campaign(Hold::check)) {
+            assertThat(Background.run(election::await).failure()).isInstanceOf(DeniedException.class);
+        }
+    }
+
+    @Test
     void reportsUnknownToken() throws Exception {
         String unknown = pki.token("unknown");
         try (Sema sema = builder().token(unknown).build()) {
