@@ -54,6 +54,17 @@ func balancedRejectedToken(s *scene) {
 	stalls.releaseKept(holder)
 }
 
+// balancedRejectedRelease: a release frees the lock if it is the first request that such a node rejects.
+func balancedRejectedRelease(s *scene) {
+	stalls := s.measureStalls()
+	s.cluster.Balancer().Rotate(s.cluster.Target())
+	holder := s.holdAtTarget(tokenRejectedByOne)
+
+	s.cluster.Balancer().Rotate(s.cluster.Target(), s.cluster.Nodes()[1:]...)
+	s.must(s.cluster.Target().RejectTokens(s.ctx, tokenRejectedByOne))
+	stalls.releaseKept(holder)
+}
+
 // holdAtTarget returns a holder whose client uses only the target. See [scene.queueAtTarget].
 func (s *scene) holdAtTarget(accessToken string) (holder *acquisition) {
 	s.eventually(func(context.Context) error {

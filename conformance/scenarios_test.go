@@ -52,6 +52,7 @@ var scenarios = []scenario{
 	{name: "BufferedStandby", run: bufferedStandby, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "RejectedToken", run: rejectedToken, target: nodes.Leader, cluster: guarded, requires: features{protocol.FeatureAccessToken}},
 	{name: "BalancedRejectedToken", run: balancedRejectedToken, target: nodes.Leader, cluster: guardedAndBalanced, requires: features{protocol.FeatureAccessToken}},
+	{name: "BalancedRejectedRelease", run: balancedRejectedRelease, target: nodes.Leader, cluster: guardedAndBalanced, requires: features{protocol.FeatureAccessToken}},
 	{name: "ForeignRenewal", run: foreignRenewal(1), cluster: proxied},
 	{name: "ForeignRenewalInBatch", run: foreignRenewal(locksForBatches), cluster: proxied, requires: features{protocol.FeatureBatch}},
 	{name: "ShortFaultOfManyRenewals", run: shortFaultOfManyRenewals},

@@ -118,6 +118,25 @@ async def test_rejected_renewal_is_retried_on_a_new_connection(code: str, count:
 
 
 @codes
+@pytest.mark.parametrize("call", ["release", "undo"])
+@in_virtual_time
+async def test_rejected_release_is_retried_on_a_new_connection(code: str, call: str) -> None:
+    second = accepting()
+    async with connected(Balancer(rejecting(code), second)) as backend:
+        await CALLS[call](backend)
+    assert len(second.requests) == 1
+
+
+@codes
+@in_virtual_time
+async def test_fourth_rejection_of_a_release_is_final(code: str) -> None:
+    async with connected(only := rejecting(code)) as backend:
+        with pytest.raises(ERRORS[code]):
+            await backend.release("a", 1)
+    assert len(only.requests) == len(only.connections) == 4
+
+
+@codes
 @in_virtual_time
 async def test_rejected_renewals_have_a_bounded_rate(code: str) -> None:
     only = accepting()

@@ -69,6 +69,15 @@ for (const [name, op, call] of [
   });
 }
 
+virtual("a release that the only node rejects is repeated three times", async () => {
+  const { nodes, session } = await startCluster(1);
+  const connections = [];
+  nodes[0].reply = (_op, _request, connection) => connections.push(connection) && reject();
+  await session.release("a", 1n, 10_000);
+  assert.equal(connections.length, 4);
+  assert.equal(new Set(connections).size, 4);
+});
+
 virtual("a release still reports a loss after a rejection", async () => {
   const { nodes, session } = await startCluster(2);
   nodes[0].reply = reject;

@@ -58,6 +58,8 @@ class Call(Generic[T]):
     """The number of tries that were sent and are not known to have had no effect."""
     failures: dict[str, str] = field(default_factory=dict)
     """The last failure of each node that was tried."""
+    rejections: int = 0
+    """The number of tries that were rejected for their credentials or permissions."""
     node: str = ""
     """The node of the current try, or the one that responded."""
     date: str = ""

@@ -21,6 +21,9 @@ Slot = AbstractAsyncContextManager[None]
 """A try holds this share of the connections from before it connects until it has its response."""
 NO_SLOT: Slot = nullcontext()
 
+MAX_REJECTED_RELEASES = 3
+"""How often a rejected release is repeated at the only node, which may be a load balancer."""
+
 
 class Try:
     """One transmission of a call to one node. Its times are those of `_clock.monotonic`."""
@@ -153,7 +156,11 @@ class Try:
             return
         if self.node:
             self.node.origin.close_idle()  # behind a load balancer, only a new connection reaches another node
-        if self.has_untried_node:
+        call.rejections += 1
+        is_release = call.urgent and not call.keeps_claim
+        is_only_node = self.node is not None and call.failures.keys() <= {self.node.name}
+        tries_new_connection = is_release and is_only_node and call.rejections <= MAX_REJECTED_RELEASES
+        if self.has_untried_node or tries_new_connection:
             raise Failed(error.args[0], maybe_applied=False) from error
 
     def mostly_queued(self) -> bool:

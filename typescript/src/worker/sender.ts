@@ -26,6 +26,8 @@ import type { Try } from "./try.js";
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
 const MAX_LATE_PER_CALL = 16;
 const MAX_LATE = 128;
+/** How often a rejected release is repeated at the only node, which may be a load balancer. */
+const MAX_REJECTED_RELEASES = 3;
 
 type Result = { body: Fields } | { error: unknown };
 
@@ -41,6 +43,7 @@ export class Sender {
   readonly #open = new Map<Try, NodeJS.Timeout | undefined>();
   /** The streams that a renewal has tried. */
   #usedStreams: Set<Stream> | undefined;
+  #rejections = 0;
   #result: Result | undefined;
 
   constructor(cluster: Cluster, call: Call) {
@@ -285,7 +288,10 @@ export class Sender {
     if (rejectsCaller(error)) this.#leaveConnections(rejected);
 
     const hasUntriedNode = nodes.all().some((node) => node !== rejected.node && !this.#tries.failed.has(node));
-    const triesNextNode = rejectsCaller(error) && hasUntriedNode;
+    const isReleaseAtOnlyNode = this.#call.kind === "release" && nodes.all().length === 1;
+    this.#rejections++;
+    const triesNewConnection = isReleaseAtOnlyNode && this.#rejections <= MAX_REJECTED_RELEASES;
+    const triesNextNode = rejectsCaller(error) && (hasUntriedNode || triesNewConnection);
     const awaitsOpenTry = this.#isScheduledRenewal && this.#open.size > 0;
     if (triesNextNode || awaitsOpenTry) {
       rejected.fail(new Failure(messageOf(error), { maybeApplied: false }));
