@@ -125,9 +125,11 @@ func (ns *nodes) distrustConnection(n *node) {
 }
 
 // releaseOnNewConnections repeats a rejected release, because the client's only endpoint may be a load balancer. It
-// returns the call's result.
+// returns the call's result. At first, a temporary error does not count toward the limit, because that node may accept a
+// retry.
 func (t *retryState) releaseOnNewConnections(ctx context.Context, try tryFunc) error {
-	for range maxReleaseConnections {
+	began := time.Now()
+	for failures := 0; failures < maxReleaseConnections; {
 		select {
 		case <-time.After(2 * extraSharingTime): // the last extra connection is no longer shared
 		case <-ctx.Done():
@@ -137,7 +139,7 @@ func (t *retryState) releaseOnNewConnections(ctx context.Context, try tryFunc) e
 		if err != nil {
 			return t.finalError(err)
 		}
-		_, sent, err := try(ctx, conn, t.maybeApplied)
+		sent, err := t.tryWhileConnecting(ctx, conn, try)
 		conn.renewals.Done()
 		if err == nil {
 			return nil
@@ -147,8 +149,28 @@ func (t *retryState) releaseOnNewConnections(ctx context.Context, try tryFunc) e
 			return err
 		}
 		t.maybeApplied = t.maybeApplied || applied
+		if action == giveUp || time.Since(began) > retry.DialTimeout {
+			failures++
+		} else {
+			t.backOff(ctx)
+		}
 	}
 	return t.giveUpError(t.rejected.last)
+}
+
+// tryWhileConnecting gives a new connection the time of a whole try. A single try waits for it only briefly, and the next
+// connection would be no faster.
+func (t *retryState) tryWhileConnecting(ctx context.Context, conn *node, try tryFunc) (sent bool, err error) {
+	began := time.Now()
+	for {
+		tryBegan := time.Now()
+		_, sent, err = try(ctx, conn, t.maybeApplied)
+		failedAtOnce := time.Since(tryBegan) < retry.MinTryTimeout
+		connecting := err != nil && !sent && !failedAtOnce
+		if !connecting || expired(ctx) || time.Since(began) >= t.tryTimeout {
+			return sent, err
+		}
+	}
 }
 
 // pickExtra returns a new connection to the first endpoint, which stays open until the caller calls renewals.Done.

@@ -107,6 +107,40 @@ func TestReleaseOutlastsAnElectionAfterOneRejection(t *testing.T) {
 	})
 }
 
+func TestReleaseBehindBalancerOutlastsAnElectionAfterOneRejection(t *testing.T) {
+	withGuardedNodes(t, func(t *testing.T, nodes []*guardedNode, _ *client.Client, rejection error) {
+		c, _ := dialBalanced(t, nodes)
+		mustAcquire(t, c, "job")
+		nodes[0].reject(rejection)
+		for _, n := range nodes[1:] {
+			n.reject(&sema.NotLeaderError{})
+			time.AfterFunc(500*time.Millisecond, func() { n.rejection.Store(nil) })
+		}
+		testutil.Must(t, c.Release(t.Context(), "job"))
+	})
+}
+
+func TestRejectedReleaseWaitsForASlowConnection(t *testing.T) {
+	withGuardedNodes(t, func(t *testing.T, nodes []*guardedNode, _ *client.Client, rejection error) {
+		var dials atomic.Int64
+		balance := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			if dials.Add(1) == 1 {
+				return dialNode(ctx, nodes[0].addr)
+			}
+			select {
+			case <-time.After(1200 * time.Millisecond):
+				return dialNode(ctx, nodes[1].addr)
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		})
+		c := dialWith(t, client.Config{Endpoints: []string{"127.0.0.1:7000"}, DialOptions: []grpc.DialOption{balance}})
+		mustAcquire(t, c, "job")
+		nodes[0].reject(rejection)
+		testutil.Must(t, c.Release(t.Context(), "job"))
+	})
+}
+
 // During an election, a node can also hold a call until the try times out.
 func TestReleaseOutlastsTimeoutsAfterOneRejection(t *testing.T) {
 	withGuardedNodes(t, func(t *testing.T, nodes []*guardedNode, c *client.Client, rejection error) {
