@@ -195,52 +195,6 @@
 
     <plugins>
       <plugin>
-        <artifactId>maven-antrun-plugin</artifactId>
-        <version>3.2.0</version>
-        <executions>
-          <execution>
-            <id>prepare</id>
-            <phase>initialize</phase>
-            <goals>
-              <goal>run</goal>
-            </goals>
-            <configuration>
-              <target>
-                <!-- Java's options are not in the schema, because they would rename the classes that users generate. -->
-                <concat destfile="${project.build.directory}/proto/sema/v1/sema.proto" overwrite="false">
-                  <file file="${project.basedir}/../proto/sema/v1/sema.proto"/>
-                  <file file="${project.basedir}/src/main/proto/options.txt"/>
-                </concat>
-
-                <!-- The conformance suite and the mutation tests start Java with these libraries. -->
-                <pathconvert property="runtime.jars">
-                  <restrict>
-                    <path refid="maven.runtime.classpath"/>
-                    <name name="*.jar"/>
-                  </restrict>
-                </pathconvert>
-                <pathconvert property="test.jars">
-                  <restrict>
-                    <path refid="maven.test.classpath"/>
-                    <name name="*.jar"/>
-                  </restrict>
-                </pathconvert>
-                <echo file="${project.build.directory}/runtime.classpath" message="${runtime.jars}"/>
-                <echo file="${project.build.directory}/test.classpath" message="${test.jars}"/>
-
-                <copy file="${project.basedir}/src/shaded/pom.xml" tofile="${shaded.pom}" overwrite="true">
-                  <filterset>
-                    <filter token="version" value="${project.version}"/>
-                    <filter token="jspecify.version" value="${jspecify.version}"/>
-                  </filterset>
-                </copy>
-              </target>
-            </configuration>
-          </execution>
-        </executions>
-      </plugin>
-
-      <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
         <!-- Later versions need Maven 3.9. -->
@@ -337,9 +291,10 @@
         <configuration>
           <outputFile>${shaded.jar}</outputFile>
           <createDependencyReducedPom>false</createDependencyReducedPom>
-          <!-- The other dependencies are optional, unused or only annotations. -->
+          <!-- The other dependencies are optional or only annotations, as src/shaded/check.xml verifies. -->
           <artifactSet>
             <includes>
+              <include>com.google.api.grpc:proto-google-common-protos</include>
               <include>com.google.code.gson:gson</include>
               <include>com.google.guava:failureaccess</include>
               <include>com.google.guava:guava</include>
@@ -363,6 +318,13 @@
             </relocation>
           </relocations>
           <filters>
+            <!-- The details of a gRPC error. -->
+            <filter>
+              <artifact>com.google.api.grpc:proto-google-common-protos</artifact>
+              <includes>
+                <include>com/google/rpc/*</include>
+              </includes>
+            </filter>
             <filter>
               <artifact>*:*</artifact>
               <excludes>
@@ -397,6 +359,67 @@
             <goals>
               <goal>shade</goal>
             </goals>
+          </execution>
+        </executions>
+      </plugin>
+
+      <!-- This plugin follows the shade plugin, because it checks that jar in the same phase. -->
+      <plugin>
+        <artifactId>maven-antrun-plugin</artifactId>
+        <version>3.2.0</version>
+        <executions>
+          <execution>
+            <id>prepare</id>
+            <phase>initialize</phase>
+            <goals>
+              <goal>run</goal>
+            </goals>
+            <configuration>
+              <target>
+                <!-- Java's options are not in the schema, because they would rename the classes that users generate. -->
+                <concat destfile="${project.build.directory}/proto/sema/v1/sema.proto" overwrite="false">
+                  <file file="${project.basedir}/../proto/sema/v1/sema.proto"/>
+                  <file file="${project.basedir}/src/main/proto/options.txt"/>
+                </concat>
+
+                <!-- The conformance suite and the mutation tests start Java with these libraries. -->
+                <pathconvert property="runtime.jars">
+                  <restrict>
+                    <path refid="maven.runtime.classpath"/>
+                    <name name="*.jar"/>
+                  </restrict>
+                </pathconvert>
+                <pathconvert property="test.jars">
+                  <restrict>
+                    <path refid="maven.test.classpath"/>
+                    <name name="*.jar"/>
+                  </restrict>
+                </pathconvert>
+                <echo file="${project.build.directory}/runtime.classpath" message="${runtime.jars}"/>
+                <echo file="${project.build.directory}/test.classpath" message="${test.jars}"/>
+
+                <copy file="${project.basedir}/src/shaded/pom.xml" tofile="${shaded.pom}" overwrite="true">
+                  <filterset>
+                    <filter token="version" value="${project.version}"/>
+                    <filter token="jspecify.version" value="${jspecify.version}"/>
+                  </filterset>
+                </copy>
+              </target>
+            </configuration>
+          </execution>
+          <execution>
+            <id>check-shaded</id>
+            <phase>package</phase>
+            <goals>
+              <goal>run</goal>
+            </goals>
+            <configuration>
+              <target>
+                <ant antfile="${project.basedir}/src/shaded/check.xml">
+                  <property name="jar" location="${shaded.jar}"/>
+                </ant>
+              </target>
+            </configuration>
           </execution>
         </executions>
       </plugin>
