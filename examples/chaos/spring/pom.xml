@@ -17,7 +17,7 @@
   <dependencies>
     <dependency>
       <groupId>io.github.semanode</groupId>
-      <artifactId>semanode</artifactId>
+      <artifactId>semanode-shaded</artifactId>
       <version>0.1.0</version>
     </dependency>
     <dependency>
