@@ -75,8 +75,7 @@ ci:
 # CONFORMANCE='-v -drivers go'; see conformance/README.md.
 RUNS ?= 1
 conformance:
-	cd typescript && npm ci --prefer-offline --no-audit --no-fund --ignore-scripts && npm run build
-	mvn -B -q -f java test-compile
+	.ci/build typescript java
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
 # Compares Sema with other systems and rewrites docs/benchmarks.md, in about 15 minutes. It needs

@@ -62,7 +62,7 @@ func copyTree(source, target string) error {
 				return err
 			}
 			return fs.SkipDir
-		case entry.IsDir() && slices.Contains([]string{".git", ".mypy_cache", "__pycache__", "dist"}, entry.Name()):
+		case entry.IsDir() && slices.Contains([]string{".git", ".mypy_cache", "__pycache__", "build", "dist"}, entry.Name()):
 			return fs.SkipDir
 		case entry.IsDir():
 			return os.MkdirAll(to, 0o755)

@@ -154,14 +154,14 @@ func TestImportsFollowPackageOrder(t *testing.T) {
 	}
 }
 
-// walk calls visit with every file of the repository that is not hidden, test data or an npm dependency.
+// walk calls visit with every file of the repository that is not hidden, test data, build output or an npm dependency.
 func walk(t *testing.T, visit func(path string)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		switch hidden := strings.HasPrefix(entry.Name(), ".") && path != "."; {
 		case err != nil:
 			return err
-		case entry.IsDir() && (hidden || slices.Contains([]string{"testdata", "node_modules", "target"}, entry.Name())):
+		case entry.IsDir() && (hidden || slices.Contains([]string{"testdata", "node_modules", "target", "build"}, entry.Name())):
 			return filepath.SkipDir
 		case entry.Type().IsRegular() && !hidden:
 			visit(filepath.ToSlash(path))

@@ -62,7 +62,7 @@ def linters(files: set[str]) -> list[Check]:
         for script in ("lint", "build"):  # the build checks the types
             checks.append(Check(["npm", "run", "--silent", script], Path("typescript")))
     if any_match(JAVA_CLIENT, files) or "docs/java.md" in files:
-        checks.append(Check([".ci/build-java"]))
+        checks.append(Check([".ci/build", "java"]))
     if any_match(r"java/.*\.java$", files):
         checks.append(Check(["mvn", "-B", "-q", "spotless:check"], Path("java")))
     return checks

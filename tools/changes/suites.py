@@ -71,7 +71,7 @@ class Plan:
             if self._drivers == "all" or "typescript" in self._drivers:
                 self._build_typescript()
             if self._drivers == "all" or "java" in self._drivers:
-                self._build(".ci/build-java")
+                self._build(".ci/build", "java")
             command += ["-drivers", self._drivers, "-python", sys.executable, "-semanode", self.semanode]
         for batch in filter(None, (sorted(names & {GENERATED_TEST}), sorted(names - {GENERATED_TEST}))):
             pattern = "|".join("^" + name.replace("/", "$/^") + "$" for name in batch)

@@ -102,8 +102,8 @@ def test_deleted_package_selects_its_importers() -> None:
     [
         ("python/semanode/_lock.py", ["ruff check", "mypy", "-drivers python-asyncio", "test_lock.py test_lock"]),
         ("typescript/src/lock.ts", ["lint", "build", "-drivers typescript"]),
-        ("java/src/main/java/Hold.java", ["build-java", "spotless:check", "-Dtest=HoldTest", "-drivers java"]),
-        ("java/src/test/java/HoldTest.java", ["build-java", "spotless:check", "-Dtest=HoldTest"]),
+        ("java/src/main/java/Hold.java", ["build java", "spotless:check", "-Dtest=HoldTest", "-drivers java"]),
+        ("java/src/test/java/HoldTest.java", ["build java", "spotless:check", "-Dtest=HoldTest"]),
     ],
 )
 def test_change_of_a_client_selects_its_checks(file: str, expected: list[str]) -> None:
