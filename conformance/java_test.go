@@ -25,21 +25,13 @@ var javaFlags = []string{
 // javaCommand returns the command line of the Java driver. Every scenario starts a JVM, so they share an archive of the
 // loaded classes, which more than halves the CPU time of a start.
 func javaCommand(t *testing.T, semanode string) []string {
-	target := clientPath("java/target")
-	libraries, err := os.ReadFile(filepath.Join(target, "runtime.classpath"))
-	if err != nil {
-		t.Fatalf(`the Java client is not built: %v; run "mvn test-compile" in its directory`, err)
-	}
+	client := shadedJar(t)
 	dir := t.TempDir()
-	var classPath []string
-	for _, classes := range []string{"classes", "test-classes"} {
-		jar := filepath.Join(dir, classes+".jar") // an archive cannot include the classes of a directory
-		if err := writeJar(jar, filepath.Join(target, classes)); err != nil {
-			t.Fatal(err)
-		}
-		classPath = append(classPath, jar)
+	driverJar := filepath.Join(dir, "driver.jar") // an archive cannot include the classes of a directory
+	if err := writeJar(driverJar, clientPath("java/target/test-classes")); err != nil {
+		t.Fatal(err)
 	}
-	classPath = append(classPath, strings.TrimSpace(string(libraries)))
+	classPath := []string{client, driverJar, gsonJar(t)}
 
 	command := func(flag string) []string {
 		main := []string{flag, "-cp", strings.Join(classPath, ":"), "io.github.semanode.ConformanceDriver"}
@@ -50,6 +42,20 @@ func javaCommand(t *testing.T, semanode string) []string {
 		t.Fatalf("start the Java driver: %v\n%s", err, logTails(dir))
 	}
 	return command("-XX:SharedArchiveFile=" + archive)
+}
+
+// gsonJar returns the path of the only library that the driver itself needs.
+func gsonJar(t *testing.T) string {
+	libraries, err := os.ReadFile(clientPath("java/target/test.classpath"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	jars := filepath.SplitList(string(libraries))
+	i := slices.IndexFunc(jars, func(jar string) bool { return strings.HasPrefix(filepath.Base(jar), "gson-") })
+	if i < 0 {
+		t.Fatalf("Gson is not among the libraries of the Java tests: %s", libraries)
+	}
+	return jars[i]
 }
 
 func writeJar(path, dir string) error {

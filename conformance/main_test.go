@@ -8,7 +8,6 @@ import (
 	"flag"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -27,7 +26,7 @@ var (
 	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of `+strings.Join(builtIn, ", "))
 	driverCommand = flag.String("driver-command", "", "command line of an external driver to test")
 	python        = flag.String("python", "python3", "Python interpreter, 3.11 or later")
-	pythonPath    = flag.String("python-path", "", "directory that contains the Python package semanode (default: that of -clients)")
+	pythonPath    = flag.String("python-path", "", "directory that contains the Python package semanode (default: the wheel of -clients)")
 	clients       = flag.String("clients", "", "source tree of the clients under test (default: this tree)")
 	semanode      = flag.String("semanode", "", "semanode executable (default: built from this tree)")
 	seed          = flag.Uint64("seed", rand.Uint64(), "seed for random delays")
@@ -64,13 +63,14 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// selectDrivers returns the drivers that the flags name, and builds those that are written in Go.
+// selectDrivers returns the drivers that the flags name, and builds or installs their clients.
 func selectDrivers(t *testing.T, semanode string) []driver.Config {
 	names := strings.FieldsFunc(*driverNames, func(r rune) bool { return r == ',' })
 	if slices.Equal(names, []string{"all"}) {
 		names = builtIn
 	}
 	env := sync.OnceValue(func() []string { return pythonEnv(t) })
+	npmPackage := sync.OnceValue(func() string { return installTarball(t) })
 	goDriver := sync.OnceValue(func() string { return buildGoDriver(t) })
 	var drivers []driver.Config
 	for _, name := range names {
@@ -92,11 +92,7 @@ func selectDrivers(t *testing.T, semanode string) []driver.Config {
 			d.Env = env()
 			d.StartsWithHTTP1 = true
 		case "typescript", "typescript-http1":
-			index := clientPath("typescript/dist/index.js")
-			if _, err := os.Stat(index); err != nil {
-				t.Fatalf(`the TypeScript client is not built: %v; run "npm ci && npm run build" in its directory`, err)
-			}
-			d.Args = []string{"node", "drivers/typescript/main.mjs", index}
+			d.Args = []string{"node", "drivers/typescript/main.mjs", npmPackage()}
 			d.DriftMargin = slewMargin
 			d.StartsWithHTTP1 = true
 			d.RejectHTTP2 = name == "typescript-http1"
@@ -149,7 +145,10 @@ func buildGoDriver(t *testing.T) string {
 // pythonEnv selects the package under test, and keeps its bytecode cache out of the source tree. It fills that
 // cache, because otherwise each of the first drivers would compile the standard library.
 func pythonEnv(t *testing.T) []string {
-	path := cmp.Or(*pythonPath, clientPath("python"))
+	path := *pythonPath
+	if path == "" {
+		path = installWheel(t)
+	}
 	if _, err := os.Stat(filepath.Join(path, "semanode", "__init__.py")); err != nil {
 		t.Fatalf("-python-path does not contain the package: %v", err) // Python could import an installed one instead
 	}
@@ -165,9 +164,6 @@ func pythonEnv(t *testing.T) []string {
 // build compiles a main package and returns the path of the executable.
 func build(t *testing.T, pkg string, flags ...string) string {
 	path := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	args := slices.Concat([]string{"build"}, flags, []string{"-o", path, pkg})
-	if output, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", pkg, err, output)
-	}
+	runTool(t, ".", "go", slices.Concat([]string{"build"}, flags, []string{"-o", path, pkg})...)
 	return path
 }
