@@ -26,17 +26,13 @@ const client = new Client({ owner: "typescript" });
 for (let i = 0; i < 20; i++) await client.withLock("job", () => console.log("held"));`
 )
 
-// buildTypeScript builds a copy of the package, because other CI steps rebuild the original concurrently.
-func buildTypeScript(t *testing.T) (dir string) {
+// buildTypeScript builds the package unless it is up to date, and returns its directory.
+func buildTypeScript(t *testing.T) string {
 	t.Helper()
-	dir = t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `cp -R src build.js *.json "$0"; cd "$0"
-		npm ci --include=dev --prefer-offline --no-audit --no-fund --ignore-scripts; node build.js`, dir)
-	cmd.Dir = filepath.Join("..", "..", "typescript")
-	if out, err := cmd.CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "../../.ci/build", "typescript").CombinedOutput(); err != nil {
 		t.Fatalf("building the TypeScript client: %v\n%s", err, out)
 	}
-	return dir
+	return filepath.Join("..", "..", "typescript")
 }
 
 // startWaiter starts a client program in dir, and returns a function that waits for its output.
@@ -66,7 +62,7 @@ func TestClientsBehindDocumentedProxies(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	python := cmp.Or(os.Getenv("SEMA_PYTHON"), "python3")
-	needPrograms(t, python, "node", "npm")
+	needPrograms(t, python, "node", "npm", "flock")
 	built := buildTypeScript(t)
 	startPython := func(t *testing.T, proxy httpEndpoint) func() (string, error) {
 		return startWaiter(t, proxy.addr, filepath.Join("..", "..", "python"), python, "-Bc", pythonWaiter)

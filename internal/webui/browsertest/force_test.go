@@ -35,12 +35,7 @@ rules:
 	p := open(t, c.url(0))
 	p.shows("#notices", "This cluster requires authentication. Run “semanode ui”")
 
-	semanode := filepath.Join(dir, "semanode")
-	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", semanode, "./cmd/semanode")
-	build.Dir = "../../.."
-	if text, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, text)
-	}
+	semanode := executable(t)
 	end := func(token access.Token, button string) tab {
 		p := open(t, startUI(t, semanode, c.all[0].GRPCAddr(), token))
 		p.press("#semaphores button")
@@ -93,4 +88,18 @@ func startUI(t *testing.T, semanode, endpoint string, token access.Token) (addre
 	}
 	t.Fatal("semanode ui prints no address")
 	return ""
+}
+
+// executable returns $SEMANODE, or builds semanode if that is not set.
+func executable(t *testing.T) string {
+	if path := os.Getenv("SEMANODE"); path != "" {
+		return path
+	}
+	path := filepath.Join(t.TempDir(), "semanode")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path, "./cmd/semanode")
+	build.Dir = "../../.."
+	if text, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	return path
 }
