@@ -1,10 +1,16 @@
 package io.github.semanode;
 
-/** The client was closed before the lock was granted. */
+/** The client was closed before the call had a result. */
 public final class ClientClosedException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    ClientClosedException(String lockName) {
+    /** Creates an exception for the given lock. */
+    public ClientClosedException(String lockName) {
         super("cannot acquire lock " + Text.quote(lockName) + ": the client was closed", lockName);
+    }
+
+    /** Creates an exception with another message. */
+    public ClientClosedException(String message, String lockName) {
+        super(message, lockName);
     }
 }

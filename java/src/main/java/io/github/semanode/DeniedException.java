@@ -4,7 +4,8 @@ package io.github.semanode;
 public final class DeniedException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    DeniedException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public DeniedException(String message, String lockName) {
         super(message, lockName);
     }
 }

@@ -6,11 +6,13 @@ import org.jspecify.annotations.Nullable;
 public final class InvalidRequestException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    InvalidRequestException(String message) {
+    /** Creates an exception that concerns no particular lock. */
+    public InvalidRequestException(String message) {
         this(message, null);
     }
 
-    InvalidRequestException(String message, @Nullable String lockName) {
+    /** Creates an exception for the given lock, or for none if the name is null. */
+    public InvalidRequestException(String message, @Nullable String lockName) {
         super(message, lockName);
     }
 }

@@ -10,7 +10,8 @@ public final class LimitReachedException extends SemaException {
     /** Zero if it is unknown. */
     private final Duration retryAfter;
 
-    LimitReachedException(String message, String lockName, Duration retryAfter) {
+    /** Creates an exception for the given lock. {@code retryAfter} is zero if it is unknown. */
+    public LimitReachedException(String message, String lockName, Duration retryAfter) {
         super(message, lockName);
         this.retryAfter = retryAfter;
     }

@@ -11,7 +11,8 @@ public final class LockHeldException extends SemaException {
     /** The number of waiters. */
     private final int waiting;
 
-    LockHeldException(String lockName, String holder, int waiting) {
+    /** Creates an exception for the given lock. {@code holder} is empty if it is unknown. */
+    public LockHeldException(String lockName, String holder, int waiting) {
         super("lock " + Text.quote(lockName) + " is held" + (holder.isEmpty() ? "" : " by " + holder), lockName);
         this.holder = holder;
         this.waiting = waiting;

@@ -4,7 +4,8 @@ package io.github.semanode;
 public class LockLostException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    LockLostException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public LockLostException(String message, String lockName) {
         super(message, lockName);
     }
 }

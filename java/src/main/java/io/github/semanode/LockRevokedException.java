@@ -15,7 +15,8 @@ public final class LockRevokedException extends LockLostException {
     /** Why the cluster stops renewing the lock. */
     private final Reason reason;
 
-    LockRevokedException(String message, String lockName, Reason reason) {
+    /** Creates an exception for the given lock. */
+    public LockRevokedException(String message, String lockName, Reason reason) {
         super(message, lockName);
         this.reason = reason;
     }

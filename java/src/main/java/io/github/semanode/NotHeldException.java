@@ -4,7 +4,8 @@ package io.github.semanode;
 public final class NotHeldException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    NotHeldException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public NotHeldException(String message, String lockName) {
         super(message, lockName);
     }
 }

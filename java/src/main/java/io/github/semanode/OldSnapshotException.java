@@ -7,7 +7,8 @@ package io.github.semanode;
 public final class OldSnapshotException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    OldSnapshotException(String lockName) {
+    /** Creates an exception for the given lock. */
+    public OldSnapshotException(String lockName) {
         super(
                 "the transaction's snapshot is older than the last commit under lock " + Text.quote(lockName)
                         + ", so its reads would be stale: roll back and retry, with Fence.advance as the first"

@@ -6,7 +6,8 @@ package io.github.semanode;
 public final class OutcomeUnknownException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    OutcomeUnknownException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public OutcomeUnknownException(String message, String lockName) {
         super(message, lockName);
     }
 }

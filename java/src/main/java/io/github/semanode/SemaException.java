@@ -10,12 +10,14 @@ public class SemaException extends RuntimeException {
     /** The lock that the exception concerns, or null. */
     private final @Nullable String lockName;
 
-    SemaException(String message, @Nullable String lockName) {
+    /** Creates an exception for the given lock, or for none if the name is null. */
+    public SemaException(String message, @Nullable String lockName) {
         super(message);
         this.lockName = lockName;
     }
 
-    SemaException(String message, Throwable cause) {
+    /** Creates an exception that has a cause and concerns no particular lock. */
+    public SemaException(String message, Throwable cause) {
         super(message, cause);
         this.lockName = null;
     }

@@ -9,7 +9,8 @@ public final class StaleTokenException extends LockLostException {
     /** The higher token in the database. */
     private final long storedToken;
 
-    StaleTokenException(String lockName, long token, long storedToken) {
+    /** Creates an exception for the given lock. */
+    public StaleTokenException(String lockName, long token, long storedToken) {
         super(message(lockName, token, storedToken), lockName);
         this.token = token;
         this.storedToken = storedToken;

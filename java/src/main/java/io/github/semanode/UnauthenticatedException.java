@@ -4,7 +4,8 @@ package io.github.semanode;
 public final class UnauthenticatedException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    UnauthenticatedException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public UnauthenticatedException(String message, String lockName) {
         super(message, lockName);
     }
 }

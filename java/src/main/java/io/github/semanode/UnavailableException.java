@@ -4,7 +4,8 @@ package io.github.semanode;
 public final class UnavailableException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    UnavailableException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public UnavailableException(String message, String lockName) {
         super(message, lockName);
     }
 }

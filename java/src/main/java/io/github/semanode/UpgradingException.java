@@ -4,7 +4,8 @@ package io.github.semanode;
 public final class UpgradingException extends SemaException {
     private static final long serialVersionUID = 1;
 
-    UpgradingException(String message, String lockName) {
+    /** Creates an exception for the given lock. */
+    public UpgradingException(String message, String lockName) {
         super(message, lockName);
     }
 }

@@ -41,6 +41,14 @@ class ClassFilesTest {
     }
 
     @Test
+    void everyExceptionHasAPublicConstructor() throws Exception {
+        assertThat(classes())
+                .filteredOn(SemaException.class::isAssignableFrom)
+                .isNotEmpty()
+                .allMatch(type -> type.getConstructors().length > 0);
+    }
+
+    @Test
     void noClassUsesReflection() throws Exception {
         for (Path file : classFiles()) {
             String constants = Files.readString(file, ISO_8859_1);
