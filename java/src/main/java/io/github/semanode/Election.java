@@ -145,7 +145,7 @@ public final class Election implements AutoCloseable {
         }
         wasElected = true;
         try {
-            RunningBlock.run(hold, task);
+            RunningBlock.run(sema.threadHolds(), hold, task);
         } catch (LockLostException e) {
             if (!isClosed()) {
                 Log.warn(describe("the term has ended: " + e.getMessage()));

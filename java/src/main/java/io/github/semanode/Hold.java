@@ -119,8 +119,9 @@ public final class Hold implements AutoCloseable {
         return lease.isReleased();
     }
 
-    boolean belongsTo(Session other) {
-        return session == other;
+    /** Reports whether the lock was lost. A request to stop, as from a client that is closing, is not a loss. */
+    boolean isLost() {
+        return lease.lossException() != null;
     }
 
     /** Returns what {@link #check} would throw before the release. */

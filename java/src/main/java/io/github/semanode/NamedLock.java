@@ -54,8 +54,8 @@ public final class NamedLock {
         CompletionStage<T> call(Hold hold) throws Exception;
     }
 
-    private static final Duration MIN_TTL = Duration.ofMillis(100);
-    private static final Duration MAX_TIME = Duration.ofDays(7);
+    static final Duration MIN_TTL = Duration.ofMillis(100);
+    static final Duration MAX_TIME = Duration.ofDays(7);
 
     private final Sema sema;
     private final LockOptions options;
@@ -153,6 +153,8 @@ public final class NamedLock {
      * cluster. Close the result, or the lock is renewed forever.
      *
      * @throws InterruptedException if the thread is interrupted. The request then leaves the queue.
+     * @throws InvalidRequestException if the thread would wait for an enclosing block, or would wait forever for a lock
+     *     that it holds through {@link #asLock} or a transaction
      */
     public Hold acquire() throws InterruptedException {
         return acquire(options.waitLimit());
@@ -188,18 +190,18 @@ public final class NamedLock {
      *
      * @throws LockLostException if the lock was lost before the block ended, or if the block failed after that
      *     interrupt. The block's exception is then attached as a suppressed one.
-     * @throws InvalidRequestException if the block returns an unfinished future, or if an enclosing block on this
-     *     thread holds the lock
+     * @throws InvalidRequestException if the block returns an unfinished future, or if the thread would wait for
+     *     itself as described for {@link #acquire}
      */
     public <T extends @Nullable Object, E extends Exception> T call(Block<T, E> block) throws E, InterruptedException {
         Objects.requireNonNull(block, "block");
-        return RunningBlock.run(acquire(), block);
+        return RunningBlock.run(threadHolds(), acquire(), block);
     }
 
     /** Like {@link #call}, for work without a result. */
     public <E extends Exception> void run(Task<E> task) throws E, InterruptedException {
         Objects.requireNonNull(task, "task");
-        RunningBlock.run(acquire(), asBlock(task));
+        RunningBlock.run(threadHolds(), acquire(), asBlock(task));
     }
 
     /**
@@ -238,7 +240,7 @@ public final class NamedLock {
         if (options.waitLimit() != NEVER) {
             throw new InvalidRequestException("Lock.lock has no limit: remove waitLimit, and use tryLock", name());
         }
-        return new SemaLock(sema.threadHolds(), this);
+        return new SemaLock(this);
     }
 
     @Override
@@ -248,6 +250,10 @@ public final class NamedLock {
 
     Session session() {
         return sema.session();
+    }
+
+    ThreadHolds threadHolds() {
+        return sema.threadHolds();
     }
 
     LockOptions options() {
@@ -278,9 +284,7 @@ public final class NamedLock {
 
     private Acquisition start(long wait, Handoff handoff) {
         options.validate();
-        if (wait > 0) {
-            RunningBlock.rejectWaitForItself(sema.session(), options);
-        }
+        threadHolds().rejectWaitForItself(options, wait);
         Acquisition acquisition = new Acquisition(sema.session(), options, wait, handoff);
         acquisition.start();
         return acquisition;

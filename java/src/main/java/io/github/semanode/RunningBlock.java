@@ -1,7 +1,5 @@
 package io.github.semanode;
 
-import java.util.ArrayList;
-import java.util.List;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -24,11 +22,12 @@ final class RunningBlock {
         boolean byProgram;
     }
 
-    private static final ThreadLocal<@Nullable RunningBlock> INNERMOST = new ThreadLocal<>();
+    /** Set while the thread runs a block of any client. */
+    private static final ThreadLocal<@Nullable Interrupts> INTERRUPTS = new ThreadLocal<>();
 
     private final Hold hold;
-    private final @Nullable RunningBlock enclosing = INNERMOST.get();
-    private final Interrupts interrupts = enclosing == null ? new Interrupts() : enclosing.interrupts;
+    private final @Nullable Interrupts enclosing = INTERRUPTS.get();
+    private final Interrupts interrupts = enclosing == null ? new Interrupts() : enclosing;
 
     // Guarded by interrupts.lock.
     private boolean interrupted;
@@ -39,56 +38,21 @@ final class RunningBlock {
     }
 
     /** Runs the block and closes the hold. */
-    static <T extends @Nullable Object, E extends Exception> T run(Hold hold, NamedLock.Block<T, E> block)
-            throws E, InterruptedException {
+    static <T extends @Nullable Object, E extends Exception> T run(
+            ThreadHolds holds, Hold hold, NamedLock.Block<T, E> block) throws E, InterruptedException {
         RunningBlock running = new RunningBlock(hold);
         try (hold) {
-            return running.runInterruptibly(block);
+            return running.runInterruptibly(holds, block);
         } catch (Exception e) {
             running.throwLossIfItCaused(e);
             throw e;
         }
     }
 
-    /** Reports whether the current thread runs in a block of the client. */
-    static boolean isInside(Session session) {
-        return !enclosingHolds(session).isEmpty();
-    }
-
-    /** Throws if a wait could only end after an enclosing block of this thread, which would never happen. */
-    static void rejectWaitForItself(Session session, LockOptions options) {
-        if (INNERMOST.get() == null) {
-            return;
-        }
-        List<Hold> holds = enclosingHolds(session);
-        for (Claim wanted : options.claims()) {
-            List<Claim> together = new ArrayList<>(List.of(wanted));
-            holds.stream()
-                    .filter(Hold::isHeld)
-                    .flatMap(hold -> hold.options().claims().stream())
-                    .filter(held -> held.name().equals(wanted.name()))
-                    .forEach(together::add);
-            if (!Claim.fit(together)) {
-                String message = "a block that holds lock " + Text.quote(wanted.name())
-                        + " would wait for itself: locks are not reentrant, so pass the Hold on, or use asLock()";
-                throw new InvalidRequestException(message, wanted.name());
-            }
-        }
-    }
-
-    private static List<Hold> enclosingHolds(Session session) {
-        List<Hold> holds = new ArrayList<>();
-        for (RunningBlock block = INNERMOST.get(); block != null; block = block.enclosing) {
-            if (block.hold.belongsTo(session)) {
-                holds.add(block.hold);
-            }
-        }
-        return holds;
-    }
-
-    private <T extends @Nullable Object, E extends Exception> T runInterruptibly(NamedLock.Block<T, E> block)
-            throws E, InterruptedException {
-        INNERMOST.set(this);
+    private <T extends @Nullable Object, E extends Exception> T runInterruptibly(
+            ThreadHolds holds, NamedLock.Block<T, E> block) throws E, InterruptedException {
+        ThreadHolds.Entry entry = holds.add(ThreadHolds.Scope.BLOCK, hold);
+        INTERRUPTS.set(interrupts);
         try {
             hold.onLost(loss -> interrupt());
             T result = block.call(hold);
@@ -96,6 +60,7 @@ final class RunningBlock {
             return result;
         } finally {
             end();
+            holds.remove(entry);
         }
     }
 
@@ -145,9 +110,7 @@ final class RunningBlock {
 
     private void end() {
         if (enclosing == null) {
-            INNERMOST.remove();
-        } else {
-            INNERMOST.set(enclosing);
+            INTERRUPTS.remove();
         }
         interrupts.lock.lock();
         try {

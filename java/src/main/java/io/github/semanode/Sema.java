@@ -2,7 +2,6 @@ package io.github.semanode;
 
 import java.nio.file.Path;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -21,7 +20,7 @@ import javax.net.ssl.SSLContext;
 public final class Sema implements AutoCloseable {
     private final Session session;
     private final String owner;
-    private final Map<SemaLock.Owner, SemaLock.State> threadHolds = new ConcurrentHashMap<>();
+    private final ThreadHolds threadHolds = new ThreadHolds();
     private final Set<Election> elections = ConcurrentHashMap.newKeySet();
 
     private Sema(Session session, String owner) {
@@ -52,7 +51,7 @@ public final class Sema implements AutoCloseable {
         elections.forEach(Election::stop);
         session.close();
         boolean wouldWaitForItself =
-                RunningBlock.isInside(session) || session.threads().includesCurrentThread();
+                threadHolds.isInsideBlock() || session.threads().includesCurrentThread();
         if (wouldWaitForItself) {
             return;
         }
@@ -71,7 +70,7 @@ public final class Sema implements AutoCloseable {
         return LockOptions.defaults(claims, owner);
     }
 
-    Map<SemaLock.Owner, SemaLock.State> threadHolds() {
+    ThreadHolds threadHolds() {
         return threadHolds;
     }
 
@@ -145,7 +144,7 @@ public final class Sema implements AutoCloseable {
 
         /**
          * Creates the client. It reads the files of the credentials, but does not use the network before the first
-         * acquire, so the nodes need not be running or their names resolvable yet.
+         * call, so the nodes need not be running or their names resolvable yet.
          *
          * @throws InvalidRequestException if a setting or a file is invalid
          */

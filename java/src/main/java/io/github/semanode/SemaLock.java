@@ -1,38 +1,48 @@
 package io.github.semanode;
 
 import java.time.Duration;
-import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A reentrant view of a {@link NamedLock}, owned by the thread that has locked it. Threads of one process queue in the
  * cluster like any other clients.
  *
- * <p>A loss interrupts nothing. Detect it with {@link #hold}, or by reentering: for a lost lock, every locking method
- * throws a {@link LockLostException} and leaves the count unchanged. The last {@link #unlock} throws one too.
+ * <p>A loss interrupts nothing. Detect it with {@link #hold} or {@link #isHeldByCurrentThread}, or by reentering: for a
+ * lost lock, every locking method throws a {@link LockLostException} and leaves the count unchanged. The last {@link
+ * #unlock} throws one too.
  */
 public final class SemaLock implements Lock {
-    /** Identifies the state of a view. That state exists only while the lock is held. */
-    record Owner(String name, Thread thread) {}
-
-    /** Only its owner's thread uses it. */
-    static final class State {
-        private final Hold hold;
-        private long count = 1;
-
-        private State(Hold hold) {
-            this.hold = hold;
-        }
-    }
-
-    private final Map<Owner, State> held;
+    private final ThreadHolds holds;
     private final NamedLock lock;
 
-    SemaLock(Map<Owner, State> held, NamedLock lock) {
-        this.held = held;
+    SemaLock(NamedLock lock) {
+        this.holds = lock.threadHolds();
         this.lock = lock;
+    }
+
+    /**
+     * Reports whether the current thread has locked this view, or one that this view can reenter, and has not lost the
+     * lock. It sends no request. Unlike {@link Hold#isHeld}, it stays true while a closing client waits for the unlock.
+     *
+     * <p>After a loss, each false result allows the thread to skip one {@link #unlock}, so {@code if
+     * (lock.isHeldByCurrentThread()) lock.unlock();} is safe. Once no other unlock is outstanding, the thread can
+     * acquire the lock again, and after one TTL it no longer counts as having locked it. This method never releases the
+     * lock, because the work may still be running. Without an unlock, other clients wait until the lock expires.
+     */
+    public boolean isHeldByCurrentThread() {
+        ThreadHolds.Entry state = find();
+        if (state == null || !state.hold.options().covers(lock.options())) {
+            return false;
+        }
+        if (!state.hold.isLost() && !state.hold.isClosed()) {
+            return true;
+        }
+        state.lossReports++;
+        expireIfJustAbandoned(state);
+        return false;
     }
 
     /**
@@ -86,11 +96,13 @@ public final class SemaLock implements Lock {
      */
     @Override
     public void unlock() {
-        State state = state();
+        ThreadHolds.Entry state = state();
         state.count--;
         if (state.count == 0) {
-            held.remove(owner());
+            holds.remove(state);
             state.hold.close();
+        } else {
+            expireIfJustAbandoned(state);
         }
     }
 
@@ -115,12 +127,17 @@ public final class SemaLock implements Lock {
     }
 
     private void enter(Hold hold) {
-        held.put(owner(), new State(hold));
+        holds.add(ThreadHolds.Scope.VIEW, hold);
     }
 
     private boolean reenter() {
-        State state = held.get(owner());
+        ThreadHolds.Entry state = find();
         if (state == null) {
+            return false;
+        }
+        boolean abandoned = state.lossReports >= state.count;
+        if (abandoned) {
+            discard(state);
             return false;
         }
         if (!state.hold.options().covers(lock.options())) {
@@ -133,15 +150,39 @@ public final class SemaLock implements Lock {
         return true;
     }
 
-    private State state() {
-        State state = held.get(owner());
+    private ThreadHolds.Entry state() {
+        ThreadHolds.Entry state = find();
         if (state == null) {
             throw new IllegalMonitorStateException("this thread does not hold lock " + Text.quote(lock.name()));
         }
         return state;
     }
 
-    private Owner owner() {
-        return new Owner(lock.name(), Thread.currentThread());
+    /** Views share their state if they have the same first name. */
+    private ThreadHolds.@Nullable Entry find() {
+        for (ThreadHolds.Entry entry : holds.find(ThreadHolds.Scope.VIEW, lock.name())) {
+            if (entry.hold.name().equals(lock.name())) {
+                return entry;
+            }
+        }
+        return null;
+    }
+
+    /** If the thread may skip all remaining unlocks and never uses the name again, nothing else removes its state. */
+    private void expireIfJustAbandoned(ThreadHolds.Entry state) {
+        if (state.lossReports == state.count) {
+            Loop loop = lock.session().loop();
+            loop.submit(() -> loop.after(state.hold.options().ttl(), () -> holds.remove(state)));
+        }
+    }
+
+    /** Performs the unlocks that the thread has skipped, because the cluster may still have the lock. */
+    private void discard(ThreadHolds.Entry state) {
+        holds.remove(state);
+        try {
+            state.hold.close();
+        } catch (LockLostException expected) {
+            // isHeldByCurrentThread has reported the loss.
+        }
     }
 }

@@ -1,19 +1,13 @@
 package io.github.semanode;
 
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.stream.Stream;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Ties locks to Spring's transactions. It needs {@code spring-tx} on the class path. */
 public final class SemaTransactions {
-    /** The holds of each thread's transactions, including suspended ones. JTA may complete one on another thread. */
-    private static final Map<Thread, List<Hold>> HOLDS = new ConcurrentHashMap<>();
-
     private SemaTransactions() {}
 
     /**
@@ -35,16 +29,17 @@ public final class SemaTransactions {
     public static Hold holdUntilCompletion(NamedLock lock) {
         Objects.requireNonNull(lock, "lock");
         requireTransaction(lock);
-        Thread thread = Thread.currentThread();
-        for (Hold hold : HOLDS.getOrDefault(thread, List.of())) {
-            if (overlaps(hold, lock)) {
-                return reuse(hold, lock);
+        ThreadHolds holds = lock.threadHolds();
+        for (Claim claim : lock.options().claims()) {
+            List<ThreadHolds.Entry> earlier = holds.find(ThreadHolds.Scope.TRANSACTION, claim.name());
+            if (!earlier.isEmpty()) {
+                return reuse(earlier.get(0).hold, lock);
             }
         }
         Hold hold = acquire(lock);
-        TransactionSynchronizationManager.registerSynchronization(new ReleaseAfterCompletion(hold, thread));
+        ThreadHolds.Entry entry = holds.add(ThreadHolds.Scope.TRANSACTION, hold);
+        TransactionSynchronizationManager.registerSynchronization(new ReleaseAfterCompletion(holds, entry));
         TransactionSynchronizationManager.registerSynchronization(new CheckBeforeCommit(hold));
-        remember(thread, hold);
         return hold;
     }
 
@@ -55,15 +50,6 @@ public final class SemaTransactions {
             throw new IllegalTransactionStateException(describe(
                     lock, "this thread has no active transaction: use @Transactional or a TransactionTemplate"));
         }
-    }
-
-    private static boolean overlaps(Hold hold, NamedLock lock) {
-        return hold.belongsTo(lock.session())
-                && names(hold.options()).anyMatch(held -> names(lock.options()).anyMatch(held::equals));
-    }
-
-    private static Stream<String> names(LockOptions options) {
-        return options.claims().stream().map(Claim::name);
     }
 
     /** Two transactions never share a hold, because neither would see the other's writes. */
@@ -94,22 +80,6 @@ public final class SemaTransactions {
         return "cannot acquire lock " + Text.quote(lock.name()) + ": " + reason;
     }
 
-    private static void remember(Thread thread, Hold hold) {
-        HOLDS.merge(
-                thread,
-                List.of(hold),
-                (earlier, added) ->
-                        Stream.concat(earlier.stream(), added.stream()).toList());
-    }
-
-    private static void forget(Thread thread, Hold hold) {
-        HOLDS.computeIfPresent(thread, (key, holds) -> {
-            List<Hold> others =
-                    holds.stream().filter(other -> !other.equals(hold)).toList();
-            return others.isEmpty() ? null : others;
-        });
-    }
-
     /** Has the lowest precedence, which is the default, so that the check is as close to the commit as possible. */
     private record CheckBeforeCommit(Hold hold) implements TransactionSynchronization {
         @Override
@@ -119,7 +89,8 @@ public final class SemaTransactions {
     }
 
     /** Has the highest precedence, so that a listener of the completion can acquire the lock again. */
-    private record ReleaseAfterCompletion(Hold hold, Thread thread) implements TransactionSynchronization {
+    private record ReleaseAfterCompletion(ThreadHolds holds, ThreadHolds.Entry entry)
+            implements TransactionSynchronization {
         @Override
         public int getOrder() {
             return HIGHEST_PRECEDENCE;
@@ -127,9 +98,9 @@ public final class SemaTransactions {
 
         @Override
         public void afterCompletion(int status) {
-            forget(thread, hold);
+            holds.remove(entry);
             try {
-                hold.close();
+                entry.hold.close();
             } catch (LockLostException loss) {
                 if (status != STATUS_ROLLED_BACK) {
                     Log.warn("a transaction may have committed after the loss of its lock", loss);

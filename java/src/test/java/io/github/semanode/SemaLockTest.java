@@ -48,6 +48,76 @@ class SemaLockTest extends RealNodeFixture {
     }
 
     @Test
+    void isHeldByCurrentThreadDependsOnTheThreadAndTheMode() {
+        SemaLock reader = lock.shared().asLock();
+        assertThat(reader.isHeldByCurrentThread()).isFalse();
+        reader.lock();
+        assertThat(reader.isHeldByCurrentThread()).isTrue();
+        assertThat(view.isHeldByCurrentThread()).isFalse();
+        assertThat(Background.call(reader::isHeldByCurrentThread).result()).isFalse();
+        reader.unlock();
+        assertThat(reader.isHeldByCurrentThread()).isFalse();
+    }
+
+    @Test
+    void threadThatSkipsTheUnlockOfALostLockCanLockAgain() throws Exception {
+        view.lock();
+        Hold lost = view.hold();
+        pauseClient();
+        assertThat(view.isHeldByCurrentThread()).isFalse();
+        assertThat(lost.isClosed()).as("released while its work may still run").isFalse();
+
+        assertThat(view.tryLock(Await.LIMIT.toMillis(), MILLISECONDS)).isTrue();
+        assertThat(view.hold().token()).isGreaterThan(lost.token());
+        view.unlock();
+        cluster.awaitFree(name);
+    }
+
+    @Test
+    void skippedInnerUnlockDoesNotHideTheLossFromTheOuterCode() {
+        view.lock();
+        view.lock();
+        pauseClient();
+        assertThat(view.isHeldByCurrentThread()).isFalse();
+        assertThatThrownBy(view::lock).isInstanceOf(LockLostException.class);
+
+        assertThat(view.isHeldByCurrentThread()).isFalse();
+        view.lock();
+        view.unlock();
+        cluster.awaitFree(name);
+    }
+
+    @Test
+    void unlockStillReleasesAndThrowsAfterTheLossWasReported() {
+        view.lock();
+        pauseClient();
+        assertThat(view.isHeldByCurrentThread()).isFalse();
+        assertThatThrownBy(view::unlock).isInstanceOf(LockLostException.class);
+        cluster.awaitFree(name);
+    }
+
+    @Test
+    void skippedUnlockLeavesNoStateBehind() {
+        view.lock();
+        pauseClient();
+        assertThat(view.isHeldByCurrentThread()).isFalse();
+        Await.until("the state is removed", () -> {
+            pauseClient();
+            return sema.threadHolds().isEmpty();
+        });
+    }
+
+    @Test
+    void guardedUnlockReleasesTheLockOfAClosingClient() {
+        view.lock();
+        sema.session().close();
+        Await.until("the holder is notified", () -> !view.hold().isHeld());
+        assertThat(view.isHeldByCurrentThread()).isTrue();
+        view.unlock();
+        cluster.awaitFree(name);
+    }
+
+    @Test
     void lockKeepsWaitingAfterAnInterrupt() {
         view.lock();
         Background<Boolean> waiter = Background.call(() -> {
@@ -93,10 +163,10 @@ class SemaLockTest extends RealNodeFixture {
         other.lock();
         assertThat(other.hold().token()).isNotEqualTo(one.hold().token());
         assertThat(Background.call(one::tryLock).result()).isFalse();
-        assertThat(sema.threadHolds()).hasSize(2);
+        assertThat(sema.threadHolds().isEmpty()).isFalse();
         one.unlock();
         other.unlock();
-        assertThat(sema.threadHolds()).isEmpty();
+        assertThat(sema.threadHolds().isEmpty()).isTrue();
     }
 
     @Test

@@ -218,6 +218,25 @@ class SemaTransactionsTest {
     }
 
     @Test
+    void transactionAndViewDoNotWaitForEachOtherForever() {
+        NamedLock unlimited = sema.lock(name).ttl(TTL);
+        SemaLock view = unlimited.asLock();
+        Background.Action nested = () -> {
+            inTransaction(() -> {
+                holdUntilCompletion(unlimited);
+                assertThat(view.tryLock()).isFalse();
+                assertThatThrownBy(view::lock).hasMessageContaining("until its transaction completes");
+            });
+            view.lock();
+            assertThatThrownBy(() -> inTransaction(() -> holdUntilCompletion(unlimited)))
+                    .hasMessageContaining("through asLock()");
+            view.unlock();
+        };
+        Background.run(nested).result();
+        assertThat(sema.threadHolds().isEmpty()).isTrue();
+    }
+
+    @Test
     void interruptRollsBackAndKeepsTheStatus() {
         Thread.currentThread().interrupt();
         try {

@@ -42,7 +42,7 @@ class SpringIntegrationTest {
 
             assertThat(registry.executeLocked(key, outer)).isEqualTo("result");
             assertThat(rivals.executeLocked(key, Await.LIMIT, inner)).isEqualTo("result");
-            assertThat(sema.threadHolds()).isEmpty();
+            assertThat(sema.threadHolds().isEmpty()).isTrue();
         }
     }
 
