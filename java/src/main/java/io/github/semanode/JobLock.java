@@ -6,6 +6,7 @@ import java.util.Comparator;
 import java.util.Optional;
 import java.util.Set;
 import java.util.WeakHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -25,6 +26,7 @@ final class JobLock {
     private final Loop loop;
     private final Hold hold;
     private final String name;
+    private final AtomicBoolean lossLogged = new AtomicBoolean();
     /** Confined to the loop. */
     private final Alarm alarm;
 
@@ -46,6 +48,7 @@ final class JobLock {
         synchronized (RUNNING) {
             RUNNING.add(lock);
         }
+        hold.onLost(lock::stopRequested);
         return lock.limit(job.getLockAtMostFor(), Duration.ZERO);
     }
 
@@ -71,6 +74,7 @@ final class JobLock {
         if (loop.now() < atMostUntil) {
             return;
         }
+        lossLogged.set(true); // the warning below replaces that of logLoss
         hold.cutOffAtMaximum();
         hold.release(loss -> {
             if (loss != null) {
@@ -90,6 +94,19 @@ final class JobLock {
         try {
             hold.close();
         } catch (LockLostException loss) {
+            logLoss(loss);
+        }
+    }
+
+    /** Does not release the lock. The job still runs, and the cluster may keep the lock for longer than its lease. */
+    private void stopRequested(LockLostException reason) {
+        if (hold.isLost()) {
+            logLoss(reason);
+        }
+    }
+
+    private void logLoss(LockLostException loss) {
+        if (lossLogged.compareAndSet(false, true)) {
             Log.warn("job " + Text.quote(name) + " has lost its lock", loss);
         }
     }

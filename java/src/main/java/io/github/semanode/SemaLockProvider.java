@@ -3,6 +3,7 @@ package io.github.semanode;
 import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.function.UnaryOperator;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -11,32 +12,54 @@ import net.javacrumbs.shedlock.support.LockException;
 /**
  * Provides the locks of ShedLock's jobs. It needs {@code shedlock-core} on the class path.
  *
- * <p>The client renews a job's lock, so a crash blocks the job for one TTL instead of {@code lockAtMostFor}. Once that
- * time has passed, the client notifies the job's {@linkplain #currentHold hold} and releases the lock, even if the job
- * still runs. Nothing interrupts a job.
+ * <p>Use {@link #withJobTtl} unless every job checks its {@linkplain #currentHold hold}. Nothing interrupts a job, so
+ * one that has lost its lock can overlap with the next run. The provider logs a warning as soon as it detects a loss.
+ *
+ * <p>Once {@code lockAtMostFor} has passed, the client notifies the job's hold and releases the lock, even if the job
+ * still runs. It never releases the lock of a running job before that.
  *
  * <p>{@code lockAtLeastFor} becomes the {@linkplain NamedLock#atLeast minimum hold time}, which survives a crash. The
  * cluster cannot extend that time, so the minimum of an extension applies only while the client is open.
  */
 public final class SemaLockProvider implements ExtensibleLockProvider {
     private static final Duration DEFAULT_TTL = Duration.ofSeconds(30);
-    private static final Duration MAX_AT_LEAST = Duration.ofDays(7);
 
     private final Sema sema;
     private final String prefix;
-    private final Duration ttl;
+    /** Returns the TTL for a job's lockAtMostFor. */
+    private final UnaryOperator<Duration> ttl;
 
-    /** Creates a provider with a TTL of 30 s. A lock's name is the prefix followed by ShedLock's name. */
+    /** Like {@link #SemaLockProvider(Sema, String, Duration)}, with a TTL of 30 s. */
     public SemaLockProvider(Sema sema, String prefix) {
         this(sema, prefix, DEFAULT_TTL);
     }
 
-    /** Creates a provider whose locks have the given {@linkplain NamedLock#ttl TTL}. */
+    /**
+     * Creates a provider whose locks have the given {@linkplain NamedLock#ttl TTL}. A crash blocks a job for only that
+     * long, but an outage of more than half the TTL can cost a running job its lock. A lock's name is the prefix
+     * followed by ShedLock's name.
+     */
     public SemaLockProvider(Sema sema, String prefix, Duration ttl) {
+        this(lockAtMostFor -> ttl, sema, prefix);
+    }
+
+    private SemaLockProvider(UnaryOperator<Duration> ttl, Sema sema, String prefix) {
         this.sema = Objects.requireNonNull(sema, "sema");
         this.prefix = Objects.requireNonNull(prefix, "prefix");
-        this.ttl = Objects.requireNonNull(ttl, "ttl");
-        namedLock("x"); // rejects an invalid prefix or TTL at startup, and not when the first job is due
+        this.ttl = ttl;
+        namedLock("x", DEFAULT_TTL); // rejects an invalid prefix or TTL at startup, and not when the first job is due
+    }
+
+    /**
+     * Returns a provider whose TTL is each job's {@code lockAtMostFor}, but at least 100 ms and at most 7 days. No
+     * outage lets another run start within that time. A lock's name is the prefix followed by ShedLock's name.
+     *
+     * <p>The client renews the lock every third of the TTL. A crash therefore blocks the job for up to one TTL from the
+     * crash, and not from the job's start. An extension sends no request and keeps the TTL, so beyond the original
+     * {@code lockAtMostFor}, the lock depends on those renewals.
+     */
+    public static SemaLockProvider withJobTtl(Sema sema, String prefix) {
+        return new SemaLockProvider(SemaLockProvider::nearestValidTtl, sema, prefix);
     }
 
     /**
@@ -62,17 +85,24 @@ public final class SemaLockProvider implements ExtensibleLockProvider {
      */
     @Override
     public Optional<SimpleLock> lock(LockConfiguration job) {
-        NamedLock lock = namedLock(job.getName()).atLeast(minimumHoldTime(job));
+        NamedLock lock = namedLock(job.getName(), job.getLockAtMostFor()).atLeast(minimumHoldTime(job));
         return tryAcquire(lock).map(hold -> JobLock.start(sema.session().loop(), hold, job));
     }
 
-    private NamedLock namedLock(String name) {
-        return sema.lock(prefix + name).ttl(ttl);
+    private NamedLock namedLock(String name, Duration lockAtMostFor) {
+        return sema.lock(prefix + name).ttl(ttl.apply(lockAtMostFor));
+    }
+
+    private static Duration nearestValidTtl(Duration wanted) {
+        if (wanted.compareTo(NamedLock.MIN_TTL) < 0) {
+            return NamedLock.MIN_TTL;
+        }
+        return wanted.compareTo(NamedLock.MAX_TIME) > 0 ? NamedLock.MAX_TIME : wanted;
     }
 
     private Duration minimumHoldTime(LockConfiguration job) {
         Duration minimum = job.getLockAtLeastFor();
-        if (minimum.isNegative() || minimum.compareTo(MAX_AT_LEAST) > 0) {
+        if (minimum.isNegative() || minimum.compareTo(NamedLock.MAX_TIME) > 0) {
             String message = "lockAtLeastFor of " + Text.quote(job.getName()) + " must be 0 to 7 days, not " + minimum;
             throw new InvalidRequestException(message, prefix + job.getName());
         }

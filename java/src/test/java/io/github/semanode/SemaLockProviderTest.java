@@ -71,6 +71,23 @@ class SemaLockProviderTest {
     }
 
     @Test
+    void crashWithTheJobsTtlBlocksTheJobOnlyUntilTheLockExpires() {
+        SimpleLock lock = SemaLockProvider.withJobTtl(sema, "jobs/")
+                .lock(config(ofSeconds(2), ZERO))
+                .orElseThrow();
+        CompletableFuture<Void> resume = new CompletableFuture<>();
+        sema.session().loop().submit(resume::join);
+        try (Sema other = cluster.client()) {
+            cluster.awaitFree(lockName);
+            SemaLockProvider next = SemaLockProvider.withJobTtl(other, "jobs/");
+            next.lock(config(ofHours(1), ZERO)).orElseThrow().unlock();
+        } finally {
+            resume.complete(null);
+        }
+        lock.unlock();
+    }
+
+    @Test
     void lockAtMostForNotifiesTheJobAndReleasesTheLock() {
         SimpleLock lock = lock(ofHours(1), ZERO);
         Hold hold = SemaLockProvider.currentHold(job);
