@@ -134,6 +134,9 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
 
     /** Ignores any response to a try. No cancellation is needed: a repeat or an undo ends a wait at the leader. */
     void forget(Try closed) {
+        if (closed.unary != null) {
+            closed.unary.cancel();
+        }
         if (closed.sent) {
             sent.remove(closed.id);
         } else {
@@ -224,20 +227,26 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
         while (call != null && acceptsCalls && !unsent.isEmpty() && call.isReady()) {
             ExchangeRequest.Builder message = ExchangeRequest.newBuilder();
             while (!unsent.isEmpty() && message.getCallsCount() < CALLS_PER_MESSAGE) {
-                message.addCalls(takeNext());
+                sendNext(message);
             }
-            call.sendMessage(message.build());
+            if (message.getCallsCount() > 0) {
+                call.sendMessage(message.build());
+            }
         }
     }
 
-    private Call takeNext() {
+    private void sendNext(ExchangeRequest.Builder message) {
         Try next = unsent.iterator().next();
         Call encoded = next.request.call().setId(next.id).build();
         unsent.remove(next);
         sent.put(next.id, next);
         next.sent = true;
         next.request.trySent(next);
-        return encoded;
+        if (encoded.hasGet()) {
+            next.unary = UnaryGet.send(cluster, next, encoded.getGet());
+        } else {
+            message.addCalls(encoded);
+        }
     }
 
     private void checkNode() {

@@ -1,6 +1,7 @@
 package io.github.semanode;
 
 import java.io.IOException;
+import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -34,6 +35,11 @@ final class Connection {
         this.renewals = new CallStream(this, cluster, /* forRenewals= */ true);
         this.alarm = new Alarm(cluster.loop());
         alarm.set(dialAt, () -> dial(addressIndex));
+    }
+
+    /** Returns the link of an established connection. */
+    Dialer.Link link() {
+        return Objects.requireNonNull(link);
     }
 
     Node node() {

@@ -29,7 +29,7 @@ record Failure(Source source, String message, ErrorDetail detail) {
         INTERMEDIARY,
     }
 
-    private static final Metadata.Key<byte[]> STATUS_DETAILS =
+    static final Metadata.Key<byte[]> STATUS_DETAILS =
             Metadata.Key.of("grpc-status-details-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
     private static final Set<Status.Code> REFUSALS = EnumSet.of(

@@ -27,6 +27,7 @@ abstract class Request {
         WAIT,
         RENEW,
         RELEASE,
+        GET,
     }
 
     private static final long FIRST_BACKOFF = 25 * MILLISECOND;

@@ -39,6 +39,16 @@ public final class Sema implements AutoCloseable {
     }
 
     /**
+     * Returns the holders of a lock and the number of its waiters. A free lock has neither. Use the result for display
+     * or to find a leader, and never to decide whether work may run.
+     *
+     * @throws UnavailableException if no node completes the request within 10 s
+     */
+    public LockState get(String name) throws InterruptedException {
+        return new Lookup(session, Text.checkName(name)).run();
+    }
+
+    /**
      * Cancels the waits, ends the elections and notifies the holders as after a loss. It then renews their locks until
      * they are released or 20 s have passed, and waits up to 5 s more for releases that are in progress. It never
      * releases a lock itself, because the work may still be running.

@@ -34,6 +34,7 @@ final class Session {
     private final Set<Acquisition> acquisitions = new LinkedHashSet<>();
     private final Set<Renewer> held = new LinkedHashSet<>();
     private final Set<Release> releases = new LinkedHashSet<>();
+    private final Set<Lookup> lookups = new LinkedHashSet<>();
     /** An index of {@link #held}. It can be incomplete, because tokens repeat if the cluster is created again. */
     private final Map<Long, Renewer> heldByToken = new HashMap<>();
 
@@ -86,6 +87,11 @@ final class Session {
         return state == State.OPEN && acquisitions.add(acquisition);
     }
 
+    /** Returns false if the client is closing. */
+    boolean add(Lookup lookup) {
+        return state == State.OPEN && lookups.add(lookup);
+    }
+
     void add(Renewer renewer) {
         held.add(renewer);
         heldByToken.put(renewer.grant().getToken(), renewer);
@@ -98,6 +104,10 @@ final class Session {
 
     void remove(Acquisition acquisition) {
         acquisitions.remove(acquisition);
+    }
+
+    void remove(Lookup lookup) {
+        lookups.remove(lookup);
     }
 
     void remove(Renewer renewer) {
@@ -129,6 +139,7 @@ final class Session {
         state = State.WAITING_FOR_HOLDERS;
         closeTimeout.set(loop.now() + Timeouts.SHUTDOWN, this::abandonHolders);
         List.copyOf(acquisitions).forEach(Acquisition::failBecauseClientCloses);
+        List.copyOf(lookups).forEach(Lookup::failBecauseClientCloses);
         for (Renewer renewer : held) {
             renewer.lease().requestStop(Loss.CLOSING);
         }

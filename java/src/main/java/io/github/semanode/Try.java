@@ -1,5 +1,7 @@
 package io.github.semanode;
 
+import org.jspecify.annotations.Nullable;
+
 /** One transmission of a request to one node. */
 final class Try {
     final Request request;
@@ -9,6 +11,9 @@ final class Try {
     final long startedAt;
     /** Whether the try was handed to gRPC. Until then it cannot have had an effect. */
     boolean sent;
+    /** The call that carries a get, whose stream only tracks the try. */
+    @Nullable
+    UnaryGet unary;
 
     Try(Request request, CallStream stream, long id, long startedAt) {
         this.request = request;

@@ -9,10 +9,11 @@ import org.jspecify.annotations.NullMarked;
 
 // The classes that are not public form four layers. Each uses only those below it.
 //
-//   Callers      RunningBlock, AsyncCall and Handoff run on the program's threads.
-//   Locks        Acquisition, Renewer and Release are the steps in the life of a lock. Session owns them.
+//   Callers      RunningBlock, ThreadHolds, AsyncCall and Handoff run on the program's threads.
+//   Locks        Acquisition, Renewer and Release are the steps in the life of a lock, and Lookup reads one.
+//                Session owns them.
 //   Retries      Request is the retry policy of all calls. Cluster selects a connection for each try.
-//   Transport    Node, Connection and CallStream carry tries to one node.
+//   Transport    Node, Connection, CallStream and UnaryGet carry tries to one node.
 //
 // The lower three layers are confined to the thread of Loop, and therefore have no locks. Lease is the only state that
 // they share with callers.

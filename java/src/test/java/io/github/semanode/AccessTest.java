@@ -53,6 +53,15 @@ class AccessTest {
     }
 
     @Test
+    void getSendsTheTokenAndReportsRejections() {
+        try (Sema known = builder().token(newToken).build();
+                Sema anonymous = builder().build()) {
+            assertThatExceptionOfType(DeniedException.class).isThrownBy(() -> known.get("shipping/1"));
+            assertThatExceptionOfType(UnauthenticatedException.class).isThrownBy(() -> anonymous.get("shipping/1"));
+        }
+    }
+
+    @Test
     void denialEndsACampaign() {
         try (Sema sema = builder().token(newToken).build();
                 Election election = sema.lock("shipping/1").campaign(Hold::check)) {

@@ -12,6 +12,7 @@ import io.github.semanode.internal.proto.Call;
 import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.ErrorDetail;
 import io.github.semanode.internal.proto.ExchangeResponse;
+import io.github.semanode.internal.proto.GetResponse;
 import io.github.semanode.internal.proto.Info;
 import io.github.semanode.internal.proto.Leader;
 import io.github.semanode.internal.proto.ReleaseResponse;
@@ -20,6 +21,7 @@ import io.github.semanode.internal.proto.TouchResponse;
 import io.github.semanode.internal.proto.WaitResponse;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
 
 /** A call that a {@link FakeNode} has received, and the responses that a test can give to it. */
@@ -30,9 +32,18 @@ final class FakeCall {
 
     private final Call call;
     private final FakeNode.Exchange exchange;
+    private final Consumer<Answer> responder;
     private String leader = "";
 
     FakeCall(Call call, FakeNode.Exchange exchange) {
+        this(
+                call,
+                exchange,
+                answer -> exchange.send(ExchangeResponse.newBuilder().addAnswers(answer)));
+    }
+
+    FakeCall(Call call, FakeNode.Exchange exchange, Consumer<Answer> responder) {
+        this.responder = responder;
         this.call = call;
         this.exchange = exchange;
     }
@@ -106,6 +117,10 @@ final class FakeCall {
         respond(Answer.newBuilder().setRelease(ReleaseResponse.newBuilder().setReleased(true)));
     }
 
+    void describe(GetResponse.Builder state) {
+        respond(Answer.newBuilder().setGet(state));
+    }
+
     void fail(ErrorCode code) {
         ErrorDetail detail = ErrorDetail.newBuilder()
                 .setCode(code)
@@ -138,6 +153,6 @@ final class FakeCall {
 
     private void respond(Answer.Builder answer) {
         answer.setId(call.getId()).setLeader(leader);
-        exchange.send(ExchangeResponse.newBuilder().addAnswers(answer));
+        responder.accept(answer.build());
     }
 }

@@ -4,9 +4,13 @@ import static io.github.semanode.internal.proto.Call.RequestCase.REQUEST_NOT_SET
 import static java.util.Objects.requireNonNull;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
+import io.github.semanode.internal.proto.Answer;
+import io.github.semanode.internal.proto.Call;
 import io.github.semanode.internal.proto.ErrorCode;
 import io.github.semanode.internal.proto.ExchangeRequest;
 import io.github.semanode.internal.proto.ExchangeResponse;
+import io.github.semanode.internal.proto.GetRequest;
+import io.github.semanode.internal.proto.GetResponse;
 import io.grpc.ConnectivityState;
 import io.grpc.Grpc;
 import io.grpc.InternalChannelz;
@@ -19,6 +23,7 @@ import io.grpc.MethodDescriptor;
 import io.grpc.Server;
 import io.grpc.ServerCall;
 import io.grpc.ServerServiceDefinition;
+import io.grpc.Status;
 import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
 import io.grpc.protobuf.ProtoUtils;
 import java.io.IOException;
@@ -106,6 +111,44 @@ final class FakeNode implements AutoCloseable {
         }
     }
 
+    /** One unary get. Its messages count as traffic of the stream that the client opened first on its connection. */
+    private final class Get extends ServerCall.Listener<GetRequest> {
+        private final ServerCall<GetRequest, GetResponse> call;
+
+        Get(ServerCall<GetRequest, GetResponse> call) {
+            this.call = call;
+            call.request(1);
+        }
+
+        @Override
+        public void onMessage(GetRequest message) {
+            SocketAddress connection = call.getAttributes().get(Grpc.TRANSPORT_ATTR_REMOTE_ADDR);
+            Call request = Call.newBuilder().setGet(message).build();
+            synchronized (FakeNode.this) {
+                Exchange exchange = exchanges.stream()
+                        .filter(open -> open.connection().equals(connection))
+                        .findFirst()
+                        .orElseThrow();
+                exchange.requests++;
+                test.accept(new FakeCall(request, exchange, answer -> respond(exchange, answer)));
+            }
+        }
+
+        /** Sends a message even before an error, which has none that a test could wait for. */
+        private void respond(Exchange exchange, Answer answer) {
+            Metadata trailers = new Metadata();
+            if (answer.hasError()) {
+                trailers.put(Failure.STATUS_DETAILS, answer.getError().toByteArray());
+            }
+            synchronized (FakeNode.this) {
+                exchange.responses++;
+                call.sendHeaders(new Metadata());
+                call.sendMessage(answer.getGet());
+                call.close(answer.hasError() ? Status.UNKNOWN : Status.OK, trailers);
+            }
+        }
+    }
+
     private static final MethodDescriptor<ExchangeRequest, ExchangeResponse> EXCHANGE = MethodDescriptor.newBuilder(
                     ProtoUtils.marshaller(ExchangeRequest.getDefaultInstance()),
                     ProtoUtils.marshaller(ExchangeResponse.getDefaultInstance()))
@@ -123,6 +166,7 @@ final class FakeNode implements AutoCloseable {
         this.test = test;
         ServerServiceDefinition service = ServerServiceDefinition.builder("sema.v1.Sema")
                 .addMethod(EXCHANGE, (stream, headers) -> accept(stream))
+                .addMethod(UnaryGet.METHOD, (call, headers) -> new Get(call))
                 .build();
         try {
             server = NettyServerBuilder.forAddress(new InetSocketAddress("127.0.0.1", 0))

@@ -1,0 +1,146 @@
+package io.github.semanode;
+
+import com.google.protobuf.Timestamp;
+import io.github.semanode.internal.proto.Answer;
+import io.github.semanode.internal.proto.Call;
+import io.github.semanode.internal.proto.ErrorCode;
+import io.github.semanode.internal.proto.GetRequest;
+import io.github.semanode.internal.proto.GetResponse;
+import io.github.semanode.internal.proto.Info;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/** One {@link Sema#get}, which reads the holders of a name one page at a time. */
+final class Lookup {
+    private static final int PAGE_SIZE = 500;
+
+    private final Session session;
+    private final String name;
+    private final Alarm limit;
+    private final Handoff handoff;
+    private Page page;
+
+    // The loop writes these before it completes the handoff.
+    private final List<LockState.Holder> holders = new ArrayList<>();
+    private int waiting;
+
+    Lookup(Session session, String name) {
+        this.session = session;
+        this.name = name;
+        this.limit = new Alarm(session.loop());
+        this.handoff = new Handoff();
+        this.page = new Page(0);
+    }
+
+    /** Runs the lookup, and waits for its result on the caller's thread. */
+    LockState run() throws InterruptedException {
+        if (!session.loop().submit(this::begin)) {
+            throw closed();
+        }
+        try {
+            handoff.await();
+        } catch (InterruptedException e) {
+            session.loop().submit(() -> finish(null));
+            throw e;
+        }
+        handoff.throwIfFailed();
+        return new LockState(holders, waiting);
+    }
+
+    void failBecauseClientCloses() {
+        finish(closed());
+    }
+
+    private void begin() {
+        if (!session.add(this)) {
+            failBecauseClientCloses();
+            return;
+        }
+        limit.set(session.loop().now() + Timeouts.RESPONSE, this::giveUp);
+        page.start();
+    }
+
+    private void addPage(GetResponse response) {
+        waiting = response.getInfo().getWaiting();
+        List<Info> infos = response.getHoldersList();
+        boolean isHeld = response.getInfo().getToken() != 0;
+        boolean nodeListsNoHolders = isHeld && infos.isEmpty() && page.afterToken == 0;
+        if (nodeListsNoHolders) { // its version has only mutexes
+            infos = List.of(response.getInfo());
+        }
+        infos.stream().filter(info -> !info.getExpired()).map(Lookup::holder).forEach(holders::add);
+        boolean mayHaveMore = response.getTruncated() || infos.size() == PAGE_SIZE;
+        if (!mayHaveMore || infos.isEmpty()) {
+            finish(null);
+            return;
+        }
+        page = new Page(infos.get(infos.size() - 1).getToken());
+        page.start();
+    }
+
+    private void giveUp() {
+        String reason = "no node completed the request in time: " + page.describeFailures();
+        finish(new UnavailableException(describe(reason), name));
+    }
+
+    private void finish(@Nullable SemaException error) {
+        page.abandon();
+        limit.cancel();
+        session.remove(this);
+        handoff.complete(error);
+    }
+
+    private ClientClosedException closed() {
+        return new ClientClosedException(describe("the client was closed"), name);
+    }
+
+    private String describe(String reason) {
+        return "cannot get lock " + Text.quote(name) + ": " + reason;
+    }
+
+    private static LockState.Holder holder(Info info) {
+        Timestamp time = info.getCreatedAt();
+        Instant createdAt = Instant.ofEpochSecond(time.getSeconds(), time.getNanos());
+        boolean finished = info.getSharing().getFinished();
+        return new LockState.Holder(info.getOwner(), info.getToken(), createdAt, finished);
+    }
+
+    private final class Page extends Request {
+        private final long afterToken;
+
+        Page(long afterToken) {
+            super(session.cluster(), Kind.GET);
+            this.afterToken = afterToken;
+        }
+
+        @Override
+        Call.Builder call() {
+            GetRequest.Builder get =
+                    GetRequest.newBuilder().setName(name).setHolders(PAGE_SIZE).setHoldersAfter(afterToken);
+            return Call.newBuilder().setGet(get);
+        }
+
+        @Override
+        boolean isPatient(long now) {
+            return false;
+        }
+
+        @Override
+        boolean matches(Answer answer) {
+            return answer.hasGet() && hasName(answer.getGet().getInfo(), name);
+        }
+
+        @Override
+        void received(Answer answer, long sentAt) {
+            addPage(answer.getGet());
+        }
+
+        @Override
+        void failed(Failure failure) {
+            boolean free = failure.code() == ErrorCode.NOT_FOUND;
+            finish(free ? null : failure.toException(name));
+        }
+    }
+}
