@@ -63,7 +63,9 @@ final class ManualTest {
     void dependencyIsThatOfPom() throws IOException {
         Matcher coordinates = Pattern.compile("(?s)<groupId>.*?</version>").matcher(Manual.read("java"));
         assertThat(coordinates.find()).isTrue();
-        assertThat(Files.readString(Path.of("pom.xml"))).containsIgnoringWhitespaces(coordinates.group());
+        assertThat(coordinates.group()).contains("<artifactId>semanode-shaded</artifactId>");
+        String plain = coordinates.group().replace("semanode-shaded", "semanode");
+        assertThat(Files.readString(Path.of("pom.xml"))).containsIgnoringWhitespaces(plain);
     }
 
     @Test
