@@ -7,7 +7,6 @@ import weakref
 from types import FrameType
 
 from semanode._blocks._caller import Entry
-from semanode._blocks._leak import LeakSearch
 from semanode._leases._lease import Lease
 from semanode._runtime import _clock, _timeouts
 
@@ -16,7 +15,7 @@ class Watchdog:
     """Watches one lease. It does nothing before the first renewal, so that it costs short locks almost nothing."""
 
     _held_since: float | None = None
-    _leak_search: LeakSearch | None = None
+    _was_collected = False
     _warned_of_wait = False
     _warned_of_leak = False
 
@@ -37,7 +36,7 @@ class Watchdog:
         if not self._warned_of_wait:
             self._check_waits(lease, now - limit)
         if not self._warned_of_leak:
-            self._check_leak(lease, age)
+            self._check_leak(lease)
 
     def _check_waits(self, lease: Lease, cutoff: float) -> None:
         since, name = lease.session.waits.oldest_behind(lease.request)
@@ -50,19 +49,16 @@ class Watchdog:
                 self._describe(lease),
             )
 
-    def _check_leak(self, lease: Lease, age: float) -> None:
-        if self._leak_search is None:
-            self._leak_search = LeakSearch(self._entries)
-        search = self._leak_search
-        if search.cause:
+    def _check_leak(self, lease: Lease) -> None:
+        """Warn one renewal after the collector has freed the entries, because a collected generator still unwinds."""
+        if self._was_collected:
             self._warned_of_leak = lease.session.leak_warnings.warn(
-                "%r is still being renewed, but this process can no longer release it (%s), because %s",
+                "%r is still being renewed, but this process can no longer release it (%s), "
+                "because its Lock object is unreachable: call release() in a finally clause, or use a with block",
                 lease.request.name,
                 self._describe(lease),
-                search.cause,
             )
-        else:
-            search.start_if_due(age)
+        self._was_collected = self._entries() is None
 
     def _describe(self, lease: Lease) -> str:
         place = f", acquired at {self._file}:{self._line}" if self._file else ""

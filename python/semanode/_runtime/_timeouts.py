@@ -135,12 +135,6 @@ SUSPICIOUS_TTLS = 3
 """A lock that is held for this many TTLs is checked for a leak, and for waits of the same client."""
 WARNING_INTERVAL = 60.0
 """The time between two such warnings of one kind and one client."""
-MAX_LEAK_SEARCH_INTERVAL = 600.0
-"""The interval between the searches for one lock doubles up to this."""
-LEAK_SEARCH_CPU_SHARE = 0.005
-"""A pause after each search keeps those of a process to this share of one CPU."""
-LEAK_SEARCH_PATIENCE = 60.0
-"""How long a search that has not ended keeps others from starting."""
 
 # Connections and credentials.
 
