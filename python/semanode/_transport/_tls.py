@@ -11,9 +11,10 @@ import os
 import re
 import socket
 import ssl
+import sys
 import time
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from semanode._credentials import Path, Watched, decode_text
 from semanode._errors import InvalidRequest
@@ -96,9 +97,6 @@ def _load(ca: Path | None, cert: Path | None, key: Path | None) -> _Loaded:
     else:
         context = _trusting(ca, now)
         valid_until = min((end for end in _intermediates(context).values() if end >= now), default=math.inf)
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the CA may be an intermediate
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # it rejects the CA of a plain "openssl req -x509"
-        context.check_hostname = False  # TLS._check_name replaces it
     context.set_alpn_protocols(["http/1.1"])
     if cert is not None:
         context.load_cert_chain(cert, key, password="")  # otherwise OpenSSL would prompt on the terminal
@@ -110,12 +108,12 @@ def _trusting(ca: Path, now: float) -> ssl.SSLContext:
     with open(ca, "rb") as file:
         text = decode_text(file.read())
     if "-----BEGIN TRUSTED CERTIFICATE-----" in text:  # OpenSSL reads this format only from a file
-        return ssl.create_default_context(cafile=ca)
+        return _new_context(cafile=ca)
 
     pem = re.sub(r"\r\n?", "\n", text).encode("ascii", errors="ignore").decode()
-    if "-----BEGIN " not in pem:  # empty data would select the system's CAs
+    if "-----BEGIN " not in pem:
         raise ValueError("ca contains no PEM certificate")
-    context = ssl.create_default_context(cadata=pem)
+    context = _new_context(cadata=pem)
 
     # OpenSSL would prefer an expired intermediate of the file to the renewed one that the node sends.
     expired = {der for der, end in _intermediates(context).items() if end < now}
@@ -126,7 +124,28 @@ def _trusting(ca: Path, now: float) -> ssl.SSLContext:
     def unless_expired(block: re.Match[str]) -> str:
         return "" if ssl.PEM_cert_to_DER_cert(block[0]) in expired else block[0]
 
-    return ssl.create_default_context(cadata=_CERTIFICATE.sub(unless_expired, pem))
+    return _new_context(cadata=_CERTIFICATE.sub(unless_expired, pem))
+
+
+def _new_context(*, cafile: Path | None = None, cadata: str | None = None) -> ssl.SSLContext:
+    """Return a context of the standard library that verifies chains against the given CAs, but checks no names.
+
+    truststore replaces `ssl.SSLContext` with a subclass that also trusts the system's CAs, on every platform.
+    """
+    standard: Any = next(base for base in ssl.SSLContext.__mro__ if base.__module__ == "ssl")
+    context: ssl.SSLContext = standard(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cafile=cafile, cadata=cadata)
+    context.check_hostname = False  # TLS._check_name replaces it
+
+    flags = context.verify_flags
+    flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the CA may be an intermediate
+    flags &= ~ssl.VERIFY_X509_STRICT  # it rejects the CA of a plain "openssl req -x509"
+    standard.__base__.verify_flags.__set__(context, flags)  # the setter of a replaced class calls itself forever
+
+    key_log = os.environ.get("SSLKEYLOGFILE")
+    if key_log and not sys.flags.ignore_environment:  # as in ssl.create_default_context
+        context.keylog_filename = key_log
+    return context
 
 
 def _intermediates(context: ssl.SSLContext) -> dict[bytes, float]:
