@@ -26,9 +26,8 @@ from semanode._leases._session import Session
 from semanode._lock import Lock, Options
 from semanode._model import Cutoff, HeldPart, Hold, Part, Status, Terms, blocker
 from semanode._runtime import _clock, _io_thread, _process
-from semanode._runtime._promise import Promise
 from semanode._runtime._results import Answer
-from semanode._runtime._timeouts import CALL_TIME, lease_duration
+from semanode._runtime._timeouts import lease_duration
 
 T = TypeVar("T")
 
@@ -206,13 +205,12 @@ class SemaphoreService:
             except Denied:  # the caller may not find out
                 pass
             raise _not_acquired(name, "release")
-        released: Promise[None] = Promise()
         valid = _clock.now() < own.valid_until
-        _io_thread.clean_up(partial(self._release, name, own, valid, released), CALL_TIME)
+        released = _io_thread.complete(partial(self._release, name, own, valid))
         await released
         released.result()
 
-    async def _release(self, name: str, own: _Own, valid: bool, released: Promise[None]) -> None:
+    async def _release(self, name: str, own: _Own, valid: bool) -> None:
         """Release on the I/O thread, which continues if the caller is cancelled."""
         try:
             try:
@@ -229,10 +227,8 @@ class SemaphoreService:
                 self._forget(name, own.identity)
             elif isinstance(error, OutcomeUnknown) and valid and self._own.get(name) is own:
                 self._store(name, replace(own, maybe_released=True))
-            released.reject(error)
-        else:
-            self._forget(name, own.identity)
-            released.resolve(None)
+            raise
+        self._forget(name, own.identity)
 
     async def get_semaphore_async(self, name: str) -> SemaphoreInfo | None:
         """Return the holder of a semaphore, or the multi-lock that has reserved it, or None if it is free."""

@@ -14,6 +14,7 @@ from semanode._leases._renewer import Grant, Renewer
 from semanode._leases._session import Session
 from semanode._model import Cutoff, CutoffReason, Hold, describe_cutoff
 from semanode._runtime import _clock, _io_thread, _log, _native, _timeouts
+from semanode._runtime._loop import FAILED
 from semanode._runtime._promise import DONE, Promise
 
 renewing: set[Lease] = set()
@@ -147,7 +148,15 @@ class Lease:
             return _creation.REPLACED
         if self._ended_by:
             return "the lock expired or was released by force"
+        if self._loop.failed.done:
+            return f"the lock is no longer renewed, because {FAILED}"
         return "the lock could not be renewed in time"
+
+    def _end_without_loop(self) -> None:
+        """Report the lock as lost after the I/O thread has failed, unless its holder has released it."""
+        if not self._released:
+            self._lapsed = True
+        self.ended.resolve(self.lost)
 
     # Acquiring.
 
@@ -155,13 +164,14 @@ class Lease:
         """Block until `acquired` is done."""
         tried = self._tried
         can_defer_renewal = self._ttl >= _timeouts.MIN_DIRECT_TTL
-        if tried and can_defer_renewal:
+        if tried and can_defer_renewal and not self._loop.failed.done:
             grant = self.session.try_directly(self.request, tried)
             if grant:
                 self.grant = grant  # set first, so that `abandon` always finds the attempt in one of the two
                 tried.attempt = None
                 # Most blocks end before this, and never involve the I/O thread.
                 self._loop.defer(self._start_renewal, min(self._ttl / 10, _timeouts.MAX_DIRECT_TIME))
+                self._loop.failed.subscribe(self._end_without_loop)
                 self.acquired.skip(None)
                 return
         self.acquired.start().wait()
@@ -188,6 +198,7 @@ class Lease:
         self._renewer = self.grant.renewer or Renewer(self.session.backend, self.request, self.grant)
         self._renewer.notify = self._after_renewal
         renewing.add(self)
+        self._loop.failed.subscribe(self._end_without_loop)
         self._renew_or_expire()
 
     def _renew_or_expire(self) -> None:
@@ -237,6 +248,7 @@ class Lease:
         if self._lapsed:
             self._free_permits()
         self.ended.resolve(self._lapsed or self._cutoff is not None)
+        self._loop.failed.unsubscribe(self._end_without_loop)
 
     def lose(self, cause: NotHeld) -> None:
         """Record that the cluster has ended the lock."""
@@ -284,6 +296,7 @@ class Lease:
             return self._release_in_background(tried.maybe_applied)
         self.session.blocks.pop(self, None)
         self.ended.resolve(False)
+        self._loop.failed.unsubscribe(self._end_without_loop)
         return DONE
 
     def _release_directly(self, tried: DirectTry) -> None:

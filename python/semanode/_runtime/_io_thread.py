@@ -12,10 +12,11 @@ import logging
 import os
 import sys
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TypeVar
 
 from semanode._runtime import _clock, _log, _native, _process
-from semanode._runtime._loop import Loop
+from semanode._runtime._loop import FAILED, Loop
 from semanode._runtime._promise import Promise
 from semanode._runtime._timeouts import EXIT_PATIENCE, IDLE_PATIENCE
 
@@ -74,7 +75,9 @@ class Job(_IOPromise[T]):
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> Job[T]:
-        self.loop.submit(self._start)
+        self.loop.failed.subscribe(self._fail)
+        if not self.loop.failed.done:
+            self.loop.submit(self._start)
         return self
 
     def skip(self, result: T) -> None:
@@ -101,6 +104,12 @@ class Job(_IOPromise[T]):
             self.loop.call_soon(self._task.cancel)  # after its first step, so that _run sees the cancellation
         else:  # the caller was interrupted before it started the job
             self.reject(asyncio.CancelledError())
+            self.loop.failed.unsubscribe(self._fail)
+
+    def _fail(self) -> None:
+        error = RuntimeError(FAILED)
+        error.__cause__ = self.loop.failed.result()
+        self.reject(error)
 
     async def _run(self) -> None:
         # The result is set here and not in a done callback, which would cost another iteration of the loop.
@@ -112,6 +121,7 @@ class Job(_IOPromise[T]):
             self._forget_work()
 
     def _forget_work(self) -> None:
+        self.loop.failed.unsubscribe(self._fail)
         if self._task:
             self.loop.tasks.discard(self._task)
         self._task = None
@@ -127,6 +137,14 @@ def clean_up(work: Callable[[], Awaitable[None]], patience: float) -> Promise[bo
     cleanup.loop.cleanups.add(cleanup)
     cleanup.start()
     return cleanup.in_time
+
+
+def complete(work: Callable[[], Awaitable[None]]) -> Promise[None]:
+    """Like `clean_up`, but return the result of the work, however long that takes."""
+    job = Job(work)
+    job.loop.cleanups.add(job)
+    job.subscribe(partial(job.loop.cleanups.discard, job))
+    return job.start()
 
 
 class _Cleanup(Job[None]):
@@ -145,10 +163,16 @@ class _Cleanup(Job[None]):
             _log.log(logging.ERROR, "internal error during cleanup", error=error)
         finally:
             timer.cancel()
-            self.loop.cleanups.discard(self)
             self._forget_work()
-            self.in_time.resolve(True)
-            self.resolve(None)
+            self._finish()
+
+    def _fail(self) -> None:
+        self._finish()  # the lock expires instead
+
+    def _finish(self) -> None:
+        self.loop.cleanups.discard(self)
+        self.in_time.resolve(True)
+        self.resolve(None)
 
 
 @atexit.register

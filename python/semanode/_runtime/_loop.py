@@ -16,9 +16,14 @@ from typing import Any
 
 from semanode._runtime import _clock, _log, _native
 from semanode._runtime._alarms import Alarms
-from semanode._runtime._timeouts import SWEEP_INTERVAL
+from semanode._runtime._promise import Promise
+from semanode._runtime._timeouts import MEMORY_RETRY, SWEEP_INTERVAL
 
 Function = Callable[[], object]
+
+FAILED = "the client's I/O thread has failed: restart the process"
+REPORT_MEMORY = 256 * 1024
+"""The bytes that must be free before a failure is reported. A report that runs out of memory is lost."""
 
 
 class _Selector(_native.selectors.DefaultSelector):
@@ -52,6 +57,9 @@ class Loop(asyncio.SelectorEventLoop):
         """The jobs for which an exiting process waits."""
         self.alarms = Alarms()
         """One for each lease that is being renewed."""
+        self.failed: Promise[BaseException] = Promise()
+        """Resolves with the cause if the loop cannot continue. It never runs again, and no other loop replaces it."""
+        self._failure: BaseException | None = None
 
         self._deferred: dict[Function, float] = {}
         self._sweeping = False
@@ -67,8 +75,29 @@ class Loop(asyncio.SelectorEventLoop):
     def run(self) -> None:
         """The main function of the I/O thread."""
         self.thread_id = _native.get_ident()
-        self.run_forever()
-        self.close()
+        pause = _native.allocate_lock()  # waiting for it needs no memory, and ignores a patched time module
+        pause.acquire()
+        try:
+            self.run_forever()
+        except BaseException as error:
+            self._failure = error
+        if self._failure is None:
+            self.close()
+            return
+        while not self._report(self._failure):
+            pause.acquire(True, MEMORY_RETRY)
+        self.thread_id = 0  # another thread may get the same ID
+
+    def _report(self, failure: BaseException) -> bool:
+        """Notify the subscribers of `failed`. Return False if the process has too little memory to finish that."""
+        try:
+            bytearray(REPORT_MEMORY)
+            self.failed.resolve(failure)
+            self.failed.notify()  # those that an earlier call did not reach
+            _log.log(logging.ERROR, FAILED, error=failure)
+        except MemoryError:
+            return False
+        return True
 
     def close(self) -> None:
         super().close()
@@ -79,7 +108,13 @@ class Loop(asyncio.SelectorEventLoop):
         return _clock.monotonic()
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
-        _log.log(logging.ERROR, "internal error: %s", context["message"], error=context.get("exception"))
+        error = context.get("exception")
+        only_closes_connection = "transport" in context
+        if isinstance(error, MemoryError) and not only_closes_connection:  # the timer of a lease may be missing now
+            self._failure = error
+            self.stop()
+        else:
+            _log.log(logging.ERROR, "internal error: %s", context["message"], error=error)
 
     def is_idle(self) -> bool:
         """Report whether the I/O thread sleeps in its selector, with nothing to run."""

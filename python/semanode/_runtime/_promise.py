@@ -39,14 +39,14 @@ class Promise(Generic[T]):
             self._value = value
             self.done = True  # set last, because other threads read the result as soon as they see it
             if self._callbacks:
-                self._notify()
+                self.notify()
 
     def reject(self, error: BaseException) -> None:
         """Set an error as the result, unless there is a result."""
         if not self.done:
             self._error = error
             self.done = True
-            self._notify()
+            self.notify()
 
     def result(self) -> T:
         """Return the result of a promise that is done, or raise its error."""
@@ -58,12 +58,13 @@ class Promise(Generic[T]):
         """Call a function once the promise is done. The function may run on the I/O thread, so it must not block."""
         self._callbacks[callback] = None
         if self.done:
-            self._notify()
+            self.notify()
 
     def unsubscribe(self, callback: Callback) -> None:
         self._callbacks.pop(callback, None)
 
-    def _notify(self) -> None:
+    def notify(self) -> None:
+        """Call the remaining subscribers of a promise that is done."""
         while self._callbacks:
             try:
                 callback, _ = self._callbacks.popitem()  # atomic, so only one thread gets each callback

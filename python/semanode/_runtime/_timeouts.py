@@ -124,6 +124,8 @@ MIN_DIRECT_TTL = 10 * SWEEP_INTERVAL
 
 THREAD_RETRY = 0.25
 """The pause before the next try to start the spare thread."""
+MEMORY_RETRY = 0.25
+"""The pause before the next try to report a failure of the I/O thread."""
 
 # Warnings.
 
