@@ -18,6 +18,8 @@ describe("a process", { concurrency: true, timeout }, () => {
 
   it("ends the worker thread after its last client", (t) => start(t, "threads.js").exited);
 
+  it("reports its locks as lost if the worker thread fails", (t) => start(t, "failed-thread.js").exited);
+
   it("fails its first check after a stop that outlasts the TTL", { skip: process.platform === "win32" }, async (t) => {
     const { child, exited, firstOutput } = start(t, "stopped.js");
     await firstOutput;
