@@ -10,8 +10,11 @@ import org.jspecify.annotations.Nullable;
  * One acquire, from the caller's request until the caller has a {@link Hold} or an error. It is the only owner of its
  * attempts and grants, and undoes each one that may exist in the cluster but does not reach the caller.
  */
-final class Acquisition {
-    /** Receives the result on the loop's thread, so it must neither block nor run code of the program. */
+final class Acquisition implements Watchdog.Dependent {
+    /**
+     * Receives the result on the loop's thread, so it must neither block nor run code of the program. If the client
+     * fails, errors may also arrive on other threads, before or after that result.
+     */
     interface Receiver {
         void granted(Hold hold);
 
@@ -54,14 +57,21 @@ final class Acquisition {
 
     /** Starts the acquisition. Like {@link #cancel}, it may be called on any thread. */
     void start() {
+        session.watchdog().add(this);
         if (!session.loop().submit(this::begin)) {
-            receiver.failed(new ClientClosedException(options.name()));
+            report(session.watchdog().rejection(options.name()));
         }
     }
 
     /** Leaves the queue. The receiver may still get a hold, which it must undo. */
     void cancel() {
+        session.watchdog().remove(this);
         session.loop().submit(() -> end(outcome -> {}));
+    }
+
+    @Override
+    public void clientFailed() {
+        report(session.watchdog().rejection(options.name()));
     }
 
     void failBecauseClientCloses() {
@@ -130,7 +140,7 @@ final class Acquisition {
         if (session.add(this)) {
             newAttempt();
         } else {
-            receiver.failed(new ClientClosedException(options.name()));
+            report(new ClientClosedException(options.name()));
         }
     }
 
@@ -154,6 +164,7 @@ final class Acquisition {
             session.add(renewer);
             end(outcome -> {});
             receiver.granted(new Hold(session, options, renewer));
+            session.watchdog().remove(this);
         }
     }
 
@@ -186,16 +197,21 @@ final class Acquisition {
         end(undo -> {
             if (undo == Release.Outcome.UNCONFIRMED) {
                 String message = describe("no node responded, so it may stay held until it expires: " + causes);
-                receiver.failed(new OutcomeUnknownException(message, options.name()));
+                report(new OutcomeUnknownException(message, options.name()));
             } else {
-                receiver.failed(error);
+                report(error);
             }
         });
     }
 
     private void fail(SemaException error) {
         end(outcome -> {});
+        report(error);
+    }
+
+    private void report(SemaException error) {
         receiver.failed(error);
+        session.watchdog().remove(this);
     }
 
     private void end(Consumer<Release.Outcome> afterUndo) {

@@ -158,12 +158,24 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
 
     @Override
     public void onReady() {
-        connection.established();
-        flush();
+        try {
+            connection.established();
+            flush();
+        } catch (Error e) {
+            loop.fail(e);
+        }
     }
 
     @Override
     public void onMessage(ExchangeResponse message) {
+        try {
+            receive(message);
+        } catch (Error e) {
+            loop.fail(e);
+        }
+    }
+
+    private void receive(ExchangeResponse message) {
         long now = loop.now();
         responded = true;
         heardAt = now;

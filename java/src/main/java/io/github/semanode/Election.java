@@ -130,7 +130,7 @@ public final class Election implements AutoCloseable {
             throw e;
         } catch (SemaException e) {
             boolean credentialsNeverWorked = e instanceof UnauthenticatedException && !wasElected;
-            if (credentialsNeverWorked) {
+            if (credentialsNeverWorked || sema.session().watchdog().hasFailed()) {
                 throw e;
             }
             Log.warn(describe("retrying: " + e.getMessage()));

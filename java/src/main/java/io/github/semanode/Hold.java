@@ -140,6 +140,11 @@ public final class Hold implements AutoCloseable {
         return stopException();
     }
 
+    /** See {@link Lease#interruptOnStop}. */
+    void interruptOnStop(Runnable action) {
+        lease.interruptOnStop(action);
+    }
+
     /** Notifies the work that it should stop. The lock is still renewed until it is released. */
     void cancelWork() {
         lease.requestStop(Loss.CANCELED);
@@ -150,7 +155,10 @@ public final class Hold implements AutoCloseable {
         lease.cutOff(Loss.MAXIMUM);
     }
 
-    /** Like {@link #close}, but does not wait. The listener gets the loss or null, and may run on the loop. */
+    /**
+     * Like {@link #close}, but does not wait. The listener gets the loss or null, and may run on the loop. If the client
+     * fails, it may be called more than once.
+     */
     void release(Consumer<@Nullable LockLostException> listener) {
         if (!lease.release()) {
             listener.accept(null);
@@ -162,12 +170,15 @@ public final class Hold implements AutoCloseable {
             listener.accept(loss);
             return;
         }
+        Watchdog.Dependent unconfirmed = () -> listener.accept(loss);
+        session.watchdog().add(unconfirmed);
         Consumer<Release.Outcome> report = outcome -> {
             boolean unnoticedLoss = loss == null && outcome == Release.Outcome.NOT_HELD;
             listener.accept(unnoticedLoss ? Loss.GONE.toException(name(), "") : loss);
+            session.watchdog().remove(unconfirmed);
         };
         if (!session.loop().submit(() -> renewer.release(report))) {
-            listener.accept(loss);
+            report.accept(Release.Outcome.UNCONFIRMED);
         }
     }
 

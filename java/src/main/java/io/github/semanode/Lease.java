@@ -12,11 +12,16 @@ import org.jspecify.annotations.Nullable;
  * <p>Every method reads the clock, because the work can resume from a pause before any timer fires. It does so inside
  * the monitor, so once one thread has seen the lease end, no renewal revives it. No method waits.
  */
-final class Lease {
+final class Lease implements Watchdog.Dependent {
+    /** Loads the enum in advance, which {@link #halt} could not do with a full heap. */
+    private static final Loss CLIENT_FAILED = Loss.CLIENT_FAILED;
+
     private final String lockName;
     private final Clock clock;
     private final Executor callbacks;
-    private final List<Consumer<? super LockLostException>> listeners = new ArrayList<>(0);
+    private final List<Consumer<Loss>> listeners = new ArrayList<>(0);
+    /** Interrupts the block that runs under the lock, if there is one. */
+    private volatile @Nullable Runnable interrupt;
 
     private long deadline;
     /** The end of the maximum hold time. */
@@ -85,19 +90,22 @@ final class Lease {
     }
 
     /** Calls the listener once there is a reason to stop, unless the lock is released before that. */
-    synchronized void onStop(Consumer<? super LockLostException> listener) {
-        Loss reason = reasonToStop();
-        if (reason != null) {
-            call(listener, reason);
-        } else if (!released) {
-            listeners.add(listener);
-        }
+    void onStop(Consumer<? super LockLostException> listener) {
+        listen(reason -> listener.accept(exception(reason)));
+    }
+
+    /** Like {@link #onStop}, but also works with a full heap. The action must be idempotent, and must not allocate. */
+    void interruptOnStop(Runnable action) {
+        interrupt = action;
+        listen(reason -> action.run());
     }
 
     /** Ends the holder's use of the lock, after which its state no longer changes. It returns false the second time. */
     synchronized boolean release() {
         update();
-        listeners.clear();
+        if (loss == null) { // otherwise they are due, and the watchdog is about to call any that remain
+            listeners.clear();
+        }
         boolean first = !released;
         released = true;
         return first;
@@ -138,6 +146,37 @@ final class Lease {
         }
     }
 
+    @Override
+    public void halt() {
+        synchronized (this) {
+            if (released) {
+                return;
+            }
+            ended = true;
+            if (loss == null) {
+                loss = CLIENT_FAILED;
+            }
+        }
+        Runnable action = interrupt;
+        if (action != null) {
+            action.run();
+        }
+    }
+
+    @Override
+    public synchronized void clientFailed() {
+        lose(CLIENT_FAILED);
+    }
+
+    private synchronized void listen(Consumer<Loss> listener) {
+        Loss reason = reasonToStop();
+        if (reason != null) {
+            call(listener, reason);
+        } else if (!released) {
+            listeners.add(listener);
+        }
+    }
+
     private void update() {
         if (ended || released) {
             return;
@@ -155,19 +194,22 @@ final class Lease {
     private void lose(Loss reason) {
         if (loss == null && !released) {
             loss = reason;
-            notifyListeners(reason);
+        }
+        if (loss != null) {
+            notifyListeners(loss);
         }
     }
 
+    /** If this runs out of memory, the next call continues with the remaining listeners. */
     private void notifyListeners(Loss reason) {
-        for (Consumer<? super LockLostException> listener : listeners) {
-            call(listener, reason);
+        while (!listeners.isEmpty()) {
+            call(listeners.get(0), reason);
+            listeners.remove(0);
         }
-        listeners.clear();
     }
 
-    private void call(Consumer<? super LockLostException> listener, Loss reason) {
-        callbacks.execute(() -> listener.accept(exception(reason)));
+    private void call(Consumer<Loss> listener, Loss reason) {
+        callbacks.execute(() -> listener.accept(reason));
     }
 
     private synchronized LockLostException exception(Loss reason) {

@@ -18,7 +18,11 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The thread that does a client's I/O and owns its state. It is also Netty's event loop, so a call needs only two
- * thread switches. Only {@link #submit}, {@link #execute} and {@link #now} may be called on other threads.
+ * thread switches. Only {@link #submit}, {@link #execute}, {@link #exit} and {@link #now} may be called on other
+ * threads.
+ *
+ * <p>An Error can strike between any two steps of a task, and leave a lease without its timer. The loop then runs no
+ * further task, and the {@link Watchdog} fails the client.
  */
 final class Loop implements Executor {
     /** A task that runs at a time of the {@link Clock}. */
@@ -49,6 +53,7 @@ final class Loop implements Executor {
 
     private final Clock clock;
     private final Threads threads;
+    private final Watchdog watchdog;
     private final EventLoop eventLoop;
 
     private final TreeSet<Timer> timers = new TreeSet<>();
@@ -56,18 +61,30 @@ final class Loop implements Executor {
     private @Nullable Future<?> alarm;
     private long alarmTime = NEVER;
 
+    private volatile boolean started;
+
     // Guarded by inbox.
     private final Queue<Runnable> inbox = new ArrayDeque<>();
     private boolean inboxScheduled;
-    private boolean started;
     private boolean stopped;
 
-    Loop(Clock clock, Threads threads) {
+    Loop(Clock clock, Threads threads, Watchdog watchdog) {
         this.clock = clock;
         this.threads = threads;
-        ThreadFactory factory = threads::newIoThread;
+        this.watchdog = watchdog;
+        ThreadFactory factory = this::newThread;
         // A group of loops would start a thread that is not a daemon when it shuts down.
-        this.eventLoop = new SingleThreadIoEventLoop(null, factory, NioIoHandler.newFactory());
+        this.eventLoop = new SingleThreadIoEventLoop(null, factory, NioIoHandler.newFactory()) {
+            @Override
+            protected void run() {
+                try {
+                    super.run();
+                } catch (RuntimeException | Error e) {
+                    watchdog.fail(e);
+                }
+                ioHandler().prepareToDestroy(); // Netty leaves the sockets open if the shutdown begins during a task
+            }
+        };
     }
 
     EventLoop eventLoop() {
@@ -78,30 +95,24 @@ final class Loop implements Executor {
         return clock.now();
     }
 
-    /** Queues a task of a caller. It returns false if the loop has stopped. Otherwise the task will run. */
+    /** Queues a task of a caller, which will run unless the client fails. It returns false if the loop has stopped. */
     boolean submit(Runnable task) {
-        synchronized (inbox) {
-            if (stopped) {
-                return false;
-            }
-            if (!started) {
-                start();
-            }
-            inbox.add(task);
-            if (inboxScheduled) {
-                return true;
-            }
-            inboxScheduled = true;
+        if (!started) {
+            start();
         }
-        execute(this::runInbox);
-        return true;
+        try {
+            return enqueue(task);
+        } catch (Error e) {
+            watchdog.fail(e); // the inbox may have lost its tasks, or may never be read again
+            throw e;
+        }
     }
 
     /** Runs a task after those that are ready, unless the loop has stopped. */
     @Override
     public void execute(Runnable task) {
         try {
-            eventLoop.execute(task);
+            eventLoop.execute(() -> run(task));
         } catch (RejectedExecutionException e) {
             if (!eventLoop.isShuttingDown()) {
                 throw e;
@@ -137,7 +148,6 @@ final class Loop implements Executor {
     }
 
     /** Runs the tasks that were submitted, rejects further ones, and makes the thread exit. */
-    @SuppressWarnings("FutureReturnValueIgnored") // Threads waits for the exit
     void stop() {
         synchronized (inbox) {
             stopped = true;
@@ -146,12 +156,53 @@ final class Loop implements Executor {
             run(task);
         }
         timers.clear();
+        exit();
+    }
+
+    /** Closes the sockets and makes the thread exit. */
+    @SuppressWarnings("FutureReturnValueIgnored") // Threads waits for the exit
+    void exit() {
         eventLoop.shutdownGracefully(0, SECOND, NANOSECONDS);
     }
 
+    /** Fails the client after an Error in a callback of gRPC, which would only close the stream. */
+    void fail(Error error) {
+        watchdog.fail(error);
+    }
+
+    private Thread newThread(Runnable netty) {
+        Throwable exited = new IllegalStateException("the event loop has exited"); // the heap may be full by then
+        return threads.newIoThread(() -> {
+            try {
+                netty.run();
+            } finally {
+                watchdog.fail(exited);
+            }
+        });
+    }
+
+    private boolean enqueue(Runnable task) {
+        synchronized (inbox) {
+            if (stopped || watchdog.hasFailed()) {
+                return false;
+            }
+            inbox.add(task);
+            if (inboxScheduled) {
+                return true;
+            }
+            inboxScheduled = true;
+        }
+        execute(this::runInbox);
+        return true;
+    }
+
     /** Starts the threads. If that fails, the caller gets the error before its task is queued, and can try again. */
-    private void start() {
+    private synchronized void start() {
+        if (started) {
+            return;
+        }
         threads.reserve();
+        watchdog.start();
         eventLoop.execute(() -> {});
         started = true;
     }
@@ -169,7 +220,7 @@ final class Loop implements Executor {
         }
         long now = now();
         alarmTime = Math.min(time, now + MAX_SLEEP);
-        alarm = eventLoop.schedule(this::ring, alarmTime - now, NANOSECONDS);
+        alarm = eventLoop.schedule(() -> run(this::ring), alarmTime - now, NANOSECONDS);
     }
 
     private void ring() {
@@ -187,7 +238,8 @@ final class Loop implements Executor {
             }
             run(task);
         }
-        eventLoop.schedule(this::runInbox, 0, NANOSECONDS); // unlike execute, this polls the sockets first
+        // Unlike execute, this polls the sockets first.
+        eventLoop.schedule(() -> run(this::runInbox), 0, NANOSECONDS);
     }
 
     private @Nullable Runnable nextInInbox() {
@@ -199,9 +251,20 @@ final class Loop implements Executor {
     }
 
     private void run(Runnable task) {
+        if (watchdog.hasFailed()) {
+            return;
+        }
+        try {
+            runAndLog(task);
+        } catch (Error e) {
+            watchdog.fail(e);
+        }
+    }
+
+    private void runAndLog(Runnable task) {
         try {
             task.run();
-        } catch (RuntimeException | Error e) {
+        } catch (RuntimeException e) {
             threads.callBack(() -> Log.error("internal error in Sema's client", e)); // the loop must continue
         }
     }

@@ -6,6 +6,7 @@ enum Loss {
     GONE("expired or was released by force"),
     REPLACED("was lost: its token now belongs to another grant (the cluster was probably deleted and created again)"),
     ABANDONED("is no longer renewed, because its client was closed"),
+    CLIENT_FAILED("is no longer renewed, because its client's I/O thread has failed"),
     REVOKED("was revoked"),
     MAXIMUM("has reached its maximum hold time"),
     /** The lock is still held and renewed. */

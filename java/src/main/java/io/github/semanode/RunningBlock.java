@@ -54,7 +54,7 @@ final class RunningBlock {
         ThreadHolds.Entry entry = holds.add(ThreadHolds.Scope.BLOCK, hold);
         INTERRUPTS.set(interrupts);
         try {
-            hold.onLost(loss -> interrupt());
+            hold.interruptOnStop(this::interrupt);
             T result = block.call(hold);
             rejectUnfinished(result);
             return result;
@@ -94,7 +94,7 @@ final class RunningBlock {
     private void interrupt() {
         interrupts.lock.lock();
         try {
-            if (ended) {
+            if (ended || interrupted) {
                 return;
             }
             if (interrupts.pending == 0) {

@@ -9,7 +9,7 @@ import java.util.concurrent.CountDownLatch;
 import org.jspecify.annotations.Nullable;
 
 /** Everything that one client has in progress, and the order in which that ends when the client closes. */
-final class Session {
+final class Session implements Watchdog.Dependent {
     private enum State {
         OPEN,
         /** Acquires fail. The locks are renewed until their holders release them. */
@@ -25,6 +25,7 @@ final class Session {
 
     private final Clock clock;
     private final Threads threads = new Threads();
+    private final Watchdog watchdog = new Watchdog(threads);
     private final Loop loop;
     private final Cluster cluster;
     private final Attempts attempts;
@@ -44,14 +45,19 @@ final class Session {
     Session(Settings settings, Clock clock) {
         CallStream.loadClasses();
         this.clock = clock;
-        this.loop = new Loop(clock, threads);
+        this.loop = new Loop(clock, threads, watchdog);
         this.cluster = new Cluster(settings, clock, loop, threads);
         this.attempts = new Attempts(clock);
         this.closeTimeout = new Alarm(loop);
+        watchdog.add(this);
     }
 
     Threads threads() {
         return threads;
+    }
+
+    Watchdog watchdog() {
+        return watchdog;
     }
 
     Loop loop() {
@@ -93,6 +99,7 @@ final class Session {
     }
 
     void add(Renewer renewer) {
+        watchdog.add(renewer.lease());
         held.add(renewer);
         heldByToken.put(renewer.grant().getToken(), renewer);
     }
@@ -111,6 +118,7 @@ final class Session {
     }
 
     void remove(Renewer renewer) {
+        watchdog.remove(renewer.lease());
         held.remove(renewer);
         heldByToken.remove(renewer.grant().getToken(), renewer);
         continueClosingLater();
@@ -130,6 +138,16 @@ final class Session {
     void awaitClosed() throws InterruptedException {
         closed.await();
         threads.join(THREAD_EXIT);
+    }
+
+    @Override
+    public void halt() {
+        closed.countDown();
+    }
+
+    @Override
+    public void clientFailed() {
+        loop.exit(); // the leader removes the waiters of a closed connection
     }
 
     private void beginClosing() {
@@ -178,6 +196,7 @@ final class Session {
         cluster.closeConnections("the client was closed");
         loop.stop();
         threads.stop();
+        watchdog.stop();
         closed.countDown();
     }
 }

@@ -104,8 +104,8 @@ final class Threads {
                 if (callbacks.getQueue().offer(task, START_RETRY_MILLISECONDS, MILLISECONDS)) {
                     return;
                 }
-            } catch (InterruptedException e) {
-                // The client never interrupts this thread, and the task must still run.
+            } catch (InterruptedException | OutOfMemoryError e) {
+                // The task must still run. The client never interrupts this thread.
             }
         }
     }

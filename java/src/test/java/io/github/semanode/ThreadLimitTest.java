@@ -21,11 +21,13 @@ class ThreadLimitTest {
 
     private final AtomicInteger failedStarts = new AtomicInteger();
     private final Threads threads = new Threads(this::newThread);
-    private final Loop loop = new Loop(new Clock(ManualClock.stopped()), threads);
+    private final Watchdog watchdog = new Watchdog(threads);
+    private final Loop loop = new Loop(new Clock(ManualClock.stopped()), threads, watchdog);
 
     @AfterEach
     void stop() {
         available.release(PLENTY);
+        watchdog.stop();
         loop.submit(loop::stop);
         threads.stop();
     }
@@ -61,7 +63,7 @@ class ThreadLimitTest {
     }
 
     @ParameterizedTest
-    @ValueSource(ints = {0, 1, 2})
+    @ValueSource(ints = {0, 1, 2, 3})
     void failedFirstCallHasNoEffect(int remainingThreads) {
         available.drainPermits();
         available.release(remainingThreads);

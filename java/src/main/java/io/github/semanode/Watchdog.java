@@ -1,0 +1,148 @@
+package io.github.semanode;
+
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.function.BiConsumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Fails a client whose loop cannot continue, once and permanently. It is safe for concurrent use.
+ *
+ * <p>The usual cause is a full heap, which may stay full for longer than a lease. The watchdog therefore has a thread
+ * in reserve, and stops all work under locks without allocating memory. Everything else waits until memory is free.
+ */
+final class Watchdog {
+    /** A lock or a call that relies on the loop. The methods may be called repeatedly, and as the loop finishes it. */
+    interface Dependent {
+        /** Does what cannot wait for free memory, so it must not allocate any. */
+        default void halt() {}
+
+        /** Notifies the program. It must neither block nor run code of the program. */
+        void clientFailed();
+    }
+
+    private static final String FAILED =
+            "the client's I/O thread has failed: restart the process or create a new client";
+
+    /** The bytes that must be free before the program is notified, because its callbacks run only once. */
+    private static final int REPORT_MEMORY = 256 * 1024;
+
+    private static final int RETRY_MILLISECONDS = 500;
+
+    @SuppressWarnings("UnnecessaryLambda") // its first evaluation allocates
+    private static final BiConsumer<Dependent, Boolean> HALT = (dependent, unused) -> dependent.halt();
+
+    private final Threads threads;
+    /** A map, because iterating over a set allocates. Guarded by this until the failure, and constant after it. */
+    private final Map<Dependent, Boolean> dependents = new LinkedHashMap<>();
+
+    private volatile @Nullable Throwable cause;
+
+    // Guarded by this.
+    private boolean started;
+    private boolean stopped;
+
+    Watchdog(Threads threads) {
+        this.threads = threads;
+    }
+
+    /** Starts the thread, unless it has started. */
+    synchronized void start() {
+        if (!started) {
+            threads.newThread("sema-watchdog", this::run).start();
+            started = true;
+        }
+    }
+
+    /** Makes the thread exit, and ignores later failures. */
+    synchronized void stop() {
+        stopped = true;
+        notifyAll();
+    }
+
+    /** Fails the client, unless it has failed or closed. It allocates no memory. */
+    synchronized void fail(Throwable error) {
+        if (cause == null && !stopped) {
+            cause = error;
+            notifyAll();
+        }
+    }
+
+    boolean hasFailed() {
+        return cause != null;
+    }
+
+    /** Returns the exception for a call that the loop cannot serve, because the client has failed or is closed. */
+    SemaException rejection(String lockName) {
+        Throwable known = cause;
+        return known == null ? new ClientClosedException(lockName) : new SemaException(FAILED, known);
+    }
+
+    /** Watches a dependent until it is removed. If the client has failed, this notifies it at once. */
+    void add(Dependent dependent) {
+        synchronized (this) {
+            if (cause == null) {
+                dependents.put(dependent, true);
+                return;
+            }
+        }
+        dependent.halt();
+        dependent.clientFailed();
+    }
+
+    synchronized void remove(Dependent dependent) {
+        if (cause == null) {
+            dependents.remove(dependent);
+        }
+    }
+
+    /** Returns the number of dependents, for tests. */
+    synchronized int size() {
+        return dependents.size();
+    }
+
+    private void run() {
+        Throwable failure = awaitFailure();
+        if (failure == null) {
+            return;
+        }
+        while (!tryReport()) {
+            pause(RETRY_MILLISECONDS);
+        }
+        threads.stop();
+        Log.error(FAILED, failure);
+    }
+
+    /** Returns null if the client has closed instead. */
+    private synchronized @Nullable Throwable awaitFailure() {
+        while (cause == null && !stopped) {
+            pause(0);
+        }
+        return cause;
+    }
+
+    /** Returns false if the process has too little memory to finish. */
+    private boolean tryReport() {
+        try {
+            dependents.forEach(HALT);
+            byte[] unused = new byte[REPORT_MEMORY];
+            threads.reserve(); // the full heap may have ended these threads too
+            for (Dependent dependent : dependents.keySet()) {
+                dependent.clientFailed();
+            }
+            return true;
+        } catch (OutOfMemoryError e) {
+            return false;
+        }
+    }
+
+    /** Waits for a change of state, without a time limit if that is 0. */
+    @SuppressWarnings("WaitNotInLoop") // the callers loop
+    private synchronized void pause(long milliseconds) {
+        try {
+            wait(milliseconds);
+        } catch (InterruptedException e) {
+            // The client never interrupts this thread, and a failure must still be reported.
+        }
+    }
+}
