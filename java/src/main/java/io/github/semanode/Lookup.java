@@ -13,7 +13,7 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /** One {@link Sema#get}, which reads the holders of a name one page at a time. */
-final class Lookup {
+final class Lookup implements Watchdog.Dependent {
     private static final int PAGE_SIZE = 500;
 
     private final Session session;
@@ -37,16 +37,24 @@ final class Lookup {
     /** Runs the lookup, and waits for its result on the caller's thread. */
     LockState run() throws InterruptedException {
         if (!session.loop().submit(this::begin)) {
-            throw closed();
+            throw session.watchdog().hasFailed() ? session.watchdog().rejection(name) : closed();
         }
         try {
+            session.watchdog().add(this);
             handoff.await();
         } catch (InterruptedException e) {
             session.loop().submit(() -> finish(null));
             throw e;
+        } finally {
+            session.watchdog().remove(this);
         }
         handoff.throwIfFailed();
         return new LockState(holders, waiting);
+    }
+
+    @Override
+    public void clientFailed() {
+        handoff.failed(session.watchdog().rejection(name));
     }
 
     void failBecauseClientCloses() {

@@ -15,5 +15,5 @@ import org.jspecify.annotations.NullMarked;
 //   Retries      Request is the retry policy of all calls. Cluster selects a connection for each try.
 //   Transport    Node, Connection, CallStream and UnaryGet carry tries to one node.
 //
-// The lower three layers are confined to the thread of Loop, and therefore have no locks. Lease is the only state that
-// they share with callers.
+// The lower three layers are confined to the thread of Loop, and therefore have no locks. Lease and Watchdog are the
+// only state that they share with callers.

@@ -73,6 +73,16 @@ class WatchdogTest extends VirtualTimeFixture {
     }
 
     @Test
+    void failureEndsAGet() {
+        int before = sema.session().watchdog().size();
+        Background<LockState> get = Background.call(() -> sema.get("report"));
+        Await.until("the get is pending", () -> sema.session().watchdog().size() > before);
+        inject(Fault.TIMER);
+        assertThat(get.failure()).hasMessageContaining(FAILED);
+        assertThatThrownBy(() -> sema.get("report")).hasMessageContaining(FAILED);
+    }
+
+    @Test
     void failureEndsACampaign() {
         Election election = lock.campaign(hold -> Background.sleepUntilInterrupted());
         next(WAIT);
