@@ -232,8 +232,8 @@ func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeAppli
 			return t.maybeApplied, err
 		}
 		if err := t.finalRejection(); err != nil {
-			if kind == releaseCall && c.nodes.configured == 1 {
-				err = t.releaseOnNewConnections(ctx, try)
+			if kind == releaseCall && !c.nodes.local {
+				err = t.repeatRelease(ctx, try)
 			}
 			return t.maybeApplied, err
 		}

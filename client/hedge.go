@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -117,6 +118,7 @@ func (c *caller) hedge(ctx context.Context, method string, prepare func() (rpcFu
 			limited, cancel := context.WithTimeout(nodeconn.KeepOpen(ctx), retry.OpenTryTime)
 			defer cancel()
 			try.leader, try.sent, try.err = c.callUnlimited(limited, conn, renewCall, rpc)
+			c.nodes.setRejected(conn, rejectsCaller(try.err))
 			select {
 			case results <- try:
 			case <-ctx.Done():
@@ -147,17 +149,20 @@ func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *nod
 			n = other // if all nodes are slow, a suspected one responds a handshake sooner
 		}
 	}
-	conn = n
 	if ns.closed {
 		return nil, nil, false, sema.ErrClosed
 	}
-	mayHang := open[n] > 0 || n.down() // in the second case it may be waiting for gRPC's backoff
-	mayReject := time.Now().Before(n.distrustUntil)
-	needsNewConnection := mayHang || mayReject || n.retired
-	if needsNewConnection && !ns.local {
-		if conn, err = ns.extraConnection(n); err != nil {
-			return nil, nil, false, err
-		}
+	mayHang := open[n] > 0 || cmp.Or(n.substitute, n).down() // in the second case it may be waiting for gRPC's backoff
+	switch {
+	case ns.local:
+		conn = n
+	case mayHang:
+		conn, err = ns.extraConnection(n)
+	default:
+		conn, err = ns.connectionOrSubstitute(n)
+	}
+	if err != nil {
+		return nil, nil, false, err
 	}
 	conn.renewals.Add(1)
 	return n, conn, newRound, nil

@@ -42,7 +42,7 @@ type node struct {
 	stream *rpcclient.Stream // nil if each call is a separate gRPC call
 
 	endpoint, resolved string         // the arguments of newNode
-	renewals           sync.WaitGroup // the open tries of renewals, and of releases if extra; none is added once retired is set
+	renewals           sync.WaitGroup // the open tries of renewals, and of repeated releases; none is added once retired is set
 
 	// Guarded by nodes.mu.
 	spare      *node     // a second connection, or nil; see dialSpare
@@ -51,7 +51,10 @@ type node struct {
 	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
 	hungUntil  time.Time // the node ignored or alone rejected calls; avoid it until this time or until one succeeds
 
-	distrustUntil time.Time // see distrustConnection; also guarded by nodes.mu
+	// See connectionOrSubstitute. These are also guarded by nodes.mu.
+	rejected   bool
+	substitute *node
+	redials    retry.RedialBudget
 }
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }
@@ -97,6 +100,9 @@ func (n *node) close() error {
 	}
 	if n.spare != nil {
 		err = errors.Join(err, n.spare.close())
+	}
+	if n.substitute != nil {
+		err = errors.Join(err, n.substitute.close())
 	}
 	return err
 }
@@ -391,6 +397,7 @@ func (ns *nodes) dropHinted() {
 // ns.mu must be held.
 func (ns *nodes) closeLater(n *node) {
 	n.retired = true
+	ns.dropSubstitute(n)
 	ns.closing.Go(func() { n.renewals.Wait(); _ = n.close() })
 }
 

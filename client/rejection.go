@@ -13,8 +13,8 @@ import (
 // Each node has its own copy of the access file, so nodes disagree while a change is being distributed. One node's
 // rejection must not cost a lock or leave it held. Renewals and releases therefore try the other nodes before they fail.
 
-// maxReleaseConnections is the number of new connections on which a rejected release is repeated behind a load balancer.
-const maxReleaseConnections = 3
+// minReleaseTries is how often a rejected release is tried even if there are fewer endpoints, which may be load balancers.
+const minReleaseTries = 4
 
 // A tryOutcome is what a node's last finished try implies for a call that some node has rejected.
 type tryOutcome int
@@ -34,10 +34,14 @@ type accessRejections struct {
 	outcomes map[*node]tryOutcome // of all nodes that were tried
 }
 
+func rejectsCaller(err error) bool {
+	return errors.Is(err, sema.ErrUnauthenticated) || errors.Is(err, sema.ErrDenied)
+}
+
 // mayBeAcceptedElsewhere reports whether the call must try another node after err.
 func (t *retryState) mayBeAcceptedElsewhere(err error) bool {
 	keepsOrFrees := t.kind == renewCall || t.kind == releaseCall
-	rejected := errors.Is(err, sema.ErrUnauthenticated) || errors.Is(err, sema.ErrDenied)
+	rejected := rejectsCaller(err)
 	return keepsOrFrees && rejected
 }
 
@@ -45,7 +49,7 @@ func (t *retryState) mayBeAcceptedElsewhere(err error) bool {
 func (t *retryState) recordRejection(n *node, err error) (first bool) {
 	t.tried = append(t.tried, n)
 	t.rejected.last = err
-	t.nodes.distrustConnection(n)
+	t.nodes.setRejected(n, true)
 	if slices.Contains(t.rejected.nodes, n) {
 		return false
 	}
@@ -116,26 +120,13 @@ func (t *retryState) avoidRejecting(accepted *node) {
 	}
 }
 
-// distrustConnection makes background renewals use new connections to n for a while, because n may be a load balancer
-// that forwards them to another node. The connection stays open for its other calls.
-func (ns *nodes) distrustConnection(n *node) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	n.distrustUntil = time.Now().Add(retry.AvoidTime)
-}
-
-// releaseOnNewConnections repeats a rejected release, because the client's only endpoint may be a load balancer. It
-// returns the call's result. At first, a temporary error does not count toward the limit, because that node may accept a
-// retry.
-func (t *retryState) releaseOnNewConnections(ctx context.Context, try tryFunc) error {
+// repeatRelease repeats a release on substitute connections to the endpoints that have rejected it, and returns the call's
+// result. At first, a temporary error does not count toward the limit, because that node may accept a retry.
+func (t *retryState) repeatRelease(ctx context.Context, try tryFunc) error {
 	began := time.Now()
-	for failures := 0; failures < maxReleaseConnections; {
-		select {
-		case <-time.After(2 * extraSharingTime): // the last extra connection is no longer shared
-		case <-ctx.Done():
-			return t.giveUpError(t.rejected.last)
-		}
-		conn, err := t.nodes.pickExtra()
+	endpoints := t.rejected.nodes
+	for failures := len(endpoints); failures < minReleaseTries && !expired(ctx); {
+		conn, err := t.nodes.pickForRelease(endpoints[failures%len(endpoints)])
 		if err != nil {
 			return t.finalError(err)
 		}
@@ -149,7 +140,10 @@ func (t *retryState) releaseOnNewConnections(ctx context.Context, try tryFunc) e
 			return err
 		}
 		t.maybeApplied = t.maybeApplied || applied
-		if action == giveUp || time.Since(began) > retry.DialTimeout {
+		counts := action == giveUp || time.Since(began) > retry.DialTimeout
+		unresponsive := !sent || timedOut(err)
+		t.nodes.setRejected(conn, counts || unresponsive)
+		if counts {
 			failures++
 		} else {
 			t.backOff(ctx)
@@ -171,19 +165,4 @@ func (t *retryState) tryWhileConnecting(ctx context.Context, conn *node, try try
 			return sent, err
 		}
 	}
-}
-
-// pickExtra returns a new connection to the first endpoint, which stays open until the caller calls renewals.Done.
-func (ns *nodes) pickExtra() (*node, error) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	if ns.closed {
-		return nil, sema.ErrClosed
-	}
-	conn, err := ns.extraConnection(ns.endpoints[0])
-	if err != nil {
-		return nil, err
-	}
-	conn.renewals.Add(1)
-	return conn, nil
 }

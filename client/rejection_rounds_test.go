@@ -18,12 +18,8 @@ import (
 
 // dialBalanced returns a client whose only endpoint is a round-robin load balancer, and the number of its connections.
 func dialBalanced(t *testing.T, nodes []*guardedNode) (*client.Client, *atomic.Int64) {
-	dials := new(atomic.Int64)
-	balance := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-		turn := int(dials.Add(1) - 1)
-		return dialNode(ctx, nodes[turn%len(nodes)].addr)
-	})
-	return dialWith(t, client.Config{Endpoints: []string{"127.0.0.1:7000"}, DialOptions: []grpc.DialOption{balance}}), dials
+	c, dials := dialBalancers(t, nodes, 1)
+	return c, dials["127.0.0.1:7000"]
 }
 
 func TestLockBehindBalancerSurvivesARejection(t *testing.T) {
@@ -33,7 +29,7 @@ func TestLockBehindBalancerSurvivesARejection(t *testing.T) {
 		nodes[0].reject(rejection)
 		time.Sleep(3 * sema.DefaultTimeout)
 		testutil.Must(t, context.Cause(l.Context()))
-		if got := dials.Load(); got > 20 {
+		if got := dials.Load(); got > 2 {
 			t.Errorf("9 renewals opened %d connections", got)
 		}
 		testutil.Must(t, l.Unlock(t.Context()))
@@ -89,7 +85,7 @@ func TestAllNodesBehindBalancerRejectTheLock(t *testing.T) {
 		if err := context.Cause(l.Context()); !errors.Is(err, sema.ErrLost) {
 			t.Errorf("got %v, want ErrLost", err)
 		}
-		if got := dials.Load(); got > 25 {
+		if got := dials.Load(); got > 8 {
 			t.Errorf("the client opened %d connections within one TTL", got)
 		}
 	})

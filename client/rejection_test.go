@@ -183,14 +183,15 @@ func TestCallsFailAtOnceIfAllNodesRejectThem(t *testing.T) {
 			for _, n := range nodes {
 				calls = append(calls, n.calls.Swap(0))
 			}
+			slices.Sort(calls)
 			if !slices.Equal(calls, wantCalls) {
 				t.Errorf("the nodes got %v calls, want %v", calls, wantCalls)
 			}
 		}
-		wantRejected(2, 2, 2)
+		wantRejected(2, 2, 3) // one renewal each, and four releases in all
 		nodes[2].kill()
 		time.Sleep(time.Second)
-		wantRejected(2, 2, 0)
+		wantRejected(0, 3, 3)
 	})
 }
 

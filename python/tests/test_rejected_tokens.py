@@ -7,12 +7,14 @@ import itertools
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from typing import Any
+from unittest import mock
 
 import pytest
 from virtual import FakeNode, connected, in_virtual_time, success
 
 import semanode
 from semanode._backend import Attempt, Request
+from semanode._runtime._retry import RedialBudget
 from semanode._transport._cluster import Cluster
 
 REQUEST = Request("a", "me", timedelta(seconds=30))
@@ -53,11 +55,11 @@ async def test_call_continues_at_the_other_nodes(send: Send, code: str) -> None:
 @codes
 @in_virtual_time
 async def test_rejection_by_all_nodes_is_final(send: Send, code: str) -> None:
-    nodes = rejecting(code), rejecting(code), rejecting(code)
+    nodes = [rejecting(code) for _ in range(4)]
     async with connected(*nodes) as backend:
         with pytest.raises(ERRORS[code], match="unknown access token"):
             await send(backend)
-    assert [len(node.requests) for node in nodes] == [1, 1, 1]
+    assert [len(node.requests) for node in nodes] == [1, 1, 1, 1]
 
 
 @codes
@@ -119,10 +121,11 @@ async def test_rejected_renewal_is_retried_on_a_new_connection(code: str, count:
 
 @codes
 @pytest.mark.parametrize("call", ["release", "undo"])
+@pytest.mark.parametrize("endpoints", [1, 2, 3])
 @in_virtual_time
-async def test_rejected_release_is_retried_on_a_new_connection(code: str, call: str) -> None:
+async def test_rejected_release_is_retried_on_a_new_connection(code: str, call: str, endpoints: int) -> None:
     second = accepting()
-    async with connected(Balancer(rejecting(code), second)) as backend:
+    async with connected(*(Balancer(rejecting(code), second) for _ in range(endpoints))) as backend:
         await CALLS[call](backend)
     assert len(second.requests) == 1
 
@@ -137,13 +140,35 @@ async def test_fourth_rejection_of_a_release_is_final(code: str) -> None:
 
 
 @codes
+@pytest.mark.parametrize("endpoints", [1, 3])
+@pytest.mark.parametrize("count", [1, 10, 40])
 @in_virtual_time
-async def test_rejected_renewals_have_a_bounded_rate(code: str) -> None:
-    only = accepting()
-    async with connected(only) as backend:
-        (lock,) = await hold(backend, 1)
-        only.reply = rejecting(code).reply
-        await asyncio.sleep(20)
-        assert 2 < len(only.connections) <= 12
-        only.reply = accepting().reply
-        await lock.release_async()
+async def test_rejections_open_few_connections(code: str, endpoints: int, count: int) -> None:
+    nodes = [accepting() for _ in range(endpoints)]
+    async with connected(*nodes) as backend:
+        locks = await hold(backend, count)
+        for node in nodes:
+            node.reply = rejecting(code).reply
+            node.proxy = rejecting(code).proxy
+        await asyncio.sleep(24)  # the first renewal is at 10 s
+        for node in nodes:
+            concurrent_requests = min(count, 10)
+            assert 4 < len(node.connections) <= concurrent_requests + 4 + 2
+            node.reply = accepting().reply
+            node.proxy = accepting().proxy
+        await asyncio.sleep(30)
+        for lock in locks:
+            lock.check()
+            await lock.release_async()
+
+
+@in_virtual_time
+async def test_rejected_connection_is_used_last() -> None:
+    first = FakeNode(lambda *_: success(0.2), leader="other")
+    others = FakeNode(lambda *_: success(0.1), leader="other")
+    async with connected(Balancer(first, others)) as backend:
+        await asyncio.gather(*(backend.acquire(REQUEST, Attempt("c", number, 1), 20) for number in (1, 2)))
+        first.reply = rejecting("DENIED").reply
+        with mock.patch.object(RedialBudget, "take", return_value=False):
+            assert await backend.release("a", 1)
+    assert len(first.times("release")) == 1

@@ -69,13 +69,15 @@ for (const [name, op, call] of [
   });
 }
 
-virtual("a release that the only node rejects is repeated three times", async () => {
-  const { nodes, session } = await startCluster(1);
-  const connections = [];
-  nodes[0].reply = (_op, _request, connection) => connections.push(connection) && reject();
-  await session.release("a", 1n, 10_000);
-  assert.equal(connections.length, 4);
-  assert.equal(new Set(connections).size, 4);
+virtual("a rejected release is tried on four connections", async () => {
+  for (const size of [1, 2, 3]) {
+    const { nodes, session } = await startCluster(size);
+    const connections = [];
+    for (const node of nodes) node.reply = (_op, _request, connection) => connections.push(connection) && reject();
+    await session.release("a", 1n, 10_000);
+    assert.equal(connections.length, 4);
+    assert.equal(new Set(connections).size, 4);
+  }
 });
 
 virtual("a release still reports a loss after a rejection", async () => {
@@ -135,17 +137,30 @@ virtual("the repeated renewals of a denied lock leave the idle connections open"
   assert.equal(nodes[0].open, 20);
 });
 
-virtual("rejections close the idle connections at most once in 10 s", async () => {
+for (const size of [1, 3]) {
+  virtual(`rejections replace few connections to each of ${size} endpoints`, async () => {
+    const { nodes, session } = await startCluster(size);
+    const connections = new Set();
+    for (const node of nodes) node.reply = (_op, _request, connection) => connections.add(connection) && reject();
+    for (let i = 0; i < 24; i++) {
+      await assert.rejects(renew(session));
+      await delay(500);
+    }
+    assert.equal(connections.size, size * (1 + 4 + 2));
+  });
+}
+
+virtual("a rejected connection is used last", async () => {
   const { nodes, session } = await startCluster(1);
-  const openAfterRejection = async () => {
-    nodes[0].reply = accept;
-    await Promise.all(times(20, () => renew(session)));
-    nodes[0].reply = reject;
-    await assert.rejects(renew(session));
-    await delay(6000);
-    return nodes[0].open;
+  await Promise.all(times(2, () => renew(session)));
+  let last;
+  nodes[0].reply = (_op, _request, connection) => {
+    last = connection;
+    return reject();
   };
-  assert.deepEqual([await openAfterRejection(), await openAfterRejection(), await openAfterRejection()], [0, 19, 0]);
+  for (let i = 0; i < 6; i++) await assert.rejects(renew(session)); // uses up the replacements
+  nodes[0].reply = (op, request, connection) => (connection === last ? reject : accept)(op, request);
+  for (let i = 0; i < 3; i++) await renew(session);
 });
 
 virtual("a rejected renewal moves to a new connection although an earlier rejection was recent", async () => {

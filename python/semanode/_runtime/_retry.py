@@ -17,6 +17,10 @@ BURST = RATE
 """The most retries that can be saved up: those of one second."""
 CREDIT = 2
 """The retries that one retry earns with a final response."""
+REDIAL_BURST = 4
+"""How many rejected connections to one address can be replaced at once."""
+REDIAL_INTERVAL = 5.0
+"""The time between further replacements, in seconds."""
 PEAK_TIME = 5.0
 """How long a slow response outweighs faster ones, in seconds."""
 LATENCY_LIFETIME = 30.0
@@ -85,6 +89,21 @@ class Budget:
         if self._timer:
             self._timer.cancel()
         self._timer = loop.call_later(1 / RATE, self._distribute) if self._waiting else None
+
+
+class RedialBudget:
+    """A token bucket for the connections to one address that replace rejected ones."""
+
+    def __init__(self) -> None:
+        self._full_at = -math.inf
+
+    def take(self, now: float) -> bool:
+        """Report whether the budget allows a new connection, and if so count it."""
+        refill = max(self._full_at - now, 0) + REDIAL_INTERVAL
+        if refill > REDIAL_BURST * REDIAL_INTERVAL:
+            return False
+        self._full_at = now + refill
+        return True
 
 
 class Latency:

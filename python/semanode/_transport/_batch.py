@@ -22,7 +22,7 @@ from semanode._runtime._timeouts import CALL_TIME, MAX_TRY_TIME
 from semanode._transport._batch_support import MAX_BATCH_BYTES
 from semanode._transport._call import Call, Failed, Mismatch
 from semanode._transport._nodes import Node
-from semanode._transport._response import HTTPError, Response
+from semanode._transport._response import CALLER_REJECTED, HTTPError, Response
 from semanode._transport._results import is_result, read_response
 from semanode._transport._tries import Try
 
@@ -268,6 +268,7 @@ class Batcher:
                 results = batch.read_results(response.status, text)
                 _verify_all(batch.items, results)
                 response.unique = any(status == 200 for status, _, _ in results)
+                response.rejects_caller |= any(status in CALLER_REJECTED for status, _, _ in results)
         except HTTPError as error:
             if error.sent:
                 node.batches.suspect = True
@@ -314,8 +315,6 @@ class Batcher:
             for item in batch.items:
                 item.call.unsettled -= 1
 
-        if response.status == 401:  # behind a load balancer, a new connection may reach a node that accepts the token
-            lane.node.origin.close_idle()
         if _may_be_transient(response.status):
             is_outage_of_node = response.status >= 500 and not failure.maybe_applied
             if not is_outage_of_node:

@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass
 
 from semanode._runtime._limits import Limits
+from semanode._runtime._retry import RedialBudget
 from semanode._transport._response import HTTPError, Response, buffered
 
 MAX_IDLE_TIME = 60.0
@@ -18,6 +19,8 @@ class Connection:
     writer: asyncio.StreamWriter
     used: float = 0.0
     """The time of its last response, or 0 before the first."""
+    rejected: bool = False
+    """Its last response has rejected the caller's credentials or permissions."""
     last_request: bytes = b""
     last_response: bytes = b""
     """The bodies of its last successful POST and of the response."""
@@ -48,11 +51,17 @@ class Pool:
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self._idle: list[Connection] = []
-        """The most recently used connection is last. `Limits` may have closed some of them."""
+        """The rejected ones are first, and the next to be used is last. `Limits` may have closed some of them."""
+        self._redials = RedialBudget()
         self._sweep_timer: asyncio.TimerHandle | None = None
 
     def take(self) -> Connection | None:
+        """Return an idle connection, or None if the caller must open one."""
         now = asyncio.get_running_loop().time()
+        has_rejected = bool(self._idle) and self._idle[0].rejected
+        if has_rejected and self._redials.take(now):  # a load balancer may forward a new one to another node
+            self._discard(self._idle.pop(0))
+            return None
         while self._idle:
             connection = self._idle.pop()
             if connection.usable(now):
@@ -64,7 +73,10 @@ class Pool:
     def put(self, connection: Connection) -> None:
         loop = asyncio.get_running_loop()
         connection.used = loop.time()
-        self._idle.append(connection)
+        if connection.rejected:
+            self._idle.insert(0, connection)
+        else:
+            self._idle.append(connection)
         self._limits.add_idle(connection.close)
         if not self._sweep_timer:
             self._sweep_timer = loop.call_later(MAX_IDLE_TIME, self._sweep)

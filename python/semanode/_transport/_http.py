@@ -67,6 +67,7 @@ class Origin:
                 response = await _read_head(connection, method, respond)
             yield response
             connection.reject_duplicate(content, response)
+            connection.rejected = response.rejects_caller
         except HTTPError:
             response = None
             self.close_idle()  # they are as old, and go to the same address

@@ -18,6 +18,8 @@ MAX_BODY = 64 << 20
 REFUSED = os.strerror(errno.ECONNREFUSED).lower()
 TIMED_OUT = "no response in time"
 """The text of the error for a refused connection."""
+CALLER_REJECTED = (401, 403)
+"""The statuses for invalid credentials and for a missing permission."""
 _BUFFER_ATTRIBUTE = "_buffer"
 
 
@@ -75,6 +77,7 @@ class Response(Head):
         """The result of `read`."""
         self.unique = self.status == 200
         """No different write can have the same response."""
+        self.rejects_caller = self.status in CALLER_REJECTED
         self._reader = reader
         self._chunked = self.headers.get("transfer-encoding", "").lower() == "chunked"
         self._left: int | None = 0

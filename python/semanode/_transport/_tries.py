@@ -21,8 +21,8 @@ Slot = AbstractAsyncContextManager[None]
 """A try holds this share of the connections from before it connects until it has its response."""
 NO_SLOT: Slot = nullcontext()
 
-MAX_REJECTED_RELEASES = 3
-"""How often a rejected release is repeated at the only node, which may be a load balancer."""
+MIN_RELEASE_TRIES = 4
+"""How often a rejected release is tried even if there are fewer addresses, which may be load balancers."""
 
 
 class Try:
@@ -154,13 +154,10 @@ class Try:
         keeps_or_ends_claim = call.keeps_claim or call.urgent
         if not keeps_or_ends_claim:
             return
-        if self.node:
-            self.node.origin.close_idle()  # behind a load balancer, only a new connection reaches another node
         call.rejections += 1
         is_release = call.urgent and not call.keeps_claim
-        is_only_node = self.node is not None and call.failures.keys() <= {self.node.name}
-        tries_new_connection = is_release and is_only_node and call.rejections <= MAX_REJECTED_RELEASES
-        if self.has_untried_node or tries_new_connection:
+        repeats_release = is_release and call.rejections < MIN_RELEASE_TRIES
+        if self.has_untried_node or repeats_release:
             raise Failed(error.args[0], maybe_applied=False) from error
 
     def mostly_queued(self) -> bool:

@@ -36,12 +36,19 @@ export class Exchange {
   readonly #request: http.ClientRequest;
   #timer: NodeJS.Timeout | undefined;
   #aborted: Failure | undefined;
+  #onClose: ((rejected: boolean) => void) | undefined;
+  #rejected = false;
   sentAt: number | undefined;
 
-  constructor(request: http.ClientRequest, body: string | undefined) {
+  /** `onClose` is called once. `rejected` means that the response has rejected the credentials or permissions. */
+  constructor(request: http.ClientRequest, body: string | undefined, onClose: (rejected: boolean) => void) {
+    this.#onClose = onClose;
     this.#request = request;
     this.response = new Promise((resolve, reject) => {
-      request.on("response", resolve);
+      request.on("response", (response) => {
+        this.#rejected = response.statusCode === 401 || response.statusCode === 403;
+        resolve(response);
+      });
       request.on("error", (error) => reject(this.failure(error)));
     });
     const send = () => {
@@ -110,5 +117,7 @@ export class Exchange {
   close(): void {
     this.limit();
     this.#request.destroy();
+    this.#onClose?.(this.#rejected);
+    this.#onClose = undefined;
   }
 }

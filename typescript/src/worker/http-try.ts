@@ -25,8 +25,6 @@ interface Context {
 
 interface Options {
   isRetry?: boolean;
-  /** See `HttpRequest.unpooled`. */
-  unpooled?: boolean;
 }
 
 /** A try over HTTP/1.1. */
@@ -59,7 +57,6 @@ export class HttpTry extends Try {
       under,
       untilQueued: call.waits && call.mayStream,
       heartbeats: isLong,
-      unpooled: options.unpooled === true,
     });
     if (isLong) this.#longWait = new LongWait(this, call, prober.probesOf(node));
     contact.noteTry();
@@ -72,10 +69,6 @@ export class HttpTry extends Try {
 
   abort(): void {
     this.#exchange.abort(TIMED_OUT);
-  }
-
-  override discardConnection(): void {
-    this.#exchange.discard();
   }
 
   async #receive(contact: FirstContact, noteSuccess: (clientId: unknown) => void): Promise<Fields> {

@@ -9,7 +9,7 @@ import { Exchange } from "./exchange.js";
 import type { Node } from "./nodes.js";
 import { IDLE_TIME } from "./timeouts.js";
 
-const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 128, timeout: IDLE_TIME };
+const AGENT_OPTIONS = { keepAlive: true, timeout: IDLE_TIME };
 
 export interface HttpRequest {
   method: "GET" | "POST";
@@ -18,13 +18,6 @@ export interface HttpRequest {
   under?: string | undefined;
   untilQueued?: boolean | undefined;
   heartbeats?: boolean;
-  /** The request gets a new connection, which is closed afterwards. */
-  unpooled?: boolean;
-}
-
-interface Agents {
-  plain: http.Agent;
-  secure: https.Agent;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -33,8 +26,6 @@ export class Transport {
   readonly #serverName: string | undefined;
   /** Replaces the default check of a certificate's names if there is an explicit CA or server name. */
   readonly #identityCheck: Pick<tls.ConnectionOptions, "checkServerIdentity"> = {};
-  readonly #pooled: Agents;
-  readonly #unpooled: Agents;
 
   constructor(settings: Settings) {
     this.credentials = new Credentials(settings);
@@ -43,8 +34,6 @@ export class Transport {
       const check = settings.ca ? checkHost : tls.checkServerIdentity;
       this.#identityCheck.checkServerIdentity = (host, cert) => check(this.#serverName ?? hostOf(host), cert);
     }
-    this.#pooled = this.#createAgents(AGENT_OPTIONS);
-    this.#unpooled = this.#createAgents({ keepAlive: false });
   }
 
   open(node: Node, request: HttpRequest): Exchange {
@@ -55,11 +44,11 @@ export class Transport {
     if (request.heartbeats) headers["sema-heartbeat"] = "1";
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
-    const agents = request.unpooled ? this.#unpooled : this.#pooled;
+    const agent = node.pool.take() ?? this.#createAgent(node);
     const started = node.endpoint.tls
-      ? https.request({ ...options, ...this.#tlsOptions(node), agent: agents.secure })
-      : http.request({ ...options, agent: agents.plain });
-    return new Exchange(started, request.body);
+      ? https.request({ ...options, ...this.#tlsOptions(node), agent })
+      : http.request({ ...options, agent });
+    return new Exchange(started, request.body, (rejected) => node.pool.put(agent, rejected));
   }
 
   /** Returns the headers that every request has. */
@@ -76,21 +65,10 @@ export class Transport {
     return tls.connect({ ...options, ...this.#tlsOptions(node), ...this.#identityCheck, ALPNProtocols: ["h2"] });
   }
 
-  /** Closes the idle connections to a node, or to all. Behind a load balancer, they may be dead while new ones work. */
-  discardIdle(node?: Node): void {
-    const prefix = node ? `${node.address}:${node.endpoint.port}:` : "";
-    for (const agent of [this.#pooled.plain, this.#pooled.secure]) {
-      for (const [name, sockets = []] of Object.entries(agent.freeSockets)) {
-        if (!name.startsWith(prefix)) continue;
-        for (const socket of [...sockets]) socket.destroy();
-      }
-    }
-  }
-
-  #createAgents(options: http.AgentOptions): Agents {
+  #createAgent(node: Node): http.Agent {
+    if (!node.endpoint.tls) return new http.Agent(AGENT_OPTIONS);
     // A resumed TLS session would keep the identity of a certificate that has been replaced.
-    const secure = new https.Agent({ ...options, ...this.#identityCheck, maxCachedSessions: 0 });
-    return { plain: new http.Agent(options), secure };
+    return new https.Agent({ ...AGENT_OPTIONS, ...this.#identityCheck, maxCachedSessions: 0 });
   }
 
   #tlsOptions({ endpoint: { host } }: Node): tls.ConnectionOptions {

@@ -3,6 +3,7 @@ import { isIP } from "node:net";
 import { monotonic } from "../clock.js";
 import type { Endpoint } from "../settings.js";
 import { Latency } from "./latency.js";
+import { Pool } from "./pool.js";
 import { awaitAtMost } from "./sync.js";
 import { LOOKUP_PATIENCE } from "./timeouts.js";
 import { HeartbeatTrust } from "./trust.js";
@@ -17,12 +18,11 @@ export class Node {
   readonly authority: string;
   /** Identifies the node in error messages. */
   readonly name: string;
+  readonly pool = new Pool();
   readonly latency = new Latency();
   readonly heartbeats = new HeartbeatTrust();
   /** When a waiter last left this node for lack of a sign of life. */
   lastLateWait = Number.NEGATIVE_INFINITY;
-  /** When a rejection last closed the idle connections to this node. */
-  lastDiscard = Number.NEGATIVE_INFINITY;
   /** The Sema-Leader header of the last response. Older nodes do not send it, and a proxy may remove it. */
   leader: unknown;
 

@@ -31,8 +31,8 @@ export class Renewal {
   #due: number;
   /** The cluster has rejected a renewal after a cutoff. */
   #rejected = false;
-  /** The nodes that have rejected the caller since the last successful renewal. */
-  #rejectedBy: Tries["rejectedBy"];
+  /** A node has rejected the caller since the last successful renewal. */
+  #callerRejected = false;
   /** Makes the schedule look at the lease and the clock again. */
   #wake: (() => void) | undefined;
 
@@ -118,18 +118,18 @@ export class Renewal {
   async #renew(sent: number): Promise<void> {
     const scope = new Scope();
     const tries = new Tries(this.#session.nodes);
-    tries.rejectedBy = this.#rejectedBy;
+    tries.callerRejected = this.#callerRejected;
     this.#pending.set(scope, tries);
     this.#due = this.#dueAfter(sent);
     try {
       await this.#send(monotonic() + this.#ttl, scope, tries);
       this.lease.extend(sent + leaseDuration(this.#ttl));
       this.failure = "";
-      this.#rejectedBy = undefined;
+      this.#callerRejected = false;
       this.stop(scope);
     } catch (error) {
       if (scope.canceled) return;
-      this.#rejectedBy = tries.rejectedBy;
+      this.#callerRejected = tries.callerRejected;
       this.#noteFailure(error);
     } finally {
       this.#pending.delete(scope);

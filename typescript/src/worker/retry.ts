@@ -30,8 +30,8 @@ export class Tries {
   readonly #nodes: Nodes;
   #failureCount = 0;
   backoff = new Backoff();
-  /** The nodes that have rejected the caller. The renewals of one lock share this set until one succeeds. */
-  rejectedBy: Set<Node> | undefined;
+  /** A node has rejected the caller. The renewals of one lock pass this on until one succeeds. */
+  callerRejected = false;
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;

@@ -13,21 +13,14 @@ import type { Stream } from "./stream.js";
 import { StreamTry } from "./stream-try.js";
 import type { Route } from "./streams.js";
 import { pause, Scope, sleep } from "./sync.js";
-import {
-  MAX_PAUSE,
-  MAX_RETRY_AFTER,
-  MAX_TRY_TIME,
-  MIN_SWITCH_TIME,
-  REJECTION_DISCARD_INTERVAL,
-  SWITCH_TIME,
-} from "./timeouts.js";
+import { MAX_PAUSE, MAX_RETRY_AFTER, MAX_TRY_TIME, MIN_SWITCH_TIME, SWITCH_TIME } from "./timeouts.js";
 import type { Try } from "./try.js";
 
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
 const MAX_LATE_PER_CALL = 16;
 const MAX_LATE = 128;
-/** How often a rejected release is repeated at the only node, which may be a load balancer. */
-const MAX_REJECTED_RELEASES = 3;
+/** How often a rejected release is tried even if there are fewer addresses, which may be load balancers. */
+const MIN_RELEASE_TRIES = 4;
 
 type Result = { body: Fields } | { error: unknown };
 
@@ -135,7 +128,7 @@ export class Sender {
   /** Returns the route for the next try, if that can use a stream. */
   #route(): Route | undefined {
     if (!this.#call.mayStream) return undefined;
-    if (this.#failures?.rejectedBy) return undefined; // a rejection would end the stream for all calls
+    if (this.#failures?.callerRejected) return undefined; // a rejection would end the stream for all calls
     const { streams, nodes } = this.#cluster;
     let route: Route | undefined;
     if (!this.#hasFailed) route = streams.route(this.#call);
@@ -160,9 +153,7 @@ export class Sender {
     this.#scope.check();
     for (const open of this.#open.keys()) this.#noteEffect(open.sent);
     if (!node) return undefined;
-    // Behind a load balancer, only a new connection reaches another node.
-    const unpooled = this.#tries.rejectedBy?.has(node) === true;
-    const started = new HttpTry(cluster, node, this.#call, { isRetry: this.#hasFailed, unpooled });
+    const started = new HttpTry(cluster, node, this.#call, { isRetry: this.#hasFailed });
     cluster.scout.watch(started);
     return this.#track(started);
   }
@@ -236,7 +227,7 @@ export class Sender {
   #leaveOpen(late: Try): void {
     this.#call.waitUntil = 0; // open waits of one attempt keep superseding each other, so the next ones are short
     late.suspect();
-    this.#cluster.transport.discardIdle(late.node);
+    late.node.pool.clear();
 
     const lifetime = this.#mayKeepLateTry() ? late.wait + MAX_TRY_TIME : 0;
     const left = Math.max(0, late.began + lifetime - monotonic());
@@ -285,13 +276,12 @@ export class Sender {
    */
   #onRejection(rejected: Try, error: unknown): void {
     const { nodes } = this.#cluster;
-    if (rejectsCaller(error)) this.#leaveConnections(rejected);
+    if (rejectsCaller(error)) this.#tries.callerRejected = true;
 
     const hasUntriedNode = nodes.all().some((node) => node !== rejected.node && !this.#tries.failed.has(node));
-    const isReleaseAtOnlyNode = this.#call.kind === "release" && nodes.all().length === 1;
     this.#rejections++;
-    const triesNewConnection = isReleaseAtOnlyNode && this.#rejections <= MAX_REJECTED_RELEASES;
-    const triesNextNode = rejectsCaller(error) && (hasUntriedNode || triesNewConnection);
+    const repeatsRelease = this.#call.kind === "release" && this.#rejections < MIN_RELEASE_TRIES;
+    const triesNextNode = rejectsCaller(error) && (hasUntriedNode || repeatsRelease);
     const awaitsOpenTry = this.#isScheduledRenewal && this.#open.size > 0;
     if (triesNextNode || awaitsOpenTry) {
       rejected.fail(new Failure(messageOf(error), { maybeApplied: false }));
@@ -299,21 +289,6 @@ export class Sender {
     }
     if (keepsLockOrPosition(this.#call)) nodes.avoid(rejected.node);
     this.#finish({ error });
-  }
-
-  /** Closes the pooled connections that a load balancer may have assigned to a node that rejects the caller. */
-  #leaveConnections(rejected: Try): void {
-    const { node } = rejected;
-    this.#tries.rejectedBy ??= new Set();
-    if (this.#tries.rejectedBy.has(node)) return; // the try did not use the pool
-    this.#tries.rejectedBy.add(node);
-    rejected.discardConnection();
-
-    // The rejection may concern only one lock, and the other locks need their connections.
-    const now = monotonic();
-    if (now - node.lastDiscard < REJECTION_DISCARD_INTERVAL) return;
-    node.lastDiscard = now;
-    this.#cluster.transport.discardIdle(node);
   }
 
   #finish(result: Result): void {

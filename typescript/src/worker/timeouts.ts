@@ -95,8 +95,8 @@ export const STALL_WARNING_INTERVAL = 60_000;
 export const MAX_WATCH_SILENCE = WATCH_KEEPALIVE_INTERVAL + 5000;
 /** Nodes close a connection after it has been idle for two minutes, and many proxies after one. */
 export const IDLE_TIME = 50_000;
-/** The shortest time between two rejections that close the idle connections to a node. */
-export const REJECTION_DISCARD_INTERVAL = 10_000;
+/** After a first burst, one rejected connection to an address is replaced in this time. */
+export const REDIAL_INTERVAL = 5000;
 /** The pause after a stream has failed, if that was probably no accident: an HTTP/1.1 proxy rejects every stream. */
 export const STREAM_REJECTION_PAUSE = 5000;
 /** That pause doubles up to this while no stream can be established. */

@@ -38,9 +38,6 @@ export abstract class Try {
   /** Keeps later calls away from the connection, if they would share it. */
   suspect(): void {}
 
-  /** Closes the connection of a try that has ended, unless other calls share it. */
-  discardConnection(): void {}
-
   /** Makes the next try due. */
   fail(failure: Failure): void {
     this.failure = failure;

@@ -202,7 +202,11 @@ final class CallStream extends ClientCall.Listener<ExchangeResponse> {
                 ? ConnectionErrors.describe(status)
                 : ConnectionErrors.describeHandshake(status, connection.node().endpoint());
         Failure failure = responded ? Failure.transport(cause) : Failure.ofRejectedStream(status, trailers, cause);
-        connection.streamEnded(failure, responded);
+        if (failure.rejectsCredentials()) {
+            connection.streamRejected(forRenewals, failure);
+        } else {
+            connection.streamEnded(failure, responded);
+        }
         fail(failure);
     }
 

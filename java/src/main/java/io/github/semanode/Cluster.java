@@ -2,7 +2,6 @@ package io.github.semanode;
 
 import static io.github.semanode.Timeouts.SECOND;
 
-import io.github.semanode.internal.proto.ErrorCode;
 import java.util.ArrayList;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
@@ -129,9 +128,10 @@ final class Cluster {
     }
 
     void failed(Connection connection, Failure failure, long now) {
-        connection.failed();
-        if (failure.code() == ErrorCode.UNAUTHENTICATED) {
-            connection.retire(); // its streams carry the token that was current when they were opened
+        if (failure.rejectsCredentials()) {
+            connection.node().rejected(connection, now);
+        } else {
+            connection.failed();
         }
         leave(connection.node(), now + (failure.rejectsCredentials() ? AVOID : AVOID_BRIEFLY));
         Node reported = find(failure.detail().getLeader().getGrpcAddr());

@@ -6,7 +6,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * One TCP connection to one address of a node. It is never repaired: after a failure, its node makes a new one, which
- * resolves the host name and reads the credentials again.
+ * resolves the host name and reads the credentials again. Only a stream whose credentials were rejected is replaced.
  *
  * <p>Renewals have a stream of their own. A node stops reading a stream when too many calls are pending on it, and
  * after it has denied or rate-limited one. That includes a probe, so this stream sends none.
@@ -14,10 +14,10 @@ import org.jspecify.annotations.Nullable;
 final class Connection {
     private final Cluster cluster;
     private final Node node;
-    private final CallStream calls;
-    private final CallStream renewals;
     private final Alarm alarm;
 
+    private CallStream calls;
+    private CallStream renewals;
     private Dialer.@Nullable Link link;
     private boolean established;
     /** A try has failed or timed out, and none has succeeded since. */
@@ -47,13 +47,11 @@ final class Connection {
     }
 
     CallStream stream(boolean forRenewal) {
-        if (!forRenewal) {
-            return calls;
+        CallStream stream = forRenewal ? renewals : calls;
+        if (established && !stream.isOpen()) {
+            open(stream);
         }
-        if (established && !renewals.isOpen()) {
-            open(renewals);
-        }
-        return renewals;
+        return stream;
     }
 
     boolean isEstablished() {
@@ -123,6 +121,20 @@ final class Connection {
         } else {
             close(failure);
         }
+    }
+
+    /** Lets the next try open another stream, so that a rejection need not cost a handshake. */
+    void streamRejected(boolean forRenewals, Failure failure) {
+        if (closed) {
+            return;
+        }
+        cluster.unreachable(node, failure);
+        if (forRenewals) {
+            renewals = new CallStream(this, cluster, forRenewals);
+        } else {
+            calls = new CallStream(this, cluster, forRenewals);
+        }
+        established(); // the rejection can arrive before the stream is ready
     }
 
     void draining() {

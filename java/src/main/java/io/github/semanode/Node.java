@@ -20,6 +20,8 @@ final class Node {
     /** Oldest first. */
     private final List<Connection> connections = new ArrayList<>();
 
+    private final RedialBudget redials = new RedialBudget();
+
     private int dials;
     private long nextDialAt;
     private long avoidedUntil;
@@ -98,6 +100,16 @@ final class Node {
             if (other != successful) {
                 other.retire();
             }
+        }
+    }
+
+    /**
+     * Replaces a connection on which the caller was rejected, if the budget allows that. A new one reads the
+     * credentials again, and a load balancer may forward it to another node.
+     */
+    void rejected(Connection connection, long now) {
+        if (!connection.isRetired() && redials.take(now)) {
+            connection.retire();
         }
     }
 

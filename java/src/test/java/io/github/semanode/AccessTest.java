@@ -80,6 +80,23 @@ class AccessTest {
     }
 
     @Test
+    void rejectedConnectionWorksOnceItsTokenIsAdmitted() throws Exception {
+        String late = pki.token("late");
+        try (Sema sema = builder().token(late).build()) {
+            NamedLock lock = sema.lock("billing/late");
+            for (int i = 0; i < 2; i++) { // uses up the budget for new connections
+                assertThatExceptionOfType(UnauthenticatedException.class)
+                        .isThrownBy(() -> lock.tryAcquire(Await.LIMIT));
+            }
+            admit("old, new", List.of(oldToken, newToken, late));
+            Await.until(
+                    "the node accepts the token",
+                    () -> !isUnauthenticated(builder().token(late)));
+            lock.tryAcquire(Await.LIMIT).orElseThrow().close();
+        }
+    }
+
+    @Test
     void reportsMissingCredentials() throws Exception {
         assertThat(isUnauthenticated(builder())).isTrue();
     }
