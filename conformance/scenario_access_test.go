@@ -5,6 +5,7 @@ package conformance
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
@@ -63,6 +64,63 @@ func balancedRejectedRelease(s *scene) {
 	s.cluster.Balancer().Rotate(s.cluster.Target(), s.cluster.Nodes()[1:]...)
 	s.must(s.cluster.Target().RejectTokens(s.ctx, tokenRejectedByOne))
 	stalls.releaseKept(holder)
+}
+
+// twoBalancersRejectedToken: renewals and releases also succeed if the endpoints are two load balancers that have both
+// selected the rejecting node. Only a new connection to the first one reaches another node.
+func twoBalancersRejectedToken(s *scene) {
+	stalls := s.measureStalls()
+	for _, b := range s.cluster.Balancers() {
+		b.Rotate(s.cluster.Target())
+	}
+	renewing := s.holdAtTarget(tokenRejectedByOne)
+	releasing := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByOne).hold("released", 1, longTTL)[0]
+
+	all := s.cluster.Nodes()
+	s.cluster.Balancer().Rotate(all[1], all[2])
+	s.must(s.cluster.Target().RejectTokens(s.ctx, tokenRejectedByOne))
+	releasing.release()
+	stalls.requireRenewed(renewing)
+	stalls.requireRenewed(renewing)
+
+	stalls.releaseKept(renewing)
+}
+
+// rejectedTokenConnections: a client whose token every endpoint rejects opens few connections until its locks are lost.
+func rejectedTokenConnections(s *scene) {
+	const (
+		redialBurst    = 4
+		redialInterval = 5 * time.Second
+	)
+	locks := 1
+	if s.driver.Supports(protocol.FeatureBurst) { // otherwise its locks share no connections
+		locks = 3
+	}
+	stalls := s.measureStalls()
+	holders := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold(job, locks, renewalTTL)
+	began := time.Now()
+	before := map[*nodes.Balancer]int{}
+	for _, b := range s.cluster.Balancers() {
+		before[b] = b.Accepted()
+	}
+
+	s.must(s.cluster.Target().RejectTokens(s.ctx, tokenRejectedByAll))
+	for _, holder := range holders {
+		holder.awaitLost().leave()
+	}
+	for _, holder := range holders {
+		holder.awaitOutcome(protocol.Lost)
+		s.rival(holder.Name).release()
+	}
+
+	inUse := locks + 1 // one for each concurrent request over HTTP/1.1, and a stream
+	for _, b := range s.cluster.Balancers() {
+		opened := b.Accepted() - before[b]
+		limit := inUse + redialBurst + int(time.Since(began)/redialInterval)
+		if opened > limit { // a late response rightly causes a further connection
+			stalls.failf("the client opened %d connections to one endpoint, want at most %d", opened, limit)
+		}
+	}
 }
 
 // holdAtTarget returns a holder whose client uses only the target. See [scene.queueAtTarget].

@@ -65,6 +65,29 @@ func followerSlowThenPaused(s *scene) {
 	stalls.requireServedFirst(moved, blocker, first, second)
 }
 
+// followerPausedOnSlowNetwork: a waiter keeps its queue position if its node freezes while every response of every node
+// takes 0.8 s. That delays both the last sign of life and the handshake with the next node.
+func followerPausedOnSlowNetwork(s *scene) {
+	slow := proxy.Fault{Responses: proxy.Delay, Latency: 800 * time.Millisecond}
+	blocker, first := s.queueAtTarget()
+	second := s.rival(job).awaitQueued()
+	stalls := s.measureStalls()
+	moved := s.watchForMove()
+
+	for _, n := range s.cluster.Nodes() {
+		n.Proxy.Inject(slow)
+	}
+	s.sleep(2 * time.Second) // the client has time to adapt its timeouts
+	// With a sign of life in transit, the client detects the fault as late as possible.
+	s.awaitHit(s.network().Inject(slow))
+	if moved() {
+		stalls.failf("%s has left its node before the fault", first.ID)
+	}
+	s.must(s.cluster.Pause(s.ctx))
+
+	stalls.requireServedFirst(moved, blocker, first, second)
+}
+
 // followerCannotForward: a waiter keeps its queue position if its node receives the leader's heartbeats, but cannot
 // reach the leader. That node must not report a leader to probes.
 func followerCannotForward(s *scene) {

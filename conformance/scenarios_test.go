@@ -27,12 +27,14 @@ type scenario struct {
 type features = []protocol.Feature
 
 var (
-	balanced = nodes.Config{Balanced: true}
+	balanced = nodes.Config{Balancers: 1}
 	proxied  = nodes.Config{HTTPProxies: true}
 	guarded  = nodes.Config{AccessTokens: []string{tokenRejectedByOne, tokenRejectedByAll}}
-
-	guardedAndBalanced = nodes.Config{AccessTokens: []string{tokenRejectedByOne}, Balanced: true}
 )
+
+func guardedBehind(balancers int) nodes.Config {
+	return nodes.Config{AccessTokens: guarded.AccessTokens, Balancers: balancers}
+}
 
 // scenarios lists the slowest first, so that the others run while those wait.
 var scenarios = []scenario{
@@ -41,18 +43,21 @@ var scenarios = []scenario{
 	{name: "FullNode", run: fullNode},
 	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},
 	{name: "FollowerSlowThenPaused", run: followerSlowThenPaused, target: nodes.Follower},
+	{name: "FollowerPausedOnSlowNetwork", run: followerPausedOnSlowNetwork, target: nodes.Follower},
 	{name: "LeaderCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Leader},
 	{name: "FollowerCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Follower},
 	{name: "LeaderPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Leader},
 	{name: "FollowerPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Follower},
 	{name: "LeaderKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Leader},
 	{name: "FollowerKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Follower},
-	{name: "BalancedStandby", run: balancedStandby, target: nodes.Follower, cluster: nodes.Config{Balanced: true, Metrics: true}},
+	{name: "BalancedStandby", run: balancedStandby, target: nodes.Follower, cluster: nodes.Config{Balancers: 1, Metrics: true}},
 	{name: "StandbyAfterHeartbeats", run: standbyAfterHeartbeats, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "BufferedStandby", run: bufferedStandby, cluster: nodes.Config{HTTPProxies: true, Metrics: true}},
 	{name: "RejectedToken", run: rejectedToken, target: nodes.Leader, cluster: guarded, requires: features{protocol.FeatureAccessToken}},
-	{name: "BalancedRejectedToken", run: balancedRejectedToken, target: nodes.Leader, cluster: guardedAndBalanced, requires: features{protocol.FeatureAccessToken}},
-	{name: "BalancedRejectedRelease", run: balancedRejectedRelease, target: nodes.Leader, cluster: guardedAndBalanced, requires: features{protocol.FeatureAccessToken}},
+	{name: "BalancedRejectedToken", run: balancedRejectedToken, target: nodes.Leader, cluster: guardedBehind(1), requires: features{protocol.FeatureAccessToken}},
+	{name: "BalancedRejectedRelease", run: balancedRejectedRelease, target: nodes.Leader, cluster: guardedBehind(1), requires: features{protocol.FeatureAccessToken}},
+	{name: "TwoBalancersRejectedToken", run: twoBalancersRejectedToken, target: nodes.Leader, cluster: guardedBehind(2), requires: features{protocol.FeatureAccessToken}},
+	{name: "RejectedTokenConnections", run: rejectedTokenConnections, cluster: guardedBehind(3), requires: features{protocol.FeatureAccessToken}},
 	{name: "ForeignRenewal", run: foreignRenewal(1), cluster: proxied},
 	{name: "ForeignRenewalInBatch", run: foreignRenewal(locksForBatches), cluster: proxied, requires: features{protocol.FeatureBatch}},
 	{name: "ShortFaultOfManyRenewals", run: shortFaultOfManyRenewals},

@@ -20,6 +20,7 @@ type Balancer struct {
 
 	mu       sync.Mutex
 	rotation []*Node // the first one gets the next connection
+	accepted int
 }
 
 func startBalancer(nodes []*Node) (*Balancer, error) {
@@ -38,6 +39,13 @@ func (b *Balancer) Rotate(first *Node, others ...*Node) {
 	b.rotation = append([]*Node{first}, others...)
 }
 
+// Accepted returns the number of connections so far.
+func (b *Balancer) Accepted() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.accepted
+}
+
 func (b *Balancer) dial(ctx context.Context) (conn net.Conn, err error) {
 	for _, n := range b.advance() {
 		if conn, err = new(net.Dialer).DialContext(ctx, "tcp", n.Proxy.Addr()); err == nil {
@@ -51,6 +59,7 @@ func (b *Balancer) dial(ctx context.Context) (conn net.Conn, err error) {
 func (b *Balancer) advance() []*Node {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.accepted++
 	order := b.rotation
 	b.rotation = slices.Concat(order[1:], order[:1])
 	return order

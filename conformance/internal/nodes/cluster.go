@@ -37,9 +37,9 @@ type Config struct {
 	MaxMemory string
 	// RejectHTTP2 makes the proxies for the client under test accept only HTTP/1.1.
 	RejectHTTP2 bool
-	// Balanced puts a [Balancer] in front of the nodes. It is the only endpoint, and every node advertises its address,
-	// so that a leader hint cannot lead around it.
-	Balanced bool
+	// Balancers is the number of load balancers in front of the nodes. If there are any, they are the only endpoints, and
+	// every node advertises the address of the first, so that a leader hint cannot lead around them.
+	Balancers int
 	// HTTPProxies puts a reverse proxy between each node and its proxy for the client under test.
 	HTTPProxies bool
 	// Metrics makes the nodes serve their metrics, which [Cluster.Commands] requires.
@@ -52,9 +52,9 @@ type Config struct {
 
 // Cluster is a running cluster.
 type Cluster struct {
-	nodes    []*Node   // the target is first, the observer last
-	balancer *Balancer // nil unless the cluster is balanced
-	fillers  sync.WaitGroup
+	nodes     []*Node // the target is first, the observer last
+	balancers []*Balancer
+	fillers   sync.WaitGroup
 }
 
 // Node is a member of a cluster.
@@ -105,8 +105,8 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 		n.advertised = n.Proxy.Addr()
 		peers = append(peers, n.ID+"="+n.raftProxy.Addr())
 	}
-	if cfg.Balanced {
-		if err := c.balance(); err != nil {
+	for range cfg.Balancers {
+		if err := c.addBalancer(); err != nil {
 			return err
 		}
 	}
@@ -125,12 +125,14 @@ func (c *Cluster) start(ctx context.Context, cfg Config) error {
 	return poll.Until(ctx, c.checkAdvertised)
 }
 
-func (c *Cluster) balance() (err error) {
-	if c.balancer, err = startBalancer(c.nodes); err != nil {
+func (c *Cluster) addBalancer() error {
+	b, err := startBalancer(c.nodes)
+	if err != nil {
 		return err
 	}
+	c.balancers = append(c.balancers, b)
 	for _, n := range c.nodes {
-		n.advertised = c.balancer.Proxy.Addr()
+		n.advertised = c.Balancer().Proxy.Addr()
 	}
 	return nil
 }
@@ -205,8 +207,8 @@ func (n *Node) run() (err error) {
 
 // Close kills the nodes and closes their proxies.
 func (c *Cluster) Close() {
-	if c.balancer != nil {
-		c.balancer.Proxy.Close()
+	for _, b := range c.balancers {
+		b.Proxy.Close()
 	}
 	for _, n := range c.nodes {
 		if n.process != nil {
@@ -234,15 +236,21 @@ func (c *Cluster) Target() *Node { return c.nodes[0] }
 // Observer returns the node that the suite uses. It differs from the target unless the cluster has only one node.
 func (c *Cluster) Observer() *Node { return c.nodes[len(c.nodes)-1] }
 
-// Balancer returns the load balancer, or nil unless [Config.Balanced] is set.
-func (c *Cluster) Balancer() *Balancer { return c.balancer }
+// Balancers returns the load balancers.
+func (c *Cluster) Balancers() []*Balancer { return c.balancers }
 
-// Endpoints returns the addresses for the client under test: that of the balancer, or else the proxies of the nodes.
+// Balancer returns the first load balancer, which must exist.
+func (c *Cluster) Balancer() *Balancer { return c.balancers[0] }
+
+// Endpoints returns the addresses for the client under test: those of the balancers, or else the proxies of the nodes.
 func (c *Cluster) Endpoints() []string {
-	if c.balancer != nil {
-		return []string{c.balancer.Proxy.Addr()}
-	}
 	var addrs []string
+	for _, b := range c.balancers {
+		addrs = append(addrs, b.Proxy.Addr())
+	}
+	if addrs != nil {
+		return addrs
+	}
 	for _, n := range c.nodes {
 		addrs = append(addrs, n.Proxy.Addr())
 	}
