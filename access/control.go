@@ -50,6 +50,8 @@ type Control struct {
 	buckets perIdentity[tokenBucket]
 	clients perIdentity[clientSet]
 
+	rejected atomic.Bool // whether lastError is set; readable without mu, which is held during disk reads
+
 	closing chan struct{}
 	stop    sync.Once
 	wg      sync.WaitGroup
@@ -89,6 +91,7 @@ func Open(cfg Config) (*Control, error) {
 	c.seen = sha256.Sum256(data)
 	c.audit = audit{log: cfg.AuditLogger, denied: map[denialKey]*denialCount{}}
 	c.policy.Store(policy)
+	c.logWarnings(policy)
 	c.wg.Go(c.watch)
 	return c, nil
 }
@@ -103,6 +106,10 @@ func (c *Control) Close() {
 
 // Policy returns the current policy. It costs one atomic load.
 func (c *Control) Policy() *Policy { return c.policy.Load() }
+
+// Rejected reports whether the file was unreadable or invalid when it was last read. If so, the previous
+// policy is still in effect, and [Open] would fail. Rejected does not block.
+func (c *Control) Rejected() bool { return c.rejected.Load() }
 
 // OnChange calls f after each policy change until remove is called. A call to f that has already
 // started may still be running when remove returns. f must not block and must not call any method
@@ -181,17 +188,26 @@ func (c *Control) reload() (changed bool, err error) {
 	kept := func(name string) bool { return policy.identities[name] != nil }
 	c.buckets.retain(kept)
 	previous := c.policy.Swap(policy)
+	c.rejected.Store(false)
 	c.clients.retain(policy.countsClients) // after Swap, as calls that use the previous policy could add them again
 	if removed := slices.DeleteFunc(slices.Sorted(maps.Keys(previous.identities)), kept); len(removed) > 0 {
 		c.cfg.Logger.Warn("identities removed or renamed: their locks cannot be renewed and will expire", "identities", removed)
 	}
 	c.cfg.Logger.Info("access file loaded", "file", c.cfg.File, "identities", len(policy.identities),
 		"sha256", fmt.Sprintf("%x", sum[:8]))
+	c.logWarnings(policy)
 	return true, nil
 }
 
-// keepRules logs why the file was rejected, once for each distinct error. The caller holds mu.
+func (c *Control) logWarnings(policy *Policy) {
+	for _, warning := range policy.warnings {
+		c.cfg.Logger.Warn("access file has a rule that is probably a mistake", "file", c.cfg.File, "warning", warning)
+	}
+}
+
+// keepRules marks the file as rejected, and logs why, once for each distinct error. The caller holds mu.
 func (c *Control) keepRules(err error) {
+	c.rejected.Store(true)
 	if text := err.Error(); text != c.lastError {
 		c.lastError = text
 		c.cfg.Logger.Error("access file rejected, keeping the previous rules: correct the file",

@@ -91,6 +91,9 @@ func TestReload(t *testing.T) {
 		if err := c.Reload(); (err != nil) != wantErr {
 			t.Errorf("%s: %v", step, err)
 		}
+		if c.Rejected() != wantErr {
+			t.Errorf("%s: Rejected is %v", step, c.Rejected())
+		}
 		if got := log.take(); len(got) != lines {
 			t.Errorf("%s: logged %q, want %d lines", step, got, lines)
 		}
@@ -118,6 +121,20 @@ func TestReload(t *testing.T) {
 	stop()
 	write(t, file, rulesFor("x"))
 	expect("after the callback is removed", "x", 1, 3, false)
+}
+
+func TestWildcardIsLoggedOncePerLoad(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "access.yaml")
+	write(t, file, rulesFor("x/*"))
+	c, log := open(t, file, time.Hour)
+	write(t, file, rulesFor("y/*"))
+	if err := errors.Join(c.Reload(), c.Reload()); err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(log.take(), "\n")
+	if strings.Count(text, "x/*") != 1 || strings.Count(text, "y/*") != 1 {
+		t.Errorf("want one warning for each prefix, got:\n%s", text)
+	}
 }
 
 // The file is replaced by changing a link to its directory, as Kubernetes does.

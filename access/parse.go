@@ -27,7 +27,7 @@ const (
 	MaxIdentityBytes = identity.MaxNameBytes // length of an identity's name, which is stored in log entries
 	MaxPrefixes      = identity.MaxPrefixes  // per identity and permission; they are sent with each List
 	maxTokens        = 16                    // per identity; rotating a token needs only two
-	maxErrors        = 100                   // errors reported at once
+	maxErrors        = 100                   // errors or warnings reported at once
 	maxGrants        = 1 << 20
 )
 

@@ -46,7 +46,6 @@ func (p *parser) file(n *yaml.Node) {
 
 func (p *parser) identity(n *yaml.Node, path string) {
 	id := new(Identity)
-	var tokens int
 	seen := p.mapping(n, path,
 		section{"name", func(n *yaml.Node, path string) { id.name = p.newName(n, path, "an identity") }},
 		section{"certificate", func(n *yaml.Node, path string) {
@@ -58,20 +57,13 @@ func (p *parser) identity(n *yaml.Node, path string) {
 			}
 			p.mapping(n, path, sections...)
 		}},
-		section{"tokens", func(n *yaml.Node, path string) {
-			if n.Kind == yaml.ScalarNode && n.Value != "" {
-				p.reject(n.Line, path, hashOrHidden(n.Value), "a list of hashes in brackets")
-				tokens++
-				return
-			}
-			p.each(n, path, maxTokens, func(n *yaml.Node, path string) { p.token(n, path, id); tokens++ })
-		}},
+		section{"tokens", func(n *yaml.Node, path string) { p.tokens(n, path, id) }},
 		section{"limits", func(n *yaml.Node, path string) { p.readLimits(n, path, &id.limits) }},
 	)
 	if n.Kind == yaml.MappingNode && seen["name"] == 0 {
 		p.reject(n.Line, path+".name", "nothing", "a name")
 	}
-	if n.Kind == yaml.MappingNode && seen["certificate"] == 0 && tokens == 0 {
+	if n.Kind == yaml.MappingNode && seen["certificate"] == 0 && seen["tokens"] == 0 {
 		p.reject(n.Line, path, id.name, "a certificate or tokens: without either, no client can authenticate as this identity")
 	}
 	if id.name != "" {
@@ -112,6 +104,16 @@ func (p *parser) certificate(n *yaml.Node, path, kind string, id *Identity) {
 		return
 	}
 	p.policy.byName[key] = id
+}
+
+// tokens reads a list of hashes. It may be empty, so that an identity's last token can be revoked.
+func (p *parser) tokens(n *yaml.Node, path string, id *Identity) {
+	switch {
+	case n.Kind != yaml.ScalarNode:
+		p.each(n, path, maxTokens, func(n *yaml.Node, path string) { p.token(n, path, id) })
+	case n.ShortTag() != "!!null": // a block list becomes null when its last line is deleted
+		p.reject(n.Line, path, hashOrHidden(n.Value), "a list of hashes in brackets")
+	}
 }
 
 func (p *parser) token(n *yaml.Node, path string, id *Identity) {
@@ -176,6 +178,7 @@ func (p *parser) rule(n *yaml.Node, path string) {
 					if prefix != "" && sema.ValidateName(prefix) != nil {
 						p.reject(n.Line, path, prefix, "a valid name prefix")
 					}
+					p.warnOfWildcard(n.Line, prefix)
 					r.names = append(r.names, prefix)
 				}
 			})
@@ -205,6 +208,16 @@ func (p *parser) rule(n *yaml.Node, path string) {
 		p.reject(n.Line, path, "", `names: a list of name prefixes, or "" for all names`)
 	}
 	p.rules = append(p.rules, r)
+}
+
+// warnOfWildcard records a warning if prefix looks like a pattern. That is not an error, because names may contain "*".
+func (p *parser) warnOfWildcard(line int, prefix string) {
+	if !strings.Contains(prefix, "*") || len(p.policy.warnings) == maxErrors {
+		return
+	}
+	warning := fmt.Sprintf(`line %d: %q is a literal prefix, and "*" is not a wildcard: `+
+		`write only the beginning of the names, or "" for all names`, line, secret.Suspect(prefix))
+	p.policy.warnings = append(p.policy.warnings, warning)
 }
 
 // build applies the rules and the default limits to the identities.

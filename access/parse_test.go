@@ -152,6 +152,31 @@ func TestCountsReportsClusterWideQuotas(t *testing.T) {
 	}
 }
 
+func TestTokensMayBeEmpty(t *testing.T) {
+	for _, list := range []string{"[]", "", "null", "\n  # - " + hash(1)} {
+		p := parse(t, "identities:\n- name: a\n  tokens: "+list+"\ngroups: {g: [a]}\nrules: [{who: [a, g], rights: [admin]}]\n")
+		if p.ByName("a") == nil {
+			t.Errorf("tokens: %s: the identity is missing", list)
+		}
+	}
+}
+
+func TestWildcardIsLiteralAndCausesWarning(t *testing.T) {
+	for _, prefix := range []string{"*", "billing/*", "billing/**", "*/report"} {
+		p := parse(t, rulesFor(prefix))
+		want := fmt.Sprintf("line 3: %q is a literal prefix", prefix)
+		if got := p.Warnings(); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+			t.Errorf("got the warnings %q, want %s", got, want)
+		}
+		if id := p.ByName("a"); id.Has(access.Read, "billing/report") || !id.Has(access.Read, prefix+"1") {
+			t.Errorf("%s is not a literal prefix", prefix)
+		}
+	}
+	if got := parse(t, example).Warnings(); len(got) > 0 {
+		t.Errorf(`got the warnings %q for a file that has "*" only under who`, got)
+	}
+}
+
 // All errors are reported at once, each with its line.
 func TestParseErrors(t *testing.T) {
 	const some = "identities: [{name: a, tokens: [\"sha256:0000000000000000000000000000000000000000000000000000000000000001\"]}]\n"

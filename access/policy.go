@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/semanode/sema"
@@ -19,7 +20,11 @@ type Policy struct {
 	cluster    ClusterLimits
 	required   bool
 	sum        [sha256.Size]byte
+	warnings   []string
 }
+
+// Warnings describes the rules that are valid but probably mistaken. Each warning starts with the line number.
+func (p *Policy) Warnings() []string { return slices.Clone(p.warnings) }
 
 // Required reports whether new nodes must have an access file to join the cluster.
 func (p *Policy) Required() bool { return p.required }

@@ -39,7 +39,7 @@ var filesWithMisplacedTokens = map[string]string{
 	"as a key":                          `{identities: [{name: a, T: x}], rules: []}`,
 	"as a key of the file":              `{T: x, identities: [], rules: []}`,
 	"as the whole file":                 `T`,
-	"as a name":                         `{identities: [{name: T, tokens: []}], rules: []}`,
+	"as a name":                         `{identities: [{name: T}], rules: []}`,
 	"as a name, twice":                  `{identities: [{name: T, certificate: {cn: [a]}}, {name: T, certificate: {cn: [b]}}], rules: []}`,
 	"as an identity":                    `{identities: [T], rules: []}`,
 	"as identities":                     `{identities: T, rules: T}`,

@@ -149,3 +149,14 @@ func TestConfigCheckReadsTheAccessFile(t *testing.T) {
 		"--peers", "n1=127.0.0.1:7373", "--access-file", file)
 	expectContains(t, r.mustFail(t, exitUsage), "access.yaml", "rulse")
 }
+
+func TestConfigCheckWarnsOfWildcard(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "access.yaml")
+	must(t, os.WriteFile(file, []byte("identities: [{name: a, tokens: []}]\nrules: [{who: [a], names: [billing/*], rights: [read]}]\n"), 0o600))
+	r := semanode(t, "config", "check", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:7373", "--grpc-addr", "127.0.0.1:0",
+		"--peers", "n1=127.0.0.1:7373", "--access-file", file)
+	if r.code != 0 {
+		t.Errorf("got %+v, want exit code 0", r)
+	}
+	expectContains(t, r.stderr, `access.yaml: line 2: "billing/*" is a literal prefix`)
+}

@@ -157,10 +157,13 @@ func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 	}
 	checked := *cfg
 	checked.Insecure = cfg.Insecure || files != nil // if the TLS files are invalid, do not also report that TLS is missing
-	access := checkAccess(cfg.AccessFile)
+	accessWarnings, access := checkAccess(cfg.AccessFile)
 	if checkOnly { // config check exits with 2 for every error; for serve, an unreadable file is a failure
 		files = exit.AsUsage(files)
 		access = exit.AsUsage(access)
+		for _, warning := range accessWarnings { // a node logs them when it loads the file
+			settings.Of(cmd).Warn("access file " + cfg.AccessFile + ": " + warning)
+		}
 	}
 	return errors.Join(err, unreachable, settings.ValidateProcessors(s.processors), files, s.debug.Validate(), access, checked.Validate())
 }
@@ -219,15 +222,16 @@ func splitList(list string) (addrs []string) {
 }
 
 // checkAccess reads the access file, so that its errors are reported together with all others.
-func checkAccess(file string) error {
+func checkAccess(file string) (warnings []string, err error) {
 	if file == "" {
-		return nil
+		return nil, nil
 	}
 	control, err := access.Open(access.Config{File: file})
-	if err == nil {
-		control.Close()
+	if err != nil {
+		return nil, err
 	}
-	return err
+	defer control.Close()
+	return control.Policy().Warnings(), nil
 }
 
 // serve runs a node and its debug servers until ctx is done. It returns an error if the node stops by itself, unless
