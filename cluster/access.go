@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/transport"
 )
 
@@ -34,6 +35,21 @@ func (n *Node) openAccess() (err error) {
 	}
 	n.access, err = access.Open(access.Config{File: n.cfg.AccessFile, Logger: n.log, AuditLogger: n.cfg.AuditLogger})
 	return err
+}
+
+func (n *Node) accessFileRejected() bool { return n.access != nil && n.access.Rejected() }
+
+// accessFileWarnings returns the problems with this node's access file. They quote nothing from the file, because every
+// client that may read a lock may also read the status. Package access logs the details.
+func (n *Node) accessFileWarnings() []string {
+	switch {
+	case n.accessFileRejected():
+		return []string{accessmode.FileRejected + ", so the previous tokens and rules still apply, and the node would not restart: " +
+			"correct the error that its log shows"}
+	case n.access != nil && len(n.access.Policy().Warnings()) > 0:
+		return []string{`the access file has a name prefix with "*", which is not a wildcard: correct the rule that the node's log shows`}
+	}
+	return nil
 }
 
 // ownAccess returns this node's access mode; see [transport.NodeStatus.Access].

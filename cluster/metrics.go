@@ -37,6 +37,7 @@ func (n *Node) sampleMetrics() metrics.Sample {
 		Leader: n.leader.Load(), HasLeader: current.ID != "", Ready: len(n.Unready()) == 0, SinceContact: n.sinceContact(),
 		Capacity: n.ownCapacity(), Access: n.memberAccess(), PeerCert: peer.FirstToExpire(), ClientCert: client.FirstToExpire(),
 		Quarantined: errors.Is(n.Err(), ErrQuarantined), CallBytes: callBytes, CallRejections: callRejections,
+		AccessFileRejected: n.accessFileRejected(),
 	}
 }
 

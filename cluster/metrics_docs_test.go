@@ -186,6 +186,18 @@ func TestAlertsUseExportedMetricsAndHaveRunbooks(t *testing.T) {
 	}
 }
 
+// Alertmanager routes by namespace on shared platforms, so no aggregation or join may drop that label.
+func TestAlertsKeepNamespace(t *testing.T) {
+	data, err := os.ReadFile(alertsFile)
+	testutil.Must(t, err)
+	grouping := regexp.MustCompile(`\b(by|on|sum|min|max|avg|count) ?\([^)]*\)`)
+	for _, clause := range grouping.FindAllString(string(data), -1) {
+		if !strings.Contains(clause, "(namespace, ") {
+			t.Errorf("%q drops the namespace label", clause)
+		}
+	}
+}
+
 func TestDashboardUsesExportedMetrics(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()

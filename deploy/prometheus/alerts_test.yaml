@@ -573,3 +573,36 @@ tests:
             exp_annotations:
               summary: "The nodes of sema have 2 different access files."
               runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilesdiffer
+
+  - name: SemaAccessFileRejected fires after a minute
+    interval: 15s
+    input_series:
+      - {series: 'sema_access_file_rejected{job="sema", instance="a"}', values: 0x3 1x37}
+      - {series: 'sema_access_file_rejected{job="sema", instance="b"}', values: 0x3 1x3 0x34}
+    alert_rule_test:
+      - {alertname: SemaAccessFileRejected, eval_time: 115s, exp_alerts: []}
+      - alertname: SemaAccessFileRejected
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: sema, instance: a, severity: warning}
+            exp_annotations:
+              summary: "Node a rejected its access file. The previous tokens still work, and the node would not restart."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilerejected
+
+  - name: alerts keep the namespace, and do not mix clusters whose jobs have the same name
+    interval: 15s
+    input_series:
+      - {series: 'up{namespace="one", job="sema", instance="a"}', values: 1x20}
+      - {series: 'up{namespace="two", job="sema", instance="a"}', values: 1x20}
+      - {series: 'sema_has_leader{namespace="one", job="sema", instance="a"}', values: 0x20}
+      - {series: 'sema_has_leader{namespace="two", job="sema", instance="a"}', values: 1x20}
+      - {series: 'sema_raft_commit_index{namespace="one", job="sema", instance="a"}', values: 10x20}
+      - {series: 'sema_raft_commit_index{namespace="two", job="sema", instance="a"}', values: 9000x20}
+      - {series: 'sema_raft_applied_index{namespace="one", job="sema", instance="a"}', values: 10x20}
+      - {series: 'sema_raft_applied_index{namespace="two", job="sema", instance="a"}', values: 10x20}
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="SemaNoLeader", namespace="one"}', value: 1}
+          - {labels: '{alertname="SemaNodeBehind", namespace="two"}', value: 1}

@@ -54,3 +54,7 @@ func Compare(nodes map[string]string) (a Difference) {
 	}
 	return a
 }
+
+// FileRejected begins the status warning of a node whose access file is unreadable or invalid. Other releases of the
+// CLI match this text, so it must not change. Unlike a new field, a warning is also relayed by older nodes.
+const FileRejected = "access file rejected"

@@ -44,6 +44,7 @@ type Sample struct {
 	Leader               *leader.Leader // nil unless this node leads
 	HasLeader, Ready     bool
 	Quarantined          bool
+	AccessFileRejected   bool
 	SinceContact         time.Duration // with the leader
 	Capacity             transport.Room
 	CallBytes            uint64            // reserved for calls in progress
@@ -79,6 +80,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	access := transport.AccessControlOf(now.Access)
 	out.gauge(descUnchecked, float64(len(access.Less)))
 	out.gauge(descAccessFiles, float64(access.Files))
+	out.gauge(descAccessRejected, boolGauge(now.AccessFileRejected))
 	out.certificateValidity("raft", now.PeerCert)
 	out.certificateValidity("grpc", now.ClientCert)
 	if now.Leader != nil {

@@ -67,6 +67,8 @@ var (
 		"because they have no access file or require no client certificate. Their clients can bypass access control.")
 	descAccessFiles = describe("access_files", "Distinct access files known to be in use in the cluster. "+
 		"With more than one, nodes may authorize requests differently.")
+	descAccessRejected = describe("access_file_rejected", "1 if the node's access file is unreadable or invalid. "+
+		"The node keeps the previous rules, and would not restart.")
 
 	descHolds = describe("holds", "Locks held, including released ones within their minimum hold time. "+
 		"Each holder of a name counts once.")

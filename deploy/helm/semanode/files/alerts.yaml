@@ -4,8 +4,8 @@ groups:
     rules:
       - alert: SemaNoLeader
         expr: |
-          sum by (job) (sema_has_leader{job=~"sema(-.+)?"}) == 0
-            or sum by (job) (up{job=~"sema(-.+)?"}) == 0
+          sum by (namespace, job) (sema_has_leader{job=~"sema(-.+)?"}) == 0
+            or sum by (namespace, job) (up{job=~"sema(-.+)?"}) == 0
             or label_replace(absent(up{job=~"sema(-.+)?"}), "job", "sema", "", "")
         for: 10s
         labels:
@@ -22,7 +22,7 @@ groups:
           summary: "Node {{ $labels.instance }} is unreachable. Another failure may cost the cluster its quorum."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodedown
       - alert: SemaMemberMissing
-        expr: max by (job) (sema_voting_members{job=~"sema(-.+)?"}) > count by (job) (up{job=~"sema(-.+)?"})
+        expr: max by (namespace, job) (sema_voting_members{job=~"sema(-.+)?"}) > count by (namespace, job) (up{job=~"sema(-.+)?"})
         for: 10m
         labels:
           severity: warning
@@ -47,8 +47,8 @@ groups:
       - alert: SemaNodeBehind
         expr: |
           # Compare with a minute ago, because nodes are scraped at different times.
-          max by (job) (sema_raft_commit_index{job=~"sema(-.+)?"} offset 1m)
-            - on (job) group_right () sema_raft_applied_index{job=~"sema(-.+)?"} > 5000
+          max by (namespace, job) (sema_raft_commit_index{job=~"sema(-.+)?"} offset 1m)
+            - on (namespace, job) group_right () sema_raft_applied_index{job=~"sema(-.+)?"} > 5000
         for: 2m
         labels:
           severity: warning
@@ -56,7 +56,7 @@ groups:
           summary: "Node {{ $labels.instance }} has not applied {{ $value }} entries that were committed a minute ago."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodebehind
       - alert: SemaLeaderChanges
-        expr: max by (job) (increase(sema_leader_changes_total{job=~"sema(-.+)?"}[15m])) > 4.5 # increase() can extrapolate 4 to 4.3
+        expr: max by (namespace, job) (increase(sema_leader_changes_total{job=~"sema(-.+)?"}[15m])) > 4.5 # increase() can extrapolate 4 to 4.3
         labels:
           severity: warning
         annotations:
@@ -64,8 +64,8 @@ groups:
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaleaderchanges
       - alert: SemaDiskSlow
         expr: |
-          histogram_quantile(0.99, sum by (job, instance, le) (rate(sema_disk_write_seconds_bucket{job=~"sema(-.+)?", what="log"}[5m]))) > 0.04
-            or max by (job, instance) (max_over_time(sema_disk_slow_operations{job=~"sema(-.+)?"}[5m])) > 0
+          histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(sema_disk_write_seconds_bucket{job=~"sema(-.+)?", what="log"}[5m]))) > 0.04
+            or max by (namespace, job, instance) (max_over_time(sema_disk_slow_operations{job=~"sema(-.+)?"}[5m])) > 0
         for: 2m
         labels:
           severity: warning
@@ -81,7 +81,7 @@ groups:
           summary: "The leader's proposal queue is more than half full. Requests are rejected when it fills up."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaqueuelong
       - alert: SemaOverloaded
-        expr: sum by (job) (rate(sema_overloaded_total{job=~"sema(-.+)?"}[5m])) > 0
+        expr: sum by (namespace, job) (rate(sema_overloaded_total{job=~"sema(-.+)?"}[5m])) > 0
         labels:
           severity: critical
         annotations:
@@ -89,9 +89,9 @@ groups:
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverloaded
       - alert: SemaErrors
         expr: |
-          sum by (job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code=~"INTERNAL|UNKNOWN|OUTCOME_UNKNOWN|NOT_LEADER|UNAVAILABLE"}[5m])
+          sum by (namespace, job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code=~"INTERNAL|UNKNOWN|OUTCOME_UNKNOWN|NOT_LEADER|UNAVAILABLE"}[5m])
               or rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code="DEADLINE_EXCEEDED", method!="Wait"}[5m]))
-            / sum by (job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process"}[5m])) > 0.01
+            / sum by (namespace, job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process"}[5m])) > 0.01
         for: 5m
         labels:
           severity: warning
@@ -107,7 +107,7 @@ groups:
           summary: "{{ $value }} locks have expired without being released, and the number is growing."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
       - alert: SemaDeadlock
-        expr: max by (job) (sema_deadlocks{job=~"sema(-.+)?"}) > 0
+        expr: max by (namespace, job) (sema_deadlocks{job=~"sema(-.+)?"}) > 0
         for: 1m
         labels:
           severity: warning
@@ -115,7 +115,7 @@ groups:
           summary: "Suspected deadlocks in {{ $labels.job }}: {{ $value }}. The leader's log names the owners and their locks."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadeadlock
       - alert: SemaForcedReleases
-        expr: sum by (job) (increase(sema_holds_ended_total{job=~"sema(-.+)?", how="forced"}[10m])) > 0
+        expr: sum by (namespace, job) (increase(sema_holds_ended_total{job=~"sema(-.+)?", how="forced"}[10m])) > 0
         labels:
           severity: info
         annotations:
@@ -130,14 +130,14 @@ groups:
           summary: "Cluster time and the wall clock on {{ $labels.instance }} have diverged by {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaclocklag
       - alert: SemaSnapshotsFail
-        expr: sum by (job, instance) (increase(sema_snapshots_total{job=~"sema(-.+)?", result="failed"}[1h])) > 0
+        expr: sum by (namespace, job, instance) (increase(sema_snapshots_total{job=~"sema(-.+)?", result="failed"}[1h])) > 0
         labels:
           severity: warning
         annotations:
           summary: "Node {{ $labels.instance }} cannot write snapshots, so its log will grow until the disk is full."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semasnapshotsfail
       - alert: SemaMemoryScarce
-        expr: max by (job) (sema_state_bytes{job=~"sema(-.+)?"}) / min by (job) (sema_state_limit_bytes{job=~"sema(-.+)?"}) > 0.8
+        expr: max by (namespace, job) (sema_state_bytes{job=~"sema(-.+)?"}) / min by (namespace, job) (sema_state_limit_bytes{job=~"sema(-.+)?"}) > 0.8
         for: 1m
         labels:
           severity: warning
@@ -153,7 +153,7 @@ groups:
           summary: "Node {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit on waiting requests. New waiters are rejected at 100%."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semawaitersscarce
       - alert: SemaFull
-        expr: sum by (job, what) (increase(sema_full_total{job=~"sema(-.+)?"}[5m])) > 0
+        expr: sum by (namespace, job, what) (increase(sema_full_total{job=~"sema(-.+)?"}[5m])) > 0
         labels:
           severity: critical
         annotations:
@@ -180,7 +180,7 @@ groups:
           summary: "The certificate for the {{ $labels.port }} port of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semacertificateexpires
       - alert: SemaAccessBypassed
-        expr: max by (job) (sema_access_unchecked_nodes{job=~"sema(-.+)?"}) > 0
+        expr: max by (namespace, job) (sema_access_unchecked_nodes{job=~"sema(-.+)?"}) > 0
         for: 5m # allows for a rolling restart
         labels:
           severity: warning
@@ -188,10 +188,18 @@ groups:
           summary: "Access control is not enforced on {{ $value }} of the nodes of {{ $labels.job }}. Their clients have full access."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessbypassed
       - alert: SemaAccessFilesDiffer
-        expr: max by (job) (sema_access_files{job=~"sema(-.+)?"}) > 1
+        expr: max by (namespace, job) (sema_access_files{job=~"sema(-.+)?"}) > 1
         for: 30m # allows for a gradual rollout
         labels:
           severity: warning
         annotations:
           summary: "The nodes of {{ $labels.job }} have {{ $value }} different access files."
           runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilesdiffer
+      - alert: SemaAccessFileRejected
+        expr: sema_access_file_rejected{job=~"sema(-.+)?"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} rejected its access file. The previous tokens still work, and the node would not restart."
+          runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilerejected
