@@ -55,6 +55,41 @@ func TestUpgradeFromRelease(t *testing.T) {
 	clients.Stop()
 }
 
+// A rejected access file fails "status --fault-tolerant", but must not block the upgrade that repairs the file.
+func TestUpgradeRepairsAccessFile(t *testing.T) {
+	const withAccessFile = `configMapGenerator:
+  - name: access
+    options: {disableNameSuffixHash: true}
+    literals:
+      - |
+        access.yaml=identities: [{name: nodes, certificate: {cn: [semanode]}}]
+        rules: [{who: [nodes], names: [""], rights: [read]}]
+patches:
+  - target: {kind: StatefulSet}
+    patch: |
+      - {op: add, path: /spec/template/spec/volumes/-, value: {name: access, configMap: {name: access}}}
+      - {op: add, path: /spec/template/spec/containers/0/volumeMounts/-, value: {name: access, mountPath: /access}}
+      - {op: add, path: /spec/template/spec/containers/0/args/-, value: --access-file=/access/access.yaml}
+`
+	const check = "kubectl -n sema exec semanode-0 -- semanode status --fault-tolerant"
+	h := newHost(t)
+	h.Copy("deploy/kubernetes")
+	h.Publish("v1.0.0", "v1.0.1")
+	h.Edit(overlay, "patches:\n", withAccessFile)
+	h.install()
+
+	h.Edit(overlay, "who: [nodes]", "who: [deleted]")
+	h.upgrade()
+	h.Run("kubectl -n sema annotate pod semanode-0 refresh=now") // makes the kubelet update the volume sooner
+	h.Await(check + " 2>&1 | grep -q 'cannot lose a voter: a rejected access file'")
+	h.done("access file rejected")
+
+	h.Edit(overlay, "who: [deleted]", "who: [nodes]", "v1.0.0", "v1.0.1")
+	h.upgrade()
+	h.Run(check + " --rpc-timeout 2m")
+	h.done("access file repaired")
+}
+
 // checkOutRelease puts the manifests of the previous release on the host, and pushes its image with the given tag.
 func (h *host) checkOutRelease(tag string) {
 	sources, err := filepath.Abs("../../compat/sources")

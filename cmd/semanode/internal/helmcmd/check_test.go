@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/cmd/semanode/internal/quorum"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/testutil"
@@ -30,7 +31,7 @@ import (
 // A pod is "old" or "new", after its template hash, or "-" if it does not exist. The target's hash is "new". The suffix
 // "!" marks a pod that is not ready, and "~" one that is terminating.
 //
-// A member is "up", "down", "joining" (a non-voter), or "-" if there is none.
+// A member is "up", "down", "joining" (a non-voter), "rejecting" (its access file), or "-" if there is none.
 const (
 	unreachable = "unreachable" // no node responds
 	leaderless  = "leaderless"
@@ -51,6 +52,7 @@ func TestCheck(t *testing.T) {
 		{name: "scale to zero", pods: "old old! old", members: notQueried, replicas: 0, pass: "stops all pods"},
 		{name: "no restart in a degraded cluster", pods: "new! new new", members: notQueried, replicas: 3, pass: "restarts no pod"},
 		{name: "healthy restart", pods: "old old old", members: "up up up", replicas: 3, pass: "keeps its majority"},
+		{name: "restart that may repair the access file", pods: "old old old", members: "up rejecting rejecting", replicas: 3, pass: "keeps its majority"},
 
 		{name: "scale up", pods: "new! new new", members: notQueried, replicas: 5, pass: "restarts no pod"},
 		{name: "scale up and restart", pods: "old old old", members: "up up up", replicas: 5, pass: "keeps its majority"},
@@ -340,6 +342,8 @@ func fakeCluster(t *testing.T, description string) func(context.Context) (quorum
 			switch {
 			case word == "-":
 				continue
+			case word == "rejecting":
+				n.Warnings = accessmode.FileRejected
 			case word == "down":
 				n.Err = "connection refused"
 			case word == "up" && !st.HasLeader():

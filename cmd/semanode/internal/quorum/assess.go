@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/accessmode"
 	"github.com/semanode/sema/internal/rpcclient"
 )
 
@@ -65,6 +67,9 @@ func (s Sample) members(leader sema.NodeStatus, committed uint64) (Members, erro
 		for i, n := range view.Status.Nodes {
 			if members[i].Problem == "" {
 				members[i].Problem = problem(n, view.Endpoint, leader.Term, committed)
+			}
+			if strings.Contains(n.Warnings, accessmode.FileRejected) {
+				members[i].AccessFileRejected = true
 			}
 		}
 	}

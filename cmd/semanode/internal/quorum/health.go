@@ -16,6 +16,9 @@ type Member struct {
 	ID      string
 	Voter   bool
 	Problem string // why the cluster cannot rely on the member; empty if it is healthy
+
+	// AccessFileRejected means that the member would not restart. It is not a Problem, because the member still votes.
+	AccessFileRejected bool
 }
 
 // Members lists the members of a cluster that has a leader, sorted by ID.
@@ -61,7 +64,8 @@ func (ms Members) Problems() string {
 	return strings.Join(texts, "; ")
 }
 
-// FaultTolerant returns an error unless a majority of the voters is still healthy after the loss of any one.
+// FaultTolerant returns an error unless a majority of the voters is still healthy after the loss of any one, and every
+// voter could start again.
 func FaultTolerant(ms Members) error {
 	const instead = `add nodes until there are three, or accept a short outage; see "Clusters of one or two nodes" in docs/upgrading.md`
 	switch len(ms) {
@@ -72,7 +76,22 @@ func FaultTolerant(ms Members) error {
 	}
 	voters, healthy := ms.Count()
 	if healthy > Majority(voters) {
-		return nil
+		return ms.checkAccessFiles()
 	}
 	return fmt.Errorf("%d of %d voters are healthy, and a majority needs %d: %s", healthy, voters, Majority(voters), ms.Problems())
+}
+
+// checkAccessFiles returns an error if a voter has rejected its access file. deploy/kubernetes/check-upgrade matches the
+// error's text and proceeds, so this must be the last check.
+func (ms Members) checkAccessFiles() error {
+	var ids []string
+	for _, m := range ms {
+		if m.Voter && m.AccessFileRejected {
+			ids = append(ids, m.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return fmt.Errorf("a rejected access file would keep %s from restarting: correct the file first", strings.Join(ids, ", "))
 }

@@ -39,6 +39,8 @@ func down(n *node) {
 func emptyDisk(n *node) { *n = node{ID: n.ID, Voter: n.Voter, State: "follower"} }
 func nonVoter(n *node)  { n.Voter = false }
 
+func badAccessFile(n *node) { n.Warnings = "another warning\naccess file rejected, with details" }
+
 func sampleOf(views ...sema.ClusterStatus) Sample {
 	s := Sample{Status: views[0]}
 	for i, st := range views {
@@ -103,6 +105,9 @@ func TestFaultTolerant(t *testing.T) {
 		"started from snapshot":  {sampleOf(view(3, func(n *node) { n.CommitIndex = 0 })), "n3 has not caught up (index 0 of 100)"},
 		"one entry behind":       {sampleOf(view(3, func(n *node) { n.AppliedIndex = 99 })), "n3 has not caught up (index 99 of 100)"},
 		"full disk":              {sampleOf(view(3, func(n *node) { n.Room = sema.Room{DiskFree: 1, DiskNeeded: 2} })), "n3 has a full disk"},
+		"rejected access file":   {sampleOf(view(5, badAccessFile, badAccessFile)), "a rejected access file would keep n4, n5 from restarting"},
+		"rejected and one down":  {sampleOf(view(3, badAccessFile, down)), "2 of 3 voters"},
+		"rejected by non-voter":  {sampleOf(view(4, func(n *node) { badAccessFile(n); nonVoter(n) })), ""},
 		"no leader":              {sampleOf(view(3, up, up, down)), "can reach a leader"},
 		"two clusters":           {sampleOf(twoClusters), "different clusters"},
 		"deposed leader":         {sampleOf(deposedLeader), "1 of 3 voters"},
