@@ -80,7 +80,8 @@ func checkName(t *testing.T, o object) {
 
 // Every selector matches the nodes of its release, and neither its jobs nor the nodes of another release.
 func TestSelectorsMatchOnlyOwnNodes(t *testing.T) {
-	objects := renderRelease(t, "locks", "sema", allFeatures, `podLabels.app\.kubernetes\.io/instance=ignored`)
+	objects := renderRelease(t, "locks", "sema", allFeatures, `podLabels.app\.kubernetes\.io/instance=ignored`,
+		`jobPodLabels.app\.kubernetes\.io/name=semanode`)
 	set := only[*appsv1.StatefulSet](t, objects)
 	selector := set.Spec.Selector.MatchLabels
 	if !labels.SelectorFromSet(selector).Matches(labels.Set(set.Spec.Template.Labels)) {
@@ -133,6 +134,7 @@ func TestTemplateHashChangesOnlyWithPods(t *testing.T) {
 		allFeatures:                          false,
 		"upgradeCheck.override=skip-1":       false,
 		"image.jobsTag=v2":                   false,
+		platformValues:                       false,
 		"image.tag=v2":                       true,
 		"podAnnotations.restart=now":         true,
 		"resources.limits.memory=2Gi":        true,

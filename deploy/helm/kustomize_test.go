@@ -105,6 +105,12 @@ func withoutChartAdditions(t *testing.T, o object) string {
 			pod.InitContainers[i].ImagePullPolicy = ""
 			pod.InitContainers[i].Resources = corev1.ResourceRequirements{}
 		}
+	case *monitoring.PrometheusRule: // kustomize cannot insert the namespace
+		const absent = `absent(up{job=~"sema(-.+)?"})`
+		const labeled = `label_replace(` + absent + `, "namespace", "sema", "", "")`
+		noLeader := &o.Spec.Groups[0].Rules[0].Expr
+		expectContains(t, noLeader.StrVal, labeled)
+		noLeader.StrVal = strings.Replace(noLeader.StrVal, labeled, absent, 1)
 	case *monitoring.PodMonitor: // releases can share a namespace
 		job := o.Spec.PodMetricsEndpoints[0].RelabelConfigs[0].Replacement
 		*job = strings.TrimSuffix(*job, "/semanode")

@@ -1,5 +1,8 @@
 # The manual is at https://github.com/semanode/sema/blob/main/docs/helm.md.
 
+# Only for the condition of a parent chart. It has no default, which would override the parent's tags.
+# enabled: true
+
 image:
   repository: ghcr.io/semanode/semanode
   # Defaults to the chart's appVersion.
@@ -8,7 +11,7 @@ image:
   # Defaults to tag.
   jobsTag: ""
   pullPolicy: IfNotPresent
-# For example: [{name: registry-credentials}]
+# Defaults to global.imagePullSecrets. For example: [{name: registry-credentials}]
 imagePullSecrets: []
 
 # The number of nodes. Remove members before you lower it. 0 stops the cluster, and keeps its volumes and locks.
@@ -80,6 +83,8 @@ monitoring:
 # Only the release's nodes can reach the Raft port. Any pod can reach the client port.
 networkPolicy:
   enabled: true
+  # Admits monitoring.namespace to the metrics port even without monitoring.enabled.
+  allowMetrics: false
 
 # How the nodes are spread:
 #   machines     evenly over at least three machines, and over zones where possible
@@ -106,6 +111,10 @@ jobResources:
 extraEnv: []
 podAnnotations: {}
 podLabels: {}
+
+# For the pods of the upgrade check and the backup job.
+jobPodAnnotations: {}
+jobPodLabels: {}
 
 # The remaining values apply to the nodes and to the jobs.
 nodeSelector: {}

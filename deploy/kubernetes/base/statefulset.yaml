@@ -129,7 +129,9 @@ spec:
     whenDeleted: Retain
     whenScaled: Retain
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1 # the API server adds the type, so Argo CD would report its absence as drift
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec: # the storage class determines lock latency, see docs/operations.md#disks
         accessModes: [ReadWriteOnce]

@@ -24,7 +24,7 @@ spec:
               command: [semanode, lock, nightly-backup, --wait, 10m, --conflict-exit-code, "0", --, /backup.sh]
               env:
                 - name: SEMANODE_ENDPOINTS
-                  value: semanode.sema.svc:7362
+                  value: semanode.sema.svc:7362,semanode-ready.sema.svc:7362
                 - name: SEMANODE_TLS_CA
                   value: /sema/ca.crt
                 - name: SEMANODE_TLS_CERT

@@ -90,6 +90,28 @@ env:
   {{- end }}
 {{- end }}
 
+{{/*
+The metadata of a job's pod. The arguments are the root context and the job's name. The labels must not match the nodes'
+selector. Both values are missing if an upgrade reuses those of an earlier chart.
+*/}}
+{{- define "semanode.jobPodMetadata" -}}
+{{- $own := dict "app.kubernetes.io/name" (print "semanode-" .job) "app.kubernetes.io/instance" .root.Release.Name -}}
+labels: {{ merge $own (.root.Values.jobPodLabels | default dict) | toJson }}
+{{- with .root.Values.jobPodAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The items of imagePullSecrets. Other charts define the global value, and list either names or objects in it. */}}
+{{- define "semanode.pullSecrets" -}}
+{{- $secrets := .Values.imagePullSecrets | default (.Values.global).imagePullSecrets }}
+{{- if kindIs "slice" $secrets }}
+{{- range $secrets }}
+- name: {{ if kindIs "map" . }}{{ quote .name }}{{ else }}{{ quote . }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The fields that all pods share. */}}
 {{- define "semanode.pod" -}}
 enableServiceLinks: false # service variables would look like semanode settings
@@ -98,7 +120,10 @@ enableServiceLinks: false # service variables would look like semanode settings
 {{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" }}
 {{- end }}
 securityContext: {{ toJson $security }}
-{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with include "semanode.pullSecrets" . }}
+imagePullSecrets: {{- . }}
+{{- end }}
+{{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}

@@ -15,9 +15,7 @@ spec:
       activeDeadlineSeconds: 1800 # a stuck job would block all later ones
       template:
         metadata:
-          labels: # these must not match the nodes' selector
-            app.kubernetes.io/name: semanode-backup
-            app.kubernetes.io/instance: {{ quote .Release.Name }}
+          {{- include "semanode.jobPodMetadata" (dict "root" . "job" "backup") | nindent 10 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false

@@ -25,6 +25,9 @@ kind: PrometheusRule
 metadata:
   {{- toYaml $metadata | nindent 2 }}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+  {{- /* Without any target, SemaNoLeader has no namespace to keep, so it gets that of the release. */}}
+  {{- $absent := `absent(up{job=~"sema(-.+)?"})` }}
+  {{- $labeled := printf `label_replace(%s, "namespace", %q, "", "")` $absent .Release.Namespace }}
+  {{- .Files.Get "files/alerts.yaml" | replace $absent $labeled | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -18,7 +18,7 @@ spec:
               {{- include "semanode.selector" . | nindent 14 }}
     - ports:
         - port: clients
-{{- if .Values.monitoring.enabled }}
+{{- if or .Values.monitoring.enabled .Values.networkPolicy.allowMetrics }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -18,7 +18,7 @@ spec:
       port: 7373
       targetPort: raft
 ---
-# A single address that routes to a ready node, for curl, browsers and proxies.
+# A single address that routes to a ready node, for curl, browsers and proxies, and as the clients' second endpoint.
 apiVersion: v1
 kind: Service
 metadata:

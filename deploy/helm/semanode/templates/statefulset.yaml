@@ -19,7 +19,9 @@ spec:
     whenDeleted: Retain
     whenScaled: Retain
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1 # the API server adds the type, so Argo CD would report its absence as drift
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         annotations: # a claim template is immutable, so Kubernetes rejects a change of the cluster's identity
           semanode.io/initial-members: {{ quote .Values.initialMembers }}

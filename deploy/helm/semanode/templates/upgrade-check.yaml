@@ -55,9 +55,7 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: # these must not match the nodes' selector
-        app.kubernetes.io/name: semanode-upgrade-check
-        app.kubernetes.io/instance: {{ quote .Release.Name }}
+      {{- include "semanode.jobPodMetadata" (dict "root" . "job" "upgrade-check") | nindent 6 }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}
