@@ -84,6 +84,7 @@ func followerPausedOnSlowNetwork(s *scene) {
 		stalls.failf("%s has left its node before the fault", first.ID)
 	}
 	s.must(s.cluster.Pause(s.ctx))
+	s.cluster.BlockForwarding() // otherwise the waiter gains the time that the leader needs to notice
 
 	stalls.requireServedFirst(moved, blocker, first, second)
 }
