@@ -29,7 +29,7 @@ public final class Election implements AutoCloseable {
 
     private boolean wasElected;
     /** Written before the latch opens. */
-    private @Nullable RuntimeException failure;
+    private @Nullable Throwable failure;
 
     private Election(Sema sema, NamedLock lock, NamedLock.Block<?, ?> task) {
         this.sema = sema;
@@ -57,8 +57,11 @@ public final class Election implements AutoCloseable {
      */
     public void await() throws InterruptedException {
         ended.await();
+        if (failure instanceof SemaException known) {
+            throw known;
+        }
         if (failure != null) {
-            throw failure;
+            throw new SemaException(describe(failure.toString()), failure);
         }
     }
 
@@ -98,11 +101,11 @@ public final class Election implements AutoCloseable {
         } catch (ClientClosedException expected) {
             // Closing the client ends the campaign.
         } catch (RuntimeException | Error e) {
-            failure = e instanceof SemaException known ? known : new SemaException(describe(e.toString()), e);
+            failure = e; // the heap may be too full to wrap it
             Log.error(describe("the campaign has ended"), e);
         } finally {
-            sema.elections().remove(this);
             ended.countDown();
+            sema.elections().remove(this);
         }
     }
 

@@ -106,11 +106,10 @@ final class Watchdog {
         if (failure == null) {
             return;
         }
-        while (!tryReport()) {
+        while (!tryReport(failure)) {
             pause(RETRY_MILLISECONDS);
         }
         threads.stop();
-        Log.error(FAILED, failure);
     }
 
     /** Returns null if the client has closed instead. */
@@ -122,7 +121,7 @@ final class Watchdog {
     }
 
     /** Returns false if the process has too little memory to finish. */
-    private boolean tryReport() {
+    private boolean tryReport(Throwable failure) {
         try {
             dependents.forEach(HALT);
             byte[] unused = new byte[REPORT_MEMORY];
@@ -130,6 +129,7 @@ final class Watchdog {
             for (Dependent dependent : dependents.keySet()) {
                 dependent.clientFailed();
             }
+            Log.error(FAILED, failure);
             return true;
         } catch (OutOfMemoryError e) {
             return false;
