@@ -13,12 +13,16 @@ package main
 import (
 	"errors"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"go/types"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
@@ -96,7 +100,9 @@ func importable(dir string) (map[string]*types.Package, error) {
 		Dir: dir,
 		// Load the dependencies from source, because only a few Go versions can read a compiler's
 		// export data.
-		Mode: packages.LoadTypes | packages.NeedDeps,
+		Mode:      packages.LoadTypes | packages.NeedDeps,
+		Fset:      fileSet,
+		ParseFile: parseDeclarations,
 	}, "./...")
 	if err != nil {
 		return nil, err
@@ -108,9 +114,7 @@ func importable(dir string) (map[string]*types.Package, error) {
 		if p.Name == "main" || len(p.GoFiles) == 0 || isInternal(p.PkgPath) {
 			continue
 		}
-		for _, e := range p.Errors {
-			err = errors.Join(err, e)
-		}
+		err = errors.Join(err, loadErrors(p))
 		public = append(public, p.Types)
 		found[p.PkgPath] = p.Types
 	}
@@ -120,6 +124,46 @@ func importable(dir string) (map[string]*types.Package, error) {
 		err = fmt.Errorf("%s has no packages", dir)
 	}
 	return found, err
+}
+
+// The versions share the syntax trees of the standard library and of their common dependencies.
+var (
+	fileSet = token.NewFileSet()
+	parsed  sync.Map // from file name to *ast.File
+)
+
+// parseDeclarations parses a file and replaces the body of each function with "for {}", which is valid for any signature.
+// The bodies do not affect the API, and checking their types would take most of the time.
+func parseDeclarations(fset *token.FileSet, name string, source []byte) (*ast.File, error) {
+	if file, ok := parsed.Load(name); ok {
+		return file.(*ast.File), nil
+	}
+	file, err := parser.ParseFile(fset, name, source, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, decl := range file.Decls {
+		if function, ok := decl.(*ast.FuncDecl); ok && function.Body != nil {
+			function.Body.List = []ast.Stmt{&ast.ForStmt{Body: &ast.BlockStmt{}}}
+		}
+	}
+	parsed.Store(name, file)
+	return file, nil
+}
+
+// loadErrors returns the errors of a package. It omits soft type errors, because parseDeclarations leaves imports unused.
+func loadErrors(p *packages.Package) (err error) {
+	for _, e := range p.Errors {
+		if e.Kind != packages.TypeError {
+			err = errors.Join(err, e)
+		}
+	}
+	for _, e := range p.TypeErrors {
+		if !e.Soft {
+			err = errors.Join(err, e)
+		}
+	}
+	return err
 }
 
 // adoptMovedTypes handles a type that has moved between public packages and left an alias of the same name. The type
