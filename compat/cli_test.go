@@ -55,6 +55,12 @@ var poolScenario = []cliCall{
 	{"deadlocks", 0},
 }
 
+// maintenanceScenario continues poolScenario with the flags that were released together with the Java library.
+var maintenanceScenario = []cliCall{
+	{"snapshot save FILE --rotate 1", 0},
+	{"status --fault-tolerant", 1},
+}
+
 // TestCLIOutput runs the same commands with a released binary and the current one, each against its own node. The
 // current one must return the same exit codes and JSON values. It may add fields.
 func TestCLIOutput(t *testing.T) {
@@ -63,6 +69,9 @@ func TestCLIOutput(t *testing.T) {
 		scenario := cliScenario
 		if r.pools {
 			scenario = slices.Concat(scenario, poolScenario)
+		}
+		if r.java {
+			scenario = slices.Concat(scenario, maintenanceScenario)
 		}
 		want := runCLIScenario(t, r, scenario)
 		got := runCLIScenario(t, current, scenario)

@@ -147,8 +147,18 @@ var batchHTTPScenario = []httpCall{
 	{"operator", `GET /v1/get?name=none&stale`, 200},
 }
 
+// ttlHTTPScenario continues batchHTTPScenario with "ttl" as the name of the TTL.
+var ttlHTTPScenario = []httpCall{
+	{"operator", `POST /v1/acquire {"name":"ttl/only","owner":"alice","ttl":"10m"}`, 200},
+	{"operator", `POST /v1/acquire {"name":"ttl/both","owner":"alice","ttl":"10m","timeout":"10m"}`, 200},
+	{"operator", `POST /v1/acquire {"name":"ttl/conflict","ttl":"10m","timeout":"5m"}`, 400},
+}
+
 // scenario returns the requests that the release supports.
 func (r release) scenario() []httpCall {
+	if r.java {
+		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario, batchHTTPScenario, ttlHTTPScenario)
+	}
 	if r.batches {
 		return slices.Concat(httpScenario, multiHTTPScenario, poolHTTPScenario, batchHTTPScenario)
 	}
@@ -314,7 +324,7 @@ func compareResponses(want, got httpResponse) (differences []string) {
 
 // variableFields are the JSON fields whose values are prose or differ between runs. Only their types are compared.
 var variableFields = []string{
-	"message", "clusterId", "term", "commitIndex", "appliedIndex", "raftAddr", "grpcAddr", "access",
+	"message", "clusterId", "term", "commitIndex", "appliedIndex", "raftAddr", "grpcAddr", "access", "version",
 	"stateBytes", "stateLimitBytes", "waitingLimit", "diskFreeBytes", "diskNeededBytes",
 	"expiresIn", "renewableFor", "waited", "held", "duration", "rules",
 	"file", "sha256", "bytes", "index", "clusterTime", "left", // of a backup

@@ -66,16 +66,23 @@ func TestPythonMultiLocks(t *testing.T) {
 				if p.client.batches {
 					command(t, python, pythonArgs("pools.py", p.client.pythonPath(t), addr)...)
 				}
+				if p.client.java {
+					command(t, python, pythonArgs("tokens.py", p.client.pythonPath(t), addr)...)
+				}
 			})
 		}
 	})
 }
 
-// TestPythonPickles checks that this package and that of the latest release load each other's pickles.
+// TestPythonPickles checks that this package and that of a recent release load each other's pickles.
 func TestPythonPickles(t *testing.T) {
 	t.Parallel()
+	forReleases(t, func(r release) bool { return r.batches }, checkPickles)
+}
+
+func checkPickles(t *testing.T, r release) {
 	addr := startOpenNode(t, current)
-	released := latest.pythonPath(t)
+	released := r.pythonPath(t)
 	for _, p := range []struct{ from, to string }{{released, currentPythonPath}, {currentPythonPath, released}} {
 		file := filepath.Join(t.TempDir(), "objects.pickle")
 		command(t, python, pythonArgs("pickles.py", p.from, "dump", file, addr)...)

@@ -171,6 +171,9 @@ func newOldNode(t *testing.T, r release, id string) *oldNode {
 
 func (n *oldNode) serve(more ...string) {
 	n.t.Helper()
+	if n.release.java {
+		more = append(more, "--namespace", recordedNamespace)
+	}
 	n.process = start(n.t, n.release.program(n.t), append([]string{"serve", "--id", n.id, "--data-dir", n.dir, "--raft-addr", n.raft, "--grpc-addr", n.grpc}, more...)...)
 }
 

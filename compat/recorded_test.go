@@ -33,6 +33,9 @@ var recorded = []struct {
 	{"restored-wal", "n1", true},    // format 2, with a snapshot
 }
 
+// recordedNamespace is the namespace of the recorded clusters, if their release supports namespaces.
+const recordedNamespace = "sema"
+
 // TestRecordedDirectories starts nodes on the data directories of each release.
 func TestRecordedDirectories(t *testing.T) {
 	testutil.Slow(t)
@@ -83,6 +86,9 @@ func checkBackup(t *testing.T, from release) {
 func checkDirectory(t *testing.T, from release, dir, node, list string, identities bool) {
 	t.Helper()
 	cfg := cluster.Config{ID: node, DataDir: dir}
+	if from.java {
+		cfg.Namespace = recordedNamespace
+	}
 	if identities {
 		cfg.AccessFile = "testdata/access.yaml"
 		cfg.InsecureTokens = true // an in-memory connection does not count as loopback

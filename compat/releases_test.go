@@ -17,6 +17,7 @@ type release struct {
 	multi        bool // has feature levels 4 to 6, the lock history, the Redis gateway and the TypeScript package
 	pools        bool // has pools, the scheduler APIs, and failed waits, minimum hold times and restores in the history
 	batches      bool // has HTTP batches and stale gets, pools in Python, and schedule locks in Celery beat
+	java         bool // has the Java library, fencing calls in Python and TypeScript, "ttl" in HTTP, and namespaces
 }
 
 var releases = []release{
@@ -25,12 +26,13 @@ var releases = []release{
 	{commit: "eae0766d", testdata: "testdata/eae0766d", sharing: true, watch: true, statusSocket: true, http: true, multi: true},
 	{commit: "94fc6ebe", testdata: "testdata/94fc6ebe", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true},
 	{commit: "2e654401", testdata: "testdata/2e654401", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true},
+	{commit: "c558840e", testdata: "testdata/c558840e", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true, java: true},
 }
 
 var latest = releases[len(releases)-1]
 
 // current is the version of this checkout.
-var current = release{commit: "current", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true}
+var current = release{commit: "current", sharing: true, watch: true, statusSocket: true, http: true, multi: true, pools: true, batches: true, java: true}
 
 // program returns the path of the release's binary.
 func (r release) program(t *testing.T) string {

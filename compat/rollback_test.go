@@ -10,11 +10,15 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestRollback replaces this version with the latest release in place, one node at a time and the leader last.
+// TestRollback replaces this version with a recent release in place, one node at a time and the leader last.
 // This version has written all of the data.
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	oldProgram := latest.program(t)
+	forReleases(t, func(r release) bool { return r.batches }, checkRollback)
+}
+
+func checkRollback(t *testing.T, to release) {
+	oldProgram := to.program(t)
 	program := currentProgram(t)
 	c := startMixed(t, current, nil, nil)
 	awaitMultiLocks(t, current, c.grpc[0])

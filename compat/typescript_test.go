@@ -39,4 +39,7 @@ func runTypeScript(t *testing.T, client release, addr string, testNode release) 
 	if client.pools {
 		command(t, "node", prepared(t, client.commit, "typescript/compat/94fc6ebe/program.js"), addr)
 	}
+	if client.java {
+		command(t, "node", prepared(t, client.commit, "typescript/compat/c558840e/program.js"), addr)
+	}
 }
