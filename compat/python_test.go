@@ -19,7 +19,9 @@ func pythonArgs(script, packagePath string, args ...string) []string {
 _, path, *sys.argv = sys.argv
 sys.path.insert(0, path)
 runpy.run_path(sys.argv[0], run_name="__main__")`
-	return append([]string{"-I", "-S", "-B", "-c", run, packagePath, filepath.Join("python", script)}, args...)
+	// Compiling a package takes almost half of the time of its import, so the scripts share its bytecode.
+	cache := "pycache_prefix=" + filepath.Join(os.Getenv("SEMA_RELEASES"), "pycache")
+	return append([]string{"-I", "-S", "-X", cache, "-c", run, packagePath, filepath.Join("python", script)}, args...)
 }
 
 // TestPythonAPI checks that the package still has the public API of each release.
