@@ -47,8 +47,7 @@ variable is set and no node is running there, status uses the default endpoint.
 Two checks also make status exit with 1, and print the reason last. --ready is
 for health checks of the local node, so it ignores $SEMANODE_ENDPOINTS.
 --fault-tolerant is for scripts that restart nodes of any release. It waits up
-to --rpc-timeout until the loss of any one voter would leave a healthy majority,
-and no voter rejects its access file.` + output.DocsLink + "docs/operations.md",
+to --rpc-timeout until any one voter could restart and leave a healthy majority.` + output.DocsLink + "docs/operations.md",
 		Example: `  semanode status
   semanode status --data-dir /var/lib/semanode --ready
   semanode status --fault-tolerant --rpc-timeout 5m
