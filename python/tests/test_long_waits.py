@@ -20,11 +20,6 @@ from semanode.testing import FakeCluster
 TTL = 10
 
 
-@pytest.fixture(autouse=True)
-def no_leak_search(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("semanode._blocks._garbage.SUPPORTED", False)
-
-
 @asynccontextmanager
 async def waiting(*locks: semanode.Lock) -> AsyncIterator[None]:
     """Wait for each lock in an unrelated task, and cancel the waits at the end."""
