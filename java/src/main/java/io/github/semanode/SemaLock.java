@@ -27,10 +27,12 @@ public final class SemaLock implements Lock {
      * Reports whether the current thread has locked this view, or one that this view can reenter, and has not lost the
      * lock. It sends no request. Unlike {@link Hold#isHeld}, it stays true while a closing client waits for the unlock.
      *
-     * <p>After a loss, each false result allows the thread to skip one {@link #unlock}, so {@code if
-     * (lock.isHeldByCurrentThread()) lock.unlock();} is safe. Once no other unlock is outstanding, the thread can
-     * acquire the lock again, and after one TTL it no longer counts as having locked it. This method never releases the
-     * lock, because the work may still be running. Without an unlock, other clients wait until the lock expires.
+     * <p>Once this method has reported a loss, a thread that has locked only once may skip its {@link #unlock}. Its
+     * next lock then starts anew, with a new token, and after one TTL it no longer counts as having locked. A thread
+     * that has reentered must still unlock, because a new lock would hide the loss from the outer code.
+     *
+     * <p>This method never releases the lock, because the work may still be running. Without an unlock, other clients
+     * wait until the lock expires.
      */
     public boolean isHeldByCurrentThread() {
         ThreadHolds.Entry state = find();
@@ -40,8 +42,10 @@ public final class SemaLock implements Lock {
         if (!state.hold.isLost() && !state.hold.isClosed()) {
             return true;
         }
-        state.lossReports++;
-        expireIfJustAbandoned(state);
+        if (state.count == 1 && !state.unlockOptional) {
+            state.unlockOptional = true;
+            removeLater(state);
+        }
         return false;
     }
 
@@ -101,8 +105,6 @@ public final class SemaLock implements Lock {
         if (state.count == 0) {
             holds.remove(state);
             state.hold.close();
-        } else {
-            expireIfJustAbandoned(state);
         }
     }
 
@@ -135,8 +137,7 @@ public final class SemaLock implements Lock {
         if (state == null) {
             return false;
         }
-        boolean abandoned = state.lossReports >= state.count;
-        if (abandoned) {
+        if (state.unlockOptional) {
             discard(state);
             return false;
         }
@@ -168,15 +169,13 @@ public final class SemaLock implements Lock {
         return null;
     }
 
-    /** If the thread may skip all remaining unlocks and never uses the name again, nothing else removes its state. */
-    private void expireIfJustAbandoned(ThreadHolds.Entry state) {
-        if (state.lossReports == state.count) {
-            Loop loop = lock.session().loop();
-            loop.submit(() -> loop.after(state.hold.options().ttl(), () -> holds.remove(state)));
-        }
+    /** If the thread skips its unlock and never uses the name again, nothing else removes its state. */
+    private void removeLater(ThreadHolds.Entry state) {
+        Loop loop = lock.session().loop();
+        loop.submit(() -> loop.after(state.hold.options().ttl(), () -> holds.remove(state)));
     }
 
-    /** Performs the unlocks that the thread has skipped, because the cluster may still have the lock. */
+    /** Performs the unlock that the thread has skipped, because the cluster may still have the lock. */
     private void discard(ThreadHolds.Entry state) {
         holds.remove(state);
         try {

@@ -34,8 +34,8 @@ final class ThreadHolds {
         // The state of a view, which only the entry's thread uses.
         /** The number of unlocks that are outstanding. */
         long count = 1;
-        /** How often isHeldByCurrentThread has reported the loss of the hold. */
-        long lossReports;
+        /** Whether isHeldByCurrentThread has reported a loss while only one unlock was outstanding. */
+        boolean unlockOptional;
 
         private Entry(Scope scope, Hold hold) {
             this.scope = scope;

@@ -74,12 +74,17 @@ class SemaLockTest extends RealNodeFixture {
     }
 
     @Test
-    void skippedInnerUnlockDoesNotHideTheLossFromTheOuterCode() {
+    void innerQueriesDoNotHideTheLossFromTheOuterCode() {
         view.lock();
         view.lock();
         pauseClient();
-        assertThat(view.isHeldByCurrentThread()).isFalse();
+        for (int i = 0; i < 3; i++) {
+            assertThat(view.isHeldByCurrentThread()).isFalse();
+            assertThatThrownBy(view::lock).isInstanceOf(LockLostException.class);
+        }
+        view.unlock();
         assertThatThrownBy(view::lock).isInstanceOf(LockLostException.class);
+        assertThat(view.hold().isClosed()).isFalse();
 
         assertThat(view.isHeldByCurrentThread()).isFalse();
         view.lock();
