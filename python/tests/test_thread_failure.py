@@ -132,6 +132,58 @@ def test_failure_is_reported_once_memory_is_free_again() -> None:
     assert output_of(FAULTS + script).split() == ["False", "True"]
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems may ignore the limit")
+def test_failure_is_reported_while_memory_stays_short() -> None:
+    script = """
+    import resource
+    lock = client.lock("a", ttl=3600)
+    lock.acquire()
+    limits, ballast = resource.getrlimit(resource.RLIMIT_AS), []
+
+    def fill(_):
+        with open("/proc/self/statm") as file:
+            size = int(file.read().split()[0]) * resource.getpagesize()
+        resource.setrlimit(resource.RLIMIT_AS, (size, limits[1]))
+        while True:
+            ballast.append(bytes(_loop.REPORT_MEMORY // 2))
+
+    loop.submit(lambda: setattr(loop.selector, "select", fill))
+    lost = lock.lost.wait()
+    resource.setrlimit(resource.RLIMIT_AS, limits)
+    print(lost)
+    """
+    assert output_of(FAULTS + script) == "True"
+
+
+def test_failure_ends_the_connections_of_waiters(cluster: Nodes, name: str) -> None:
+    script = """
+    from semanode._runtime import _native
+
+    def is_connected(sock):
+        try:
+            while sock.recv(4096):
+                pass
+        except BlockingIOError:
+            return True
+        except ConnectionError:
+            pass
+        return False
+
+    waiter = threading.Thread(target=error_of, args=[client.lock(name).acquire])
+    waiter.start()
+    while not client.get(name).result().waiting:
+        pass
+    fail_selector()
+    waiter.join()
+    while loop.thread_id:
+        threading.Event().wait(0.005)
+    watched = set(loop.selector.get_map()) - {loop._reader.fileno()}
+    print({is_connected(sock) for sock in _native.sockets if sock.fileno() in watched})
+    """
+    with semanode.Client(cluster.endpoints) as client, client.lock(name):
+        assert output_of(FAULTS + script, cluster.endpoints, name) == "{False}"
+
+
 def test_memory_error_of_one_connection_is_no_failure(cluster: Nodes, name: str) -> None:
     script = """
     from contextlib import suppress

@@ -7,11 +7,13 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import logging
+import mmap
 import sys
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from socket import SHUT_RDWR
 from typing import Any
 
 from semanode._runtime import _clock, _log, _native
@@ -24,6 +26,8 @@ Function = Callable[[], object]
 FAILED = "the client's I/O thread has failed: restart the process"
 REPORT_MEMORY = 256 * 1024
 """The bytes that must be free before a failure is reported. A report that runs out of memory is lost."""
+RESERVED_MEMORY = 4 * 1024 * 1024
+"""The address space that the thread keeps for that report. It is never written to, so it uses no physical memory."""
 
 
 class _Selector(_native.selectors.DefaultSelector):
@@ -78,7 +82,8 @@ class Loop(asyncio.SelectorEventLoop):
         pause = _native.allocate_lock()  # waiting for it needs no memory, and ignores a patched time module
         pause.acquire()
         try:
-            self.run_forever()
+            with mmap.mmap(-1, RESERVED_MEMORY):
+                self.run_forever()
         except BaseException as error:
             self._failure = error
         if self._failure is None:
@@ -94,10 +99,19 @@ class Loop(asyncio.SelectorEventLoop):
             bytearray(REPORT_MEMORY)
             self.failed.resolve(failure)
             self.failed.notify()  # those that an earlier call did not reach
+            self._disconnect()
             _log.log(logging.ERROR, FAILED, error=failure)
         except MemoryError:
             return False
         return True
+
+    def _disconnect(self) -> None:
+        """End the loop's connections, so that the nodes grant nothing to its waiters."""
+        watched = self.selector.get_map()
+        for sock in list(_native.sockets):
+            with suppress(OSError, ValueError):  # it is closed or not connected
+                if sock is not self._reader and sock.fileno() in watched:
+                    sock.shutdown(SHUT_RDWR)
 
     def close(self) -> None:
         super().close()
