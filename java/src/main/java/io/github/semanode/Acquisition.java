@@ -58,8 +58,13 @@ final class Acquisition implements Watchdog.Dependent {
     /** Starts the acquisition. Like {@link #cancel}, it may be called on any thread. */
     void start() {
         session.watchdog().add(this);
-        if (!session.loop().submit(this::begin)) {
-            report(session.watchdog().rejection(options.name()));
+        try {
+            if (!session.loop().submit(this::begin)) {
+                report(session.watchdog().rejection(options.name()));
+            }
+        } catch (OutOfMemoryError noThread) {
+            session.watchdog().remove(this);
+            throw noThread;
         }
     }
 
