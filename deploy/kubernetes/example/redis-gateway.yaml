@@ -32,7 +32,7 @@ spec:
           args:
             - redis-gateway
             - --listen=127.0.0.1:6390
-            - --endpoints=semanode.sema.svc:7362
+            - --endpoints=semanode.sema.svc:7362,semanode-ready.sema.svc:7362
             - --tls-ca=/sema/ca.crt
             - --tls-cert=/sema/tls.crt
             - --tls-key=/sema/tls.key
