@@ -159,7 +159,7 @@ func (ns *nodes) pickForRenewal(tried []*node, open map[*node]int) (n, conn *nod
 	case mayHang:
 		conn, err = ns.extraConnection(n)
 	default:
-		conn, err = ns.connectionOrSubstitute(n)
+		conn, err = ns.connectionOrSubstitute(n, &n.renewalRedials)
 	}
 	if err != nil {
 		return nil, nil, false, err

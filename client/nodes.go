@@ -52,9 +52,10 @@ type node struct {
 	hungUntil  time.Time // the node ignored or alone rejected calls; avoid it until this time or until one succeeds
 
 	// See connectionOrSubstitute. These are also guarded by nodes.mu.
-	rejected   bool
-	substitute *node
-	redials    retry.RedialBudget
+	rejected       bool
+	substitute     *node
+	renewalRedials retry.RedialBudget
+	releaseRedials retry.RedialBudget // separate, because a release has too few tries to wait for a refill
 }
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }

@@ -13,8 +13,8 @@ import (
 // Each node has its own copy of the access file, so nodes disagree while a change is being distributed. One node's
 // rejection must not cost a lock or leave it held. Renewals and releases therefore try the other nodes before they fail.
 
-// minReleaseTries is how often a rejected release is tried even if there are fewer endpoints, which may be load balancers.
-const minReleaseTries = 4
+// minReleaseRepeats is how often a rejected release is repeated even if there are fewer endpoints, which may be load balancers.
+const minReleaseRepeats = 3
 
 // A tryOutcome is what a node's last finished try implies for a call that some node has rejected.
 type tryOutcome int
@@ -125,7 +125,8 @@ func (t *retryState) avoidRejecting(accepted *node) {
 func (t *retryState) repeatRelease(ctx context.Context, try tryFunc) error {
 	began := time.Now()
 	endpoints := t.rejected.nodes
-	for failures := len(endpoints); failures < minReleaseTries && !expired(ctx); {
+	repeats := max(minReleaseRepeats, len(endpoints))
+	for failures := 0; failures < repeats && !expired(ctx); {
 		conn, err := t.nodes.pickForRelease(endpoints[failures%len(endpoints)])
 		if err != nil {
 			return t.finalError(err)

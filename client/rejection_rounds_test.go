@@ -85,7 +85,7 @@ func TestAllNodesBehindBalancerRejectTheLock(t *testing.T) {
 		if err := context.Cause(l.Context()); !errors.Is(err, sema.ErrLost) {
 			t.Errorf("got %v, want ErrLost", err)
 		}
-		if got := dials.Load(); got > 8 {
+		if got := dials.Load(); got > 8+3 { // three are for the release
 			t.Errorf("the client opened %d connections within one TTL", got)
 		}
 	})

@@ -62,7 +62,7 @@ func (n *guardedNode) TouchAll(ctx context.Context, req transport.TouchAllReques
 	var outcomes []transport.TouchOutcome
 	for _, hold := range req.Holds {
 		err := n.check(hold.Name)
-		if errors.Is(err, sema.ErrUnauthenticated) {
+		if err != nil && !errors.Is(err, sema.ErrDenied) {
 			return nil, err
 		}
 		if err == nil {
@@ -73,20 +73,27 @@ func (n *guardedNode) TouchAll(ctx context.Context, req transport.TouchAllReques
 	return outcomes, nil
 }
 
+func startGuardedNodes(t *testing.T) []*guardedNode {
+	state := new(fakenode.Node)
+	var nodes []*guardedNode
+	for i := range 3 {
+		n := &guardedNode{Node: state}
+		var err error
+		n.addr, n.kill, err = start("127.0.0.1:0", transport.ServerConfig{NodeID: fmt.Sprint("n", i), Backend: n})
+		testutil.Must(t, err)
+		t.Cleanup(n.kill)
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
 // withGuardedNodes runs a test for each kind of rejection. The client starts at the first node.
 func withGuardedNodes(t *testing.T, test func(t *testing.T, nodes []*guardedNode, c *client.Client, rejection error)) {
 	for name, rejection := range map[string]error{"unauthenticated": sema.ErrUnauthenticated, "denied": sema.ErrDenied} {
 		t.Run(name, virtual(func(t *testing.T) {
-			state := new(fakenode.Node)
-			var nodes []*guardedNode
+			nodes := startGuardedNodes(t)
 			var endpoints []string
-			for i := range 3 {
-				n := &guardedNode{Node: state}
-				var err error
-				n.addr, n.kill, err = start("127.0.0.1:0", transport.ServerConfig{NodeID: fmt.Sprint("n", i), Backend: n})
-				testutil.Must(t, err)
-				t.Cleanup(n.kill)
-				nodes = append(nodes, n)
+			for _, n := range nodes {
 				endpoints = append(endpoints, n.addr)
 			}
 			test(t, nodes, dialWith(t, client.Config{Endpoints: endpoints}), rejection)
@@ -188,10 +195,10 @@ func TestCallsFailAtOnceIfAllNodesRejectThem(t *testing.T) {
 				t.Errorf("the nodes got %v calls, want %v", calls, wantCalls)
 			}
 		}
-		wantRejected(2, 2, 3) // one renewal each, and four releases in all
+		wantRejected(3, 3, 3) // one renewal and one release each, and three repeated releases
 		nodes[2].kill()
 		time.Sleep(time.Second)
-		wantRejected(0, 3, 3)
+		wantRejected(0, 3, 4)
 	})
 }
 

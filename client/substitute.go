@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/retry"
 )
 
 // Any endpoint may be a load balancer, which forwards a new connection to another node. After a rejection, background
@@ -18,14 +19,14 @@ func (ns *nodes) setRejected(conn *node, rejected bool) {
 	conn.rejected = rejected
 }
 
-// connectionOrSubstitute returns n or its substitute. It first replaces a rejected connection, if the budget of n allows
+// connectionOrSubstitute returns n or its substitute. It first replaces a rejected connection, if the budget allows
 // that. ns.mu must be held.
-func (ns *nodes) connectionOrSubstitute(n *node) (*node, error) {
+func (ns *nodes) connectionOrSubstitute(n *node, budget *retry.RedialBudget) (*node, error) {
 	if n.retired {
 		return ns.extraConnection(n)
 	}
 	conn := cmp.Or(n.substitute, n)
-	if !conn.rejected || !n.redials.Take(time.Now()) {
+	if !conn.rejected || !budget.Take(time.Now()) {
 		return conn, nil
 	}
 	conn, err := ns.newNode(n.endpoint, n.resolved)
@@ -53,7 +54,7 @@ func (ns *nodes) pickForRelease(n *node) (*node, error) {
 	if ns.closed {
 		return nil, sema.ErrClosed
 	}
-	conn, err := ns.connectionOrSubstitute(n)
+	conn, err := ns.connectionOrSubstitute(n, &n.releaseRedials)
 	if err != nil {
 		return nil, err
 	}

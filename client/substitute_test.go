@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
 )
@@ -80,4 +82,44 @@ func TestRejectedReleasesShareAConnectionBehindTwoBalancers(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRejectedReleaseIsRepeatedBehindManyBalancers(t *testing.T) {
+	withGuardedNodes(t, func(t *testing.T, nodes []*guardedNode, _ *client.Client, rejection error) {
+		c, _ := dialBalancers(t, nodes, 4)
+		l := lock(t, c, "job", client.LockOptions{})
+		nodes[0].reject(rejection)
+		time.Sleep(15 * time.Second) // the renewal moves to a substitute
+		testutil.Must(t, l.Unlock(t.Context()))
+	})
+}
+
+func TestReleaseDialsAfterRenewalsHaveSpentTheirBudget(t *testing.T) {
+	withGuardedNodes(t, func(t *testing.T, nodes []*guardedNode, _ *client.Client, rejection error) {
+		route := append(slices.Repeat(nodes[:1], 1+4+2), nodes[1]) // see TestRejectionsOpenFewConnections
+		c, _ := dialBalanced(t, route)
+		l := lock(t, c, "job", client.LockOptions{})
+		nodes[0].reject(rejection)
+		time.Sleep(25 * time.Second)
+		testutil.Must(t, l.Unlock(t.Context()))
+	})
+}
+
+func TestLockBehindBalancersSurvivesACutOffNode(t *testing.T) {
+	for _, endpoints := range []int{1, 2} {
+		t.Run(fmt.Sprint(endpoints), virtual(func(t *testing.T) {
+			nodes := startGuardedNodes(t)
+			c, _ := dialBalancers(t, nodes, endpoints)
+			l := lock(t, c, "job", client.LockOptions{})
+			nodes[0].delay.Store(int64(3 * time.Second)) // it waits for an election
+			nodes[0].reject(&sema.NotLeaderError{})
+			time.Sleep(3 * sema.DefaultTimeout)
+			if err := context.Cause(l.Context()); err != nil {
+				t.Error(err)
+			}
+			nodes[0].rejection.Store(nil)
+			c.StopRenewing()
+			time.Sleep(3 * time.Second) // for the delayed calls
+		}))
+	}
 }

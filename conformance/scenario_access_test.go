@@ -89,6 +89,7 @@ func twoBalancersRejectedToken(s *scene) {
 // rejectedTokenConnections: a client whose token every endpoint rejects opens few connections until its locks are lost.
 func rejectedTokenConnections(s *scene) {
 	const (
+		budgets        = 2 // releases have their own
 		redialBurst    = 4
 		redialInterval = 5 * time.Second
 	)
@@ -116,7 +117,7 @@ func rejectedTokenConnections(s *scene) {
 	inUse := locks + 1 // one for each concurrent request over HTTP/1.1, and a stream
 	for _, b := range s.cluster.Balancers() {
 		opened := b.Accepted() - before[b]
-		limit := inUse + redialBurst + int(time.Since(began)/redialInterval)
+		limit := inUse + budgets*(redialBurst+int(time.Since(began)/redialInterval))
 		if opened > limit { // a late response rightly causes a further connection
 			stalls.failf("the client opened %d connections to one endpoint, want at most %d", opened, limit)
 		}

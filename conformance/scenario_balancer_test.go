@@ -24,6 +24,24 @@ func balancedFollowerPaused(s *scene) {
 	stalls.requireServedFirst(moved, blocker, first, second)
 }
 
+// twoBalancersCutOff: a holder keeps its lock if both of its endpoints have connected it to a node that is cut off. With
+// this TTL, that node returns an error on each connection before the client comes back to it.
+func twoBalancersCutOff(s *scene) {
+	stalls := s.measureStalls()
+	for _, b := range s.cluster.Balancers() {
+		b.Rotate(s.cluster.Target())
+	}
+	holder := s.open(s.driver, s.cluster.Endpoints()).hold(job, 1, failoverTTL)[0]
+
+	all := s.cluster.Nodes()
+	heal := s.cluster.Separate(s.cluster.Target())
+	s.cluster.Balancer().Rotate(all[1], all[2])
+	stalls.requireRenewed(holder)
+
+	heal() // only renewals must leave a connection whose node still responds
+	stalls.releaseKept(holder)
+}
+
 // queueBehindBalancer is like [scene.queueAtTarget], but moves the waiter's probes to the other nodes.
 func (s *scene) queueBehindBalancer() (blocker, waiter *acquisition) {
 	const probeTime = 1200 * time.Millisecond // a waiter's node has given a sign of life after this time

@@ -44,6 +44,7 @@ var scenarios = []scenario{
 	{name: "ManyLocks", run: manyLocks, target: nodes.Leader},
 	{name: "FollowerSlowThenPaused", run: followerSlowThenPaused, target: nodes.Follower},
 	{name: "FollowerPausedOnSlowNetwork", run: followerPausedOnSlowNetwork, target: nodes.Follower},
+	{name: "TwoBalancersCutOff", run: twoBalancersCutOff, target: nodes.Follower, cluster: nodes.Config{Balancers: 2}},
 	{name: "LeaderCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Leader},
 	{name: "FollowerCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Follower},
 	{name: "LeaderPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Leader},

@@ -172,3 +172,14 @@ async def test_rejected_connection_is_used_last() -> None:
         with mock.patch.object(RedialBudget, "take", return_value=False):
             assert await backend.release("a", 1)
     assert len(first.times("release")) == 1
+
+
+@codes
+@pytest.mark.parametrize("call", ["release", "undo"])
+@in_virtual_time
+async def test_releases_have_their_own_budget_of_connections(code: str, call: str) -> None:
+    async with connected(only := rejecting(code)) as backend:
+        for send in [CALLS["renewal"]] * 6 + [CALLS[call]] * 2:
+            with pytest.raises(ERRORS[code]):
+                await send(backend)
+    assert len(only.connections) == 1 + 4 + 4

@@ -150,6 +150,15 @@ for (const size of [1, 3]) {
   });
 }
 
+virtual("releases have their own budget of connections", async () => {
+  const { nodes, session } = await startCluster(1);
+  const connections = new Set();
+  nodes[0].reply = (_op, _request, connection) => connections.add(connection) && reject();
+  for (let i = 0; i < 6; i++) await assert.rejects(renew(session));
+  for (let i = 0; i < 2; i++) await session.release("a", 1n, 10_000);
+  assert.equal(connections.size, 1 + 4 + 4);
+});
+
 virtual("a rejected connection is used last", async () => {
   const { nodes, session } = await startCluster(1);
   await Promise.all(times(2, () => renew(session)));

@@ -74,6 +74,11 @@ class Call(Generic[T]):
         return self.writes and self.unsettled > 0
 
     @property
+    def is_release(self) -> bool:
+        """Whether the request releases a lock or undoes an acquire."""
+        return self.urgent and not self.keeps_claim
+
+    @property
     def keeps_claim(self) -> bool:
         """Whether a delay could cost a lock or a queue position."""
         may_be_queued = self.wait > 0 and self.maybe_applied

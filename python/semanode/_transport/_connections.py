@@ -53,13 +53,16 @@ class Pool:
         self._idle: list[Connection] = []
         """The rejected ones are first, and the next to be used is last. `Limits` may have closed some of them."""
         self._redials = RedialBudget()
+        self._release_redials = RedialBudget()
+        """Separate, because a release has too few tries to wait for a refill."""
         self._sweep_timer: asyncio.TimerHandle | None = None
 
-    def take(self) -> Connection | None:
+    def take(self, *, is_release: bool) -> Connection | None:
         """Return an idle connection, or None if the caller must open one."""
         now = asyncio.get_running_loop().time()
         has_rejected = bool(self._idle) and self._idle[0].rejected
-        if has_rejected and self._redials.take(now):  # a load balancer may forward a new one to another node
+        budget = self._release_redials if is_release else self._redials
+        if has_rejected and budget.take(now):  # a load balancer may forward a new one to another node
             self._discard(self._idle.pop(0))
             return None
         while self._idle:

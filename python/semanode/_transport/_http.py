@@ -47,6 +47,7 @@ class Origin:
         *,
         connect: float,
         respond: float,
+        is_release: bool = False,
     ) -> AsyncIterator[Response]:
         """Send a request, and yield the response as soon as its head has arrived. Every failure is an HTTPError.
 
@@ -54,7 +55,7 @@ class Origin:
         request is sent, so that it can account for the time until then.
         """
         head = self.head(method, target, headers)
-        connection = self._pool.take()
+        connection = self._pool.take(is_release=is_release)
         if not connection:
             connection = await self._connect(connect)
         self._in_use.add(connection)

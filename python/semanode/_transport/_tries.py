@@ -101,7 +101,9 @@ class Try:
             self.mark_sent(call)
             return content
 
-        request = node.origin.request(call.method, call.target(), headers, body, connect=within, respond=wait + within)
+        request = node.origin.request(
+            call.method, call.target(), headers, body, connect=within, respond=wait + within, is_release=call.is_release
+        )
         async with request as reply:
             self._note_head(node, call, reply, wait)
             status, content, retry_after = await self._read(reply, call, within)
@@ -155,8 +157,7 @@ class Try:
         if not keeps_or_ends_claim:
             return
         call.rejections += 1
-        is_release = call.urgent and not call.keeps_claim
-        repeats_release = is_release and call.rejections < MIN_RELEASE_TRIES
+        repeats_release = call.is_release and call.rejections < MIN_RELEASE_TRIES
         if self.has_untried_node or repeats_release:
             raise Failed(error.args[0], maybe_applied=False) from error
 

@@ -57,6 +57,7 @@ export class HttpTry extends Try {
       under,
       untilQueued: call.waits && call.mayStream,
       heartbeats: isLong,
+      isRelease: call.kind === "release",
     });
     if (isLong) this.#longWait = new LongWait(this, call, prober.probesOf(node));
     contact.noteTry();

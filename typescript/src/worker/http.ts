@@ -18,6 +18,7 @@ export interface HttpRequest {
   under?: string | undefined;
   untilQueued?: boolean | undefined;
   heartbeats?: boolean;
+  isRelease?: boolean;
 }
 
 /** The connections to the nodes of one cluster. */
@@ -44,7 +45,7 @@ export class Transport {
     if (request.heartbeats) headers["sema-heartbeat"] = "1";
     if (request.body) headers["content-type"] = "application/json";
     const options = { host: node.address, port, method: request.method, path: path + request.target, headers };
-    const agent = node.pool.take() ?? this.#createAgent(node);
+    const agent = node.pool.take(request.isRelease) ?? this.#createAgent(node);
     const started = node.endpoint.tls
       ? https.request({ ...options, ...this.#tlsOptions(node), agent })
       : http.request({ ...options, agent });

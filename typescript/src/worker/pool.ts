@@ -6,6 +6,19 @@ const MAX_IDLE = 128;
 /** How many rejected connections can be replaced at once. */
 const REDIAL_BURST = 4;
 
+/** A token bucket for the connections that replace rejected ones. */
+class RedialBudget {
+  #fullAt = Number.NEGATIVE_INFINITY;
+
+  take(): boolean {
+    const now = monotonic();
+    const refill = Math.max(this.#fullAt - now, 0) + REDIAL_INTERVAL;
+    if (refill > REDIAL_BURST * REDIAL_INTERVAL) return false;
+    this.#fullAt = now + refill;
+    return true;
+  }
+}
+
 interface Idle {
   agent: http.Agent;
   /** The last response has rejected the caller's credentials or permissions. */
@@ -19,12 +32,14 @@ interface Idle {
 export class Pool {
   /** The rejected ones are first, and the next to be used is last. Some may have been closed. */
   readonly #idle: Idle[] = [];
-  /** When the token bucket for replacing rejected connections is full again. */
-  #fullAt = Number.NEGATIVE_INFINITY;
+  readonly #redials = new RedialBudget();
+  /** Separate, because a release has too few tries to wait for a refill. */
+  readonly #releaseRedials = new RedialBudget();
 
   /** Returns an idle connection, or undefined if the caller must open one. */
-  take(): http.Agent | undefined {
-    if (this.#idle[0]?.rejected && this.#takeRedial()) {
+  take(isRelease = false): http.Agent | undefined {
+    const budget = isRelease ? this.#releaseRedials : this.#redials;
+    if (this.#idle[0]?.rejected && budget.take()) {
       this.#idle.shift()?.agent.destroy(); // a load balancer may forward a new one to another node
       return undefined;
     }
@@ -42,14 +57,6 @@ export class Pool {
 
   clear(): void {
     for (const { agent } of this.#idle.splice(0)) agent.destroy();
-  }
-
-  #takeRedial(): boolean {
-    const now = monotonic();
-    const refill = Math.max(this.#fullAt - now, 0) + REDIAL_INTERVAL;
-    if (refill > REDIAL_BURST * REDIAL_INTERVAL) return false;
-    this.#fullAt = now + refill;
-    return true;
   }
 }
 

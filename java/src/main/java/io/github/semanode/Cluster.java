@@ -2,6 +2,7 @@ package io.github.semanode;
 
 import static io.github.semanode.Timeouts.SECOND;
 
+import io.github.semanode.internal.proto.ErrorCode;
 import java.util.ArrayList;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
@@ -73,6 +74,10 @@ final class Cluster {
         return nodes.size();
     }
 
+    boolean hasHealthyConnectionExceptTo(Node excluded) {
+        return nodes.stream().anyMatch(node -> node != excluded && node.hasHealthyConnection());
+    }
+
     /**
      * Returns the connection for a try.
      *
@@ -81,7 +86,9 @@ final class Cluster {
      *     a round trip sooner.
      */
     Connection pick(List<Node> tried, boolean cannotWaitForHandshake, long now) {
-        checkCredentials(now);
+        if (now >= checkCredentialsAt) {
+            checkCredentials();
+        }
         Node best = null;
         for (int i = 0; i < nodes.size(); i++) {
             Node node = nodes.get((current + i) % nodes.size());
@@ -127,9 +134,12 @@ final class Cluster {
         }
     }
 
-    void failed(Connection connection, Failure failure, long now) {
+    void failed(Connection connection, Request.Kind kind, Failure failure, long now) {
+        if (failure.code() == ErrorCode.UNAUTHENTICATED) {
+            checkCredentials(); // the retry may stay on this connection, and the files may have been corrected
+        }
         if (failure.rejectsCredentials()) {
-            connection.node().rejected(connection, now);
+            connection.node().rejected(connection, kind, now);
         } else {
             connection.failed();
         }
@@ -212,8 +222,9 @@ final class Cluster {
     }
 
     /** Retires the connections whose credentials have changed on disk. One check runs at a time, in the background. */
-    private void checkCredentials(long now) {
-        if (now < checkCredentialsAt || !credentials.hasFiles()) {
+    private void checkCredentials() {
+        boolean isChecking = checkCredentialsAt == Timeouts.NEVER;
+        if (isChecking || !credentials.hasFiles()) {
             return;
         }
         checkCredentialsAt = Timeouts.NEVER;

@@ -72,9 +72,12 @@ final class Connection {
 
     /** Reports whether a new try should use this connection rather than a new one to the same endpoint. */
     boolean isUsable() {
-        boolean balancerMayDoBetter = failing && cluster.size() == 1;
-        boolean silent = calls.isSilent() || renewals.isSilent();
-        return !retired && !silent && !balancerMayDoBetter;
+        boolean balancerMayDoBetter = failing && !cluster.hasHealthyConnectionExceptTo(node);
+        return !retired && !isSilent() && !balancerMayDoBetter;
+    }
+
+    boolean isHealthy() {
+        return !retired && !isSilent() && !failing;
     }
 
     boolean hasAddress(String hostAndPort) {
@@ -167,6 +170,10 @@ final class Connection {
         if (link != null) {
             link.channel().shutdownNow();
         }
+    }
+
+    private boolean isSilent() {
+        return calls.isSilent() || renewals.isSilent();
     }
 
     private void dial(int addressIndex) {

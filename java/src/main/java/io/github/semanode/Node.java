@@ -21,6 +21,8 @@ final class Node {
     private final List<Connection> connections = new ArrayList<>();
 
     private final RedialBudget redials = new RedialBudget();
+    /** Separate, because a release has too few tries to wait for a refill. */
+    private final RedialBudget releaseRedials = new RedialBudget();
 
     private int dials;
     private long nextDialAt;
@@ -50,6 +52,10 @@ final class Node {
             }
         }
         return endpoint.address().equalsIgnoreCase(hostAndPort);
+    }
+
+    boolean hasHealthyConnection() {
+        return connections.stream().anyMatch(Connection::isHealthy);
     }
 
     /** Returns a connection that is established and usable, if there is one. */
@@ -107,8 +113,9 @@ final class Node {
      * Replaces a connection on which the caller was rejected, if the budget allows that. A new one reads the
      * credentials again, and a load balancer may forward it to another node.
      */
-    void rejected(Connection connection, long now) {
-        if (!connection.isRetired() && redials.take(now)) {
+    void rejected(Connection connection, Request.Kind kind, long now) {
+        RedialBudget budget = kind == Request.Kind.RELEASE ? releaseRedials : redials;
+        if (!connection.isRetired() && budget.take(now)) {
             connection.retire();
         }
     }

@@ -206,7 +206,7 @@ abstract class Request {
         }
         if (!affectsAllNodes(failure)) {
             leave(failed, now);
-            cluster.failed(failed.connection(), failure, now);
+            cluster.failed(failed.connection(), kind, failure, now);
         }
         retryAfter(nextBackoff(now), now);
     }

@@ -8,6 +8,7 @@ import java.net.SocketAddress;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
@@ -16,6 +17,18 @@ class RedialTest extends VirtualTimeFixture {
     @Override
     List<String> endpoints() {
         return List.of(first.address(), second.address());
+    }
+
+    @Test
+    void renewalDialsOnceTheConnectionsToAllEndpointsHaveFailed() {
+        hold(lock);
+        FakeCall atFirst = nextAt(TOUCH, INTERVAL);
+        FakeCall atSecond = nextAt(TOUCH, INTERVAL + SWITCH_TIME);
+        jumpTo(INTERVAL + 3_000);
+        atFirst.fail(ErrorCode.NOT_LEADER);
+        FakeCall retry = nextAt(TOUCH, INTERVAL + 2 * SWITCH_TIME);
+        assertThat(retry.exchange().connection())
+                .isNotIn(atFirst.exchange().connection(), atSecond.exchange().connection());
     }
 
     @ParameterizedTest

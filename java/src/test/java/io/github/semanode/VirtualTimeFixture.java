@@ -61,6 +61,11 @@ abstract class VirtualTimeFixture {
         return nodes.stream().map(FakeNode::address).toList();
     }
 
+    /** Returns the client's other settings. It is also called before the fields of a subclass are set. */
+    Sema.Builder builder() {
+        return Sema.builder();
+    }
+
     /** Acquires a lock without any delay. */
     final Hold hold(NamedLock wanted) {
         Background<Hold> acquire = Background.call(wanted::acquire);
@@ -143,7 +148,7 @@ abstract class VirtualTimeFixture {
     }
 
     private Sema newClient() {
-        Sema.Builder builder = Sema.builder().clock(clock);
+        Sema.Builder builder = builder().clock(clock);
         builder.given().environment = name -> null;
         return builder.endpoints(endpoints()).build();
     }
