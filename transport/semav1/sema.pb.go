@@ -3997,6 +3997,7 @@ type Call_Release struct {
 }
 
 type Call_Get struct {
+	// Nodes ignore holders and holders_after here. To list the holders, use the unary Get.
 	Get *GetRequest `protobuf:"bytes,7,opt,name=get,proto3,oneof"`
 }
 
