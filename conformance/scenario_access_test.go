@@ -92,13 +92,14 @@ func rejectedTokenConnections(s *scene) {
 		budgets        = 2 // releases have their own
 		redialBurst    = 4
 		redialInterval = 5 * time.Second
+		ttl            = 14 * time.Second // long enough for a client that dials on every retry to exceed both budgets
 	)
 	locks := 1
 	if s.driver.Supports(protocol.FeatureBurst) { // otherwise its locks share no connections
 		locks = 3
 	}
 	stalls := s.measureStalls()
-	holders := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold(job, locks, renewalTTL)
+	holders := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold(job, locks, ttl)
 	began := time.Now()
 	before := map[*nodes.Balancer]int{}
 	for _, b := range s.cluster.Balancers() {
