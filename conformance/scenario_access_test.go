@@ -89,40 +89,45 @@ func twoBalancersRejectedToken(s *scene) {
 // rejectedTokenConnections: a client whose token every endpoint rejects opens few connections until its locks are lost.
 func rejectedTokenConnections(s *scene) {
 	const (
-		budgets        = 2 // releases have their own
 		redialBurst    = 4
 		redialInterval = 5 * time.Second
-		ttl            = 14 * time.Second // long enough for a client that dials on every retry to exceed both budgets
 	)
 	locks := 1
 	if s.driver.Supports(protocol.FeatureBurst) { // otherwise its locks share no connections
 		locks = 3
 	}
 	stalls := s.measureStalls()
-	holders := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold(job, locks, ttl)
+	holders := s.openWithToken(s.driver, s.cluster.Endpoints(), tokenRejectedByAll).hold(job, locks, renewalTTL)
 	began := time.Now()
 	before := map[*nodes.Balancer]int{}
 	for _, b := range s.cluster.Balancers() {
 		before[b] = b.Accepted()
 	}
 
+	requireWithin := func(budgets int) {
+		inUse := locks + 1 // one for each concurrent request over HTTP/1.1, and a stream
+		for _, b := range s.cluster.Balancers() {
+			opened := b.Accepted() - before[b]
+			limit := inUse + budgets*(redialBurst+int(time.Since(began)/redialInterval))
+			if opened > limit { // a late response rightly causes a further connection
+				stalls.failf("the client opened %d connections to one endpoint, want at most %d", opened, limit)
+			}
+		}
+	}
+
 	s.must(s.cluster.Target().RejectTokens(s.ctx, tokenRejectedByAll))
 	for _, holder := range holders {
-		holder.awaitLost().leave()
+		holder.awaitLost()
+	}
+	requireWithin(1)
+	for _, holder := range holders {
+		holder.leave()
 	}
 	for _, holder := range holders {
 		holder.awaitOutcome(protocol.Lost)
 		s.rival(holder.Name).release()
 	}
-
-	inUse := locks + 1 // one for each concurrent request over HTTP/1.1, and a stream
-	for _, b := range s.cluster.Balancers() {
-		opened := b.Accepted() - before[b]
-		limit := inUse + budgets*(redialBurst+int(time.Since(began)/redialInterval))
-		if opened > limit { // a late response rightly causes a further connection
-			stalls.failf("the client opened %d connections to one endpoint, want at most %d", opened, limit)
-		}
-	}
+	requireWithin(2) // releases have their own budget
 }
 
 // holdAtTarget returns a holder whose client uses only the target. See [scene.queueAtTarget].
