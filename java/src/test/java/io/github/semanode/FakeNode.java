@@ -17,6 +17,7 @@ import io.grpc.InternalChannelz;
 import io.grpc.InternalChannelz.ChannelStats;
 import io.grpc.InternalChannelz.SocketStats;
 import io.grpc.InternalInstrumented;
+import io.grpc.InternalLogId;
 import io.grpc.InternalWithLogId;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
@@ -156,6 +157,9 @@ final class FakeNode implements AutoCloseable {
             .setFullMethodName("sema.v1.Sema/Exchange")
             .build();
 
+    /** Excludes the channels to an earlier user of this port, which a failed client never shuts down. */
+    private final long firstChannelId = InternalLogId.allocate("node", null).getId();
+
     private final Consumer<FakeCall> test;
     private final List<Exchange> exchanges = new ArrayList<>();
     private final Server server;
@@ -204,7 +208,7 @@ final class FakeNode implements AutoCloseable {
 
     /** Returns the statistics that gRPC keeps for each of its channels to this node, until that has terminated. */
     List<ChannelStats> clientChannels() {
-        return InternalChannelz.instance().getRootChannels(0, Integer.MAX_VALUE).channels.stream()
+        return InternalChannelz.instance().getRootChannels(firstChannelId, Integer.MAX_VALUE).channels.stream()
                 .map(channel -> Background.resultOf(channel.getStats()))
                 .filter(channel -> channel.target.endsWith(address))
                 .toList();
