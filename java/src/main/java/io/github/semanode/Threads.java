@@ -14,6 +14,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.atomic.AtomicInteger;
 
 /**
  * The threads of one client, which are daemon platform threads. The program shares none of the pools, and its code runs
@@ -29,6 +30,7 @@ final class Threads {
     private final ThreadFactory factory;
     private final Set<Thread> started = ConcurrentHashMap.newKeySet();
     private final ThreadPoolExecutor connectors = pool("sema-connect", 0, Integer.MAX_VALUE, new SynchronousQueue<>());
+    private final AtomicInteger connecting = new AtomicInteger();
     private final ThreadPoolExecutor callbacks = pool("sema-callback", 1, Integer.MAX_VALUE, new SynchronousQueue<>());
     /** Starts the threads of callbacks. Thousands can be due at once, which would hold up the I/O thread. */
     private final ThreadPoolExecutor dispatcher = pool("sema-dispatch", 1, 1, new LinkedBlockingQueue<>());
@@ -52,14 +54,22 @@ final class Threads {
 
     /** Runs a blocking step of a connection: a name lookup, reading files, or a TLS handshake. */
     void connect(Runnable task) {
-        if (!tryExecute(connectors, task)) {
-            callBack(task);
+        connecting.incrementAndGet();
+        Runnable counted = () -> {
+            try {
+                task.run();
+            } finally {
+                connecting.decrementAndGet();
+            }
+        };
+        if (!tryExecute(connectors, counted)) {
+            callBack(counted);
         }
     }
 
-    /** Reports whether a task of {@link #connect} is running. Tests wait for it before they advance the clock. */
+    /** Reports whether a task of {@link #connect} is unfinished. Tests wait for it before they advance the clock. */
     boolean isConnecting() {
-        return connectors.getActiveCount() > 0;
+        return connecting.get() > 0;
     }
 
     /** Runs code of the program. Each task has a thread to itself, so it may block. */
