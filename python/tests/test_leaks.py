@@ -60,14 +60,15 @@ CHECK = """
     from semanode._runtime import _log, _timeouts
     from semanode._runtime._results import Answer
     _timeouts.SUSPICIOUS_TTLS = 0
+    gc.disable()  # gc.collect does nothing while another thread collects, or after a fork at that time
 
     def check(renewals=4):
         async def renew():
             for lease in list(_lease.renewing):
                 if not lease.inherited:
                     lease.on_renewal(lease)
-        gc.collect()
         for _ in range(renewals):
+            gc.collect()  # at first, the I/O thread may still refer to the lock
             Answer(renew).result()
         while _log._backlog._messages or _log._backlog._flushing.locked():
             client.get("a").result()
