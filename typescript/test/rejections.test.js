@@ -75,8 +75,8 @@ virtual("a rejected release is tried on four connections", async () => {
     const connections = [];
     for (const node of nodes) node.reply = (_op, _request, connection) => connections.push(connection) && reject();
     await session.release("a", 1n, 10_000);
-    assert.equal(connections.length, 4);
-    assert.equal(new Set(connections).size, 4);
+    assert.equal(connections.length, 4 * size);
+    assert.equal(new Set(connections).size, 4 * size);
   }
 });
 

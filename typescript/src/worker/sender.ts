@@ -19,8 +19,8 @@ import type { Try } from "./try.js";
 /** The limits on late tries. A renewal reaches the one for a call only after its TTL, and is exempt from the other. */
 const MAX_LATE_PER_CALL = 16;
 const MAX_LATE = 128;
-/** How often a rejected release is tried even if there are fewer addresses, which may be load balancers. */
-const MIN_RELEASE_TRIES = 4;
+/** How often a rejected release is tried for each address, which may be a load balancer. */
+const RELEASE_TRIES = 4;
 
 type Result = { body: Fields } | { error: unknown };
 
@@ -280,7 +280,8 @@ export class Sender {
 
     const hasUntriedNode = nodes.all().some((node) => node !== rejected.node && !this.#tries.failed.has(node));
     this.#rejections++;
-    const repeatsRelease = this.#call.kind === "release" && this.#rejections < MIN_RELEASE_TRIES;
+    const releaseTries = RELEASE_TRIES * nodes.all().length;
+    const repeatsRelease = this.#call.kind === "release" && this.#rejections < releaseTries;
     const triesNextNode = rejectsCaller(error) && (hasUntriedNode || repeatsRelease);
     const awaitsOpenTry = this.#isScheduledRenewal && this.#open.size > 0;
     if (triesNextNode || awaitsOpenTry) {
