@@ -1,6 +1,6 @@
 # The archives and Linux packages, which "make release" writes to dist/. It needs GoReleaser (https://goreleaser.com)
 # and Syft (https://github.com/anchore/syft). The same commit produces the same files, except for the timestamp in
-# *.sbom.json. To publish them, see docs/releasing.md.
+# *.sbom.json. To publish them, see docs/internals/releasing.md.
 version: 2
 project_name: semanode
 

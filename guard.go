@@ -16,7 +16,7 @@ import (
 // plus 10 ms for scheduling delays.
 //
 // The margin does not cover clocks that NTP slews. On Linux and macOS, Sema measures TTLs with a clock that
-// is never slewed. For other systems, see "Clocks" in docs/operations.md.
+// is never slewed. For other systems, see "Clocks" in docs/operating/operations.md.
 func DriftMargin(timeout time.Duration) time.Duration {
 	return timeout/100 + 10*time.Millisecond
 }

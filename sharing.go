@@ -107,7 +107,7 @@ func (i *Info) SetPermitUsage(inUse, limit int) {
 // late writes from earlier holders. It consists of this lock's token and the tokens of the other
 // holders at the time of the grant, such as "42,31,17". For an exclusive lock it is just the token.
 // A fence has at most 101 numbers, so with more holders than that, some share the same fence.
-// Package fence and docs/fencing-shared.md describe how a resource checks it.
+// Package fence and docs/guides/fencing-shared.md describe how a resource checks it.
 func (i Info) Fence() string {
 	if fence := i.Sharing().Fence; fence != "" || i.Token == 0 {
 		return fence

@@ -1,7 +1,7 @@
 // Package backup reads and writes backup files. The reader treats its input as untrusted, because a
 // file may be corrupt or malicious.
 //
-// A backup file wraps a snapshot of package fsm. See docs/backup.md for the procedures. Use
+// A backup file wraps a snapshot of package fsm. See docs/operating/backup.md for the procedures. Use
 // [client.Client.Save] to back up a running cluster, [cluster.SaveDirectory] to back up a stopped
 // node, and [cluster.Restore] to create a cluster from a backup.
 //

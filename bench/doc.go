@@ -1,7 +1,7 @@
 //go:build unix
 
 // Bench runs the same load against Sema and other lock services on one machine, and writes
-// docs/benchmarks.md. "make bench" builds the TypeScript and Java clients and runs it. In the bench directory:
+// docs/concepts/benchmarks.md. "make bench" builds the TypeScript and Java clients and runs it. In the bench directory:
 //
 //	go run .          # the whole document, about 15 minutes
 //	go run . -render  # regenerate the document from benchmarks.json

@@ -12,7 +12,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -76,13 +75,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// withSuffix returns the document's path with its extension replaced by suffix.
-func withSuffix(out, suffix string) string {
-	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
-}
-
 func read(out string) (data report.Data, err error) {
-	text, err := os.ReadFile(withSuffix(out, ".json"))
+	text, err := os.ReadFile(report.AssetPath(out, ".json"))
 	if err == nil {
 		err = json.Unmarshal(text, &data)
 	}
@@ -91,7 +85,7 @@ func read(out string) (data report.Data, err error) {
 
 // write replaces the document, its JSON and its charts.
 func write(data report.Data, out string, stdout io.Writer) error {
-	text, err := data.Document(document, withSuffix(filepath.Base(out), ""))
+	text, err := data.Document(document, report.AssetBase(out))
 	if err != nil {
 		return err
 	}
@@ -99,9 +93,9 @@ func write(data report.Data, out string, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	files := map[string][]byte{out: text, withSuffix(out, ".json"): append(raw, '\n')}
+	files := map[string][]byte{out: text, report.AssetPath(out, ".json"): append(raw, '\n')}
 	for name, chart := range data.Charts() {
-		files[withSuffix(out, "-"+name+".svg")] = chart.SVG()
+		files[report.AssetPath(out, "-"+name+".svg")] = chart.SVG()
 	}
 	for path, content := range files {
 		if err := os.WriteFile(path, content, 0o644); err != nil {

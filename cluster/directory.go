@@ -38,7 +38,7 @@ func ReadFounding(dir string) (Founding, error) {
 // raft.db.
 type LogStore string
 
-// The log stores. See docs/operations.md for a comparison.
+// The log stores. See docs/operating/operations.md for a comparison.
 const (
 	// WAL stores the log in append-only segment files. An append takes one fsync.
 	WAL LogStore = "wal"

@@ -25,7 +25,7 @@ import (
 var update = flag.Bool("update", false, "rewrite the generated documentation and test data")
 
 const (
-	metricsDoc = "../docs/metrics.md"
+	metricsDoc = "../docs/reference/metrics.md"
 	alertsDoc  = "../docs/troubleshooting.md"
 	alertsFile = "../deploy/prometheus/alerts.yaml"
 	dashboard  = "../deploy/grafana/sema.json"
@@ -58,7 +58,7 @@ func exportedMetrics(t *testing.T) (leader, follower map[string]*dto.MetricFamil
 	return leader, follower
 }
 
-// The table in docs/metrics.md must list exactly the metrics that a node exports.
+// The table in docs/reference/metrics.md must list exactly the metrics that a node exports.
 func TestDocumentedMetrics(t *testing.T) {
 	t.Parallel()
 	leader, follower := exportedMetrics(t)

@@ -37,7 +37,7 @@ func (n *Node) memberWarnings() (warnings []string) {
 	}
 	if n.hasMoved() && n.Leader().ID == "" {
 		warnings = append(warnings, "no leader has accepted this node's move from "+n.listedAddr()+" to "+n.RaftAdvertise()+
-			`: if a majority has moved, see "Moving a majority" in docs/backup.md`)
+			`: if a majority has moved, see "Moving a majority" in docs/operating/backup.md`)
 	}
 	return warnings
 }

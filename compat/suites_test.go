@@ -75,7 +75,7 @@ func TestSuiteGoDuringUpgrade(t *testing.T) {
 }
 
 // outdatedPythonTest expects that a copy of a rejected attempt can still be granted. That leaks the lock if the caller
-// has gone, and contradicts the release's own docs/http.md. The released client never resends such an attempt.
+// has gone, and contradicts the release's own HTTP manual. The released client never resends such an attempt.
 const outdatedPythonTest = "tests/test_contract.py::test_a_refused_attempt_may_acquire_later"
 
 // flakyPythonTest of aff331e fails if the released client needs a millisecond to send its first request. It uses no node.

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// This is a minimal fault-injection test. See docs/testing.md for more.
+// This is a minimal fault-injection test. See docs/guides/testing.md for more.
 func TestFencedWrite(t *testing.T) {
 	var db fence.Memory // a store that rejects stale tokens
 	opts := testcluster.ExerciseOptions{Duration: 5 * time.Minute}

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/sematest"
 )
 
-// The example of docs/semaphore-service.md.
+// The example of docs/reference/semaphore-service.md.
 func nightlyReport(ctx context.Context, svc sema.Service) (string, error) {
 	work := func(ctx context.Context, hold sema.Info) (string, error) {
 		return buildReport(ctx, hold) // must stop when ctx is canceled

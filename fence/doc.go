@@ -49,5 +49,5 @@
 // writers of a resource must use the same semaphore in the same cluster, because tokens from
 // different clusters are not comparable.
 //
-// See docs/fencing.md for recipes and common mistakes, and docs/fencing-shared.md for concurrent holders.
+// See docs/guides/fencing.md for recipes and common mistakes, and docs/guides/fencing-shared.md for concurrent holders.
 package fence

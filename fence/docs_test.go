@@ -10,8 +10,8 @@ import (
 func TestManualShowsStatements(t *testing.T) {
 	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	for path, statements := range map[string][]string{
-		"docs/fencing.md":        {Schema, advance, MySQLSchema, mysqlLockRow, mysqlReadLatest, mysqlReadSnapshot, mysqlStoreToken},
-		"docs/fencing-shared.md": {HoldersSchema, rejectFormer, advanceFence, enter},
+		"docs/guides/fencing.md":        {Schema, advance, MySQLSchema, mysqlLockRow, mysqlReadLatest, mysqlReadSnapshot, mysqlStoreToken},
+		"docs/guides/fencing-shared.md": {HoldersSchema, rejectFormer, advanceFence, enter},
 	} {
 		page, err := os.ReadFile("../" + path)
 		if err != nil {

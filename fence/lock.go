@@ -33,7 +33,7 @@ import (
 //     failure.
 //
 // A holder that pauses inside tx blocks the next holder. In PostgreSQL, AdvanceLock limits the idle time
-// as [Advance] does. MySQL and MariaDB have no such limit for a single transaction; see docs/fencing.md.
+// as [Advance] does. MySQL and MariaDB have no such limit for a single transaction; see docs/guides/fencing.md.
 func AdvanceLock(ctx context.Context, tx *sql.Tx, lock sema.Info) error {
 	names, err := exclusiveNames(lock)
 	if err != nil {
@@ -72,7 +72,7 @@ func exclusiveNames(lock sema.Info) ([]string, error) {
 		}
 		if part.Shared || part.Permits > max(1, part.Weight) {
 			return nil, &sema.InvalidError{Field: "lock", Value: part.Name,
-				Limit: "an exclusive lock, but this name can have several holders: use fence.Enter (see docs/fencing-shared.md)"}
+				Limit: "an exclusive lock, but this name can have several holders: use fence.Enter (see docs/guides/fencing-shared.md)"}
 		}
 		names = append(names, part.Name)
 	}

@@ -74,7 +74,7 @@ func inMemory(t *testing.T) func(storetest.Writer) bool {
 }
 
 // The random histories must be able to find violations: those of a resource that checks only tokens,
-// and those that docs/fencing-shared.md describes for more than a hundred holders. If they no longer occur,
+// and those that docs/guides/fencing-shared.md describes for more than a hundred holders. If they no longer occur,
 // that section can be removed.
 func TestRandomHistoriesFindViolations(t *testing.T) {
 	testutil.Slow(t)

@@ -15,7 +15,7 @@ import (
 //   - A new holder's ID is either its token, which exceeds all earlier IDs, or an ID that is in use.
 //
 // Resources accept at most maxFenceIDs numbers, so no more IDs can be in use at once, and further
-// holders must share one. A past holder can write as long as its ID is in use. docs/fencing-shared.md
+// holders must share one. A past holder can write as long as its ID is in use. docs/guides/fencing-shared.md
 // gives the resulting bound.
 
 // maxFenceIDs is the maximum length of a fence. Released versions of package fence enforce it.

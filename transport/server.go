@@ -86,7 +86,7 @@ type Leaders interface {
 }
 
 // minPingInterval is the minimum time between a client's keepalive pings. gRPC disconnects a client
-// that pings more often. Go clients ping at most every 10 s, and docs/limits.md documents the limit for
+// that pings more often. Go clients ping at most every 10 s, and docs/reference/limits.md documents the limit for
 // other languages.
 const minPingInterval = 5 * time.Second
 

@@ -1,4 +1,4 @@
-# Builds, checks and publishes the release of a tag. See docs/releasing.md.
+# Builds, checks and publishes the release of a tag. See docs/internals/releasing.md.
 #
 # The build job cannot publish. Each destination has its own job, which has only the permissions for that
 # destination, runs no code of this repository, and can be rerun alone.

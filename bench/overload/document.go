@@ -8,11 +8,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
 	"text/template"
 
 	"github.com/semanode/sema/bench/internal/plot"
+	"github.com/semanode/sema/bench/internal/report"
 )
 
 //go:embed overload.md.tmpl
@@ -21,14 +20,9 @@ var pageTemplate string
 // chartFloor replaces lower values in charts, so that a rate of 0 stays visible on a logarithmic axis.
 const chartFloor = 0.1
 
-// withSuffix returns the report's path with its extension replaced by suffix.
-func withSuffix(out, suffix string) string {
-	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
-}
-
 // readResults reads the JSON that belongs to a page.
 func readResults(out string) (results, error) {
-	path := withSuffix(out, ".json")
+	path := report.AssetPath(out, ".json")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return results{}, err
@@ -52,11 +46,11 @@ func (r results) write(out string) error {
 		files["-p99.svg"] = r.chart("p99 latency of a cycle", "milliseconds", func(p point) float64 { return p.P99 })
 	}
 	for suffix, content := range files {
-		if err := os.WriteFile(withSuffix(out, suffix), content, 0o644); err != nil {
+		if err := os.WriteFile(report.AssetPath(out, suffix), content, 0o644); err != nil {
 			return err
 		}
 	}
-	text, err := r.markdown(withSuffix(filepath.Base(out), ""))
+	text, err := r.markdown(report.AssetBase(out))
 	if err != nil {
 		return err
 	}

@@ -172,7 +172,7 @@ func testCommand(t *testing.T, semanode string) {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	for _, suffix := range []string{".md", "-cycles.svg", "-p99.svg"} {
-		if err := os.Remove(withSuffix(out, suffix)); err != nil {
+		if err := os.Remove(strings.TrimSuffix(out, ".md") + suffix); err != nil {
 			t.Error(err)
 		}
 	}
@@ -207,7 +207,7 @@ func TestParseRejectsInvalidFlags(t *testing.T) {
 
 func TestPartialRunDoesNotReplacePage(t *testing.T) {
 	t.Chdir("..")
-	for args, want := range map[string]string{"": "../docs/overload.md", "-clients 64": "", "-clients 64 -out a.md": "a.md"} {
+	for args, want := range map[string]string{"": "../docs/concepts/overload.md", "-clients 64": "", "-clients 64 -out a.md": "a.md"} {
 		if o, err := parse(strings.Fields(args), io.Discard); err != nil || o.out != want {
 			t.Errorf("%q: got %q, %v; want %q", args, o.out, err, want)
 		}

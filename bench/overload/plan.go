@@ -21,7 +21,7 @@ import (
 // maxMemoryGiB is the memory limit of each Sema node.
 const maxMemoryGiB = 2
 
-// results holds all figures of the report. It is stored as JSON next to the report.
+// results holds all figures of the report. It is stored as JSON with the report.
 type results struct {
 	Day          string        `json:"day"`
 	Machine      host.Facts    `json:"machine"`

@@ -19,16 +19,26 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// pages returns the documentation by file name.
+// pages returns the documentation by file name. A README in docs has its path as its name.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob("../../docs/*.md")
 	must(t, err)
+	nested, err := filepath.Glob("../../docs/*/*.md")
+	must(t, err)
+	files = append(files, nested...)
 	texts := map[string]string{}
 	for _, file := range append(files, "../../README.md", "../../CONTRIBUTING.md") {
 		data, err := os.ReadFile(file)
 		must(t, err)
-		texts[filepath.Base(file)] = string(data)
+		name := filepath.Base(file)
+		if name == "README.md" {
+			name = strings.TrimPrefix(filepath.ToSlash(file), "../../")
+		}
+		if _, exists := texts[name]; exists {
+			t.Fatalf("two pages are named %s", name)
+		}
+		texts[name] = string(data)
 	}
 	return texts
 }

@@ -41,7 +41,7 @@ func TestTutorialSessions(t *testing.T) {
 	}
 }
 
-// recipe runs the shell commands of docs/recipes.md against a new cluster.
+// recipe runs the shell commands of docs/guides/recipes.md against a new cluster.
 type recipe struct {
 	*docRunner
 	locks *locks

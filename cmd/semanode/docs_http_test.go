@@ -57,7 +57,7 @@ var (
 // machine may need longer.
 var timedCurl = regexp.MustCompile(`(curl .*)--max-time 1 (.*)`)
 
-// The console examples in docs/http.md, run in order, print the documented output.
+// The console examples in docs/clients/http.md, run in order, print the documented output.
 func TestHTTPDocExamples(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "bash", "curl", "openssl")

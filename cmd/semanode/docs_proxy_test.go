@@ -30,7 +30,7 @@ access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_pat
 %s}
 `
 
-// startProxy runs nginx or haproxy with the configuration from docs/http.md. Edits are pairs of old and new text.
+// startProxy runs nginx or haproxy with the configuration from docs/clients/http.md. Edits are pairs of old and new text.
 // The first of the three nodes in the configuration is down, and the other two are node.
 func startProxy(t *testing.T, program, node string, edits ...string) (api httpEndpoint, grpcAddr string) {
 	t.Helper()
@@ -44,7 +44,7 @@ func startProxy(t *testing.T, program, node string, edits ...string) (api httpEn
 
 	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["http.md"])
 	if block == nil {
-		t.Fatalf("docs/http.md has no configuration for %s", program)
+		t.Fatalf("docs/clients/http.md has no configuration for %s", program)
 	}
 	addr := loopback.FreeAddr()
 	dir := t.TempDir()
@@ -213,7 +213,7 @@ func TestWebUIBehindPlainNginx(t *testing.T) {
 	proxy.expect(200, "/v1/force-release", proxy.acquire("job"), "Origin: http://locks.example.com", "Sema-UI: 1")
 }
 
-// A client keeps its queue position when it splits a wait as docs/http.md describes.
+// A client keeps its queue position when it splits a wait as docs/clients/http.md describes.
 func TestSplitHTTPWaitKeepsQueuePosition(t *testing.T) {
 	t.Parallel()
 	node := httpEndpoint{t, startEmbeddedNode(t).GRPCAddr()}

@@ -16,11 +16,11 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-var update = flag.Bool("update", false, "regenerate the tables in docs/reference.md")
+var update = flag.Bool("update", false, "regenerate the tables in docs/reference/reference.md")
 
-const referenceFile = "../../docs/reference.md"
+const referenceFile = "../../docs/reference/reference.md"
 
-// The tables in docs/reference.md match the flags. Run with -update to regenerate them.
+// The tables in docs/reference/reference.md match the flags. Run with -update to regenerate them.
 func TestConfigurationReference(t *testing.T) {
 	root := cli.NewRoot("semanode")
 	data, err := os.ReadFile(referenceFile)

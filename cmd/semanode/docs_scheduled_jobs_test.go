@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// The crontab entries and systemd units in docs/recipes.md and docs/cli.md behave as documented when
+// The crontab entries and systemd units in docs/guides/recipes.md and docs/clients/cli.md behave as documented when
 // three hosts run them in turn.
 func TestDocumentedScheduledJobs(t *testing.T) {
 	t.Parallel()

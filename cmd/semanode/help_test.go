@@ -40,7 +40,8 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 			}
 		}
 		for line := range strings.SplitSeq(cmd.Long, "\n") {
-			if len(line) > 80 {
+			isURL := strings.HasPrefix(line, "https://") // cannot be wrapped
+			if len(line) > 80 && !isURL {
 				t.Errorf("the description of %q has a line of %d columns, want at most 80: %s", cmd.CommandPath(), len(line), line)
 			}
 		}

@@ -163,7 +163,7 @@ func TestRedisGatewayStartsBeforeCluster(t *testing.T) {
 	expectContains(t, exported, "\ngo_goroutines ", "\nsema_redis_")
 	for _, name := range regexp.MustCompile(`(?m)^# TYPE (sema_\w+)`).FindAllStringSubmatch(exported, -1) {
 		if !strings.Contains(pages(t)["metrics.md"], "`"+name[1]+"`") {
-			t.Errorf("docs/metrics.md does not describe %s", name[1])
+			t.Errorf("docs/reference/metrics.md does not describe %s", name[1])
 		}
 	}
 	if r := p.stop(); strings.Contains(r.stderr, "canceled the commands") {

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// The procedure "Moving a majority" in docs/backup.md keeps every lock, although one node lacks some.
+// The procedure "Moving a majority" in docs/operating/backup.md keeps every lock, although one node lacks some.
 func TestMajorityMovesThroughABackup(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
@@ -36,7 +36,7 @@ func TestMajorityMovesThroughABackup(t *testing.T) {
 		c.status(newClient(t, c.grpc[i])) // waits until the node responds
 	}
 	status := semanode(t, "status", "--endpoints", c.endpoints())
-	expectContains(t, status.stderr, "no leader has accepted this node's move", `"Moving a majority" in docs/backup.md`)
+	expectContains(t, status.stderr, "no leader has accepted this node's move", `"Moving a majority" in docs/operating/backup.md`)
 	c.killAll()
 
 	var newest, b struct{ Term, Index uint64 }

@@ -93,7 +93,7 @@ func expectOnlyFile(t testing.TB, file string) {
 	}
 }
 
-// Two of three nodes are lost with their disks. The procedure in docs/backup.md recovers every
+// Two of three nodes are lost with their disks. The procedure in docs/operating/backup.md recovers every
 // acknowledged lock, and tokens keep increasing.
 func TestSnapshotRecoversFromQuorumLoss(t *testing.T) {
 	t.Parallel()

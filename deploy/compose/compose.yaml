@@ -1,4 +1,4 @@
-# A three-node Sema cluster with TLS on one host. See docs/install.md#docker-compose.
+# A three-node Sema cluster with TLS on one host. See docs/operating/install.md#docker-compose.
 # docker-compose 1.29 also works, but lacks "--wait" and "cp", and names containers like sema_n1_1.
 
 x-restricted: &restricted
@@ -92,7 +92,7 @@ services:
 
   # The gateway for Redis lock libraries: "docker compose --profile redis up -d". It has no TLS and no
   # password, so every program on this host and every container on this network can take locks through it.
-  # See docs/redis.md#security.
+  # See docs/clients/redis.md#security.
   redis-gateway:
     <<: *restricted
     profiles: [redis]

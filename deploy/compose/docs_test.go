@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestDocumentedCommands runs the Compose commands in docs/install.md, from the first start to the final cleanup.
+// TestDocumentedCommands runs the Compose commands in docs/operating/install.md, from the first start to the final cleanup.
 func TestDocumentedCommands(t *testing.T) {
 	dockertest.Need(t)
 	if out, err := exec.Command("docker", "compose", "version").CombinedOutput(); err != nil {
@@ -30,7 +30,7 @@ func TestDocumentedCommands(t *testing.T) {
 	sh.wantOutput("holding the lock", onHost)
 	sh.wantOutput("backing up under token 2\nunder token 3\n", sh.docCommands("Run a job in a container"))
 
-	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
+	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/clients/cli.md", "Common commands")[0], "\n\n") // drop the lines that set the addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
 	sh.wantOutput("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", "--token 7", 1))
 
@@ -133,17 +133,17 @@ func newShell(p *project) shell {
 	return shell{p, filepath.Join(deploy, "compose")}
 }
 
-// docCommands returns all commands in a section of docs/install.md.
+// docCommands returns all commands in a section of docs/operating/install.md.
 func (sh shell) docCommands(section string) string {
 	sh.Helper()
 	return strings.Join(sh.docBlocks(section), "")
 }
 
-// docBlocks returns the code blocks in a section of docs/install.md. It renames the volumes, so that the
+// docBlocks returns the code blocks in a section of docs/operating/install.md. It renames the volumes, so that the
 // test cannot touch those of a real cluster.
 func (sh shell) docBlocks(section string) []string {
 	sh.Helper()
-	blocks := docpage.Commands(sh, "../../docs/install.md", section)
+	blocks := docpage.Commands(sh, "../../docs/operating/install.md", section)
 	for i, block := range blocks {
 		blocks[i] = strings.ReplaceAll(block, "sema_", name+"_")
 	}

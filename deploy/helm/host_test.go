@@ -33,10 +33,10 @@ func newHost(t *testing.T) *host {
 	return h
 }
 
-// docs returns the commands in a section of docs/helm.md, as one string per code block.
+// docs returns the commands in a section of docs/operating/helm.md, as one string per code block.
 func (h *host) docs(section string) []string {
 	h.t.Helper()
-	return h.Commands("docs/helm.md", section)
+	return h.Commands("docs/operating/helm.md", section)
 }
 
 func (h *host) done(step string) {

@@ -18,7 +18,7 @@ import (
 // previousRelease is the last release before the chart.
 const previousRelease = "2e654401"
 
-// TestLifecycle runs the commands in docs/helm.md and the repairs in docs/kubernetes.md, while an application holds
+// TestLifecycle runs the commands in docs/operating/helm.md and the repairs in docs/operating/kubernetes.md, while an application holds
 // locks with its access token. It installs the previous release, and upgrades to this checkout as v1.0.1.
 //
 // Helm, the control plane, the kubelets and the containers are real. The machines are network namespaces, the volumes
@@ -114,7 +114,7 @@ func (h *host) addApplication() {
 
 // runApplication acquires a lock from a pod in another namespace, which is configured as the manual shows.
 func (h *host) runApplication() {
-	page, err := os.ReadFile("../../docs/helm.md")
+	page, err := os.ReadFile("../../docs/operating/helm.md")
 	must(h.t, err)
 	_, example, _ := strings.Cut(string(page), "```yaml\n")
 	example, _, _ = strings.Cut(example, "```")

@@ -12,7 +12,7 @@ import (
 
 const overlay = "deploy/kubernetes/example/kustomization.yaml"
 
-// host runs the procedures of docs/kubernetes.md that are specific to kustomize.
+// host runs the procedures of docs/operating/kubernetes.md that are specific to kustomize.
 type host struct {
 	*kubetest.Host
 	t     *testing.T

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/deploy/internal/kubetest"
 )
 
-// TestLifecycle runs the routine procedures of docs/kubernetes.md while clients use the cluster.
+// TestLifecycle runs the routine procedures of docs/operating/kubernetes.md while clients use the cluster.
 func TestLifecycle(t *testing.T) {
 	h := newHost(t)
 	h.Copy("deploy/kubernetes")

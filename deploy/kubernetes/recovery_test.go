@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestRecovery runs the procedures of docs/kubernetes.md for a cluster that has lost data.
+// TestRecovery runs the procedures of docs/operating/kubernetes.md for a cluster that has lost data.
 func TestRecovery(t *testing.T) {
 	h := newHost(t)
 	h.Copy("deploy/kubernetes")

@@ -274,7 +274,7 @@ func documentedUpgrade(t *testing.T, b built) {
 
 	// The machine has no dnf, and rpmLifecycle tests the installation itself.
 	const prefix = "cd /root/next; rm -rf new; dnf() { ls \"$2\" && echo dnf was called; }\n"
-	commands := docpage.Commands(t, root+"/docs/install.md", "Upgrade the packages")
+	commands := docpage.Commands(t, root+"/docs/operating/install.md", "Upgrade the packages")
 	deb := prefix + commands[0]
 	rpm := prefix + commands[1]
 	before := m.run("systemctl show -P MainPID semanode")
@@ -313,7 +313,7 @@ func TestScriptsDoNotCheckFaultTolerance(t *testing.T) {
 	}
 }
 
-// The package can be installed over a manual installation that followed docs/install.md.
+// The package can be installed over a manual installation that followed docs/operating/install.md.
 func overManualInstall(t *testing.T, b built) {
 	m := boot(t, b.binary, b.deb, root+"/deploy/semanode.service", root+"/deploy/semanode.sysusers")
 	m.run(`cd /root && install -m 755 semanode /usr/bin/

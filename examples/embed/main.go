@@ -1,7 +1,7 @@
 // Embed runs a single-node cluster inside this process and acquires a lock from it.
 //
 // Set GRPCAddr in the node's configuration to serve other processes too, and Logger to get the node's
-// log. An address that other machines can reach requires TLS; see docs/security.md.
+// log. An address that other machines can reach requires TLS; see docs/operating/security.md.
 package main
 
 import (

@@ -4,7 +4,7 @@
 #     go build ./cmd/semanode && PATH="$PWD:$PATH" examples/http/curl.sh
 #
 # The script starts three local nodes and exits at the first unexpected response. It takes about ten seconds.
-# docs/http.md describes what a production client must do in addition.
+# docs/clients/http.md describes what a production client must do in addition.
 # shellcheck disable=SC2046,SC2086 # addresses, tokens and process IDs have no spaces
 set -euo pipefail
 

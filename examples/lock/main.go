@@ -29,7 +29,7 @@ func main() {
 	}
 }
 
-// writeReport must have its database check token before it reads or writes (see docs/fencing.md),
+// writeReport must have its database check token before it reads or writes (see docs/guides/fencing.md),
 // and must stop when ctx is canceled, which means that the lock is lost.
 func writeReport(ctx context.Context, token uint64) error {
 	fmt.Println("writing under token", token)

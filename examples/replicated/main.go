@@ -125,7 +125,7 @@ func run(ctx context.Context, jobs []job, options ...gocron.SchedulerOption) (er
 }
 
 // nodeConfig returns the node's configuration. Addresses other than loopback also require TLS and
-// PeerTLS; see docs/security.md.
+// PeerTLS; see docs/operating/security.md.
 func nodeConfig(metrics prometheus.Registerer) (cluster.Config, error) {
 	peers, err := cluster.ParsePeers(*peerList)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The statements of docs/fencing.md.
+// The statements of docs/guides/fencing.md.
 const (
 	guardedUpdate = `UPDATE report SET body = $1, token = $2 WHERE id = $3 AND token <= $2`
 

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/fence/internal/storetest"
 )
 
-// The statements of docs/fencing-shared.md.
+// The statements of docs/guides/fencing-shared.md.
 const (
 	fencedReports = `CREATE TABLE report (
 	id    bigint   PRIMARY KEY,

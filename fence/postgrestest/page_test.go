@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	exclusivePage = "docs/fencing.md"
-	sharedPage    = "docs/fencing-shared.md"
+	exclusivePage = "docs/guides/fencing.md"
+	sharedPage    = "docs/guides/fencing-shared.md"
 )
 
 func readPage(t *testing.T, page string) string {
@@ -52,7 +52,7 @@ func pageStatements(t *testing.T, page string) (statements []string) {
 	return statements
 }
 
-// statement returns the first statement of docs/fencing.md that contains the text.
+// statement returns the first statement of docs/guides/fencing.md that contains the text.
 func statement(t *testing.T, text string) string {
 	t.Helper()
 	for _, s := range pageStatements(t, exclusivePage) {

@@ -26,7 +26,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// The Go code of docs/fencing.md is in this file.
+// The Go code of docs/guides/fencing.md is in this file.
 func TestRecipeCodeMatchesPage(t *testing.T) {
 	source, err := os.ReadFile("recipes_test.go")
 	testutil.Must(t, err)

@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package postgrestest_test tests package fence and the statements in docs/fencing.md and
-// docs/fencing-shared.md against real servers. It starts PostgreSQL itself. For MySQL and MariaDB, run it under
+// Package postgrestest_test tests package fence and the statements in docs/guides/fencing.md and
+// docs/guides/fencing-shared.md against real servers. It starts PostgreSQL itself. For MySQL and MariaDB, run it under
 // .ci/with-databases.
 package postgrestest_test
 

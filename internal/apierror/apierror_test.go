@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 )
 
-// Every error that package sema exports is registered here and listed in docs/go.md.
+// Every error that package sema exports is registered here and listed in docs/clients/go.md.
 func TestExportedErrorsAreDocumented(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../../errors.go", nil, 0)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 	if got := len(apierror.All()); got != len(exported) {
 		t.Errorf("%d errors are registered, but %d are exported: %v", got, len(exported), exported)
 	}
-	page, err := os.ReadFile("../../docs/go.md")
+	page, err := os.ReadFile("../../docs/clients/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 	slices.Sort(exported)
 	slices.Sort(explained)
 	if !slices.Equal(exported, explained) {
-		t.Errorf("docs/go.md explains %v, want %v", explained, exported)
+		t.Errorf("docs/clients/go.md explains %v, want %v", explained, exported)
 	}
 }
 

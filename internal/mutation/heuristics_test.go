@@ -15,7 +15,7 @@ func TestHeuristicsNameExistingTests(t *testing.T) {
 		{"python-transport.md", "pytest", regexp.MustCompile("`(tests/[\\w/]+\\.py)::(\\w+)")},
 		{"typescript-transport.md", "node", regexp.MustCompile("`(test/[\\w.-]+\\.js): ([^`]+)`")},
 	} {
-		references := page.reference.FindAllStringSubmatch(readFile(t, filepath.Join(checkout, "docs", page.file)), -1)
+		references := page.reference.FindAllStringSubmatch(readFile(t, filepath.Join(checkout, "docs", "internals", page.file)), -1)
 		if len(references) == 0 {
 			t.Errorf("%s names no test", page.file)
 		}

@@ -80,7 +80,7 @@ func loadMutations(t *testing.T) (all []mutation) {
 
 func TestEveryGuaranteeHasMutation(t *testing.T) {
 	mutations := loadMutations(t)
-	for line := range strings.Lines(readFile(t, checkout, "docs/guarantees.md")) {
+	for line := range strings.Lines(readFile(t, checkout, "docs/concepts/guarantees.md")) {
 		heading, ok := strings.CutPrefix(strings.TrimSpace(line), "## ")
 		if !ok {
 			continue
@@ -92,7 +92,7 @@ func TestEveryGuaranteeHasMutation(t *testing.T) {
 		}
 	}
 	for _, m := range mutations {
-		t.Errorf("%s: docs/guarantees.md has no section %q", m.name, m.guarantee)
+		t.Errorf("%s: docs/concepts/guarantees.md has no section %q", m.name, m.guarantee)
 	}
 }
 

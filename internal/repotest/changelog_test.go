@@ -9,7 +9,7 @@ import (
 
 var releaseList = regexp.MustCompile(`(?m)^releases=\((.*)\)$`)
 
-// The changelog has a section for each release that compat/check lists. As docs/guarantees.md promises, each section
+// The changelog has a section for each release that compat/check lists. As docs/concepts/guarantees.md promises, each section
 // lists the required actions of an upgrade. The oldest release is exempt, because there is no upgrade to it.
 func TestChangelogListsRequiredActions(t *testing.T) {
 	t.Chdir(root)

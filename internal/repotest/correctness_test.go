@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const rulesPage = "docs/correctness.md"
+const rulesPage = "docs/guides/correctness.md"
 
 // The rules are the one page that every user must read, so they have to stay short.
 func TestRulesPageIsShort(t *testing.T) {
@@ -22,8 +22,8 @@ func TestEntryPagesLinkToRules(t *testing.T) {
 	t.Chdir(root)
 	pages := []string{
 		"README.md", "python/README.md", "typescript/README.md",
-		"docs/getting-started.md", "docs/go.md", "docs/python.md", "docs/typescript.md", "docs/java.md",
-		"docs/cli.md", "docs/http.md",
+		"docs/getting-started.md", "docs/clients/go.md", "docs/clients/python.md", "docs/clients/typescript.md", "docs/clients/java.md",
+		"docs/clients/cli.md", "docs/clients/http.md",
 	}
 	for _, page := range pages {
 		if !strings.Contains(read(t, page), filepath.Base(rulesPage)+")") {
@@ -34,19 +34,19 @@ func TestEntryPagesLinkToRules(t *testing.T) {
 
 var tokenCheck = regexp.MustCompile(`fence\.(advance|Advance)|sema_fence`)
 
-// The tests of docs/fencing.md pause a holder between its read and its write. A program that was written for another
+// The tests of docs/guides/fencing.md pause a holder between its read and its write. A program that was written for another
 // page would have no such test, so other pages must repeat one of those.
 func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 	t.Chdir(root)
-	hasOwnTests := map[string]bool{"docs/fencing.md": true, "docs/fencing-shared.md": true, "docs/web.md": true}
-	tested := firstBlockOfEachLanguage(read(t, "docs/fencing.md"))
+	hasOwnTests := map[string]bool{"docs/guides/fencing.md": true, "docs/guides/fencing-shared.md": true, "docs/guides/web.md": true}
+	tested := firstBlockOfEachLanguage(read(t, "docs/guides/fencing.md"))
 	for _, page := range append(documentation(t), "python/README.md", "typescript/README.md") {
 		if hasOwnTests[filepath.ToSlash(page)] {
 			continue
 		}
 		for _, block := range codeBlock.FindAllString(read(t, page), -1) {
 			if tokenCheck.MatchString(block) && block != tested[language(block)] {
-				t.Errorf("%s has a fencing program that is not the first of its language in docs/fencing.md:\n%s", page, block)
+				t.Errorf("%s has a fencing program that is not the first of its language in docs/guides/fencing.md:\n%s", page, block)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ var (
 	inlineCode = regexp.MustCompile("`[^`]+`")
 	pathInText = regexp.MustCompile(`[\w.-]+(?:/[\w.-]+)+|[\w-]+\.go\b`)
 	nameInText = regexp.MustCompile(`\b([a-z]+)\.([A-Z]\w*)(?:\.([A-Z]\w*))?`)
-	pageInText = regexp.MustCompile(`docs/([\w-]+\.md)(?:#([\w-]+))?`)
+	pageInText = regexp.MustCompile(`docs/([\w/-]+\.(?:md|svg|png|json))(?:#([\w-]+))?`)
 
 	pythonConstant = regexp.MustCompile(`"([A-Z_]+)"`) // an entry of __all__
 )
@@ -75,20 +75,18 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 	}
 }
 
-// Every page of the documentation that source files, comments or deployment files mention exists.
+// Every page, heading and asset of the manual that any text file mentions exists.
 func TestMentionedPagesExist(t *testing.T) {
 	t.Chdir(root)
 	testutil.SkipRace(t)
 	testutil.Slow(t)
 	walk(t, func(path string) {
-		switch filepath.Ext(path) {
-		case ".go", ".py", ".ts", ".java", ".proto", ".yaml", ".json", ".service", ".tmpl":
-		default:
-			if path != "Makefile" {
-				return
-			}
+		text := read(t, path)
+		isBinary := strings.ContainsRune(text, 0)
+		if isBinary {
+			return
 		}
-		for _, page := range pageInText.FindAllStringSubmatch(read(t, path), -1) {
+		for _, page := range pageInText.FindAllStringSubmatch(text, -1) {
 			if _, err := os.Stat("docs/" + page[1]); err != nil {
 				t.Errorf("%s: %v", path, err)
 			} else if page[2] != "" && !headings(t, "docs/"+page[1])[page[2]] {
@@ -98,10 +96,10 @@ func TestMentionedPagesExist(t *testing.T) {
 	})
 }
 
-// The code blocks on TLS in docs/go.md are excerpts of example programs, which have tests.
+// The code blocks on TLS in docs/clients/go.md are excerpts of example programs, which have tests.
 func TestGoGuideExcerpts(t *testing.T) {
 	t.Chdir(root)
-	_, section, _ := strings.Cut(read(t, "docs/go.md"), "\n## TLS and access tokens\n")
+	_, section, _ := strings.Cut(read(t, "docs/clients/go.md"), "\n## TLS and access tokens\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := codeBlock.FindAllString(section, -1)
 	programs := []string{"examples/tls/main.go"}
@@ -111,20 +109,20 @@ func TestGoGuideExcerpts(t *testing.T) {
 	for i, path := range programs {
 		excerpt := strings.TrimSuffix(strings.TrimPrefix(blocks[i], "```go"), "```")
 		if !strings.Contains(strings.ReplaceAll(read(t, path), "\n\t", "\n"), excerpt) {
-			t.Errorf("%s does not contain this excerpt from docs/go.md:%s", path, excerpt)
+			t.Errorf("%s does not contain this excerpt from docs/clients/go.md:%s", path, excerpt)
 		}
 	}
 }
 
-// nodePackages orders the packages in cluster/internal, which docs/architecture.md does not list.
+// nodePackages orders the packages in cluster/internal, which docs/internals/architecture.md does not list.
 var nodePackages = []string{"metrics", "diskspace", "leader", "history", "waiters", "watch", "capacity", "datadir",
 	"consensus", "disklog"}
 
-// In the package table of docs/architecture.md, each package is listed before the packages that it
+// In the package table of docs/internals/architecture.md, each package is listed before the packages that it
 // imports.
 func TestImportsFollowPackageOrder(t *testing.T) {
 	t.Chdir(root)
-	_, list, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## Packages\n")
+	_, list, _ := strings.Cut(read(t, "docs/internals/architecture.md"), "\n## Packages\n")
 	list, _, _ = strings.Cut(list, "|\n\n")
 	const module = "github.com/semanode/sema"
 	order := make(map[string]int) // by import path
@@ -155,13 +153,15 @@ func TestImportsFollowPackageOrder(t *testing.T) {
 }
 
 // walk calls visit with every file of the repository that is not hidden, test data, build output or an npm dependency.
+// The CI directories do not count as hidden.
 func walk(t *testing.T, visit func(path string)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
-		switch hidden := strings.HasPrefix(entry.Name(), ".") && path != "."; {
+		hidden := strings.HasPrefix(entry.Name(), ".") && !slices.Contains([]string{".", ".ci", ".github"}, path)
+		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (hidden || slices.Contains([]string{"testdata", "node_modules", "target", "build"}, entry.Name())):
+		case entry.IsDir() && (hidden || slices.Contains([]string{"testdata", "node_modules", "target", "build", "dist"}, entry.Name())):
 			return filepath.SkipDir
 		case entry.Type().IsRegular() && !hidden:
 			visit(filepath.ToSlash(path))

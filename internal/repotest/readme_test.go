@@ -14,14 +14,14 @@ import (
 func TestReadmePrograms(t *testing.T) {
 	t.Chdir(root)
 	for _, p := range []struct{ page, path, begin string }{
-		{"docs/go.md", "examples/lock/main.go", "func main("},
+		{"docs/clients/go.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
 		{"README.md", "examples/faults_test.go", "func TestFencedWrite("},
 
-		{"docs/recipes.md", "examples/leader/main.go", "func campaign("},
-		{"docs/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
-		{"docs/testing.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
-		{"docs/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
+		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
+		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
+		{"docs/guides/testing.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
+		{"docs/guides/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
 	} {
 		_, program, found := strings.Cut(read(t, p.path), "\n"+p.begin)
 		if strings.HasPrefix(p.begin, "func") {
@@ -43,14 +43,14 @@ func TestReadmeFiguresMatchBenchmarks(t *testing.T) {
 	if len(figures) == 0 {
 		t.Fatal("found no figures")
 	}
-	page := read(t, "docs/benchmarks.md")
+	page := read(t, "docs/concepts/benchmarks.md")
 	for _, figure := range figures {
 		cell := `\| ` + regexp.QuoteMeta(figure)
 		if strings.Contains(figure, ".") {
 			cell += "0*"
 		}
 		if !regexp.MustCompile(cell + "[ ×]").MatchString(page) {
-			t.Errorf("README.md quotes %s, which docs/benchmarks.md does not have", figure)
+			t.Errorf("README.md quotes %s, which docs/concepts/benchmarks.md does not have", figure)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func TestLinks(t *testing.T) {
 	t.Chdir(root)
 	testutil.SkipRace(t)
 	testutil.Slow(t)
-	for _, page := range documentation(t) {
+	for _, page := range markdownFiles(t, "") {
 		for _, l := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
 			path := page
 			id := l[2]
@@ -86,13 +86,35 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+func TestIndexListsEveryPage(t *testing.T) {
+	t.Chdir(root)
+	const index = "docs/README.md"
+	text := read(t, index)
+	for _, page := range markdownFiles(t, "docs/") {
+		listed := strings.Contains(text, "]("+strings.TrimPrefix(page, "docs/")+")")
+		if !listed && page != index {
+			t.Errorf("%s does not link to %s", index, page)
+		}
+	}
+}
+
+// markdownFiles returns the paths of the Markdown files that begin with prefix.
+func markdownFiles(t *testing.T, prefix string) []string {
+	var pages []string
+	walk(t, func(path string) {
+		if strings.HasPrefix(path, prefix) && filepath.Ext(path) == ".md" {
+			pages = append(pages, path)
+		}
+	})
+	if len(pages) == 0 {
+		t.Fatalf("found no pages with the prefix %q", prefix)
+	}
+	return pages
+}
+
 // documentation returns the paths of all documentation pages.
 func documentation(t *testing.T) []string {
-	pages, err := filepath.Glob("docs/*.md")
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("%d pages, %v", len(pages), err)
-	}
-	return append(pages, "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
+	return append(markdownFiles(t, "docs/"), "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
 }
 
 // headings returns the anchors that GitHub generates for the headings of a page.

@@ -4,7 +4,7 @@ import "time"
 
 // This file has the timeouts of the Go client. Nodes use those of connections too, when they forward calls.
 
-// The lease contract in docs/guarantees.md fixes these for all clients. No estimate of the load extends them.
+// The lease contract in docs/concepts/guarantees.md fixes these for all clients. No estimate of the load extends them.
 const (
 	// MaxResponseTime is the slowest response that the contract covers. A client keeps a silent connection for longer.
 	MaxResponseTime = 10 * time.Second

@@ -33,7 +33,7 @@ EXPECTED_OUTPUT = {
     "README": "writing under token",
 }
 """The output of the complete program under each heading."""
-OTHER_PAGES = {"README": "README.md", "SemaphoreService": "docs/semaphore-service.md"}
+OTHER_PAGES = {"README": "README.md", "SemaphoreService": "docs/reference/semaphore-service.md"}
 FRAMEWORKS = {"Scheduled jobs": ["celery"]}
 PRELUDE = "import semanode\nclient = semanode.Client()\n"
 """What the examples after the first omit."""
@@ -41,7 +41,7 @@ PRELUDE = "import semanode\nclient = semanode.Client()\n"
 
 def programs() -> Iterator[tuple[str, str]]:
     """Yield the heading and text of each complete program."""
-    text = (CHECKOUT / "docs/python.md").read_text("utf-8")
+    text = (CHECKOUT / "docs/clients/python.md").read_text("utf-8")
     for heading, section in re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", text, re.M | re.S):
         for program in re.findall(r"^```python\n(.*?)^```", section, re.M | re.S):
             if heading != "Connecting":  # its nodes do not exist

@@ -1,4 +1,4 @@
-"""The Python code in docs/recipes.md behaves as the page describes."""
+"""The Python code in docs/guides/recipes.md behaves as the page describes."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def environment(**variables: str) -> dict[str, str]:
 
 def recipe(text: str) -> str:
     """Return the code block that contains the text."""
-    page = (CHECKOUT / "docs/recipes.md").read_text("utf-8")
+    page = (CHECKOUT / "docs/guides/recipes.md").read_text("utf-8")
     (block,) = (block for block in re.findall(r"^```python\n(.*?)^```", page, re.M | re.S) if text in block)
     return block
 

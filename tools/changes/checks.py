@@ -20,7 +20,7 @@ FURTHER_STEPS = {
     r"proto/|buf\.|.*go\.mod$": "lint",
     r"python/|compat/python/|tools/changes/": "python",
     r"typescript/": "typescript",
-    r"java/(?!bench/)|docs/java\.md": "java",
+    r"java/(?!bench/)|docs/clients/java\.md": "java",
     r"java/(pom\.xml|consumers/|src/shaded/)": "java-versions",
     r"client/|internal/(session|retry|httpapi)/|conformance/": "conformance",
     r"cluster/internal/(datadir|disklog|consensus)/": "long",
@@ -28,8 +28,8 @@ FURTHER_STEPS = {
     r"internal/redis/": "redis",
     r"internal/webui/": "webui",
     r"fence/": "postgres",
-    r"fence/|python/semanode/fence|typescript/src/fence|java/.*(Fence|Statements|Database)|docs/fencing": "fencing",
-    r"examples/web/|docs/web\.md": "web",
+    r"fence/|(python/semanode|typescript/src)/fence|java/.*(Fence|Statements|Database)|docs/.*/fencing": "fencing",
+    r"examples/web/|docs/guides/web\.md": "web",
     r"examples/(chaos|replicated)/": "examples",
     r"examples/chaos/spring/": "spring-chaos",
     r"deploy/": "deploy",
@@ -61,7 +61,7 @@ def linters(files: set[str]) -> list[Check]:
             )
         for script in ("lint", "build"):  # the build checks the types
             checks.append(Check(["npm", "run", "--silent", script], Path("typescript")))
-    if any_match(JAVA_CLIENT, files) or "docs/java.md" in files:
+    if any_match(JAVA_CLIENT, files) or "docs/clients/java.md" in files:
         checks.append(Check([".ci/build", "java"]))
     if any_match(r"java/.*\.java$", files):
         checks.append(Check(["mvn", "-B", "-q", "spotless:check"], Path("java")))
@@ -87,7 +87,7 @@ def go_tests(files: set[str]) -> list[Check]:
 def java_tests(files: set[str]) -> list[Check]:
     """Return the changed test classes, and those that are named after a changed class."""
     changed = {Path(file).stem.removesuffix("Test") + "Test" for file in files if re.match(JAVA_CLIENT, file)}
-    if "docs/java.md" in files:
+    if "docs/clients/java.md" in files:
         changed.add("ManualTest")
     classes = changed & {path.stem for path in Path("java/src/test/java").rglob("*Test.java")}
     if not classes:

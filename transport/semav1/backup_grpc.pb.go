@@ -28,9 +28,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Backup saves the state of a cluster. See docs/backup.md.
+// Backup saves the state of a cluster. See docs/operating/backup.md.
 type BackupClient interface {
-	// Save streams a backup file in the format that docs/formats.md describes. The file ends with a
+	// Save streams a backup file in the format that docs/internals/formats.md describes. The file ends with a
 	// checksum. If the checksum is missing or the call fails, discard the data.
 	//
 	// The backup includes every change that was acknowledged before the call. A follower forwards the
@@ -70,9 +70,9 @@ type Backup_SaveClient = grpc.ServerStreamingClient[SaveResponse]
 // All implementations must embed UnimplementedBackupServer
 // for forward compatibility.
 //
-// Backup saves the state of a cluster. See docs/backup.md.
+// Backup saves the state of a cluster. See docs/operating/backup.md.
 type BackupServer interface {
-	// Save streams a backup file in the format that docs/formats.md describes. The file ends with a
+	// Save streams a backup file in the format that docs/internals/formats.md describes. The file ends with a
 	// checksum. If the checksum is missing or the call fails, discard the data.
 	//
 	// The backup includes every change that was acknowledged before the call. A follower forwards the

@@ -5,7 +5,7 @@
 //
 // Any node accepts any call. A follower forwards the call to the leader, once, with its original
 // deadline. The response metadata then contains "sema-leader", the leader's client address.
-// "Client policy" in docs/architecture.md has the rules and times for renewals and retries.
+// "Client policy" in docs/internals/architecture.md has the rules and times for renewals and retries.
 //
 // An access token is sent as the metadata "authorization: Bearer TOKEN". By default, a node accepts it
 // only over TLS or on a loopback address. It takes precedence over a client certificate.
@@ -850,7 +850,7 @@ type Sharing struct {
 	// The lock's slot numbers, one per permit taken, such as "0,3". A shared lock has none. For any other
 	// lock, an empty value means slot 0.
 	Slots string `protobuf:"bytes,4,opt,name=slots,proto3" json:"slots,omitempty"`
-	// The value that a resource checks before a read or write, such as "42,31,17". See docs/fencing-shared.md.
+	// The value that a resource checks before a read or write, such as "42,31,17". See docs/guides/fencing-shared.md.
 	// If it is empty, the fence is the token.
 	Fence string `protobuf:"bytes,5,opt,name=fence,proto3" json:"fence,omitempty"`
 	// The permits that all holders take together, including finished and expired ones. 0 if the

@@ -1,4 +1,4 @@
-// Runs the TypeScript recipe of docs/fencing.md while a holder is paused. Run it under .ci/with-databases.
+// Runs the TypeScript recipe of docs/guides/fencing.md while a holder is paused. Run it under .ci/with-databases.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
@@ -11,7 +11,7 @@ import { timeout } from "./fixtures.js";
 const server = servers.find(({ isPostgres }) => isPostgres);
 
 function readRecipe() {
-  const page = readFileSync(new URL("../../docs/fencing.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../docs/guides/fencing.md", import.meta.url), "utf8");
   return /^```ts\n(.*?)^```/ms.exec(page)[1];
 }
 

@@ -1,4 +1,4 @@
-// Tests the smaller heuristics of the transport, in virtual time. docs/typescript-transport.md lists all of them.
+// Tests the smaller heuristics of the transport, in virtual time. docs/internals/typescript-transport.md lists them.
 import assert from "node:assert/strict";
 import dns from "node:dns/promises";
 import fs from "node:fs/promises";

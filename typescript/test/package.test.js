@@ -1,4 +1,4 @@
-// Installs the package as docs/typescript.md describes, and runs the page's examples in the resulting project.
+// Installs the package as docs/clients/typescript.md describes, and runs the page's examples in the resulting project.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -12,7 +12,7 @@ import { startNode } from "semanode/testing";
 import { collect } from "./fixtures.js";
 
 const source = fileURLToPath(new URL("..", import.meta.url));
-const page = readFileSync(join(source, "../docs/typescript.md"), "utf8");
+const page = readFileSync(join(source, "../docs/clients/typescript.md"), "utf8");
 const blocks = (language) => [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"))].map((m) => m[1]);
 const [quickStart, ...laterExamples] = blocks("ts");
 const clientSetup = /^.*?new Client\(\);\n/s.exec(quickStart)[0];
@@ -134,7 +134,7 @@ describe("the installed package", { concurrency: 4 }, () => {
   });
 
   test("runs the election recipe, which campaigns again after a loss", async () => {
-    const [, recipe] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/recipes.md"), "utf8"));
+    const [, recipe] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(source, "../docs/guides/recipes.md"), "utf8"));
     const program = `${recipe}
       import assert from "node:assert/strict";
       const [client, operator] = [new sema.Client(), new sema.Client()];

@@ -44,7 +44,7 @@
 //   - the log ends before the index recorded at the last clean shutdown or segment rotation; or
 //   - terms in the log decrease, or exceed the term in raft.db.
 //
-// docs/formats.md lists the damage that a node cannot detect.
+// docs/internals/formats.md lists the damage that a node cannot detect.
 //
 // # Fields of node.json
 //

@@ -10,7 +10,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 	return d
 }
 
-// The metrics. docs/metrics.md is generated from them.
+// The metrics. docs/reference/metrics.md is generated from them.
 var (
 	descBuild = describe("build_info", "Sema and Go versions of this build. Always 1.", "version", "go")
 

@@ -1,4 +1,4 @@
-// Package judge decides whether measured delays were within the lease contract of docs/guarantees.md.
+// Package judge decides whether measured delays were within the lease contract of docs/concepts/guarantees.md.
 //
 // It does not know when or where a client sent its requests, so it assumes the worst time and the worst node. Missing
 // measurements count as a failed node. Load on the machine can therefore excuse a client, but cannot convict one.

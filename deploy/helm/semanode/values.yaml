@@ -1,4 +1,4 @@
-# The manual is at https://github.com/semanode/sema/blob/main/docs/helm.md.
+# The manual is at https://github.com/semanode/sema/blob/main/docs/operating/helm.md.
 
 # Only for the condition of a parent chart. It has no default, which would override the parent's tags.
 # enabled: true

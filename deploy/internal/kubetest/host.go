@@ -83,7 +83,7 @@ func (h *Host) Copy(dir string) {
 	}
 }
 
-// Commands returns the commands in a section of a page such as docs/kubernetes.md, as one string per code block.
+// Commands returns the commands in a section of a page such as docs/operating/kubernetes.md, as one string per code block.
 func (h *Host) Commands(page, section string) []string {
 	h.t.Helper()
 	return docpage.Commands(h.t, filepath.Join(h.root, page), section)

@@ -2,10 +2,10 @@ package kubetest
 
 import "strings"
 
-// Procedure returns the commands in a section of docs/kubernetes.md, as one string per code block.
+// Procedure returns the commands in a section of docs/operating/kubernetes.md, as one string per code block.
 func (h *Host) Procedure(section string) []string {
 	h.t.Helper()
-	return h.Commands("docs/kubernetes.md", section)
+	return h.Commands("docs/operating/kubernetes.md", section)
 }
 
 // ReplaceLostVolume gives semanode-1 a new volume as documented, and waits until all pods are ready.

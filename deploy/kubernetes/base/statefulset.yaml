@@ -75,7 +75,7 @@ spec:
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 5
-          resources: # see docs/operations.md#sizing
+          resources: # see docs/operating/operations.md#sizing
             requests:
               cpu: 500m
               memory: 1Gi
@@ -133,7 +133,7 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
-      spec: # the storage class determines lock latency, see docs/operations.md#disks
+      spec: # the storage class determines lock latency, see docs/operating/operations.md#disks
         accessModes: [ReadWriteOnce]
         resources:
           requests:

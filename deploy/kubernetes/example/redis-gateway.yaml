@@ -1,5 +1,5 @@
 # An application that uses a Redis lock library, with the gateway as a sidecar. It can run in any
-# namespace that has a copy of the sema-client secret. See docs/redis.md#deployment.
+# namespace that has a copy of the sema-client secret. See docs/clients/redis.md#deployment.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,10 +1,10 @@
-"""The code in docs/web.md is that of the examples."""
+"""The code in docs/guides/web.md is that of the examples."""
 
 import re
 
 from harness import APPLICATIONS, CHECKOUT, EXAMPLES
 
-PAGE = (CHECKOUT / "docs/web.md").read_text()
+PAGE = (CHECKOUT / "docs/guides/web.md").read_text()
 
 
 def test_each_listing_equals_the_file_that_is_linked_before_it() -> None:

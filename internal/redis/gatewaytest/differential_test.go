@@ -128,7 +128,7 @@ const copyScript = `for _, key in ipairs(KEYS) do
 end
 return "copied"`
 
-// compare sends a command to both servers. It allows for the intended differences that docs/redis.md lists,
+// compare sends a command to both servers. It allows for the intended differences that docs/clients/redis.md lists,
 // and returns the gateway's reply.
 func compare(t *testing.T, gateway, redis *conn, keys, args []string) reply {
 	t.Helper()

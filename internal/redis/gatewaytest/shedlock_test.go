@@ -191,16 +191,16 @@ func compileShedLock(t *testing.T) string {
 	if jars == "" {
 		testutil.Missing(t, "SHEDLOCK", "SEMA_SHEDLOCK_JARS is not set; see .ci/steps/shedlock")
 	}
-	page, err := os.ReadFile("../../../docs/redis.md")
+	page, err := os.ReadFile("../../../docs/clients/redis.md")
 	testutil.Must(t, err)
 	blocks := regexp.MustCompile("(?s)```java\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if len(blocks) != 2 {
-		t.Fatalf("docs/redis.md has %d Java examples, want one for tokens and one for ShedLock", len(blocks))
+		t.Fatalf("docs/clients/redis.md has %d Java examples, want one for tokens and one for ShedLock", len(blocks))
 	}
 	example := blocks[1][1]
 	for from, to := range map[string]string{"6390": `Integer.getInteger("port")`, "0 0 * * * *": "* * * * * *"} {
 		if !strings.Contains(example, from) {
-			t.Fatalf("the Java example of docs/redis.md does not contain %q", from)
+			t.Fatalf("the Java example of docs/clients/redis.md does not contain %q", from)
 		}
 		example = strings.ReplaceAll(example, from, to)
 	}

@@ -1,4 +1,7 @@
-"""The retry policy: backoff, the retry budget, and time limits for busy nodes. See Overload in docs/guarantees.md."""
+"""The retry policy: backoff, the retry budget, and time limits for busy nodes.
+
+See Overload in docs/concepts/guarantees.md.
+"""
 
 from __future__ import annotations
 

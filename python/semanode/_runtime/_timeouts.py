@@ -1,4 +1,4 @@
-"""The timeouts and intervals of the client, in seconds. See "Lease contract" in docs/guarantees.md.
+"""The timeouts and intervals of the client, in seconds. See "Lease contract" in docs/concepts/guarantees.md.
 
 The first section has the base values. A value that depends on another is written as a formula, and a plain number
 is independent of the others.

@@ -1,4 +1,7 @@
-"""One call over HTTP: its request, the record of its tries, and the ways in which a try fails. See docs/http.md."""
+"""One call over HTTP: its request, the record of its tries, and the ways in which a try fails.
+
+See docs/clients/http.md.
+"""
 
 from __future__ import annotations
 

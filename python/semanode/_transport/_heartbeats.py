@@ -1,4 +1,7 @@
-"""Reads a response with heartbeats, and tracks whether an address delivers them. See docs/http.md for the format."""
+"""Reads a response with heartbeats, and tracks whether an address delivers them.
+
+See docs/clients/http.md for the format.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Converts between the model and the JSON of docs/http.md. `read_result` handles the errors of invalid responses."""
+"""Converts between the model and the JSON of docs/clients/http.md.
+
+`read_result` handles the errors of invalid responses.
+"""
 
 from __future__ import annotations
 

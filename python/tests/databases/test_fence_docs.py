@@ -14,7 +14,7 @@ from databases.harness import POSTGRES, Database, overlap
 from semanode import LockLost
 from semanode.testing import FakeCluster
 
-PAGE = Path(__file__).parents[3] / "docs/fencing.md"
+PAGE = Path(__file__).parents[3] / "docs/guides/fencing.md"
 
 
 def recipe(check_first: bool) -> str:

@@ -73,7 +73,7 @@ func (h *httpCaller) intN(n int64) int64 {
 	return h.chance.Int64N(n)
 }
 
-// send sends a request through the proxy, which repeats only what docs/http.md allows it to repeat.
+// send sends a request through the proxy, which repeats only what docs/clients/http.md allows it to repeat.
 // The faults of the machine's calls apply too.
 func (h *httpCaller) send(ctx context.Context, req httpRequest) httpResponse {
 	ctx, cancel := context.WithTimeout(ctx, req.wait+h.timeout)

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// The JSON types in this file follow docs/http.md, and deliberately share no code with the server.
+// The JSON types in this file follow docs/clients/http.md, and deliberately share no code with the server.
 
 type httpRequest struct {
 	op history.Op

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/testcluster/internal/feature"
 )
 
-// httpWorker uses locks over HTTP, as docs/http.md instructs. It makes one call at a time.
+// httpWorker uses locks over HTTP, as docs/clients/http.md instructs. It makes one call at a time.
 type httpWorker struct {
 	*Worker // for its configuration, recorder and random choices; it has no Go client
 	caller  *httpCaller

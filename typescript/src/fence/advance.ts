@@ -43,7 +43,7 @@ function exclusiveNames(lock: Lock): string[] {
   if (shared) {
     throw new InvalidRequestError(
       `fence.advance cannot protect lock ${JSON.stringify(shared.name)}, which can have several holders: ` +
-        "acquire it without shared and permits, or use a fence for several holders (docs/fencing-shared.md)",
+        "acquire it without shared and permits, or use a fence for several holders (docs/guides/fencing-shared.md)",
       { lockName: shared.name },
     );
   }

@@ -1,4 +1,4 @@
-// The retry budget. See Overload in docs/guarantees.md.
+// The retry budget. See Overload in docs/concepts/guarantees.md.
 
 import { monotonic } from "../clock.js";
 import { jitter } from "./retry.js";

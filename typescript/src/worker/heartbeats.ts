@@ -1,4 +1,5 @@
-// The body of a wait with heartbeats: one JSON object per line, of which the last is the result. See docs/http.md.
+// The body of a wait with heartbeats: one JSON object per line, of which the last is the result.
+// See docs/clients/http.md.
 
 import type { IncomingMessage } from "node:http";
 import type { Fields } from "../protocol.js";

@@ -1,4 +1,4 @@
-// The meaning of a response. See docs/http.md.
+// The meaning of a response. See docs/clients/http.md.
 
 import {
   DeniedError,

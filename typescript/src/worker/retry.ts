@@ -1,4 +1,4 @@
-// The failures of a call, and the backoff between its tries. See Overload in docs/guarantees.md.
+// The failures of a call, and the backoff between its tries. See Overload in docs/concepts/guarantees.md.
 
 import { monotonic } from "../clock.js";
 import { InvalidRequestError, OutcomeUnknownError, type SemaError, UnavailableError } from "../errors.js";

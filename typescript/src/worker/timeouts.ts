@@ -1,4 +1,4 @@
-// The timeouts and pauses of all requests, in milliseconds. See "Lease contract" in docs/guarantees.md.
+// The timeouts and pauses of all requests, in milliseconds. See "Lease contract" in docs/concepts/guarantees.md.
 // A value that depends on another is written as a formula, and a plain number is independent of the others.
 
 // Base values. The Python client has the same ones.

@@ -113,7 +113,7 @@ func Sleep(ctx context.Context, d time.Duration) error {
 }
 
 // keepRenewing calls renew every third of the TTL, for a lock whose acquire was first sent at the given time. The
-// returned context ends when renew returns errNotHeld, or when the deadline that docs/http.md describes passes.
+// returned context ends when renew returns errNotHeld, or when the deadline that docs/clients/http.md describes passes.
 func keepRenewing(ctx context.Context, sent time.Time, ttl time.Duration, renew func(context.Context) error) context.Context {
 	ctx, lose := context.WithCancelCause(ctx)
 	valid := ttl - ttl/100 - 10*time.Millisecond

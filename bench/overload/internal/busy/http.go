@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// httpLocker follows "Writing a safe client" in docs/http.md. It sends a random idempotency key with each acquire,
+// httpLocker follows "Writing a safe client" in docs/clients/http.md. It sends a random idempotency key with each acquire,
 // and moves to the next node after a network error, a timeout or a 5xx status.
 type httpLocker struct {
 	client    *http.Client

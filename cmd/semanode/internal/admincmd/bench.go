@@ -36,7 +36,7 @@ scheduled cycles that never started ("unfinished").
 --permits and --shared apply to the cycle, handoff and touch modes. Lock names
 start with "bench/", and the locks are released at the end. --rpc-timeout limits
 the first request, the requests in flight at the end, and that release. Progress
-goes to stderr. Ctrl-C prints the result so far and exits with 1.` + output.DocsLink + "docs/benchmarks.md"
+goes to stderr. Ctrl-C prints the result so far and exits with 1.` + output.DocsLink + "docs/concepts/benchmarks.md"
 
 func NewBench() *cobra.Command {
 	cmd := &cobra.Command{

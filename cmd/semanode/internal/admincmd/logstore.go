@@ -40,7 +40,7 @@ Convert copies the log, verifies every entry, and then replaces the original
 atomically. The disk needs free space for a second copy of the log. It is safe
 to interrupt convert: you can run it again, or start the node as it is.
 
-With either store, raft.db holds the node's votes and does not shrink.` + output.DocsLink + "docs/operations.md",
+With either store, raft.db holds the node's votes and does not shrink.` + output.DocsLink + "docs/operating/operations.md",
 		Example: `  semanode log-store convert --data-dir /var/lib/semanode --to wal`,
 		Args:    cobra.NoArgs,
 	}

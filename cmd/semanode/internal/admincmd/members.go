@@ -25,7 +25,7 @@ func NewMembers() *cobra.Command {
 reachable, its version, the highest feature level that it SUPPORTS, and the
 cluster's LEVEL. A node that has just joined becomes a voter once it has caught
 up. Members queries all endpoints, and prints the same warnings as status.
-In a pipe, the last three columns need --wide.` + output.DocsLink + "docs/operations.md",
+In a pipe, the last three columns need --wide.` + output.DocsLink + "docs/operating/operations.md",
 		Example: `  semanode members
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
@@ -55,7 +55,7 @@ exits. If it is the leader, it transfers leadership first. To reuse the machine,
 empty its data directory and start the node with --join.
 
 The cluster rejects the removal if the remaining reachable nodes would not form
-a quorum, because it would become unavailable. --force skips this check.` + output.DocsLink + "docs/operations.md",
+a quorum, because it would become unavailable. --force skips this check.` + output.DocsLink + "docs/operating/operations.md",
 		Example:           `  semanode remove n3`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -80,7 +80,7 @@ func NewTransferLeadership() *cobra.Command {
 		SuggestFor: strings.Fields("step-down stepdown failover"),
 		Long: `Transfer leadership to the node with the given ID, and print the new leader.
 Without an ID, the node with the most up-to-date log becomes the leader.
-Requests are delayed by a few milliseconds during the transfer.` + output.DocsLink + "docs/operations.md",
+Requests are delayed by a few milliseconds during the transfer.` + output.DocsLink + "docs/operating/operations.md",
 		Example: `  semanode transfer-leadership n2
   semanode transfer-leadership`,
 		Args:              cobra.MaximumNArgs(1),

@@ -23,7 +23,7 @@ func NewSnapshot() *cobra.Command {
 		Short: "Back up and restore a cluster",
 		Long: `Snapshot backs up a running cluster, verifies backups, and restores a backup to
 a new cluster. The documentation explains how a restore affects lock holders and
-how to recover from the loss of a quorum.` + output.DocsLink + "docs/backup.md",
+how to recover from the loss of a quorum.` + output.DocsLink + "docs/operating/backup.md",
 		Example: `  semanode snapshot save sema.backup
   semanode snapshot inspect sema.backup --holds`,
 		Args: cobra.NoArgs,

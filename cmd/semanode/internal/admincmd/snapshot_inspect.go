@@ -24,7 +24,7 @@ func newSnapshotInspectCmd() *cobra.Command {
 		Short:      "Verify a backup and show its contents",
 		SuggestFor: strings.Fields("show check verify status info"),
 		Long: `Inspect verifies an entire backup, as a restore does, and prints a summary. It
-needs as much memory as a node that stores the same locks.` + output.DocsLink + "docs/backup.md",
+needs as much memory as a node that stores the same locks.` + output.DocsLink + "docs/operating/backup.md",
 		Example: `  semanode snapshot inspect sema.backup
   semanode snapshot inspect sema.backup --holds -o json | jq '.semaphores[].name'`,
 		Args: cobra.ExactArgs(1),

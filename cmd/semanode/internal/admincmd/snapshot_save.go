@@ -38,7 +38,7 @@ its checksum is verified.
 If the cluster has lost its quorum, use --data-dir to back up a stopped node. If
 several nodes remain, back up each one. Restore the backup with the highest term
 or, if the terms are equal, the highest index. "semanode snapshot inspect" shows
-both.` + output.DocsLink + "docs/backup.md",
+both.` + output.DocsLink + "docs/operating/backup.md",
 		Example: `  semanode snapshot save sema.backup
   semanode snapshot save sema.backup --rotate 7
   semanode snapshot save - | gpg -e -r ops > sema.backup.gpg

@@ -47,7 +47,7 @@ variable is set and no node is running there, status uses the default endpoint.
 Two checks also make status exit with 1, and print the reason last. --ready is
 for health checks of the local node, so it ignores $SEMANODE_ENDPOINTS.
 --fault-tolerant is for scripts that restart nodes of any release. It waits up
-to --rpc-timeout until any one voter could restart and leave a healthy majority.` + output.DocsLink + "docs/operations.md",
+to --rpc-timeout until any one voter could restart and leave a healthy majority.` + output.DocsLink + "docs/operating/operations.md",
 		Example: `  semanode status
   semanode status --data-dir /var/lib/semanode --ready
   semanode status --fault-tolerant --rpc-timeout 5m
@@ -182,7 +182,7 @@ func diagnose(st transport.ClusterStatus) error {
 		return errors.New("no queried node belongs to a cluster, but other nodes may have a leader; " + queried)
 	case votes <= 0:
 		return fmt.Errorf("no leader found, and no majority: %d of %d nodes are reachable; %s; the others are down, are cut off or have lost their disks; "+
-			`if their addresses have changed, see "Moving a majority" in docs/backup.md`,
+			`if their addresses have changed, see "Moving a majority" in docs/operating/backup.md`,
 			reachable, len(st.Nodes), queried)
 	}
 	return fmt.Errorf("no leader: %d of %d nodes are reachable; %s", reachable, len(st.Nodes), queried)

@@ -69,7 +69,7 @@ that end after it. Without --duration, the run continues until then, for up to
 
 Exit codes: 0 passed, 1 the check failed, 2 usage error, 5 inconclusive (no
 --check, no lock, too few pauses, or a kind of fault had no effect), 6 could
-not run.` + output.DocsLink + "docs/testing.md",
+not run.` + output.DocsLink + "docs/guides/testing.md",
 		Example: `  semanode chaos --duration 60s --check ./verify.sh -- python3 worker.py
   semanode chaos --faults pause --check ./verify.sh -- semanode lock job --ttl 2s -- ./job.sh`,
 		Args: func(_ *cobra.Command, args []string) error {

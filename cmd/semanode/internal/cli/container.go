@@ -30,6 +30,6 @@ Examples:
 
 A node stores its state in /data and runs as user 65532. --insecure allows
 connections without TLS, so use it only on a network that is limited to the
-nodes and their clients.` + output.DocsLink + "docs/install.md",
+nodes and their clients.` + output.DocsLink + "docs/operating/install.md",
 	}
 }

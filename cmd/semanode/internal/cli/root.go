@@ -45,7 +45,7 @@ $SEMANODE_RPC_TIMEOUT for --rpc-timeout. Flags that must be explicit, such as
 
 Exit codes: 0 success, 1 failure, 2 usage error, 3 lock busy, not held or not
 found. "semanode lock" exits with the code of the command that it runs, or with
-one listed in its help.` + output.DocsLink + "docs/cli.md",
+one listed in its help.` + output.DocsLink + "docs/clients/cli.md",
 		Version:            version.Current().Version, // also adds --version
 		SilenceErrors:      true,
 		SilenceUsage:       true,

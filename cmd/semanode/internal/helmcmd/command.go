@@ -28,7 +28,7 @@ func New() *cobra.Command {
 		Long: `Helm-check runs in the chart's pre-upgrade hook. It exits with 1 if the upgrade
 would cost the cluster its majority or leave a member without a pod, and prints
 a code that overrides the check for that upgrade. Its service account must be
-allowed to list the pods of its namespace.` + output.DocsLink + "docs/upgrading.md",
+allowed to list the pods of its namespace.` + output.DocsLink + "docs/operating/upgrading.md",
 		Example: `  semanode helm-check --selector app.kubernetes.io/instance=sema --replicas 3 --template-hash 5d41402a`,
 		Args:    cobra.NoArgs,
 	}

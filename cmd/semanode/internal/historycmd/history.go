@@ -33,7 +33,7 @@ that has spaces. Set $TZ to print times in another zone.
 
 Very frequent locks are summarized, and a node may have gaps in its history.
 Both are always reported. If the leader does not respond within half of
---rpc-timeout, history reads one node's own records, as with --stale.` + output.DocsLink + "docs/history.md"
+--rpc-timeout, history reads one node's own records, as with --stale.` + output.DocsLink + "docs/operating/history.md"
 
 const (
 	defaultLimit    = 100

@@ -43,7 +43,7 @@ Release that member, not NAME: acquire prints the command on stderr.
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
 enclosing "semanode lock", 1 failure, 2 usage error. --conflict-exit-code
 replaces 3 for OWNED_BY_SOMEONE_ELSE. If you set it to 0, the exit code no
-longer shows whether you hold the lock: check the status.` + output.DocsLink + "docs/cli.md"
+longer shows whether you hold the lock: check the status.` + output.DocsLink + "docs/clients/cli.md"
 
 func NewAcquire() *cobra.Command {
 	cmd := &cobra.Command{

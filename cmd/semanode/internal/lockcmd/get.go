@@ -31,7 +31,7 @@ lists the holders with their tokens. To see the next page, pass the last token
 to --holders-after.
 
 With --stale, one node responds from its local state. This works without a
-leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
+leader, but the result may be out of date.` + output.DocsLink + "docs/clients/cli.md",
 		Example: `  semanode get nightly-report
   semanode get nightly-report --stale -o json
   semanode get catalog --holders 1000 -o json | jq -r '.holders[].owner'`,

@@ -30,7 +30,7 @@ HELD SINCE, shown on a terminal or with --wide, is when the holder was granted
 the lock. Renewals do not change it.
 
 List reads one page at a time, so it may miss a lock that is acquired or
-released while it runs. --rpc-timeout applies to each page.` + output.DocsLink + "docs/cli.md",
+released while it runs. --rpc-timeout applies to each page.` + output.DocsLink + "docs/clients/cli.md",
 		Example: `  semanode list
   semanode list reports/ -o json | jq -r '.semaphores[].name'`,
 		Args:              cobra.MaximumNArgs(1),

@@ -59,7 +59,7 @@ Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
   127    CMD was not found
   128+n  interrupted by signal n while waiting; the queue position is given up
   2      usage error
-  1      any other failure` + output.DocsLink + "docs/cli.md"
+  1      any other failure` + output.DocsLink + "docs/clients/cli.md"
 
 func NewLock() *cobra.Command {
 	cmd := &cobra.Command{

@@ -35,7 +35,7 @@ several holders and --token is missing; the error then lists their tokens.
 10,000 per second. Use it to recover a cluster that is full. It prints the
 count, in which each holder counts as one lock, and prompts for confirmation.
 Locks acquired after the count are not affected. If you interrupt the command,
-run it again to release the rest.` + output.DocsLink + "docs/cli.md",
+run it again to release the rest.` + output.DocsLink + "docs/clients/cli.md",
 		Example: `  semanode release nightly-report --token 42
   semanode release nightly-report --force
   semanode release --force --prefix jobs/2024-`,

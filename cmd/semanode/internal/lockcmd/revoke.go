@@ -45,7 +45,7 @@ Exit codes:
   3   nothing was revoked: the lock is not held, or has several holders
   75  the lock was revoked, but did not end within --wait
   2   usage error
-  1   any other failure, or an interrupt` + output.DocsLink + "docs/cli.md"
+  1   any other failure, or an interrupt` + output.DocsLink + "docs/clients/cli.md"
 
 func NewRevoke() *cobra.Command {
 	cmd := &cobra.Command{

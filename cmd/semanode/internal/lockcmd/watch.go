@@ -40,7 +40,7 @@ With --until-free, the argument is the full name of one lock. Watch exits with 0
 when an exclusive acquire would succeed: no client waits, any minimum hold time
 is over, and every holder has released the lock or expired. It exits with 3 if
 the lock is still held after --wait. It does not acquire the lock, so another
-client may acquire it at any time.` + output.DocsLink + "docs/cli.md"
+client may acquire it at any time.` + output.DocsLink + "docs/clients/cli.md"
 
 func NewWatch() *cobra.Command {
 	cmd := &cobra.Command{

@@ -67,7 +67,7 @@ func (ms Members) Problems() string {
 // FaultTolerant returns an error unless a majority of the voters is still healthy after the loss of any one, and every
 // voter could start again.
 func FaultTolerant(ms Members) error {
-	const instead = `add nodes until there are three, or accept a short outage; see "Clusters of one or two nodes" in docs/upgrading.md`
+	const instead = `add nodes until there are three, or accept a short outage; see "Clusters of one or two nodes" in docs/operating/upgrading.md`
 	switch len(ms) {
 	case 1:
 		return Permanent(errors.New("it has only one node: " + instead))

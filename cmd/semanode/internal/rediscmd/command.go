@@ -42,7 +42,7 @@ password, or --insecure. The gateway reloads certificates when they change and
 on SIGHUP, which also reloads the password.
 
 On SIGTERM or SIGINT, the gateway finishes the commands in progress and exits.
-Locks stay held.` + output.DocsLink + "docs/redis.md"
+Locks stay held.` + output.DocsLink + "docs/clients/redis.md"
 
 const example = `  semanode redis-gateway
   semanode redis-gateway --listen unix:/run/app/sema.sock

@@ -37,7 +37,7 @@ serve does. It opens no ports and does not read the data directory.
 If the settings are valid, check prints each value with its source, and then
 "ok". Otherwise it prints every error and exits with 2. It also warns about
 ports that allow broad access, with a fix for each, and about unknown SEMANODE_
-variables.` + output.DocsLink + "docs/reference.md",
+variables.` + output.DocsLink + "docs/reference/reference.md",
 		Example: `  semanode config check /etc/semanode/semanode.yaml
   semanode config check -o json | jq -r '.settings[] | select(.source != "default").key'`,
 	}

@@ -19,7 +19,7 @@
 
 {{- $paused := gt (dig "spec" "updateStrategy" "rollingUpdate" "partition" 0 $set | int) 0 }}
 {{- if and $paused (gt $replicas 0) }}
-{{- fail "the StatefulSet's rollout is paused, so an upgrade would restart no pod: finish the rollback, which sets the partition to 0 (see docs/helm.md#roll-back)" }}
+{{- fail "the StatefulSet's rollout is paused, so an upgrade would restart no pod: finish the rollback, which sets the partition to 0 (see docs/operating/helm.md#roll-back)" }}
 {{- end }}
 
 {{- if and (gt $replicas 0) (lt $replicas $initial) }}

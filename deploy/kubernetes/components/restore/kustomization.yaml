@@ -1,4 +1,4 @@
-# Makes each pod wait for a backup before it starts. See docs/kubernetes.md#restore-a-backup-on-kubernetes.
+# Makes each pod wait for a backup before it starts. See docs/operating/kubernetes.md#restore-a-backup-on-kubernetes.
 # Remove this component once the nodes are running: a restore never overwrites a volume, so the pods
 # could not restart.
 apiVersion: kustomize.config.k8s.io/v1alpha1

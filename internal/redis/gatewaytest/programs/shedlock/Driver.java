@@ -26,7 +26,7 @@ final class Driver {
     private final RedisLockRegistry registry;
     private final StringRedisTemplate redis;
     private LockProvider provider;
-    private Jobs jobs; // the example of docs/redis.md
+    private Jobs jobs; // the example of docs/clients/redis.md
 
     public static void main(String[] args) {
         System.setOut(System.err); // keeps the example's output in order with the results

@@ -81,7 +81,7 @@ public final class Fence {
             case "MySQL", "MariaDB" -> new MysqlFence(new Statements(connection), token).advance(names);
             default ->
                 throw new InvalidRequestException("Fence.advance supports PostgreSQL, MySQL and MariaDB, not " + product
-                        + ": check the token with your own statements (see docs/fencing.md)");
+                        + ": check the token with your own statements (see docs/guides/fencing.md)");
         }
     }
 
@@ -107,7 +107,7 @@ public final class Fence {
                 throw new InvalidRequestException(
                         "Fence.advance cannot protect lock " + Text.quote(claim.name()) + ", which can have several"
                                 + " holders: acquire it without shared and permits, or use a fence for several holders"
-                                + " (see docs/fencing-shared.md)",
+                                + " (see docs/guides/fencing-shared.md)",
                         claim.name());
             }
             names.add(claim.name());

@@ -1,6 +1,6 @@
 package io.github.semanode;
 
-/** The times of the client policy in docs/architecture.md. Like all times inside the client, they are nanoseconds. */
+/** The times of the client policy in docs/internals/architecture.md. All of the client's times are nanoseconds. */
 final class Timeouts {
     static final long MILLISECOND = 1_000_000;
     static final long SECOND = 1_000 * MILLISECOND;

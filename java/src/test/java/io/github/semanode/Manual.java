@@ -41,7 +41,7 @@ public final class Manual implements AutoCloseable {
     }
 
     /** The examples of redis.md use the gateway instead of this client, and are tested with it. */
-    private static final List<String> PAGES = List.of("java", "fencing");
+    private static final List<String> PAGES = List.of("docs/clients/java.md", "docs/guides/fencing.md");
 
     private static final Pattern BLOCK = Pattern.compile("(?ms)^```java\n(.*?)^```");
     private static final Pattern CLASS = Pattern.compile("(?m)^(?:public )?class (\\w+)");
@@ -94,7 +94,7 @@ public final class Manual implements AutoCloseable {
     }
 
     static String read(String page) throws IOException {
-        return Files.readString(Path.of("../docs", page + ".md")).replace("\r\n", "\n");
+        return Files.readString(Path.of("..", page)).replace("\r\n", "\n");
     }
 
     /** Returns the lines that the examples have printed, with 1 in the place of each token. */

@@ -61,7 +61,8 @@ final class ManualTest {
 
     @Test
     void dependencyIsThatOfPom() throws IOException {
-        Matcher coordinates = Pattern.compile("(?s)<groupId>.*?</version>").matcher(Manual.read("java"));
+        String page = Manual.read("docs/clients/java.md");
+        Matcher coordinates = Pattern.compile("(?s)<groupId>.*?</version>").matcher(page);
         assertThat(coordinates.find()).isTrue();
         assertThat(coordinates.group()).contains("<artifactId>semanode-shaded</artifactId>");
         String plain = coordinates.group().replace("semanode-shaded", "semanode");

@@ -34,7 +34,7 @@ class ShutdownHookTest {
 
     @Test
     void sigtermInterruptsTheBlockAndReleasesItsLock(@TempDir Path dir) throws Exception {
-        assertThat(Manual.read("java")).contains(HOOK);
+        assertThat(Manual.read("docs/clients/java.md")).contains(HOOK);
         LocalCluster cluster = LocalCluster.shared();
         String name = LocalCluster.uniqueName();
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
