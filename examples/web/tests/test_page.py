@@ -11,7 +11,7 @@ def test_each_listing_equals_the_file_that_is_linked_before_it() -> None:
     listings = list(re.finditer(r"^```(?:python|ts|sql|sh(?=\n#!))\n(.*?)^```", PAGE, re.M | re.S))
     assert len(listings) >= 9
     for listing in listings:
-        path = re.findall(r"\]\(\.\./examples/web/([^)#]+)\)", PAGE[: listing.start()])[-1]
+        path = re.findall(r"\]\(\.\./\.\./examples/web/([^)#]+)\)", PAGE[: listing.start()])[-1]
         assert listing[1] == (EXAMPLES / path).read_text(), path
 
 
