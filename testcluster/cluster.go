@@ -41,6 +41,7 @@ type Cluster struct {
 	journal  *journal.Journal
 	machines []*machine // fixed after New
 	closed   atomic.Bool
+	quiet    bool // do not print the logs if the test fails
 	// tuneClient, if set before the first client is created, modifies the configuration of each.
 	tuneClient func(machine string, cfg *client.Config)
 	// transferring is true while the transfer-series fault waits for a leadership transfer.
@@ -162,7 +163,7 @@ func (c *Cluster) close() {
 		c.closeClient(c.operatorClient)
 	}
 	_ = c.net.Close() // never fails
-	if c.tb.Failed() {
+	if c.tb.Failed() && !c.quiet {
 		c.tb.Logf("seed %d; logs of the nodes:\n%s", c.opts.Seed, c.logs)
 	}
 }

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -117,17 +115,7 @@ func (r ExerciseReport) String() string {
 	fmt.Fprintf(&b, "seed %d: %d sections ran, with %d effects accepted and %d rejected; "+
 		"%d holders were paused, %d lost their lock while working; cluster faults:",
 		r.Seed, r.Sections, r.Accepted, r.Refused, r.Stalls, r.Lost)
-	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
-		if n := r.Faults[name].Proven; n > 0 {
-			fmt.Fprintf(&b, " %s %d", name, n)
-		}
-	}
-	for _, m := range r.Mistakes {
-		fmt.Fprintf(&b, "\n\n%s", m)
-	}
-	for _, err := range r.Trouble {
-		fmt.Fprintf(&b, "\n\n%v", err)
-	}
+	r.writeFindings(&b)
 	return b.String()
 }
 
@@ -195,7 +183,7 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	e.c = New(t, e.opts.Options)
 	defer e.c.close()
 	e.c.Leader()
-	e.checker = &checker{elapsed: e.c.Elapsed, terms: e.opts.Terms}
+	e.checker = &checker{timeline: timeline{elapsed: e.c.Elapsed}, terms: e.opts.Terms}
 	e.effectLock = make(chan struct{}, 1)
 	work, stopWork := context.WithCancel(context.Background())
 	defer stopWork()
@@ -218,14 +206,7 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	stopWork()
 	faults.Wait()
 	e.finish(&workers)
-	report := e.checker.report()
-	report.Seed = e.opts.Seed
-	report.Faults = map[string]Tally{}
-	for name, tally := range nemesis.tallies {
-		report.Faults[name] = *tally
-	}
-	report.Trouble = append(append(report.Trouble, nemesis.errs...), e.checkConclusive(report)...)
-	return report
+	return e.checker.conclude(nemesis, e.checkConclusive)
 }
 
 // revokeHolders revokes the oldest holder at random times, until ctx is done.
@@ -268,9 +249,6 @@ func (e *exercise) finish(workers *sync.WaitGroup) {
 
 // checkConclusive returns the reasons why an exercise that found no mistake is inconclusive.
 func (e *exercise) checkConclusive(r ExerciseReport) (trouble []error) {
-	if len(r.Mistakes) > 0 || len(r.Trouble) > 0 {
-		return nil
-	}
 	if r.Sections < minSections || r.Accepted < minSections {
 		trouble = append(trouble, fmt.Errorf("inconclusive exercise: %d sections ran and %d effects were accepted, want at least %d of each: "+
 			"increase Duration, and do the work in Held.Do", r.Sections, r.Accepted, minSections))
@@ -322,27 +300,11 @@ func (w *sectionWorker) runOnce() {
 		held.detachContext()
 	}
 	held.run = w.checker.begin(w.name, lock.Info(), lock.Context())
-	w.checker.end(held.run, w.work(held.ctx, held))
+	err = w.checker.guard("the section of "+w.name, func() error { return w.section(held.ctx, held) })
+	w.checker.end(held.run, err)
 	ctx, cancelUnlock := context.WithTimeout(context.WithoutCancel(ctx), w.opts.TTL)
 	defer cancelUnlock()
 	_ = lock.Unlock(ctx) // fails if the lock was lost
-}
-
-// work runs the section. It reports a section that panics or exits its goroutine, as t.FailNow does.
-func (w *sectionWorker) work(ctx context.Context, held *Held) (err error) {
-	returned := false
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("the section of %s panicked: %v\n%s", w.name, p, debug.Stack())
-			w.checker.trouble(err)
-		} else if !returned {
-			w.checker.trouble(fmt.Errorf("the section of %s exited its goroutine, "+
-				"probably through t.FailNow or t.Fatal: return an error instead", w.name))
-		}
-	}()
-	err = w.section(ctx, held)
-	returned = true
-	return err
 }
 
 // Held is the lock under which a section runs.
@@ -410,10 +372,10 @@ func (h *Held) Do(what string, effect func() error) error {
 // stall pauses the worker's machine for length, or until the exercise cancels its sections.
 func (h *Held) stall(length time.Duration) {
 	w := h.worker
-	w.checker.stalled(h.run, length)
-	w.client.gate.Shut()
+	detail := fmt.Sprintf("in the middle of its work for %v", length.Round(time.Millisecond))
+	resume := w.checker.pause(&h.run.actor, &w.client.gate, detail)
+	defer resume()
 	if !wakeup.Sleep(w.sections, length) {
-		<-time.After(100 * time.Millisecond) // a section that ignores its context must not spin
+		<-time.After(spinDelay)
 	}
-	w.client.gate.Open()
 }

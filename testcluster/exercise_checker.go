@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/semanode/sema"
@@ -36,27 +35,17 @@ func (m Mistake) String() string {
 // checker records the events of critical sections and detects their mistakes. It is safe for concurrent
 // use.
 type checker struct {
-	elapsed func() time.Duration
-	terms   sema.Terms // options of every acquire
+	timeline            // its mutex also guards the fields below
+	terms    sema.Terms // options of every acquire
 
-	mu       sync.Mutex
-	events   []event
 	running  []*sectionRun
 	kept     string      // the fence that a correct resource would store after all accepted effects
 	newest   *sectionRun // the run with the highest token among those with an accepted effect
 	newestAt int         // index in events of that effect
-	result   ExerciseReport
-}
-
-// event is an entry in the timeline of an exercise.
-type event struct {
-	at   time.Duration
-	run  *sectionRun // nil for an event of the cluster
-	text string
 }
 
 type sectionRun struct {
-	worker string
+	actor
 	token  uint64
 	fence  string
 	began  int // index of its first event
@@ -67,26 +56,14 @@ type sectionRun struct {
 }
 
 // label names the worker and its token in reports.
-func (s *sectionRun) label() string { return fmt.Sprintf("%s (token %d)", s.worker, s.token) }
-
-// addEvent appends an event and returns its index. The caller must hold c.mu.
-func (c *checker) addEvent(s *sectionRun, format string, args ...any) int {
-	c.events = append(c.events, event{c.elapsed(), s, fmt.Sprintf(format, args...)})
-	return len(c.events) - 1
-}
-
-func (c *checker) fault(text string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.addEvent(nil, "%s", text)
-}
+func (s *sectionRun) label() string { return fmt.Sprintf("%s (token %d)", s.name, s.token) }
 
 // begin records the start of a section, and watches its context.
 func (c *checker) begin(worker string, hold sema.Info, ctx context.Context) *sectionRun {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := &sectionRun{worker: worker, token: hold.Token, fence: hold.Fence(), ctx: ctx}
-	s.began = c.addEvent(s, "enters its section with token %d", hold.Token)
+	s := &sectionRun{actor: actor{worker}, token: hold.Token, fence: hold.Fence(), ctx: ctx}
+	s.began = c.addEvent(&s.actor, "enters its section with token %d", hold.Token)
 	s.stop = context.AfterFunc(ctx, func() { c.onCancel(s) })
 	c.running = append(c.running, s)
 	c.result.Sections++
@@ -107,7 +84,7 @@ func (c *checker) markLost(s *sectionRun) {
 		s.lost = true
 		s.lostAt = c.elapsed()
 		c.result.Lost++
-		c.addEvent(s, "has its context canceled: %v", context.Cause(s.ctx))
+		c.addEvent(&s.actor, "has its context canceled: %v", context.Cause(s.ctx))
 	}
 }
 
@@ -118,9 +95,9 @@ func (c *checker) end(s *sectionRun, err error) {
 	defer c.mu.Unlock()
 	c.running = slices.DeleteFunc(c.running, func(other *sectionRun) bool { return other == s })
 	if err != nil {
-		c.addEvent(s, "leaves its section: %v", err)
+		c.addEvent(&s.actor, "leaves its section: %v", err)
 	} else {
-		c.addEvent(s, "leaves its section")
+		c.addEvent(&s.actor, "leaves its section")
 	}
 }
 
@@ -164,25 +141,15 @@ func maxHolders(t sema.Terms) int {
 	return max(1, t.Permits) / max(1, t.Weight)
 }
 
-func (c *checker) stalled(s *sectionRun, length time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.result.Stalls++
-	c.addEvent(s, "is paused in the middle of its work for %v", length.Round(time.Millisecond))
-}
-
 // effect records an effect, checks whether it was a mistake, and reports whether its token was stale.
 func (c *checker) effect(s *sectionRun, what string, when conditions, err error) (stale bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kept, refused := fence.Admit(c.kept, s.fence)
+	now := c.addEffect(&s.actor, what, err)
 	if err != nil {
-		c.result.Refused++
-		c.addEvent(s, "attempts %q, which is rejected: %v", what, err)
 		return refused != nil
 	}
-	c.result.Accepted++
-	now := c.addEvent(s, "does %q", what)
 	if when.newer != nil {
 		kind := TwoAtOnce
 		about := fmt.Sprintf("%s did %q while %s was in its section", s.label(), what, when.newer.label())
@@ -217,27 +184,10 @@ func (c *checker) mistake(kind, about string, s, other *sectionRun) {
 	}
 	m := Mistake{Kind: kind, About: about}
 	for _, e := range c.events[s.began:] {
-		switch {
-		case e.run == nil:
-			m.Story = append(m.Story, fmt.Sprintf("%9v  %s", e.at.Round(time.Millisecond), e.text))
-		case e.run == s || e.run == other:
-			m.Story = append(m.Story, fmt.Sprintf("%9v  %s %s", e.at.Round(time.Millisecond), e.run.worker, e.text))
+		involved := e.by == &s.actor || (other != nil && e.by == &other.actor)
+		if e.by == nil || involved {
+			m.Story = append(m.Story, e.String())
 		}
 	}
 	c.result.Mistakes = append(c.result.Mistakes, m)
-}
-
-// trouble records the first few reasons why the exercise is inconclusive.
-func (c *checker) trouble(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.result.Trouble) < 3 {
-		c.result.Trouble = append(c.result.Trouble, err)
-	}
-}
-
-func (c *checker) report() ExerciseReport {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.result
 }

@@ -13,7 +13,7 @@ import (
 func TestWorkAtTheInstantOfCancellationIsAllowed(t *testing.T) {
 	for late, want := range map[time.Duration]int{0: 0, time.Millisecond: 1} {
 		now := time.Second
-		w := &checker{elapsed: func() time.Duration { return now }}
+		w := &checker{timeline: timeline{elapsed: func() time.Duration { return now }}}
 		ctx, cancel := context.WithCancel(t.Context())
 		s := w.begin("worker", sema.Info{Token: 1}, ctx)
 		cancel()

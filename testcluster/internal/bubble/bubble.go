@@ -20,27 +20,53 @@ import (
 // for a slow subprocess on purpose, so that is no failure.
 func Run(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	run(t, test, false)
+	new(watcher).run(t, test)
 }
 
 // RunWithoutIO is like Run, but ends the test binary with a failure if virtual time stalls on real I/O.
 func RunWithoutIO(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	run(t, test, true)
+	w := watcher{ioAdvice: "Set ExerciseOptions.RealTime"}
+	w.run(t, test)
 }
 
-func run(t *testing.T, test func(t *testing.T), failOnIO bool) {
+// RunProgram is like RunWithoutIO, for a test that runs a whole program. A stall on a mutex is a failure too. If
+// goroutines outlive the test, RunProgram returns their stacks instead of panicking. They stay blocked forever.
+func RunProgram(t *testing.T, test func(t *testing.T)) (leaked []string) {
 	t.Helper()
-	var beats atomic.Int64
-	var id atomic.Value // the bubble's number in stack dumps, as a string
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
+	w := watcher{ioAdvice: `Use fakes without I/O, create channels in the program, or use "semanode chaos"`, failOnMutex: true}
+	defer func() {
+		p := recover()
+		if p == nil {
+			return
+		}
+		leaked = w.stacks()
+		if len(leaked) == 0 || !strings.Contains(fmt.Sprint(p), "blocked goroutines remain") {
+			panic(p)
+		}
+	}()
+	w.run(t, test)
+	return nil
+}
+
+// watcher observes one bubble from outside.
+type watcher struct {
+	ioAdvice    string // if not empty, a stall on real I/O is a failure with this remedy
+	failOnMutex bool
+	beats       atomic.Int64 // virtual seconds since the last check
+	id          atomic.Value // the bubble's number in stack dumps, as a string
+}
+
+func (w *watcher) run(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	done := make(chan struct{})
 	defer close(done)
-	watcher.Go(func() { watch(t.Name(), &id, &beats, failOnIO, done) })
+	watching.Go(func() { w.watch(t.Name(), done) })
 	synctest.Test(t, func(t *testing.T) {
 		if m := header.FindSubmatch(debug.Stack()); m != nil {
-			id.Store(string(m[2]))
+			w.id.Store(string(m[2]))
 		}
 		beat := make(chan struct{})
 		var beating sync.WaitGroup
@@ -52,7 +78,7 @@ func run(t *testing.T, test func(t *testing.T), failOnIO bool) {
 			for {
 				select {
 				case <-time.After(time.Second):
-					beats.Add(1)
+					w.beats.Add(1)
 				case <-beat:
 					return
 				}
@@ -70,14 +96,14 @@ const (
 )
 
 // watch counts ticks instead of measuring time, so a pause of the whole process counts only once.
-func watch(name string, id *atomic.Value, beats *atomic.Int64, failOnIO bool, done <-chan struct{}) {
+func (w *watcher) watch(name string, done <-chan struct{}) {
 	for ticks, still, stalled := 1, 0, 0; ; ticks++ {
 		select {
 		case <-done:
 			return
 		case <-time.After(tick):
 		}
-		passed := beats.Swap(0)
+		passed := w.beats.Swap(0)
 		if still++; passed > 0 {
 			still = 0
 		} else if still%warnTicks == 0 {
@@ -86,18 +112,53 @@ func watch(name string, id *atomic.Value, beats *atomic.Int64, failOnIO bool, do
 				name, warnTicks*tick, os.Getpid())
 		}
 		skipSample := stalled == 0 && ticks%4 != 0 // a sample stops all goroutines, so take few
-		if !failOnIO || passed >= slowBeats || skipSample {
+		if w.ioAdvice == "" || passed >= slowBeats || skipSample {
 			stalled = 0
-		} else if cause, stack := findExternalWait(allStacks(), id.Load()); cause == "" {
+		} else if cause, stack := w.diagnose(passed == 0); cause == "" {
 			stalled = max(stalled-1, 0) // a run with repeated I/O computes in between
 		} else if stalled++; stalled == stalledTicks {
 			// Failing only this test is unsafe: its cleanup, such as httptest.Server.Close, would use
 			// channels of the abandoned bubble, which is a fatal error.
-			fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on real I/O: a goroutine is waiting for %s.\n"+
-				"    Set ExerciseOptions.RealTime. The test binary must exit.\n\n%s\n", name, cause, stack)
+			fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on %s. The test binary must exit.\n\n%s\n", name, cause, stack)
 			os.Exit(1)
 		}
 	}
+}
+
+// diagnose returns the cause of a stall with its remedy, and the stack of the waiting goroutine, or "" if it finds none.
+func (w *watcher) diagnose(stopped bool) (cause, stack string) {
+	if cause, stack := findExternalWait(allStacks(), w.id.Load()); cause != "" {
+		return fmt.Sprintf("real I/O: a goroutine is waiting for %s.\n    %s", cause, w.ioAdvice), stack
+	}
+	if w.failOnMutex && stopped {
+		if stack := findMutexWait(w.stacks()); stack != "" {
+			return "a mutex whose holder is sleeping or paused.\n    Do not hold a mutex around Do, a timer or a call of the client", stack
+		}
+	}
+	return "", ""
+}
+
+// stacks returns the stacks of the bubble's goroutines.
+func (w *watcher) stacks() (own []string) {
+	for s := range strings.SplitSeq(notDurable.Replace(allStacks()), "\n\n") {
+		if m := header.FindStringSubmatch(s); m != nil && m[2] == w.id.Load() {
+			own = append(own, s)
+		}
+	}
+	return own
+}
+
+// findMutexWait returns the stack of a goroutine that is waiting for a mutex, or "" if any other can still run.
+func findMutexWait(stacks []string) (waiter string) {
+	for _, s := range stacks {
+		switch state := header.FindStringSubmatch(s)[1]; {
+		case strings.HasPrefix(state, "sync.Mutex"), strings.HasPrefix(state, "sync.RWMutex"):
+			waiter = s
+		case !strings.Contains(state, "(durable)"):
+			return ""
+		}
+	}
+	return waiter
 }
 
 // allStacks returns the stacks of all goroutines, or "" if there are too many.

@@ -1,0 +1,180 @@
+package testcluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/internal/bubble"
+)
+
+// SimulateOptions configures [Simulate]. Only Check is required.
+type SimulateOptions struct {
+	// Options configures the cluster. If Seed is zero, the environment variable SEMA_SEED can set it. A failing test
+	// prints the logs of the nodes only if LogLevel is set.
+	Options
+	// Check returns an error if the program's invariant is violated. It runs after every effect, and never
+	// concurrently with one. The invariant must hold even if a replica is killed between two effects.
+	Check func() error
+	// TTL is the longest TTL that the program uses. Faults last long enough for such a lock to expire. The default
+	// is that of the client, 30 s.
+	TTL time.Duration
+	// Duration is the virtual time during which faults are injected. By default, they continue until every frequent
+	// kind of effect has had each fault three times, for at most 500 TTLs or 30 minutes, whichever is longer.
+	Duration time.Duration
+	// Clients is the number of replicas that embed no node, and connect over the network. They run in addition to
+	// one replica for each node. The default is 0, or 3 with ClientsOnly.
+	Clients int
+	// ClientsOnly runs the nodes without the program, as "semanode serve" does.
+	ClientsOnly bool
+}
+
+const seedVariable = "SEMA_SEED"
+
+func (o SimulateOptions) withDefaults() (SimulateOptions, error) {
+	if o.Check == nil {
+		return o, errors.New("testcluster: SimulateOptions.Check is nil: set it to a function that checks the program's invariant")
+	}
+	var err error
+	if text := os.Getenv(seedVariable); text != "" && o.Seed == 0 {
+		if o.Seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			return o, fmt.Errorf("testcluster: %s is %q: want the seed that a failed run printed", seedVariable, text)
+		}
+	}
+	if o.Options, err = o.Options.withDefaults(); err != nil {
+		return o, err
+	}
+	o.TTL = cmp.Or(o.TTL, sema.DefaultTimeout)
+	if o.ClientsOnly {
+		o.Clients = cmp.Or(o.Clients, 3)
+	}
+	return o, errors.Join(
+		within("TTL", o.TTL, 100*time.Millisecond, time.Hour),
+		within("Duration", o.Duration, 0, maxDuration),
+		within("Clients", o.Clients, 0, maxWorkers))
+}
+
+// Simulate runs a program on several replicas in virtual time, while it pauses, kills, cuts off and restarts them.
+// The program takes its own locks with [Replica.Client], and wraps every access to a shared resource in [Replica.Do].
+// By default, there are three replicas, and each embeds a node.
+//
+// The test fails if [SimulateOptions.Check] returns an error, if the program panics or does not stop, or if the run
+// tested too little to be conclusive. The failure includes the relevant events and a command that repeats the seed.
+//
+// Each call of program stands for one process, so create the program's in-memory state inside it. ctx is canceled when
+// the replica is shut down or killed. The program must then return, and its goroutines must exit. A program that
+// returns earlier is started again after a second.
+//
+// The program may block only in virtual time (see package testing/synctest). It must not use sockets or subprocesses,
+// or hold a contended mutex while it sleeps, calls the client or calls Do. A run that stalls on these ends the test
+// binary with a failure. Simulate must not be called inside a synctest bubble.
+func Simulate(t *testing.T, opts SimulateOptions, program func(context.Context, *Replica)) {
+	t.Helper()
+	if text, ok := simulate(t, opts, program); ok {
+		t.Log(text)
+	} else {
+		t.Error(text)
+	}
+}
+
+// simulate runs a simulation, and returns its report and whether it passed.
+func simulate(t *testing.T, opts SimulateOptions, program func(context.Context, *Replica)) (text string, ok bool) {
+	t.Helper()
+	wantLogs := opts.LogLevel != hclog.NoLevel
+	opts, err := opts.withDefaults()
+	if err != nil {
+		return err.Error(), false
+	}
+	s := &simulation{opts: opts, program: program, chance: rand.New(rand.NewPCG(opts.Seed, 8)), kinds: map[string]int{}}
+	var report ExerciseReport
+	leaked := bubble.RunProgram(t, func(t *testing.T) { report = s.run(t) })
+	if len(leaked) > 0 {
+		report.Trouble = append(report.Trouble, leakError(leaked))
+	}
+	text = s.describe(report)
+	if report.OK() {
+		return text, true
+	}
+	if wantLogs {
+		text += fmt.Sprintf("\n\nlogs of the nodes:\n%s", s.c.logs)
+	}
+	return text + "\n\nTo repeat this seed, run in the test's directory:\n  " + repeatCommand(t.Name(), opts.Seed), false
+}
+
+// simulation is one run of Simulate.
+type simulation struct {
+	timeline
+	opts    SimulateOptions
+	program func(context.Context, *Replica)
+	c       *Cluster
+
+	ctx        context.Context // canceled at the first failure
+	abort      context.CancelFunc
+	effectLock chan struct{} // serializes effects; unlike a mutex, it does not stop virtual time
+
+	// The timeline's mutex guards these fields.
+	trap   *trap
+	victim *actor // the target of the latest fault
+	stale  int    // effects that ran after a pause in which a lock expired and another replica worked
+
+	// Only the goroutine that injects faults into replicas uses these fields.
+	chance     *rand.Rand
+	kinds      map[string]int // the number of faults before each kind of effect
+	rounds     int            // completed rounds of faults
+	longestTTL time.Duration  // among the locks that were held during pauses
+}
+
+func (s *simulation) run(t *testing.T) ExerciseReport {
+	s.c = New(t, s.opts.Options)
+	s.c.quiet = true
+	s.c.Leader()
+	s.elapsed = s.c.Elapsed
+	s.effectLock = make(chan struct{}, 1)
+	s.ctx, s.abort = context.WithCancel(context.Background())
+	defer s.abort()
+
+	hosts := s.createHosts()
+	for _, h := range hosts {
+		h.start()
+	}
+	nemesis := s.injectFaults()
+	s.checkProgress()
+
+	var stopping sync.WaitGroup
+	for _, h := range hosts {
+		stopping.Go(h.stopProgram)
+	}
+	stopping.Wait()
+	s.c.close()
+	<-time.After(s.patience()) // goroutines that are only waiting for a timer are not leaked
+	return s.conclude(nemesis, s.checkConclusive)
+}
+
+// patience returns how long the program may take to do an effect, or to stop.
+func (s *simulation) patience() time.Duration { return max(patience, 10*s.opts.TTL) }
+
+// fail records an error and ends the run.
+func (s *simulation) fail(err error) {
+	s.trouble(err)
+	s.abort()
+}
+
+// call calls the user's code, and ends the run if that panics or exits its goroutine.
+func (s *simulation) call(subject string, code func() error) error {
+	defer func() {
+		if !s.report().OK() {
+			s.abort()
+		}
+	}()
+	return s.guard(subject, code)
+}

@@ -1,0 +1,218 @@
+package testcluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/wakeup"
+)
+
+// replicaFaults are injected in this order before each kind of effect. A replica that is about to run an effect is
+// inside a critical section, where a fault at a random time would rarely find it. Each fault releases the effect, and
+// returns when the replica works again.
+var replicaFaults = []func(*simulation, *pendingEffect){
+	(*simulation).pauseOverlapping,
+	(*simulation).killReplica,
+	(*simulation).pauseSequential,
+	(*simulation).cutOffReplica,
+	(*simulation).restartReplica,
+}
+
+// defaultRepeats is how often each kind of effect gets each fault if no duration is set.
+const defaultRepeats = 3
+
+// injectFaults injects faults into one replica at a time, while a nemesis disturbs the cluster. It returns that nemesis
+// once all faults are undone.
+func (s *simulation) injectFaults() *nemesis {
+	length := cmp.Or(s.opts.Duration, max(500*s.opts.TTL, 30*time.Minute))
+	ctx, cancel := context.WithTimeout(s.ctx, length)
+	defer cancel()
+
+	faults := s.clusterFaults()
+	nemesis := newNemesis(s.c, faults, s.opts.Seed, s.fault)
+	schedule := DrawSchedule(s.opts.Seed, length, 4*s.takeoverTime(), faults)
+	// A nemesis starts all stopped nodes when its schedule ends. This step, which never runs, keeps it from doing
+	// that to a killed replica.
+	schedule = append(schedule, Step{At: 2 * maxDuration})
+	stop := background(func(ctx context.Context) { nemesis.run(schedule, ctx.Done()) })
+	defer stop()
+
+	for s.opts.Duration > 0 || s.rounds < defaultRepeats*len(replicaFaults) {
+		if !s.injectRound(ctx) {
+			break
+		}
+		s.rounds++
+	}
+	return nemesis
+}
+
+// injectRound injects the next fault before each kind of effect, so that frequent effects do not get all faults. A
+// rare kind that misses a round catches up when it occurs. injectRound reports whether the round was completed.
+func (s *simulation) injectRound(ctx context.Context) bool {
+	for idle := time.Duration(0); idle < s.patience() && ctx.Err() == nil; {
+		active := false
+		skipped := false
+		e := s.awaitEffect(ctx, s.opts.TTL/2, func(e *pendingEffect) bool {
+			active = true
+			if s.kinds[e.kind()] > s.rounds {
+				return false
+			}
+			skipped = s.chance.IntN(2) == 0 // the first effect of a section or loop must not get every fault
+			return !skipped
+		})
+		switch {
+		case e != nil:
+			idle = 0
+			s.injectBefore(e)
+		case !active:
+			idle += s.opts.TTL / 2
+		case !skipped:
+			return ctx.Err() == nil
+		}
+	}
+	return false
+}
+
+func (s *simulation) injectBefore(e *pendingEffect) {
+	s.mu.Lock()
+	s.victim = &e.replica.actor
+	s.mu.Unlock()
+	kind := e.kind()
+	inject := replicaFaults[s.kinds[kind]%len(replicaFaults)]
+	s.kinds[kind]++
+	inject(s, e)
+}
+
+// takeoverTime returns how long it takes until the locks of a silent replica have expired, even if its node was the
+// leader.
+func (s *simulation) takeoverTime() time.Duration { return s.opts.TTL + 4*s.opts.ElectionTimeout }
+
+// sleepUpTo waits for a random time below limit.
+func (s *simulation) sleepUpTo(limit time.Duration) {
+	wakeup.Sleep(s.ctx, time.Duration(s.chance.Int64N(int64(limit))))
+}
+
+// pauseOverlapping delays an effect until just before the next holder's effect of the same kind. A stale write then
+// falls between that holder's read and write, which exposes an unfenced read.
+func (s *simulation) pauseOverlapping(e *pendingEffect) {
+	next, resume := s.pauseUntilTakeover(e)
+	resume()
+	if next != nil {
+		next.release()
+	}
+}
+
+// pauseSequential delays an effect until after the next holder's effect of the same kind, which exposes an unfenced
+// write.
+func (s *simulation) pauseSequential(e *pendingEffect) {
+	next, resume := s.pauseUntilTakeover(e)
+	if next != nil {
+		s.runEffect(next)
+		s.sleepUpTo(s.opts.TTL / 4)
+	}
+	resume()
+}
+
+// pauseUntilTakeover pauses a replica until its lock has expired and another replica is about to run the same kind of
+// effect. It returns that effect, or nil if there is none in time. resume ends the pause and runs e.
+func (s *simulation) pauseUntilTakeover(e *pendingEffect) (next *pendingEffect, resume func()) {
+	r := e.replica
+	open := s.pause(&r.actor, r.host.gate, fmt.Sprintf("before %q", e.what))
+	began := time.Now()
+	watch := expiryWatch{c: s.c}
+	isSuccessor := func(other *pendingEffect) bool {
+		if other.replica.host == r.host {
+			return false
+		}
+		watch.poll()
+		e.stale = watch.expired
+		takenOver := watch.expired || time.Since(began) > s.takeoverTime() // the replica may hold no lock
+		return takenOver && other.kind() == e.kind()
+	}
+	for next == nil && s.ctx.Err() == nil && time.Since(began) < 2*s.takeoverTime() {
+		watch.poll()
+		next = s.awaitEffect(s.ctx, expiryPollInterval, isSuccessor)
+	}
+	s.longestTTL = max(s.longestTTL, watch.longestTTL)
+	return next, func() {
+		s.record(&r.actor, "is resumed")
+		open()
+		s.runEffect(e)
+	}
+}
+
+// runEffect releases an effect and waits until it has run.
+func (s *simulation) runEffect(e *pendingEffect) {
+	e.release()
+	select {
+	case <-e.done:
+	case <-s.ctx.Done():
+	case <-time.After(s.patience()):
+		s.fail(fmt.Errorf("the effect %q of %s has not returned after %v: an effect must not call Do or wait for another effect",
+			e.what, e.replica.ID, s.patience()))
+	}
+}
+
+// killReplica kills a replica between two effects. It may start again before or after its locks expire.
+func (s *simulation) killReplica(e *pendingEffect) {
+	h := e.replica.host
+	s.record(&e.replica.actor, "is killed before %q", e.what)
+	h.kill(e.release)
+	s.sleepUpTo(s.takeoverTime())
+	h.start()
+}
+
+// cutOffReplica cuts a replica off from the cluster until after its locks have expired. Its effects continue.
+func (s *simulation) cutOffReplica(e *pendingEffect) {
+	r := e.replica
+	s.record(&r.actor, "is cut off from the cluster")
+	lift := s.c.net.Impose(&memnet.Rule{Match: involving(r.ID), Block: true})
+	e.release()
+	wakeup.Sleep(s.ctx, s.takeoverTime())
+	s.sleepUpTo(s.opts.TTL)
+	lift()
+	s.record(&r.actor, "reaches the cluster again")
+}
+
+// restartReplica shuts a replica down while an effect is in flight. The effect is late, so that it runs without the
+// lock if the program releases that before its work has finished.
+func (s *simulation) restartReplica(e *pendingEffect) {
+	h := e.replica.host
+	s.record(&e.replica.actor, "begins to shut down before %q", e.what)
+	h.process.cancel()
+	s.sleepUpTo(s.opts.TTL / 4)
+	e.release()
+	h.shutDown()
+	h.start()
+}
+
+// clusterFaults returns the faults for the nemesis. None of them pauses or stops a machine that runs the program.
+func (s *simulation) clusterFaults() []Fault {
+	names := []string{"isolate", "delay", "loss", "reset"}
+	if s.opts.Clients > 0 {
+		names = append(names, "lost-answers", "late-copies", "client-reset")
+	}
+	if s.opts.ClientsOnly {
+		names = append(names, "kill", faultTransfer)
+	}
+	faults := []Fault{{
+		Name: "outage", About: "no machine can reach another",
+		On: OnCluster, MinFor: s.opts.TTL / 2, MaxFor: s.takeoverTime(),
+		Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury {
+			return c.blockTraffic(func(from, to string) bool { return from != to })
+		},
+	}}
+	for _, f := range Faults() {
+		if slices.Contains(names, f.Name) {
+			f.MinFor = min(f.MinFor, s.opts.TTL)
+			f.MaxFor = min(f.MaxFor, s.takeoverTime())
+			faults = append(faults, f)
+		}
+	}
+	return faults
+}

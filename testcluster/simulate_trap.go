@@ -1,0 +1,73 @@
+package testcluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+)
+
+// pendingEffect is a call of [Replica.Do] whose effect has not run yet.
+type pendingEffect struct {
+	replica *Replica
+	what    string
+	stale   bool          // during its pause, a lock expired and another replica worked; set before release
+	release func()        // lets the call continue; it may be called more than once
+	done    chan struct{} // closed when the call returns
+}
+
+// kind returns the name of the effect without the words that contain digits.
+func (e *pendingEffect) kind() string {
+	words := strings.FieldsFunc(e.what, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("/:=,", r) })
+	words = slices.DeleteFunc(words, func(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) })
+	return strings.Join(words, " ")
+}
+
+// trap passes pending effects to the goroutine that injects faults.
+type trap struct {
+	effects chan *pendingEffect
+	removed chan struct{}
+}
+
+// intercept offers an effect to the trap, if one is set, and waits until the effect may run.
+func (s *simulation) intercept(r *Replica, what string) *pendingEffect {
+	released := make(chan struct{})
+	e := &pendingEffect{replica: r, what: what, release: sync.OnceFunc(func() { close(released) }), done: make(chan struct{})}
+	s.mu.Lock()
+	trap := s.trap
+	s.mu.Unlock()
+	if trap == nil || r.ended() {
+		return e
+	}
+	select {
+	case trap.effects <- e:
+		<-released
+	case <-trap.removed:
+	}
+	return e
+}
+
+// awaitEffect returns the next pending effect that matches, or nil after the timeout or once ctx is done. The caller
+// must release it.
+func (s *simulation) awaitEffect(ctx context.Context, timeout time.Duration, matches func(*pendingEffect) bool) *pendingEffect {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	trap := &trap{effects: make(chan *pendingEffect), removed: make(chan struct{})}
+	defer close(trap.removed)
+	s.mu.Lock()
+	s.trap = trap
+	s.mu.Unlock()
+	for ctx.Err() == nil {
+		select {
+		case e := <-trap.effects:
+			if matches(e) {
+				return e
+			}
+			e.release()
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
