@@ -1,11 +1,17 @@
 // Package testcluster runs complete Sema clusters inside a test and injects faults into them. Use
-// it to test your own critical sections. Sema's own tests use it too.
+// it to test your own programs. Sema's own tests use it too.
 //
 // A test cluster consists of real nodes from package cluster, with real Raft, the real client and
 // gRPC. Only the machines are simulated. They have an in-memory network with partitions, delays and
 // packet loss, clocks that drift (Raft's timers ignore them), and in-memory disks that lose unsynced data
 // in a power cut (or real files, which keep it, with [Options.OnDisk]). Inside a [testing/synctest] bubble,
 // time is virtual too: five minutes of renewals, elections and partitions take a second or two.
+//
+// # Testing a program
+//
+// [Simulate] runs your program on several replicas, which embed a node or are only clients. The program takes its own
+// locks, and wraps each access to a fake store in [Replica.Do]. Simulate pauses, kills, cuts off and restarts the
+// replicas, and checks your invariant after every access. Start with its example.
 //
 // # Testing a critical section
 //

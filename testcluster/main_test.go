@@ -29,8 +29,8 @@ func skipSlowExamples() {
 	}
 	switch {
 	case testing.Short(), testutil.RaceEnabled && !testutil.LongEnabled():
-		_ = skip.Set("^(ExampleEx.*|TestTransfer|TestTransferKeepsTheTotal)$")
+		_ = skip.Set("^(ExampleEx.*|ExampleSimulate|TestTransfer|TestTransferKeepsTheTotal)$")
 	case !testutil.LongEnabled():
-		_ = skip.Set("^(ExampleEx.*|TestTransfer)$")
+		_ = skip.Set("^(ExampleEx.*|ExampleSimulate|TestTransfer)$")
 	}
 }

@@ -152,9 +152,6 @@ func (s *simulation) runEffect(e *pendingEffect) {
 	select {
 	case <-e.done:
 	case <-s.ctx.Done():
-	case <-time.After(s.patience()):
-		s.fail(fmt.Errorf("the effect %q of %s has not returned after %v: an effect must not call Do or wait for another effect",
-			e.what, e.replica.ID, s.patience()))
 	}
 }
 

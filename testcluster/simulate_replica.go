@@ -51,7 +51,12 @@ func (r *Replica) Do(what string, effect func() error) error {
 		return errReplicaEnded
 	}
 	defer func() { <-s.effectLock }()
-	err := s.call(fmt.Sprintf("the effect %q of %s", what, r.ID), effect)
+	subject := fmt.Sprintf("the effect %q of %s", what, r.ID)
+	watchdog := time.AfterFunc(s.patience(), func() {
+		s.fail(fmt.Errorf("%s has not returned after %v: an effect must not call Do or wait for another effect", subject, s.patience()))
+	})
+	defer watchdog.Stop()
+	err := s.call(subject, effect)
 	violation := s.call("Check", s.opts.Check)
 	s.recordEffect(pending, err, violation)
 	return err

@@ -16,11 +16,14 @@ func TestReadmePrograms(t *testing.T) {
 	for _, p := range []struct{ page, path, begin string }{
 		{"docs/clients/go.md", "examples/lock/main.go", "func main("},
 		{"README.md", "examples/embed/main.go", "func run("},
-		{"README.md", "examples/faults_test.go", "func TestFencedWrite("},
+		{"README.md", "examples/faults_test.go", "func TestDeposits("},
+		{"docs/guides/simulation.md", "examples/faults_test.go", "func TestDeposits("},
+		{"docs/guides/simulation.md", "examples/faults_test.go", "func deposit("},
+		{"docs/guides/simulation.md", "examples/faults_test.go", "type bank struct"},
 
 		{"docs/guides/recipes.md", "examples/leader/main.go", "func campaign("},
 		{"docs/reference/semaphore-service.md", "examples/isolate_test.go", "func nightlyReport("},
-		{"docs/guides/testing.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
+		{"docs/guides/simulation.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
 		{"docs/guides/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
 	} {
 		_, program, found := strings.Cut(read(t, p.path), "\n"+p.begin)
