@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// These tests check the exact bounds of the lease contract in docs/internals/architecture.md.
+// These tests check the exact bounds of the lease contract in docs/internals/client-policy.md.
 
 // Responses are slow, and all requests after the first few fail. The lease counts from the last one that succeeded.
 func TestLeaseStartsAtTheRequest(t *testing.T) {

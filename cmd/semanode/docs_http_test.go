@@ -57,7 +57,7 @@ var (
 // machine may need longer.
 var timedCurl = regexp.MustCompile(`(curl .*)--max-time 1 (.*)`)
 
-// The console examples in docs/clients/http.md, run in order, print the documented output.
+// The console examples in http.md and client-policy.md, run in order, print the documented output.
 func TestHTTPDocExamples(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "bash", "curl", "openssl")
@@ -66,7 +66,7 @@ func TestHTTPDocExamples(t *testing.T) {
 	doc.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
 	const mark = "=== next command ==="
 	var text, wants []string
-	for _, block := range consoleBlock.FindAllStringSubmatch(pages(t)["http.md"], -1) {
+	for _, block := range consoleBlock.FindAllStringSubmatch(pages(t)["http.md"]+pages(t)["client-policy.md"], -1) {
 		lines := regexp.MustCompile("(?m)^"+block[1]).ReplaceAllString(block[2], "")
 		starts := promptedCommand.FindAllStringSubmatchIndex(lines, -1)
 		for i, at := range starts {

@@ -30,7 +30,7 @@ access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_pat
 %s}
 `
 
-// startProxy runs nginx or haproxy with the configuration from docs/clients/http.md. Edits are pairs of old and new text.
+// startProxy runs nginx or haproxy with the configuration from docs/operating/proxies.md. Edits are pairs of old and new text.
 // The first of the three nodes in the configuration is down, and the other two are node.
 func startProxy(t *testing.T, program, node string, edits ...string) (api httpEndpoint, grpcAddr string) {
 	t.Helper()
@@ -42,9 +42,9 @@ func startProxy(t *testing.T, program, node string, edits ...string) (api httpEn
 		testutil.Missing(t, "PROXIES", "%s is not installed (apt-get install %[1]s)", program)
 	}
 
-	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["http.md"])
+	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["proxies.md"])
 	if block == nil {
-		t.Fatalf("docs/clients/http.md has no configuration for %s", program)
+		t.Fatalf("docs/operating/proxies.md has no configuration for %s", program)
 	}
 	addr := loopback.FreeAddr()
 	dir := t.TempDir()

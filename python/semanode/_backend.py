@@ -59,7 +59,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The idempotency key of one acquire. docs/clients/http.md describes the fields."""
+    """The idempotency key of one acquire. docs/internals/client-policy.md describes the fields."""
 
     client: str
     number: int

@@ -1,4 +1,4 @@
-"""The exact bounds of the lease contract in docs/internals/architecture.md, with generated cases in virtual time."""
+"""The exact bounds of the lease contract in docs/internals/client-policy.md, with generated cases in virtual time."""
 
 from __future__ import annotations
 

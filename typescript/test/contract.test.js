@@ -1,4 +1,4 @@
-// Tests the exact bounds of the lease contract in docs/internals/architecture.md, in virtual time.
+// Tests the exact bounds of the lease contract in docs/internals/client-policy.md, in virtual time.
 import assert from "node:assert/strict";
 import {
   assertBetween,

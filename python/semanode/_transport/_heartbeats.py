@@ -1,6 +1,6 @@
 """Reads a response with heartbeats, and tracks whether an address delivers them.
 
-See docs/clients/http.md for the format.
+See docs/internals/client-policy.md for the format.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 // The body of a wait with heartbeats: one JSON object per line, of which the last is the result.
-// See docs/clients/http.md.
+// See docs/internals/client-policy.md.
 
 import type { IncomingMessage } from "node:http";
 import type { Fields } from "../protocol.js";

@@ -1,6 +1,6 @@
 // A long wait gets no response that could show that its node hangs or has lost the leader, so it needs signs of life.
 // Heartbeats come from the node that has the wait. Probes replace them, but a load balancer may send those elsewhere.
-// See "Detecting a waiter's failed node" in docs/internals/architecture.md. The Python client has the same rule.
+// See "Detecting a waiter's failed node" in docs/internals/client-policy.md. The Python client has the same rule.
 
 import { monotonic } from "../clock.js";
 import type { Call } from "./call.js";

@@ -1,6 +1,6 @@
 package io.github.semanode;
 
-/** The times of the client policy in docs/internals/architecture.md. All of the client's times are nanoseconds. */
+/** The times of the client policy in docs/internals/client-policy.md. All of the client's times are nanoseconds. */
 final class Timeouts {
     static final long MILLISECOND = 1_000_000;
     static final long SECOND = 1_000 * MILLISECOND;

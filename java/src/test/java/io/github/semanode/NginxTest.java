@@ -17,7 +17,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** The client works behind nginx with the configuration from the manual. */
 class NginxTest {
-    private static final Path MANUAL = Path.of("../docs/clients/http.md");
+    private static final Path MANUAL = Path.of("../docs/operating/proxies.md");
     private static final String CONFIG = """
             daemon off;
             master_process off;
