@@ -4,7 +4,7 @@
 //
 // # The access file
 //
-// The access file is a YAML file, described in docs/operating/security.md. [Parse] rejects unknown keys and
+// The access file is a YAML file, described in docs/operating/access.md. [Parse] rejects unknown keys and
 // values and reports all errors at once, with line numbers. A [Policy] is the immutable content of
 // one version of the file. A [Control] holds the current policy and replaces it when the file
 // changes. If the new file is unreadable or invalid, the Control logs an error and keeps the

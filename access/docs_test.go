@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// The example in docs/operating/security.md is a valid access file.
+// The example in docs/operating/access.md is a valid access file.
 func TestDocumentedFile(t *testing.T) {
-	text, err := os.ReadFile("../docs/operating/security.md")
+	text, err := os.ReadFile("../docs/operating/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ func Parse(data []byte) (*Policy, error) {
 // document returns the file's only YAML document, or nil if the file is empty.
 func document(data []byte) (*yaml.Node, error) {
 	invalid := func(err string) error {
-		return &sema.InvalidError{Field: "access file", Value: err, Limit: "one YAML document; see docs/operating/security.md"}
+		return &sema.InvalidError{Field: "access file", Value: err, Limit: "one YAML document; see docs/operating/access.md"}
 	}
 	data = textfile.Plain(data)
 	if err := textfile.Check(data); err != nil {

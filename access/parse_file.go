@@ -24,7 +24,7 @@ func (p *parser) file(n *yaml.Node) {
 		return
 	}
 	if n.Kind == yaml.ScalarNode { // probably a file with a token or a key, whose content must not be logged
-		p.reject(n.Line, "access file", "a single string", "identities and rules; see docs/operating/security.md")
+		p.reject(n.Line, "access file", "a single string", "identities and rules; see docs/operating/access.md")
 		return
 	}
 	seen := p.mapping(n, "access file",

@@ -248,8 +248,8 @@ func TestDocumentedTLSClusterSetup(t *testing.T) {
 func runDocumentedTLSCluster(t *testing.T, serveFlags string) {
 	t.Parallel()
 	doc := newDocRunner(t)
-	doc.run(doc.block("security.md", "cert ca"))
-	doc.run(doc.block("security.md", "cat > jobs.yaml"))
+	doc.run(doc.block("security.md", "cert node n1"))
+	doc.run(doc.block("access.md", "cat > jobs.yaml"))
 	first := doc.block("README.md", "serve --id n1")
 	var nodes []*process
 	for i := range 3 {
@@ -265,20 +265,6 @@ func runDocumentedTLSCluster(t *testing.T, serveFlags string) {
 	printed := doc.run(doc.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // the example's token is not valid here
 	expectContains(t, printed, "leader", "follower", "backed up under token", "exported in slot 0", "status:   ACQUIRED", "nightly-backup  ")
 	doc.run("semanode snapshot save sema.backup --tls-ca ca.pem --tls-cert operator.pem --tls-key operator-key.pem --endpoints " + doc.localize("10.0.0.1:7362"))
-}
-
-// The access control quick start grants a lock to the permitted identity and denies other requests.
-func TestDocumentedAccessControlSetup(t *testing.T) {
-	t.Parallel()
-	needPrograms(t, "sha256sum")
-	doc := newDocRunner(t)
-	doc.run(doc.block("security.md", "token new"))
-	node := doc.begin("exec " + strings.TrimSpace(doc.block("security.md", "--access-file access.yaml")))
-	node.waitForStdout("is ready")
-	expectContains(t, doc.run(doc.block("security.md", "--token-file billing.token")), "ACQUIRED")
-	expectContains(t, doc.run("semanode snapshot inspect sema.backup --holds"), "billing/1")
-	expectContains(t, doc.run("semanode acquire billing/2 2>&1", "billing/2"), "token")
-	expectContains(t, doc.run("semanode acquire other --token-file billing.token 2>&1", "other"), "acquire")
 }
 
 // The examples that assume a running cluster work.

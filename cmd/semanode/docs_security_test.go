@@ -5,6 +5,9 @@ package main
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,10 +18,61 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
+// "Set up a secure cluster" results in three nodes that admit only clients with TLS, a token and the permission.
+func TestDocumentedSecureCluster(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "sha256sum")
+	doc := newDocRunner(t)
+	doc.program("runuser", `shift 3; exec "$@"`)
+	doc.program("systemctl", "")
+	doc.run(doc.block("security.md", "cert node nodes"))
+	var nodes []*process
+	for i := range 3 {
+		nodes = append(nodes, doc.startSecureNode(i))
+	}
+	for _, node := range nodes {
+		node.waitForStdout("is ready")
+	}
+
+	expectContains(t, doc.run(doc.block("security.md", "--token-file billing.token")), "leader", "follower", "ACQUIRED")
+	expectContains(t, doc.run("semanode snapshot inspect sema.backup --holds"), "billing/1")
+	expectContains(t, doc.run("semanode status --data-dir "+doc.data+"-n1"), "leader")
+	for i := range nodes {
+		acquire := doc.localize(fmt.Sprintf("semanode acquire --tls-ca ca.pem --endpoints 10.0.0.%d:7362 ", i+1))
+		expectContains(t, doc.run(acquire+"billing/2 2>&1", "billing/2"), "not identified")
+		expectContains(t, doc.run(acquire+"other --token-file billing.token 2>&1", "other"), "denied")
+	}
+}
+
+// startSecureNode runs the step "Start the nodes" with the directories and addresses of node i, and then runs the
+// command of the systemd unit.
+func (doc *docRunner) startSecureNode(i int) *process {
+	t := doc.t
+	id := localID(i)
+	etc := t.TempDir()
+	own := strings.NewReplacer(
+		"/etc/semanode", etc,
+		" -g semanode", "",
+		"id: n1", "id: "+id,
+		doc.data, doc.data+"-"+id,
+		"raft-addr: "+doc.localize("10.0.0.1:7373"), doc.localize(fmt.Sprintf("raft-addr: 10.0.0.%d:7373", i+1)),
+		"grpc-addr: "+doc.localize("10.0.0.1:7362"), doc.localize(fmt.Sprintf("grpc-addr: 10.0.0.%d:7362", i+1)),
+	)
+	home := certDir{t, t.TempDir()}
+	must(t, os.CopyFS(home.dir, os.DirFS(doc.dir)))
+	home.write("semanode.yaml", own.Replace(home.read("semanode.yaml")))
+
+	printed := doc.run("cd " + home.dir + " && exec 2>&1\n" + own.Replace(doc.block("security.md", "systemctl enable")))
+	if strings.Contains(printed, "warning:") || strings.Contains(printed, "command failed") {
+		t.Fatalf("the setup of %s reports a problem:\n%s", id, printed)
+	}
+	return doc.begin("exec semanode serve --config " + filepath.Join(etc, "semanode.yaml"))
+}
+
 // documentedCertificates runs the commands that create a cluster's certificates.
 func documentedCertificates(t *testing.T) (*docRunner, certDir) {
 	doc := newDocRunner(t)
-	doc.run(doc.block("security.md", "cert ca"))
+	doc.run(doc.block("security.md", "cert node n1"))
 	return doc, certDir{t, doc.dir}
 }
 

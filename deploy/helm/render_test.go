@@ -1,4 +1,15 @@
 // Package helm_test tests the chart with the helm in the PATH.
+//
+// The tests run the commands in docs/operating/helm.md with Helm 3.19 and 4.2, against Kubernetes 1.34 with real
+// kubelets. They install, scale, upgrade and repair a cluster while clients hold locks. These parts are not real:
+//
+//   - Machines and disks are three network namespaces on one host, with local directories as volumes.
+//   - For cert-manager, the API server validates the objects with its schemas, and the test issues the certificates
+//     that they describe.
+//   - For Argo CD, the test applies the output of "helm template", hooks first. Flux is not tested.
+//   - For OpenShift, the test adds a high user ID to every pod.
+//   - The network policy and the Prometheus operator's objects are compared with the kustomize manifests. Nothing
+//     enforces or scrapes them.
 package helm_test
 
 import (

@@ -59,8 +59,8 @@ func (l *Leader) quotasReached(c *fsm.Command) (q reachedQuotas) {
 //
 // It begins with those that block a wait, which then needs no place in a queue. If that is not enough, it scans for
 // up to [maxExpiries] locks of the caller's identity, or of any identity if the cluster's quota is reached. A scan
-// reads all names, so scans may use at most a tenth of the time. Between scans, expired locks count
-// against the quotas.
+// reads all names, which takes a second per million, so scans may use at most a tenth of the time. Between scans,
+// expired locks count against the quotas.
 func (l *Leader) reclaimForQuota(ctx context.Context, c *fsm.Command) {
 	if !l.clock.mayExpire() {
 		return

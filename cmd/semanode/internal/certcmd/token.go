@@ -38,7 +38,7 @@ can read, or to stdout. The token is not stored anywhere else. Its hash is
 printed to stderr; add the hash to the access file.
 
 To rotate a token, add the new hash to the access file, switch the client to the
-new token, and then remove the old hash.` + output.DocsLink + "docs/operating/security.md#access-control",
+new token, and then remove the old hash.` + output.DocsLink + "docs/operating/access.md",
 		Example: `  semanode token new billing --out billing.token
   semanode acquire printer --token-file billing.token`,
 		Args: cobra.ExactArgs(1),

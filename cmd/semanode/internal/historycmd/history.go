@@ -31,9 +31,14 @@ unless it ends with a zone such as UTC, +01:00 or Europe/Berlin. A time without
 seconds means that whole minute, and a date means that whole day. Quote a TIME
 that has spaces. Set $TZ to print times in another zone.
 
-Very frequent locks are summarized, and a node may have gaps in its history.
-Both are always reported. If the leader does not respond within half of
---rpc-timeout, history reads one node's own records, as with --stale.` + output.DocsLink + "docs/operating/history.md"
+A name gets records for a burst of 100 locks, and then for one every 5s. A
+common prefix gets them for 1,000 new names, and then for one per second.
+Further locks are summarized, but those that last at least 1s or are not
+released normally only beyond a burst of 5,000 and then 20 per second.
+
+A node may have gaps in its history. The output always reports both summaries
+and gaps. If the leader does not respond within half of --rpc-timeout, history
+reads one node's own records, as with --stale.` + output.DocsLink + "docs/operating/history.md"
 
 const (
 	defaultLimit    = 100
