@@ -10,7 +10,8 @@ import (
 func TestManualShowsStatements(t *testing.T) {
 	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	for path, statements := range map[string][]string{
-		"docs/guides/fencing.md":        {Schema, advance, MySQLSchema, mysqlLockRow, mysqlReadLatest, mysqlReadSnapshot, mysqlStoreToken},
+		"docs/guides/fencing.md":        {Schema, MySQLSchema},
+		"docs/guides/fencing-sql.md":    {advance, mysqlLockRow, mysqlReadLatest, mysqlReadSnapshot, mysqlStoreToken},
 		"docs/guides/fencing-shared.md": {HoldersSchema, rejectFormer, advanceFence, enter},
 	} {
 		page, err := os.ReadFile("../" + path)

@@ -31,8 +31,8 @@ import (
 // writes depend on.
 //
 // If several processes write to one resource, a Gate in each is not enough, even with a shared
-// [Store], because one process can check while another writes. Use [Require] and check the token in
-// the database.
+// [Store], because one process can check while another writes. That includes an old process that
+// is still draining. Use [Require] and check the token in the database.
 //
 // A Gate uses memory for each running or waiting request, in addition to what the Store uses.
 type Gate struct {
@@ -61,11 +61,13 @@ type Gate struct {
 //
 // Do not combine the gate with http.TimeoutHandler. Inside the gate, it returns before its handler
 // does. Outside the gate, it prevents the gate from interrupting a stalled upload. Give the request
-// a context with a timeout instead.
+// a context with a timeout instead, in middleware around the gate, and set http.Server.ReadTimeout
+// for stalled uploads. Middleware that wraps the ResponseWriter must provide Unwrap.
 //
-// A missing or malformed token is rejected as by [Require]. A stale token gets 412. If the Store
-// fails or the request's context ends while it is waiting, the response is 503; see [Status]. In
-// all these cases next is not called. A panic in next propagates.
+// A missing token gets 428 and a malformed one 400, as with [Require]. A stale token gets 412. If the
+// Store fails or the request's context ends while it is waiting, the response is 503, and the token
+// may still be valid; see [Status]. In all these cases next is not called. A panic in next
+// propagates.
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return Require(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := g.serve(w, r, next); err != nil {

@@ -73,7 +73,7 @@ func TestStalledUploadDoesNotBlock(t *testing.T) {
 	}
 }
 
-// docs/guides/fencing.md recommends limiting requests with a context around the gate, and warns against
+// Gate.Wrap recommends limiting requests with a context around the gate, and warns against
 // http.TimeoutHandler. If that case no longer fails, the warning can be removed.
 func TestStalledUploadBehindTimeoutMiddleware(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -132,7 +132,7 @@ func (n watchedBody) Read(p []byte) (int, error) {
 	return n.ReadCloser.Read(p)
 }
 
-// within is the timeout middleware that docs/guides/fencing.md recommends.
+// within is the timeout middleware that Gate.Wrap recommends.
 func within(d time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), d)

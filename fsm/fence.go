@@ -17,8 +17,15 @@ import (
 // Resources accept at most maxFenceIDs numbers, so no more IDs can be in use at once, and further
 // holders must share one. A past holder can write as long as its ID is in use. docs/guides/fencing-shared.md
 // gives the resulting bound.
+//
+// While all IDs are in use, new holders share the newest one. The resource cannot distinguish them, so it
+// rejects one of them only after all have released the lock or been reclaimed, and a client that acquired
+// the lock after that has written. A long-lived holder normally delays only its own ID. If such holders
+// occupy all IDs but one, however, all new holders share that one, which stays in use for as long as they
+// overlap. No rule can reject every past holder while the others keep the lock, because two of any
+// maxFenceIDs+1 holders must share an ID.
 
-// maxFenceIDs is the maximum length of a fence. Released versions of package fence enforce it.
+// maxFenceIDs is the maximum length of a fence (about 2 kB). Released versions of package fence enforce it.
 const maxFenceIDs = 101
 
 // fences assigns the fences of one group.

@@ -13,12 +13,11 @@ import (
 	"testing"
 )
 
-// The crontab entries and systemd units in docs/guides/recipes.md and docs/clients/cli.md behave as documented when
+// The crontab entries and systemd units in docs/guides/scheduled-jobs.md behave as documented when
 // three hosts run them in turn.
 func TestDocumentedScheduledJobs(t *testing.T) {
 	t.Parallel()
-	docs := pages(t)
-	page := docs["recipes.md"] + docs["cli.md"]
+	page := pages(t)["scheduled-jobs.md"]
 	l := startLocks(t)
 	bin := t.TempDir()
 	for name, text := range map[string]string{

@@ -107,7 +107,7 @@ func TestElectorRunsImmediateJobOnce(t *testing.T) {
 	})
 }
 
-// The code blocks on elections and embedding in docs/clients/go.md are excerpts of this module, apart from indentation.
+// The Go code blocks in docs/guides/scheduled-jobs.md are excerpts of this module, apart from indentation.
 func TestGoGuideShowsThisCode(t *testing.T) {
 	read := func(path string) string {
 		text, err := os.ReadFile(path)
@@ -117,14 +117,14 @@ func TestGoGuideShowsThisCode(t *testing.T) {
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
 	source := read("main.go") + read("docs_test.go")
-	_, sections, _ := strings.Cut(read("../../docs/clients/go.md"), "\n## Elections and schedulers\n")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(sections, -1)
+	page := read("../../docs/guides/scheduled-jobs.md")
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(blocks) == 0 {
 		t.Fatal("found no code blocks")
 	}
 	for _, block := range blocks {
 		if !strings.Contains(source, block[1]) {
-			t.Errorf("this module does not contain this excerpt from docs/clients/go.md:\n%s", block[1])
+			t.Errorf("this module does not contain this excerpt from docs/guides/scheduled-jobs.md:\n%s", block[1])
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// database is a new database for one test, with the tables of docs/guides/fencing.md.
+// database is a new database for one test, with the tables of the fencing guides.
 type database struct {
 	*sql.DB
 	t     *testing.T

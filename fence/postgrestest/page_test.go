@@ -15,6 +15,7 @@ import (
 
 const (
 	exclusivePage = "docs/guides/fencing.md"
+	sqlPage       = "docs/guides/fencing-sql.md"
 	sharedPage    = "docs/guides/fencing-shared.md"
 )
 
@@ -52,15 +53,15 @@ func pageStatements(t *testing.T, page string) (statements []string) {
 	return statements
 }
 
-// statement returns the first statement of docs/guides/fencing.md that contains the text.
+// statement returns the first documented statement for exclusive locks that contains the text.
 func statement(t *testing.T, text string) string {
 	t.Helper()
-	for _, s := range pageStatements(t, exclusivePage) {
+	for _, s := range append(pageStatements(t, exclusivePage), pageStatements(t, sqlPage)...) {
 		if strings.Contains(s, text) {
 			return s
 		}
 	}
-	t.Fatalf("%s has no statement with %q", exclusivePage, text)
+	t.Fatalf("%s and %s have no statement with %q", exclusivePage, sqlPage, text)
 	return ""
 }
 
@@ -123,14 +124,16 @@ type pageStep struct {
 	rows   int64 // the number of rows that it changes, or returns in PostgreSQL
 }
 
-// Every statement of both pages works however the driver passes its parameters.
+// Every statement of the fencing guides works however the driver passes its parameters.
 func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 	const name = "7265706f7274"
 	pages := map[string][]pageStep{
 		exclusivePage: {
 			{prefix: "CREATE TABLE IF NOT EXISTS sema_fence"},
 			{prefix: "CREATE TABLE IF NOT EXISTS sema_fence", mysql: true},
-			{prefix: "SET LOCAL"},
+		},
+		sqlPage: {
+			{prefix: "SET LOCAL", before: statement(t, "CREATE TABLE IF NOT EXISTS sema_fence")},
 			{prefix: "INSERT INTO sema_fence AS f", args: []any{"report", 5}, rows: 1},
 			{prefix: "INSERT INTO sema_fence (", mysql: true, args: []any{name, 5}, rows: 1},
 			{prefix: "SELECT token, version", mysql: true, args: []any{name}},
@@ -164,6 +167,7 @@ func TestRecipeStatementsWorkWithEveryDriver(t *testing.T) {
 			eachMySQL(t, func(t *testing.T, db database) {
 				db.must("DROP TABLE sema_fence")
 				runPage(db, exclusivePage, pages[exclusivePage], pass)
+				runPage(db, sqlPage, pages[sqlPage], pass)
 			})
 		})
 	}

@@ -38,7 +38,12 @@ var tokenCheck = regexp.MustCompile(`fence\.(advance|Advance)|sema_fence`)
 // page would have no such test, so other pages must repeat one of those.
 func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 	t.Chdir(root)
-	hasOwnTests := map[string]bool{"docs/guides/fencing.md": true, "docs/guides/fencing-shared.md": true, "docs/guides/web.md": true}
+	hasOwnTests := map[string]bool{
+		"docs/guides/fencing.md":        true,
+		"docs/guides/fencing-sql.md":    true,
+		"docs/guides/fencing-shared.md": true,
+		"docs/guides/web.md":            true,
+	}
 	tested := firstBlockOfEachLanguage(read(t, "docs/guides/fencing.md"))
 	for _, page := range append(documentation(t), "python/README.md", "typescript/README.md") {
 		if hasOwnTests[filepath.ToSlash(page)] {

@@ -110,6 +110,27 @@ class Client:
     ) -> Lock:
         """Return a lock without acquiring it. Durations are seconds or a `timedelta`.
 
+        With `wait`, an acquire ends at most 0.5 s late, whatever the cluster does, except that a wait below 0.5 s can
+        take 1 s, and `wait=0` retries an unreachable cluster for 10 s. It raises `LockHeld` only if the cluster
+        reported the lock as busy. If there was no response, or the process could not send the request in time, it
+        raises `Unavailable` or `OutcomeUnknown`. A cancelled acquire leaves nothing locked. If necessary, its cleanup
+        continues in the background.
+
+        A wait for a lock that the same thread or task holds, or that an enclosing `semanode lock` holds, raises
+        `SelfDeadlock` at once. However, a thread that takes a semaphore's permits with `acquire()` may wait for further
+        ones, because other threads can release them. Use one lock object for each permit.
+
+        These rules apply to a pool (`one_of`):
+
+        - `wait` limits the whole acquire. With 0, the client tries each member once, after waiting up to 2 s for other
+          callers' tries.
+        - The other options apply only to the member. `also` and `once` cannot be combined with `one_of`.
+        - `Lock.name` is the member while it is held, and otherwise the queue.
+        - `Lock.locked` reports whether every member is locked.
+        - `LockHeld.holder` is a member's holder or the first caller in the queue. It is None if the wait ended just as
+          the caller became first.
+        - `SelfDeadlock` means that the caller's own locks block the queue or every member.
+
         Args:
             name: Identifies the lock in the cluster.
             owner: Describes the holder to other clients. The default is HOST:PID.
@@ -310,7 +331,15 @@ class Client:
         return Answer(partial(self._session().backend.rank, query, by, limit))
 
     def deadlocks(self, prefix: str = "") -> Answer[tuple[Deadlock, ...]]:
-        """Return the suspected deadlocks that involve a name which begins with `prefix`."""
+        """Return the suspected deadlocks that involve a name which begins with `prefix`.
+
+        To find deadlocks, the leader needs the locks that each waiter already holds, so the client sends them with a
+        waiting acquire. They are the locks of the caller's context, which tasks and `asyncio.to_thread` inherit, and
+        those of an enclosing `semanode lock`. Locks of a client with other endpoints, and semaphore permits from
+        `acquire()`, are omitted.
+
+        A waiter in a suspected deadlock logs one warning. Without the `read` permission, that can take 20 s longer.
+        """
         return Answer(partial(self._session().backend.deadlocks, _arguments.text("prefix", prefix)))
 
     def status(self) -> Answer[ClusterStatus]:

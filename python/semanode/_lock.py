@@ -208,6 +208,9 @@ class Lock:
         If the task is cancelled, `check` raises `asyncio.CancelledError` in the thread, and the task receives its
         cancellation when the function has returned. A function that has not started by then never runs. Raises
         `NotHeld` if the lock is not held, and `LockLost` if a lock is lost before the function has returned.
+
+        The function runs in the loop's default executor. After a cancellation, its error is only logged. Permits that
+        another task took with `acquire()` are not among the locks that this call keeps.
         """
         own = self._entry()
         caller = Caller.current()

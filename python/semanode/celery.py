@@ -35,6 +35,14 @@ class BeatMixin:
     schedule, takes its place. Replicas with different intervals send at least 90% of the shortest interval apart.
     If the cluster is unreachable, beat logs an error after about 10 seconds, drops that run and continues.
 
+    Beat holds the second lock whenever it sends a task, and keeps it only if the first is still held under another
+    schedule. Whether a replica sends a due task in spite of such a lock depends on its new schedule:
+
+    - An interval: if the lock lasts longer than the new interval, and 90% of that has passed since the last run.
+    - A crontab: if it has a due time after the last run.
+    - A solar event, or django-celery-beat's `start_time`: if that time is more than 30 seconds after the last run.
+    - A one-off time (`clocked`): if it differs from the schedule of the last run.
+
     No lock lasts more than 7 days. With a longer period, a replica that is due over 7 days after another repeats the
     task, and beat logs a warning. Use a crontab then, which is late only on a replica that was down when it was due.
     """

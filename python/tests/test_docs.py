@@ -33,7 +33,11 @@ EXPECTED_OUTPUT = {
     "README": "writing under token",
 }
 """The output of the complete program under each heading."""
-OTHER_PAGES = {"README": "README.md", "SemaphoreService": "docs/reference/semaphore-service.md"}
+OTHER_PAGES = {
+    "README": "README.md",
+    "Scheduled jobs": "docs/guides/scheduled-jobs.md",
+    "SemaphoreService": "docs/reference/semaphore-service.md",
+}
 FRAMEWORKS = {"Scheduled jobs": ["celery"]}
 PRELUDE = "import semanode\nclient = semanode.Client()\n"
 """What the examples after the first omit."""
@@ -48,7 +52,8 @@ def programs() -> Iterator[tuple[str, str]]:
                 yield heading, program if heading == "Quick start" else PRELUDE + program
     for label, page in OTHER_PAGES.items():
         for program in re.findall(r"^```python\n(.*?)^```", (CHECKOUT / page).read_text("utf-8"), re.M | re.S):
-            yield label, program
+            if "scheduler.add_job" not in program:  # test_recipes.py runs that fragment
+                yield label, program
 
 
 @pytest.mark.parametrize(("heading", "program"), [pytest.param(*p, id=p[0]) for p in programs()])

@@ -1,4 +1,4 @@
-"""The Python code in docs/guides/recipes.md behaves as the page describes."""
+"""The Python code in docs/guides/recipes.md and scheduled-jobs.md behaves as the pages describe."""
 
 from __future__ import annotations
 
@@ -64,9 +64,9 @@ def environment(**variables: str) -> dict[str, str]:
     return inherited | {"PYTHONPATH": path} | variables
 
 
-def recipe(text: str) -> str:
+def recipe(text: str, guide: str = "recipes.md") -> str:
     """Return the code block that contains the text."""
-    page = (CHECKOUT / "docs/guides/recipes.md").read_text("utf-8")
+    page = (CHECKOUT / "docs/guides" / guide).read_text("utf-8")
     (block,) = (block for block in re.findall(r"^```python\n(.*?)^```", page, re.M | re.S) if text in block)
     return block
 
@@ -114,7 +114,8 @@ def test_leader_that_resigns_and_exits_leaves_the_lock_free(cluster: Nodes, name
 )
 def test_apscheduler_locks_only_the_right_form(cluster: Nodes, name: str, tmp_path: Path, setup: str) -> None:
     require(modules=["apscheduler", "sqlalchemy"])
-    jobs = recipe("add_job").replace("jobs/", name).replace("minute=0", "year=2999")  # the test starts each run
+    jobs = recipe("scheduler.add_job", "scheduled-jobs.md")
+    jobs = jobs.replace("jobs/", name).replace("minute=0", "year=2999")  # the test starts each run
     (tmp_path / "app.py").write_text(APSCHEDULER.format(endpoints=cluster.endpoints, recipe=jobs, setup=setup))
     runs = []
     for replica in "ab":

@@ -14,13 +14,14 @@ ROOT = Path()
 REPOSITORY_TESTS = ["./internal/repotest", "./internal/mutation"]
 
 JAVA_CLIENT = r"java/(src/|pom\.xml)"
+JAVA_PAGES = r"docs/(clients/java|guides/spring)\.md"
 
 # The steps that cover more of a change than a quick run does, by a pattern for its files.
 FURTHER_STEPS = {
     r"proto/|buf\.|.*go\.mod$": "lint",
     r"python/|compat/python/|tools/changes/": "python",
     r"typescript/": "typescript",
-    r"java/(?!bench/)|docs/clients/java\.md": "java",
+    r"java/(?!bench/)|" + JAVA_PAGES: "java",
     r"java/(pom\.xml|consumers/|src/shaded/)": "java-versions",
     r"client/|internal/(session|retry|httpapi)/|conformance/": "conformance",
     r"cluster/internal/(datadir|disklog|consensus)/": "long",
@@ -61,7 +62,7 @@ def linters(files: set[str]) -> list[Check]:
             )
         for script in ("lint", "build"):  # the build checks the types
             checks.append(Check(["npm", "run", "--silent", script], Path("typescript")))
-    if any_match(JAVA_CLIENT, files) or "docs/clients/java.md" in files:
+    if any_match(JAVA_CLIENT, files) or any_match(JAVA_PAGES, files):
         checks.append(Check([".ci/build", "java"]))
     if any_match(r"java/.*\.java$", files):
         checks.append(Check(["mvn", "-B", "-q", "spotless:check"], Path("java")))
@@ -87,7 +88,7 @@ def go_tests(files: set[str]) -> list[Check]:
 def java_tests(files: set[str]) -> list[Check]:
     """Return the changed test classes, and those that are named after a changed class."""
     changed = {Path(file).stem.removesuffix("Test") + "Test" for file in files if re.match(JAVA_CLIENT, file)}
-    if "docs/clients/java.md" in files:
+    if any_match(JAVA_PAGES, files):
         changed.add("ManualTest")
     classes = changed & {path.stem for path in Path("java/src/test/java").rglob("*Test.java")}
     if not classes:

@@ -1,4 +1,4 @@
-// Installs the package as docs/clients/typescript.md describes, and runs the page's examples in the resulting project.
+// Installs the package as docs/clients/typescript.md describes, and runs the manual's examples in the resulting project.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -12,8 +12,10 @@ import { startNode } from "semanode/testing";
 import { collect } from "./fixtures.js";
 
 const source = fileURLToPath(new URL("..", import.meta.url));
-const page = readFileSync(join(source, "../docs/clients/typescript.md"), "utf8");
-const blocks = (language) => [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"))].map((m) => m[1]);
+const pages = ["../docs/clients/typescript.md", "../docs/guides/scheduled-jobs.md"];
+const manual = pages.map((path) => readFileSync(join(source, path), "utf8")).join("\n");
+const blocks = (language) =>
+  [...manual.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"))].map((m) => m[1]);
 const [quickStart, ...laterExamples] = blocks("ts");
 const clientSetup = /^.*?new Client\(\);\n/s.exec(quickStart)[0];
 const examples = [quickStart, ...laterExamples.map((text) => clientSetup + text)];
