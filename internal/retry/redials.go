@@ -2,7 +2,7 @@ package retry
 
 import "time"
 
-// All clients use these values. See "Rejected credentials" in docs/internals/architecture.md.
+// All clients use these values. See "Rejected credentials" in docs/internals/client-policy.md.
 const (
 	redialBurst    = 4
 	redialInterval = 5 * time.Second

@@ -51,6 +51,10 @@ class Recording(Network):
 
 @in_virtual_time
 async def test_ordinary_acquire_is_a_series_of_long_waits() -> None:
+    """An ordinary acquire sends long waits of up to 20 s.
+
+    Motivation: a standby needs few requests, and proxies do not time out.
+    """
     cluster = Recording()
     waiter = await cluster.start(1)
     await asyncio.sleep(1.5 * MAX_WAIT_PER_REQUEST)
@@ -61,6 +65,10 @@ async def test_ordinary_acquire_is_a_series_of_long_waits() -> None:
 
 @in_virtual_time
 async def test_waiter_without_a_connection_tries_and_then_polls_with_one_attempt() -> None:
+    """A waiter without a connection polls with short waits.
+
+    Motivation: there are more busy names than open files.
+    """
     cluster = Recording()
     cluster.limits.max_waits = 0
     waiter = await cluster.start(1)
@@ -73,6 +81,10 @@ async def test_waiter_without_a_connection_tries_and_then_polls_with_one_attempt
 
 @in_virtual_time
 async def test_free_lock_does_not_wait_for_the_polls_of_other_names() -> None:
+    """A waiter without a connection first makes a try.
+
+    Motivation: a free lock must not wait for the polls of other names.
+    """
     cluster = Recording()
     cluster.limits.max_waits = 0
     cluster.limits.polls = asyncio.Semaphore(0)
@@ -82,6 +94,10 @@ async def test_free_lock_does_not_wait_for_the_polls_of_other_names() -> None:
 
 @in_virtual_time
 async def test_acquire_in_a_burst_begins_with_a_try() -> None:
+    """During a burst, an acquire first makes a try.
+
+    Motivation: tries can share a batch, and waits cannot.
+    """
     cluster = Recording()
     cluster.limits.note_batch(100)
     await cluster.use()
@@ -92,6 +108,10 @@ async def test_acquire_in_a_burst_begins_with_a_try() -> None:
 
 @in_virtual_time
 async def test_waits_that_end_in_the_local_queue_share_one_try() -> None:
+    """Waits that end in the local queue share one last try.
+
+    Motivation: only the cluster can name the holder, and many waits can end at once.
+    """
     cluster = Recording()
     cluster.limits.max_waits = 2  # only the first waiter joins the cluster's queue
     first = await cluster.start(1)
@@ -105,6 +125,10 @@ async def test_waits_that_end_in_the_local_queue_share_one_try() -> None:
 
 @in_virtual_time
 async def test_shared_waiters_join_concurrently() -> None:
+    """Consecutive shared waiters join concurrently.
+
+    Motivation: they are granted together, so their order does not matter.
+    """
     cluster = Recording()
     waiters = await cluster.start(10, shared=True)
     await asyncio.sleep(1.5 * ROUND_TRIP)
@@ -115,7 +139,12 @@ async def test_shared_waiters_join_concurrently() -> None:
 
 @in_virtual_time
 async def test_unfinished_direct_try_does_not_wait_in_the_local_queue() -> None:
-    """The direct try holds the lock, so the waiter ahead of it could never leave that queue."""
+    """An unfinished direct try skips the local queue.
+
+    Motivation: it may hold the lock for which the others wait.
+
+    The direct try holds the lock, so the waiter ahead of it could never leave that queue.
+    """
     cluster = Recording()
     cluster.limits.max_waits = 2
     session = cluster.client._session()
@@ -132,6 +161,10 @@ async def test_unfinished_direct_try_does_not_wait_in_the_local_queue() -> None:
 
 @in_virtual_time
 async def test_name_that_was_just_refused_gets_no_direct_try() -> None:
+    """A name gets no direct try for 1 s after a refusal.
+
+    Motivation: on a busy lock, the try would only add a request.
+    """
     names = []
 
     class Refusing:
@@ -151,6 +184,10 @@ async def test_name_that_was_just_refused_gets_no_direct_try() -> None:
 
 @in_virtual_time
 async def test_confirmation_that_an_outage_has_delayed_is_repeated() -> None:
+    """The renewal that confirms a grant is repeated once if its lease has already ended.
+
+    Motivation: an outage has delayed the response.
+    """
     cluster = Recording()
     grant, renewals = [2], [3.5, 3.5, 3.5]  # the delays of the first responses; each renewal takes more than the TTL
     delays = iter(grant + renewals)
@@ -162,6 +199,10 @@ async def test_confirmation_that_an_outage_has_delayed_is_repeated() -> None:
 
 @in_virtual_time
 async def test_acquire_fails_if_its_grants_always_expire_before_they_arrive() -> None:
+    """An acquire fails after three grants that expired in transit.
+
+    Motivation: the TTL is shorter than the response time.
+    """
     cluster = Recording()
 
     async def expire(_: str) -> None:

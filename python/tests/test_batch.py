@@ -80,6 +80,10 @@ async def test_each_call_of_a_batch_gets_its_own_result() -> None:
 @pytest.mark.parametrize(("leader", "count"), [("self", 1), ("", 10)], ids=["lone call", "older node"])
 @in_virtual_time
 async def test_call_uses_its_own_route(leader: str, count: int) -> None:
+    """A lone call, and any call to a node without `Sema-Leader`, is sent singly.
+
+    Motivation: older nodes have no batches.
+    """
     async with connected(only := FakeNode(node().reply, leader=leader)) as backend:
         await burst(backend, count)
     assert only.times("acquire") == [0] * count and not only.times("batch")
@@ -88,6 +92,10 @@ async def test_call_uses_its_own_route(leader: str, count: int) -> None:
 @pytest.mark.parametrize("limit", [256 << 10, 50_000])
 @in_virtual_time
 async def test_batches_fit_the_size_limit_of_a_node_or_proxy(limit: int) -> None:
+    """Status 413 halves the size of batches.
+
+    Motivation: a proxy limits the size of requests.
+    """
     only = current()
     only.proxy = lambda calls: (1e-3, 413, b"<html>") if len(json.dumps(calls)) > limit else None
     async with connected(only) as backend:
@@ -137,6 +145,10 @@ async def test_hanging_batch_of_acquires_delays_no_renewal_and_leaves_nothing_be
 
 @in_virtual_time
 async def test_overdue_batch_of_acquires_stays_open() -> None:
+    """An overdue batch stays open, and frees its slot unless it has renewals.
+
+    Motivation: the node is slow, not frozen.
+    """
     async with connected(current(acquire=delays(then=3)), current(acquire=delays())) as backend:
         assert all(outcome.hold for outcome in await burst(backend, 10)) and now() == pytest.approx(3)
 
@@ -145,6 +157,10 @@ async def test_overdue_batch_of_acquires_stays_open() -> None:
 @patch.object(_session, "MAX_FIRST_TRIES", 10)
 @in_virtual_time
 async def test_burst_of_a_new_client_is_admitted_in_batches() -> None:
+    """In a burst, at most 512 first tries are in progress. Other acquires wait for their turn or time limit.
+
+    Motivation: more would keep the I/O thread so busy that all time out.
+    """
     only, sizes = current(acquire=delays(then=1)), []
     only.proxy = lambda calls: sizes.append(len(calls))
     async with connected(only) as backend:
@@ -212,13 +228,22 @@ async def count_kept(*nodes: FakeNode, count: int, spread: float = 0, shared: bo
 @pytest.mark.parametrize("shared", [True, False], ids=["one client", "a client per lock"])
 @in_virtual_time
 async def test_only_the_excess_is_lost_without_batches(spread: float, shared: bool) -> None:
-    """Four connections renew 21 locks in a third of the TTL, less the tries that they send twice."""
+    """The newest renewal gets the next free connection.
+
+    Motivation: in FIFO order, a backlog makes all renewals late.
+
+    Four connections renew 21 locks in a third of the TTL, less the tries that they send twice.
+    """
     assert 15 <= await count_kept(node(touch=delays(then=1.9)), count=80, spread=spread, shared=shared) < 80
 
 
 @pytest.mark.usefixtures("few_files")
 @in_virtual_time
 async def test_batches_keep_all_locks_across_an_outage() -> None:
+    """Renewals are batched above 16 locks.
+
+    Motivation: the process has more locks than connections.
+    """
     only = current(touch=lambda: success(NEVER if 20 < now() < 21 else 1.9))
     assert await count_kept(only, count=80, spread=10) == 80
 
@@ -277,6 +302,10 @@ async def test_only_a_node_can_confirm_that_a_batch_had_no_effect(page: bool, op
 
 @in_virtual_time
 async def test_batches_resume_after_pauses_that_double() -> None:
+    """A rejection turns batches off for a pause that doubles.
+
+    Motivation: a proxy blocks the route.
+    """
     only = current()
     only.proxy = lambda _: (0, 404, b"") if now() < 20 else None
     async with connected(only) as backend:

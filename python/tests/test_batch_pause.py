@@ -59,7 +59,12 @@ async def count_lost(node: FakeNode, count: int, ttl: float, duration: float) ->
 @pytest.mark.parametrize(("ttl", "fault"), [(1.5, 0.35), (12, 3.5)])
 @in_virtual_time
 async def test_short_fault_of_batches_loses_no_lock(failure: str, ttl: float, fault: float) -> None:
-    """Single requests could renew at most 87 of the locks within the renewal budget."""
+    """Renewals that fall behind send trial batches during a pause.
+
+    Motivation: a short fault behind a load balancer caused the pause.
+
+    Single requests could renew at most 87 of the locks within the renewal budget.
+    """
     node = node_with_fault(FAILURES[failure], until=ttl / 3 + fault, response_time=ttl / 12)
     assert await count_lost(node, 100, ttl, duration=1.01 * ttl) == 0
 
@@ -75,6 +80,11 @@ async def test_response_without_the_leader_header_stops_batches_only_until_the_n
 @pytest.mark.parametrize("failure", FAILURES)
 @in_virtual_time
 async def test_single_renewals_keep_the_locks_if_batches_always_fail(failure: str) -> None:
+    """After a batch fails without a rejection, a single call precedes the next one. Batches pause if only that call
+    succeeds.
+
+    Motivation: a proxy that drops batches looks like an outage.
+    """
     node = node_with_fault(FAILURES[failure], until=math.inf, response_time=0.3)
     assert await count_lost(node, 60, 12, duration=13) == 0
     assert len(node.times("batch")) < 25

@@ -308,6 +308,10 @@ async def test_waiting_acquire_is_marked_as_retry_after_node_shutdown() -> None:
 
 
 async def test_overloaded_response_delays_the_retry() -> None:
+    """`Retry-After` applies after `OVERLOADED`, or after a round of failures.
+
+    Motivation: all nodes forward to the same overloaded leader.
+    """
     async with ScriptedNode(error(503, "OVERLOADED"), GRANTED) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         began = time.monotonic()
@@ -360,7 +364,10 @@ async def test_stale_connection_is_retried_at_the_same_node() -> None:
 
 
 async def test_watch_backs_off_when_streams_end_immediately() -> None:
-    """Each new connection resends the whole state, so the client must pause between them."""
+    """A watch resets its backoff only if its stream lasted for a second.
+
+    Motivation: each new stream resends the whole state.
+    """
     change = b'data: {"restart": true, "synced": true}\n\n'
     async with ScriptedNode((200, change)) as node:
         backend = connect([node.address])
@@ -373,6 +380,10 @@ async def test_watch_backs_off_when_streams_end_immediately() -> None:
 
 
 async def test_watch_retries_a_limit_error_only_after_it_has_synced() -> None:
+    """A watch that has synced retries at a full node.
+
+    Motivation: all watchers of a failed node arrive at the others together.
+    """
     change = 200, b'data: {"synced": true}\n\n'
     full = error(429, "LIMIT")
     async with ScriptedNode(full) as node:
@@ -395,6 +406,10 @@ async def test_name_with_a_lone_surrogate_is_rejected(caller: Caller) -> None:
 
 
 async def test_next_call_avoids_the_failed_node() -> None:
+    """After a failure at a node, later calls try it last.
+
+    Motivation: every call would wait for the same frozen node.
+    """
     async with ScriptedNode(PROXY) as one, ScriptedNode(GRANTED) as two:
         backend = connect([one.address, two.address])
         await backend.renew("x", 7)
@@ -586,6 +601,10 @@ async def test_token_file_is_read_as_the_cli_reads_it(
 
 
 async def test_delayed_copy_of_a_grant_is_not_a_second_grant() -> None:
+    """A success that equals the previous one on its connection is rejected if the requests differ.
+
+    Motivation: a second copy of a grant would give two holders.
+    """
     refused = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "x"}
     async with ScriptedNode(GRANTED, GRANTED, refused) as node:
         caller = Caller(connect(node.address))

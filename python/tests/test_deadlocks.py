@@ -167,6 +167,10 @@ def test_wait_without_nesting_does_not_poll(network: Recording, client: semanode
 
 
 async def test_nested_waiter_leaves_a_stalled_local_queue(network: Recording, client: semanode.Client, caplog) -> None:
+    """Nested waiters leave a local queue that has stalled for 1 s.
+
+    Motivation: the leader finds a deadlock only among the waiters that have joined.
+    """
     on_io_thread(lambda: setattr(network.limits, "max_waits", 2))  # one waiter for each local queue
     async with Tasks(client) as tasks, client.lock("a"):
         for _ in range(3):

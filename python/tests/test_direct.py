@@ -163,6 +163,10 @@ async def test_silent_node_is_left_to_the_io_thread(monkeypatch: pytest.MonkeyPa
 
 
 async def test_repeated_response_is_not_taken_for_a_grant() -> None:
+    """A direct try rejects a copy of the previous response.
+
+    Motivation: a proxy repeats a grant with the same name and owner.
+    """
     async with scripted(granted(1), granted(1), granted(2), released(2), released(1)) as (_, client):
 
         def take_two_permits() -> list[int]:
@@ -182,6 +186,10 @@ def direct_of(client: semanode.Client) -> _direct.Direct:
 
 @pytest.mark.parametrize(("failure", "pause"), [("closed", 1), ("chunked", 60)])
 async def test_failure_pauses_direct_tries(failure: str, pause: float) -> None:
+    """Direct tries pause for 1 s after a failure, and for 60 s after a response without a length.
+
+    Motivation: the node is down, or a proxy sends chunked responses.
+    """
     async with scripted(FAILURES[failure], granted(), RELEASED) as (_, client):
         before = _clock.monotonic()
         await asyncio.to_thread(cycle, client)
@@ -189,6 +197,10 @@ async def test_failure_pauses_direct_tries(failure: str, pause: float) -> None:
 
 
 async def test_slow_node_gets_no_direct_tries(general: list[str]) -> None:
+    """Direct tries stop while the node needs over 125 ms.
+
+    Motivation: each of them would time out and be repeated.
+    """
     async with scripted(granted(1), released(1), granted(2), released(2)) as (_, client):
         await asyncio.to_thread(cycle, client)
         direct_of(client)._route.node.latency.peak = _direct.DIRECT_TRY_TIME / 2
@@ -197,6 +209,10 @@ async def test_slow_node_gets_no_direct_tries(general: list[str]) -> None:
 
 
 async def test_slow_connection_is_kept_for_the_next_try(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
+    """A direct connection that took over 125 ms is kept for the next try.
+
+    Motivation: the response would arrive too late.
+    """
     connect = _direct._Route.connect
     monkeypatch.setattr(_direct._Route, "connect", lambda route, _: connect(route, _clock.monotonic()))
     async with scripted(granted(1), released(1), granted(2), released(2)) as (node, client):
@@ -205,6 +221,10 @@ async def test_slow_connection_is_kept_for_the_next_try(monkeypatch: pytest.Monk
 
 
 async def test_direct_connections_expire(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Direct connections are closed after 30 s.
+
+    Motivation: the node's address has changed, or the program is idle.
+    """
     monkeypatch.setattr(_direct, "ROUTE_LIFETIME", 0.5)
     async with scripted(granted(), RELEASED) as (_, client):
         await asyncio.to_thread(cycle, client)

@@ -26,6 +26,10 @@ from semanode._transport._response import Response
 @pytest.mark.parametrize("hint", [True, False])
 @in_virtual_time
 async def test_failed_watch_counts_against_its_node_unless_it_is_a_hint(hint: bool) -> None:
+    """The failure of a pool's watch does not count against its node.
+
+    Motivation: a proxy may reject only watches.
+    """
     first = node(watch=lambda: (0, 403, b"<html>"))
     second = node(watch=lambda: (0, 200, b'data: {"synced": true}\n\n'))
     async with connected(first, second) as backend:
@@ -37,6 +41,10 @@ async def test_failed_watch_counts_against_its_node_unless_it_is_a_hint(hint: bo
 
 @in_virtual_time
 async def test_error_page_of_a_proxy_does_not_make_its_node_an_older_one() -> None:
+    """A 5xx response without `Sema-Leader` does not mark its node as an older one.
+
+    Motivation: a proxy's error page would turn off batches.
+    """
     async with connected(only := FakeNode(node().reply, leader="self")) as backend:
         await backend.release("a", 1)
         only.leader = ""
@@ -48,6 +56,11 @@ async def test_error_page_of_a_proxy_does_not_make_its_node_an_older_one() -> No
 
 @in_virtual_time
 async def test_slow_download_is_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A read is not overdue once its response has begun.
+
+    Motivation: a long list would be downloaded from every node.
+    """
+
     async def read_slowly(response: Response, within: float) -> bytes:
         await asyncio.sleep(5)
         return await read(response, within)
@@ -62,6 +75,10 @@ async def test_slow_download_is_not_repeated(monkeypatch: pytest.MonkeyPatch) ->
 
 @in_virtual_time
 async def test_call_with_little_time_leaves_half_of_it_for_the_next_node() -> None:
+    """The switch time is at most half of the call's remaining time.
+
+    Motivation: a call with a short time limit would never leave a silent node.
+    """
     async with connected(node(release=delays(0)), second := node()) as backend:
         await backend.release("a", 1)
         await backend.release("a", 1, within=1)
@@ -70,6 +87,10 @@ async def test_call_with_little_time_leaves_half_of_it_for_the_next_node() -> No
 
 @in_virtual_time
 async def test_short_wait_is_not_repeated_early_at_the_only_node() -> None:
+    """With only one address, the switch time of a wait is not limited to half of its remaining time.
+
+    Motivation: the repeat would only displace the first wait.
+    """
     async with connected(only := node(acquire=delays(0.9))) as backend:
         await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", 1, 1), wait=0.1, within=1)
     assert only.times("acquire") == [0]
@@ -77,6 +98,10 @@ async def test_short_wait_is_not_repeated_early_at_the_only_node() -> None:
 
 @in_virtual_time
 async def test_waiter_stays_at_a_node_that_reports_an_overloaded_cluster() -> None:
+    """`OVERLOADED` counts as a sign of life.
+
+    Motivation: no other node would be better.
+    """
     first = node(acquire=delays(19), get=lambda: rejection(0, 503, "OVERLOADED"))
     async with connected(first, second := node()) as backend:
         await acquire(backend, 20)
@@ -85,6 +110,10 @@ async def test_waiter_stays_at_a_node_that_reports_an_overloaded_cluster() -> No
 
 @in_virtual_time
 async def test_call_after_an_interrupted_wait_avoids_the_silent_node() -> None:
+    """After a canceled wait, the client avoids a node whose sign of life is late.
+
+    Motivation: the next request would go to the frozen node, and wait there for the full switch time again.
+    """
     frozen = node(acquire=delays(), get=delays(0))
     async with connected(frozen, second := node()) as backend:
         with suppress(TimeoutError):
@@ -95,6 +124,10 @@ async def test_call_after_an_interrupted_wait_avoids_the_silent_node() -> None:
 
 @in_virtual_time
 async def test_renewal_tries_each_node_once_per_round_while_other_calls_change_the_order() -> None:
+    """A renewal or a wait tries the nodes in a fixed order.
+
+    Motivation: other calls change the preferred node, so a frozen one could come up twice in a row.
+    """
     nodes = [node(touch=delays()), node(touch=delays()), node(touch=delays())]
     async with connected(*nodes) as backend:
         renewal = asyncio.create_task(backend.renew("a", 1, within=15))
@@ -137,6 +170,10 @@ async def picked(nodes: Nodes) -> str:
 
 @in_virtual_time
 async def test_name_is_looked_up_again_after_a_failure_or_a_minute(dns: dict[str, list[str]]) -> None:
+    """A name is looked up again after a minute, or after a second if a try has failed.
+
+    Motivation: a node has moved to another address.
+    """
     nodes = Nodes(_settings.read(["sema:1"]))
     dns["sema"] = ["127.0.0.1"]
     assert await picked(nodes) == "127.0.0.1"
@@ -151,6 +188,10 @@ async def test_name_is_looked_up_again_after_a_failure_or_a_minute(dns: dict[str
 
 @in_virtual_time
 async def test_addresses_outlast_a_failed_lookup(dns: dict[str, list[str]]) -> None:
+    """A failed lookup keeps the last addresses.
+
+    Motivation: DNS fails while the nodes work.
+    """
     nodes = Nodes(_settings.read(["sema:1"]))
     dns["sema"] = ["127.0.0.1"]
     await picked(nodes)
@@ -161,6 +202,10 @@ async def test_addresses_outlast_a_failed_lookup(dns: dict[str, list[str]]) -> N
 
 @in_virtual_time
 async def test_slow_lookup_delays_the_other_endpoints_by_a_second(dns: dict[str, list[str]]) -> None:
+    """A call waits at most 1 s for the first lookups.
+
+    Motivation: one of several names does not resolve in time.
+    """
     dns["sema"] = ["127.0.0.1"]
     assert await Nodes(_settings.read(["slow:1", "sema:1"])).pick((), Limits(1024))
     assert now() == 1

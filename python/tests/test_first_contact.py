@@ -119,6 +119,10 @@ FAILURES = {
 @pytest.mark.parametrize("operation", ["get", "wait", "status", "watch"])
 @in_virtual_time
 async def test_every_call_warns_once_within_three_seconds(operation: str, failure: str, warnings: Warnings) -> None:
+    """A new client warns if no node has responded within 2 s.
+
+    Motivation: a wrong address or TLS setting looks like a hang.
+    """
     reply, cause = FAILURES[failure]
     async with connected(FakeNode(reply, leader="self")) as backend:
         for _ in range(2):

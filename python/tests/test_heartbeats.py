@@ -189,6 +189,10 @@ balancing = pytest.mark.parametrize("balanced", [False, True], ids=["endpoints",
 @pytest.mark.parametrize("after", [0.3, 1.24, 1.26, 10, 19.9, 20.1, 45])
 @in_virtual_time
 async def test_waiter_leaves_a_frozen_node_without_probes(balanced: bool, after: float) -> None:
+    """A waiter leaves its node after 2.9 s without a heartbeat.
+
+    Motivation: behind a load balancer, a probe reaches another node than the wait.
+    """
     leader, members = cluster_of("current", "current", "current")
     async with standby(*addresses_of(members, balanced=balanced)):
         await asyncio.sleep(after)
@@ -203,6 +207,10 @@ async def test_waiter_leaves_a_frozen_node_without_probes(balanced: bool, after:
 
 @in_virtual_time
 async def test_wait_that_is_sent_to_a_frozen_node_is_repeated_whatever_probes_would_show() -> None:
+    """At an address that has delivered heartbeats, a wait without one is overdue after 1.9 s.
+
+    Motivation: the wait was sent to a node that was already frozen.
+    """
     leader, (first, second, healthy) = cluster_of("current", "current", "current")
     balancer = Address(first)
     async with standby(balancer):
@@ -214,6 +222,10 @@ async def test_wait_that_is_sent_to_a_frozen_node_is_repeated_whatever_probes_wo
 
 @in_virtual_time
 async def test_overdue_wait_is_closed_once_its_repeat_has_a_heartbeat() -> None:
+    """An overdue wait is closed once its repeat has a sign of life.
+
+    Motivation: waits with the same attempt displace each other at the leader.
+    """
     _, members = cluster_of("current", "current")
     async with standby(balancer := Address(*members)):
         await asyncio.sleep(5)
@@ -224,6 +236,10 @@ async def test_overdue_wait_is_closed_once_its_repeat_has_a_heartbeat() -> None:
 
 @in_virtual_time
 async def test_repeat_does_not_use_an_idle_connection() -> None:
+    """An overdue try closes the idle connections to its address.
+
+    Motivation: behind a load balancer, they may lead to the frozen node.
+    """
     leader, (frozen, healthy) = cluster_of("current", "current")
     balancer = Address(frozen)
     async with connected(balancer) as backend:
@@ -240,6 +256,10 @@ async def test_repeat_does_not_use_an_idle_connection() -> None:
 @pytest.mark.parametrize("kind", ["current", "older", "buffered"])
 @in_virtual_time
 async def test_waiter_leaves_a_node_without_a_leader(kind: str) -> None:
+    """A waiter leaves a node that reports no leader.
+
+    Motivation: an isolated follower still responds.
+    """
     leader, members = cluster_of(kind, kind)
     async with standby(*addresses_of(members, balanced=False)):
         await asyncio.sleep(10)
@@ -249,6 +269,10 @@ async def test_waiter_leaves_a_node_without_a_leader(kind: str) -> None:
 
 @in_virtual_time
 async def test_waiter_does_not_hurry_between_nodes_without_a_leader() -> None:
+    """A waiter stays for at least 1.9 s, even at a node that reports no leader.
+
+    Motivation: during an election, no node has a leader.
+    """
     leader, members = cluster_of("current", "current", "current")
     for member in members:
         member.has_leader = False
@@ -261,6 +285,10 @@ async def test_waiter_does_not_hurry_between_nodes_without_a_leader() -> None:
 @pytest.mark.parametrize("after", [5, 20.1, 45])
 @in_virtual_time
 async def test_probes_replace_missing_heartbeats(kind: str, after: float) -> None:
+    """Until a wait can rely on heartbeats, the client probes its node every second.
+
+    Motivation: older nodes send no heartbeats, and some proxies buffer them.
+    """
     leader, members = cluster_of(kind, kind)
     async with standby(*addresses_of(members, balanced=False)):
         await asyncio.sleep(after)
@@ -271,6 +299,10 @@ async def test_probes_replace_missing_heartbeats(kind: str, after: float) -> Non
 
 @in_virtual_time
 async def test_buffered_heartbeat_of_a_short_wait_earns_no_trust() -> None:
+    """An address is trusted to deliver heartbeats only after one has arrived 0.1 s before the result.
+
+    Motivation: a proxy that buffers delivers both together.
+    """
     leader, members = cluster_of("buffered")
     async with connected(Address(*members)) as backend:
         for number, wait in enumerate([0.8, 20], 1):
@@ -281,7 +313,12 @@ async def test_buffered_heartbeat_of_a_short_wait_earns_no_trust() -> None:
 @pytest.mark.parametrize("kind", ["current", "older", "buffered"])
 @in_virtual_time
 async def test_waiter_leaves_a_slow_node_before_it_freezes(kind: str) -> None:
-    """Each step is too small for a gap of 2.9 s. A sign that takes 3.4 s would hide a freeze for 6.3 s."""
+    """A sign of life counts from when it was sent.
+
+    Motivation: the late signs of a slow node hide its freeze for longer than the position lasts.
+
+    Each step is too small for a gap of 2.9 s. A sign that takes 3.4 s would hide a freeze for 6.3 s.
+    """
     leader, members = cluster_of(kind, kind)
     async with standby(*addresses_of(members, balanced=False)):
         for members[0].delay in 0, 0.8, 1.8:
@@ -295,6 +332,11 @@ async def test_waiter_leaves_a_slow_node_before_it_freezes(kind: str) -> None:
 @pytest.mark.parametrize("delay", [2.5, 5])
 @in_virtual_time
 async def test_waiter_settles_if_all_nodes_become_slow(balanced: bool, delay: float) -> None:
+    """When a request returns to an address that it has left, signs of life count from their arrival, and the first one
+    may take twice the node's latency.
+
+    Motivation: if all nodes are slow, the waiter would move every 1.9 s.
+    """
     leader, members = cluster_of("current", "current", "current")
     async with standby(*addresses_of(members, balanced=balanced)):
         await asyncio.sleep(5)
@@ -332,6 +374,12 @@ async def test_mixed_versions_cost_two_repeats_per_minute(other: str, period: in
 @pytest.mark.parametrize("kind", ["older", "buffered"])
 @in_virtual_time
 async def test_waiter_repeats_two_waits_when_its_address_stops_delivering_heartbeats(kind: str) -> None:
+    """A wait that lacks its expected first heartbeat is closed when it is repeated. The second such wait of a call
+    also ends the trust in the address's heartbeats.
+
+    Motivation: the address now leads to an older node or a buffering proxy, whose result would take 20 s, or
+    connecting has become slow.
+    """
     leader, (member,) = cluster_of("current")
     async with standby(Address(member)):
         await asyncio.sleep(19)
@@ -359,6 +407,11 @@ async def test_waiter_settles_at_a_trusted_address_with_slow_connections(handsha
 
 @in_virtual_time
 async def test_denial_by_the_token_function_is_no_lasting_sign_of_life() -> None:
+    """If a token function raises `Denied`, the probe counts as unsent, and not as a response of the node.
+
+    Motivation: the probe would count as a sign of life forever.
+    """
+
     async def deny(urgent: bool) -> str:
         raise semanode.Denied("the vault is sealed")
 
@@ -378,6 +431,10 @@ async def test_denial_by_the_token_function_is_no_lasting_sign_of_life() -> None
 
 @in_virtual_time
 async def test_late_result_without_heartbeats_delays_trust() -> None:
+    """A late result without heartbeats, or a late first heartbeat, ends the trust in an address's heartbeats for 60 s.
+
+    Motivation: a load balancer also leads to older nodes.
+    """
     leader, (member,) = cluster_of("older")
     async with standby(Address(member)):
         await asyncio.sleep(19)

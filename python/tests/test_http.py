@@ -91,6 +91,10 @@ async def test_concurrent_requests_use_separate_connections() -> None:
 
 
 async def test_timeout_discards_the_idle_connections() -> None:
+    """An error on one connection closes the idle ones to its address.
+
+    Motivation: they are as old, and a firewall may have dropped them too.
+    """
     async with serving(responding(LENGTH)) as (origin, server):  # each connection is silent after one response
         await asyncio.gather(*(fetch(origin) for _ in range(5)))
         with pytest.raises(HTTPError, match="no response in time|incomplete response"):

@@ -119,12 +119,20 @@ async def test_failover_within_the_budget_keeps_the_lock(seed: int, frozen: int)
 
 @in_virtual_time
 async def test_renewals_at_a_frozen_node_do_not_delay_those_of_many_other_locks() -> None:
+    """Each node has a share for the further tries of renewals.
+
+    Motivation: tries at a frozen node hold the whole share for first tries.
+    """
     await Case(1).assert_kept(node(touch=delays()), node(), node(), count=300)
 
 
 @seeds
 @in_virtual_time
 async def test_slow_handshake_within_the_budget_keeps_the_lock(seed: int) -> None:
+    """An overdue try stays open for up to 15 s.
+
+    Motivation: if all nodes need more than the switch time, no call would complete.
+    """
     case, other = Case(seed), node()
     other.handshake = min(case.budget - case.switch, 10) - EPSILON
     await case.assert_kept(node(touch=delays()), other)
@@ -156,6 +164,10 @@ async def test_open_tries_are_closed_within_15_seconds() -> None:
 async def test_node_that_rejects_the_token_does_not_cost_the_lock(
     seed: int, error: tuple[int, str], order: int
 ) -> None:
+    """One node's rejection does not end a renewal that has other open tries, and the next renewal avoids that node.
+
+    Motivation: an access token has not reached all nodes yet.
+    """
     case = Case(seed)
     case.wind_down = 0
     nodes = [node(touch=delays(then=1.5 * case.switch)), node(touch=lambda: rejection(0, *error))]
@@ -164,6 +176,10 @@ async def test_node_that_rejects_the_token_does_not_cost_the_lock(
 
 @in_virtual_time
 async def test_wait_for_a_connection_does_not_count_against_the_node() -> None:
+    """A try that has mostly waited for a connection does not count against its node.
+
+    Motivation: the client's own backlog would drive it away from a healthy node.
+    """
     async with connected(node(touch=delays(then=0.04))) as backend:
         with patch.object(_http.Origin, "close_idle") as close_idle, patch.object(_nodes.Nodes, "avoid") as avoid:
             await asyncio.gather(*(backend.renew("a", 1, renewal=Renewal(0.1)) for _ in range(150)))
@@ -199,6 +215,10 @@ async def test_lease_starts_before_the_renewal(seed: int) -> None:
 @seeds
 @in_virtual_time
 async def test_lease_starts_before_the_renewal_that_confirms_a_wait(seed: int) -> None:
+    """A grant that is older than a third of the TTL is renewed before use.
+
+    Motivation: the cluster may have granted it at any time during the wait.
+    """
     case = Case(seed)
     wait = case.ttl / 3 + EPSILON
     await assert_lease_starts_at(wait, case, node(acquire=delays(wait), touch=delays(case.slowest)))
@@ -245,6 +265,10 @@ async def test_waiter_leaves_a_frozen_node_within_3_seconds(seed: int, earlier: 
 
 @in_virtual_time
 async def test_waiter_reconnects_if_the_connections_to_its_only_endpoint_hang() -> None:
+    """A probe counts only after the previous one has ended.
+
+    Motivation: old connections hang while new ones work.
+    """
     only = node(acquire=delays(NEVER, 0), get=delays(0, NEVER, then=0))
     async with connected(only) as backend, semanode.Client(backend=backend).lock("a"):
         assert now() <= only.times("get")[0] + 3
@@ -263,6 +287,10 @@ async def test_slow_cluster_serves_a_waiter_that_settles_at_one_node(size: int, 
 @pytest.mark.parametrize("first", [refusal(20), rejection(20)], ids=["confirmed", "rejected by an older node"])
 @in_virtual_time
 async def test_waiter_leaves_a_full_node_at_once(first: Reply) -> None:
+    """A renewal or a queued waiter continues at the next node if one is full.
+
+    Motivation: a full node would cost a lock or a queue position.
+    """
     replies, requests = itertools.chain([first], itertools.repeat(rejection(0))), []
 
     def grant(_: str, fields: dict[str, Any]) -> Reply:
@@ -288,6 +316,10 @@ async def test_slow_cluster_serves_more_waiters_than_can_keep_their_tries_open()
 
 @in_virtual_time
 async def test_waiters_of_many_clients_stay_at_a_node_while_their_probes_wait_for_connections() -> None:
+    """The clients of a process share the results of their probes.
+
+    Motivation: with many clients, probes wait for connections.
+    """
     first, second = node(acquire=delays(then=15), get=delays(then=1)), node()
 
     async def enter(name: int) -> None:
@@ -317,6 +349,11 @@ async def test_second_local_waiter_does_not_keep_the_first_at_a_frozen_node(sile
 
 @in_virtual_time
 async def test_unsent_probes_do_not_keep_another_client_at_a_frozen_node() -> None:
+    """A probe that had no access token counts as a sign of life, but only for its own client.
+
+    Motivation: that client could not repeat its wait either.
+    """
+
     async def token(urgent: bool) -> str:
         if 0 < now() < 10:
             raise OSError("no token")
@@ -364,6 +401,10 @@ async def test_grant_that_cannot_be_confirmed_in_time_is_undone() -> None:
 
 @in_virtual_time
 async def test_late_refusal_does_not_hide_the_grant_of_a_later_try() -> None:
+    """A refusal is not final while a later try is open.
+
+    Motivation: an older node does not record the refusal, so the other try could still acquire the lock.
+    """
     async with connected(node(acquire=lambda: refusal(2.5)), node(acquire=delays(1))) as backend:
         async with semanode.Client(backend=backend).lock("a", wait=0):
             assert now() > 3

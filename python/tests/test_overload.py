@@ -58,6 +58,10 @@ async def test_budget_keeps_a_longer_pause_and_leaves_time_before_the_deadline()
 
 @in_virtual_time
 async def test_successful_retries_double_the_next_round() -> None:
+    """A retry with a final response earns two more.
+
+    Motivation: a burst of calls would fail over slowly from one failed node.
+    """
     failing, healthy = FakeNode(lambda *_: no_leader()), FakeNode(lambda *_: success(0.1))
     async with connected(failing, healthy) as backend:
         await asyncio.gather(*(acquire(backend) for _ in range(64)))
@@ -80,6 +84,10 @@ async def test_successful_retries_double_the_next_round() -> None:
 )
 @in_virtual_time
 async def test_only_renewals_and_waits_are_exempt_from_the_budget(call: Callable[..., Any], exempt: bool) -> None:
+    """Retries have a random backoff and a budget. Renewals and queued waiters are exempt from the budget.
+
+    Motivation: eager retries prolong an overload, but late ones lose locks and positions.
+    """
     node = FakeNode(lambda *_: no_leader())
     async with connected(node) as backend:
         await run_for(0.45, (call(backend) for _ in range(30)))
@@ -103,6 +111,10 @@ async def test_repeated_wait_is_marked_as_queued(network: Network, client: seman
 
 @in_virtual_time
 async def test_renewal_and_release_do_not_wait_for_the_connections_of_acquires() -> None:
+    """Renewals and releases have their own shares of the connections.
+
+    Motivation: acquires that hang would delay them.
+    """
     node = FakeNode(lambda operation, _: success(NEVER if operation == "acquire" else 0))
     async with connected(node) as backend:
         acquires = asyncio.create_task(run_for(5, (acquire(backend) for _ in range(500))))
@@ -115,6 +127,10 @@ async def test_renewal_and_release_do_not_wait_for_the_connections_of_acquires()
 
 @in_virtual_time
 async def test_retry_of_a_release_goes_before_those_of_acquires() -> None:
+    """Releases get the retry budget first.
+
+    Motivation: their delay blocks other clients.
+    """
     node = FakeNode(lambda *_: no_leader())
     async with connected(node) as backend:
         acquires = asyncio.create_task(run_for(1, (acquire(backend) for _ in range(200))))
@@ -126,6 +142,10 @@ async def test_retry_of_a_release_goes_before_those_of_acquires() -> None:
 
 @in_virtual_time
 async def test_wait_that_lasted_resets_its_backoff() -> None:
+    """A wait that lasted for a second resets its backoff.
+
+    Motivation: unrelated failures during a long wait would add up.
+    """
     replies = iter([*[no_leader()] * 10, no_leader(3), success(0)])
     node = FakeNode(lambda operation, _: next(replies) if operation == "acquire" else success(0))
     async with connected(node) as backend:
@@ -141,6 +161,14 @@ async def test_wait_that_lasted_resets_its_backoff() -> None:
 async def test_busy_nodes_get_few_extra_requests_and_connections(
     fastest: float, slowest: float, size: int, wait: float
 ) -> None:
+    """The switch time grows to twice the node's slowest recent response, up to 8 s. Renewals keep theirs.
+
+    Motivation: a busy cluster would get every call several times.
+
+    For a waiter without an earlier position, a sign of life counts from the request at the earliest.
+
+    Motivation: in a busy cluster, slow probes would make many new waits repeat.
+    """
     workers, cycles, delays = 30, 10, random.Random(1)
     nodes = [FakeNode(lambda *_: success(delays.uniform(fastest, slowest))) for _ in range(size)]
 
@@ -175,6 +203,10 @@ async def test_slow_handshake_raises_the_time_limit_for_connecting() -> None:
 
 @in_virtual_time
 async def test_watch_starts_at_a_busy_node() -> None:
+    """A watch or a status request gives a node 8 s on its second try.
+
+    Motivation: their tries do not stay open, so a busy node could never serve them.
+    """
     node = FakeNode(lambda *_: (3, 200, b'data: {"synced": true}\n\n'))
     async with connected(node) as backend, aclosing(backend.watch("")) as changes:
         assert (await anext(changes)).synced
@@ -184,6 +216,14 @@ async def test_watch_starts_at_a_busy_node() -> None:
 @pytest.mark.parametrize(("wait", "failover"), [(0, 2), (20, 1.9)])
 @in_virtual_time
 async def test_failover_from_a_frozen_node_is_fast(past: str, wait: float, failover: float) -> None:
+    """After the switch time, the next try goes to another node.
+
+    Motivation: a frozen node closes no connection.
+
+    The estimate of that response time ignores errors, gives way to faster responses after 5 s, and expires after 30 s.
+
+    Motivation: a node that was slow or without a leader freezes later.
+    """
     first = FakeNode(lambda *_: success(3 if past.startswith("busy") else 0))
     second = FakeNode(lambda *_: no_leader())
     async with connected(first, second) as backend:
@@ -204,6 +244,10 @@ async def test_failover_from_a_frozen_node_is_fast(past: str, wait: float, failo
 
 @in_virtual_time
 async def test_connections_to_a_frozen_node_are_bounded_and_closed() -> None:
+    """Overdue tries take the place of idle connections. Beyond that share, the newest are closed.
+
+    Motivation: a frozen node would use up the files of the process.
+    """
     node = FakeNode(lambda *_: success(NEVER))
     async with connected(node) as backend:
         acquires = asyncio.create_task(run_for(10, (acquire(backend) for _ in range(200))))

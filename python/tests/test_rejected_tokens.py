@@ -45,6 +45,11 @@ def accepting() -> FakeNode:
 @codes
 @in_virtual_time
 async def test_call_continues_at_the_other_nodes(send: Send, code: str) -> None:
+    """A renewal, release, undo or queued waiter continues at the next node if one rejects its credentials or
+    permissions. A rejection by the last node of a round is final.
+
+    Motivation: each node has its own access file.
+    """
     nodes = rejecting(code), rejecting(code), accepting()
     async with connected(*nodes) as backend:
         await send(backend)
@@ -124,6 +129,10 @@ async def test_rejected_renewal_is_retried_on_a_new_connection(code: str, count:
 @pytest.mark.parametrize("endpoints", [1, 2, 3])
 @in_virtual_time
 async def test_rejected_release_is_retried_on_a_new_connection(code: str, call: str, endpoints: int) -> None:
+    """A rejected release or undo is tried at least four times.
+
+    Motivation: an address may be a load balancer, and the lock would stay until it expires.
+    """
     second = accepting()
     async with connected(*(Balancer(rejecting(code), second) for _ in range(endpoints))) as backend:
         await CALLS[call](backend)
@@ -144,6 +153,10 @@ async def test_fourth_rejection_of_a_release_is_final(code: str) -> None:
 @pytest.mark.parametrize("count", [1, 10, 40])
 @in_virtual_time
 async def test_rejections_open_few_connections(code: str, endpoints: int, count: int) -> None:
+    """A rejected connection is replaced within a budget, and until then is used last.
+
+    Motivation: behind a TCP load balancer, the next renewal would reach the same node.
+    """
     nodes = [accepting() for _ in range(endpoints)]
     async with connected(*nodes) as backend:
         locks = await hold(backend, count)

@@ -29,6 +29,10 @@ async def test_renewals_start_every_third_of_the_ttl(ttl: float) -> None:
 
 @in_virtual_time
 async def test_renewals_of_many_locks_start_together_and_never_late() -> None:
+    """With more than 16 locks, renewals start up to 1% of the TTL early.
+
+    Motivation: they can then share batches and timers.
+    """
     ttl, count = 30, 100
     acquired: dict[str, float] = {}
     renewed: dict[str, float] = {}
@@ -94,6 +98,10 @@ def blocking_lease(backend: Backend, fast_path: SlowFastPath, ttl: float) -> Lea
 @pytest.mark.parametrize("delay", [0, 0.099], ids=["fast", "slow"])
 @in_virtual_time
 async def test_first_renewal_after_a_direct_try_is_on_time(ttl: float, delay: float) -> None:
+    """The I/O thread takes over a direct lock only after a tenth of its TTL, or 0.5 s if that is less.
+
+    Motivation: most blocks end earlier, and need no second thread.
+    """
     node = FakeNode(lambda *_: success(0))
     async with connected(node) as backend:
         lease = blocking_lease(backend, SlowFastPath(delay * ttl), ttl)
@@ -115,6 +123,10 @@ async def test_late_grant_of_a_direct_try_is_handed_to_the_io_thread(network: Ne
 
 
 def test_ttl_that_is_too_short_for_a_deferred_renewal_gets_no_direct_try(network: Network) -> None:
+    """A TTL under 1 s gets no direct try.
+
+    Motivation: the deferred takeover could delay the first renewal.
+    """
     fast_path = SlowFastPath()
     lease = blocking_lease(network, fast_path, ttl=0.99)
     lease.acquire_blocking()

@@ -30,6 +30,11 @@ def responding(delay: float, leader: str) -> FakeNode:
 async def test_hint_is_followed_only_to_a_configured_leader_that_responds(
     hint: str, delay: float, claim: str, follows: bool
 ) -> None:
+    """The client moves to a configured node that another one names as the leader, once that node has responded to a
+    ping. It checks a hint at most every 10 s.
+
+    Motivation: a follower adds a round trip to each call, but the advertised leader may be unreachable.
+    """
     first, second, unlisted = responding(0.05, hint), responding(delay, claim), responding(0, "self")
     async with connected(first, second, unlisted), semanode.Client("127.0.0.1:1,127.0.0.1:2") as client:
         for _ in range(5):
@@ -55,6 +60,11 @@ async def test_blocking_calls_move_to_the_leader(cluster: Nodes, name: str) -> N
 @pytest.mark.parametrize("handshake", [0, NEVER])
 @in_virtual_time
 async def test_silent_first_endpoint_costs_half_a_second(leader: str, wait: float | None, handshake: float) -> None:
+    """A new client without a response pings its node after 0.1 s, and the others 0.15 s later. It moves to one that
+    responds first.
+
+    Motivation: a dead first endpoint would delay each new process by 2 s.
+    """
     silent = responding(NEVER, leader)
     silent.handshake = handshake
     async with connected(silent, responding(0.1, leader)) as backend:
@@ -67,6 +77,10 @@ async def test_silent_first_endpoint_costs_half_a_second(leader: str, wait: floa
 @pytest.mark.parametrize("delay", [0.2, 0.6, 1.8])
 @in_virtual_time
 async def test_first_call_over_a_slow_link_is_sent_once(leader: str, wait: float | None, delay: float) -> None:
+    """A new client moves to another node only if that node is ahead by half of its own response time.
+
+    Motivation: on a slow link, the first call would be sent twice.
+    """
     async with connected(responding(delay, leader), second := responding(0.7 * delay, leader)) as backend:
         async with semanode.Client(backend=backend).lock("a", wait=wait):
             assert now() == pytest.approx(delay) and not second.times("acquire")
@@ -76,6 +90,10 @@ async def test_first_call_over_a_slow_link_is_sent_once(leader: str, wait: float
 @pytest.mark.parametrize("change", ["frozen", "none", "downgraded"])
 @in_virtual_time
 async def test_waiter_probes_without_writes_and_leaves_only_a_failed_node(probe: Reply, change: str) -> None:
+    """A probe is a stale read, with an empty name after a denial. An older node gets a logged request.
+
+    Motivation: probes must neither write nor fill the audit log.
+    """
     first = node(acquire=delays(19), stale=lambda: success(NEVER) if change == "frozen" and now() > 10 else probe)
     first.leader = "other"
     async with connected(first, node()) as backend:

@@ -33,7 +33,12 @@ linux = pytest.mark.skipif(sys.platform != "linux", reason="counts the files in 
 @linux
 @pytest.mark.parametrize(("tasks", "files"), [(500, 256), pytest.param(10_000, 1024, marks=long)])
 def test_more_tasks_than_files_are_served_in_order(cluster: Nodes, name: str, tasks: int, files: int) -> None:
-    """No lock can expire, and the only time limit is on the progress of a hundred tasks."""
+    """Half of the waiters' connections are reserved for the first waiter of each name.
+
+    Motivation: thousands of tasks wait for one name.
+
+    No lock can expire, and the only time limit is on the progress of a hundred tasks.
+    """
     script = f"""
         import faulthandler, logging
         from semanode._runtime import _clock
@@ -94,6 +99,10 @@ def test_busy_names_do_not_block_other_names(cluster: Nodes, name: str) -> None:
 
 
 async def test_waiters_join_the_queue_in_order(network: Network, client: semanode.Client) -> None:
+    """A waiter sends a short wait when another arrives behind it.
+
+    Motivation: only a response proves a queue position, and the next waiter must not overtake.
+    """
     delays = [0.05, 0.02]
 
     async def slow_at_first(_):
@@ -180,6 +189,10 @@ class Batches:
 
 
 async def test_requests_for_free_permits_are_sent_concurrently(network: Network, client: semanode.Client) -> None:
+    """Waiters for free permits try concurrently, until one is refused.
+
+    Motivation: joining in order would take one round trip for each permit.
+    """
     batches, locks = Batches(network), [client.lock("a", permits=200) for _ in range(201)]
     acquires = [asyncio.create_task(lock.acquire_async()) for lock in locks]
     await eventually(lambda: batches.pending == 200, "all requests that fit are in transit")
@@ -207,6 +220,10 @@ async def test_refused_requests_for_permits_join_in_order(network: Network, clie
 
 
 async def test_concurrent_requests_resume_after_a_refusal(network: Network, client: semanode.Client) -> None:
+    """After a refusal, each immediate grant allows one more concurrent try.
+
+    Motivation: other processes have stopped using the permits.
+    """
     holder = held_elsewhere(client, "a")
     batches, locks = Batches(network), [client.lock("a", permits=100) for _ in range(100)]
     acquires = [asyncio.create_task(lock.acquire_async()) for lock in locks]
@@ -266,6 +283,10 @@ async def test_unreachable_cluster_is_never_reported_as_held(listens: bool) -> N
 @pytest.mark.parametrize("wait", [0, None])
 @in_virtual_time
 async def test_415_is_final_only_if_every_endpoint_returns_it(body: bytes, wait: float | None) -> None:
+    """Status 415 is final only if every endpoint returns it.
+
+    Motivation: only one of several proxies may be misconfigured.
+    """
     first, second = (FakeNode(lambda *_: (0, 415, body)) for _ in range(2))
     async with connected(first, second) as backend:
         with pytest.raises(semanode.InvalidRequest, match="HTTP/2"):
@@ -274,6 +295,10 @@ async def test_415_is_final_only_if_every_endpoint_returns_it(body: bytes, wait:
 
 
 async def test_waiter_keeps_its_position_at_a_full_node() -> None:
+    """A waiter that a full node rejects repeats its request as a retry.
+
+    Motivation: the node keeps spare memory for waiters that have a position.
+    """
     responses = REFUSED, error(429, "LIMIT"), GRANTED, (200, {"released": True})
     async with ScriptedNode(*responses) as node, semanode.Client(node.address) as client, client.lock("a"):
         assert [(sent["attempt"], sent.get("retry")) for sent in node.requests] == [

@@ -5,7 +5,7 @@
 //
 // Any node accepts any call. A follower forwards the call to the leader, once, with its original
 // deadline. The response metadata then contains "sema-leader", the leader's client address.
-// "Client policy" in docs/internals/architecture.md has the rules and times for renewals and retries.
+// docs/internals/client-policy.md has the rules and times for renewals and retries.
 //
 // An access token is sent as the metadata "authorization: Bearer TOKEN". By default, a node accepts it
 // only over TLS or on a loopback address. It takes precedence over a client certificate.

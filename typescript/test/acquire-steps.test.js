@@ -39,6 +39,10 @@ function occupyConnections(session) {
   void Promise.allSettled(times(MAX_CONNECTED, (_, i) => acquire(session, `crowd ${i}`, {})));
 }
 
+// Consecutive shared waiters join together.
+// Motivation: readers are granted together, and would otherwise need a round trip each.
+// A waiter's first request is short.
+// Motivation: only a response confirms the position, and lets the next waiter join.
 virtual("shared waiters join together, and an exclusive one joins after them", async () => {
   const node = await busyNode();
   const session = sessionOf(node);
@@ -49,6 +53,8 @@ virtual("shared waiters join together, and an exclusive one joins after them", a
   assert.deepEqual(joined, [0, 0, 0, 0, 0, 70, 140]);
 });
 
+// A waiter without a connection polls.
+// Motivation: it must keep its queue position.
 virtual("a waiter without a connection keeps its position by polling", async () => {
   const node = await busyNode();
   const session = sessionOf(node);
@@ -61,6 +67,8 @@ virtual("a waiter without a connection keeps its position by polling", async () 
   for (let i = 1; i < polls.length; i++) assertBetween(polls[i].at - polls[i - 1].at, 900, 1000);
 });
 
+// A waiter without a connection first tries without waiting.
+// Motivation: a free lock would wait behind the polls of other names.
 virtual("a free lock does not wait for the polls of other names", async () => {
   const node = await busyNode();
   const session = sessionOf(node);
@@ -72,6 +80,8 @@ virtual("a free lock does not wait for the polls of other names", async () => {
   assert.equal(now() - began, ROUND_TRIP);
 });
 
+// Waiters whose time ends in the local queue share a refusal.
+// Motivation: a crowd with one deadline would send a request each.
 virtual("waiters whose time ends in the local queue share one refusal", async () => {
   // The first waiter never gets its position, so the others cannot join.
   const node = await busyNode((body) => (body.wait ? NEVER : ROUND_TRIP));
@@ -82,6 +92,8 @@ virtual("waiters whose time ends in the local queue share one refusal", async ()
   assert.equal(acquiresOf(node, "a").filter(({ fields }) => !fields.wait).length, 1);
 });
 
+// A slow confirmation is repeated, at most twice.
+// Motivation: the holder would start with almost no lease.
 virtual("a confirmation is repeated if its response leaves too little of the lease", async () => {
   const ttl = 3000;
   const slowUntil = ttl / 2 + 0.7 * ttl;
@@ -91,6 +103,8 @@ virtual("a confirmation is repeated if its response leaves too little of the lea
   assertBetween(renewal.lease.deadline - now(), 0.88 * ttl, ttl);
 });
 
+// An acquire fails after three expired grants.
+// Motivation: with a TTL below the response time, it would repeat forever.
 virtual("an acquire fails after three grants that expire before their confirmation", async () => {
   const node = await fakeNode((op, body) => (op === "acquire" ? success(500, body) : rejection(409, "NOT_HELD")));
   const expected = { name: "UnavailableError", message: /use a longer TTL/ };
@@ -98,6 +112,8 @@ virtual("an acquire fails after three grants that expire before their confirmati
   assert.equal(node.times("acquire").length, 3);
 });
 
+// A caller waits for a release for only 5 s.
+// Motivation: an outage must not block work that has finished.
 virtual("a caller waits 5 s for a release, which then continues", async () => {
   const node = await fakeNode((_, body) => success(now() < 8000 ? NEVER : 0, body));
   assert.equal(await sessionOf(node).release("a", 1n, 30_000), true);
@@ -106,6 +122,8 @@ virtual("a caller waits 5 s for a release, which then continues", async () => {
   assert.equal(node.times("release").filter((at) => at >= 8000).length, 1);
 });
 
+// A caller waits for an undo for only 1 s.
+// Motivation: an outage must not delay a cancellation.
 virtual("a caller waits 1 s for an undo, which then continues", async () => {
   const node = await fakeNode((_, body) => success(now() < 8000 ? NEVER : 0, body));
   const scope = new Scope();

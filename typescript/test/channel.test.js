@@ -4,6 +4,8 @@ import { test } from "node:test";
 import { Worker } from "node:worker_threads";
 import { CommandReader, CommandWriter } from "../dist/esm/channel.js";
 
+// A batch of commands wakes the worker thread only twice.
+// Motivation: a message for each command is too slow for many tasks.
 test("a batch of commands needs two wake-ups, and a single command needs one", async () => {
   const received = [];
   const reader = new CommandReader(({ id }) => received.push(id));

@@ -91,6 +91,8 @@ const grantAt = (at, touch) => (op, body) => {
   return now() + waitOf(body) < at ? busy(waitOf(body)) : success(at - now(), body);
 };
 
+// A grant that takes more than a renewal interval is confirmed by a renewal.
+// Motivation: its TTL may have started at any time since the first request.
 generated("the lease after a wait starts when its confirmation is sent", 8, async () => {
   const { ttl, options, budget } = drawContract();
   const { session, setReply } = await startCluster(oneOf(1, 3));
@@ -145,6 +147,8 @@ for (const [protocol, streams] of Object.entries({ "HTTP/1.1": false, "a stream"
     await assertKept(locks, 1.5 * ttl);
   });
 
+  // A late call makes the client ping its stream, and avoid it until the node responds.
+  // Motivation: the stream's connection may hang while others work.
   generated(`a holder on ${protocol} leaves the hung connections to its only endpoint`, 8, async () => {
     const { ttl, options, budget, switchTime } = drawContract();
     const { nodes, session, setReply } = await startCluster(1, streams);
@@ -162,6 +166,8 @@ for (const [protocol, streams] of Object.entries({ "HTTP/1.1": false, "a stream"
     ["a frozen node", 500, [frozen, respondAfter(10), respondAfter(10)]],
     ["responses just within the budget", streams ? 500 : 30, times(3, () => respondAfter(8300))],
   ]) {
+    // Renewals use a stream that has a late call, as well as HTTP/1.1.
+    // Motivation: if all nodes are slow, the HTTP connections cannot carry many renewals.
     virtual(`${count} locks on ${protocol} survive ${fault}`, async () => {
       const { nodes, session } = await startCluster(3, streams);
       const locks = [];
@@ -191,6 +197,8 @@ for (const [protocol, streams] of Object.entries({ "HTTP/1.1": false, "a stream"
   });
 }
 
+// A rejection does not end a renewal that has an open try.
+// Motivation: a slow node may still accept it.
 virtual("a rejection by one node does not abandon the renewal at another", async () => {
   const { nodes, session, setReply } = await startCluster(3);
   const lock = await hold(session, { ttl: 6000 });
@@ -221,6 +229,8 @@ generated("nothing is renewed after an acquire has failed during its confirmatio
   assert.equal(arrivals("release").length, 1);
 });
 
+// A new waiter stays at a slow node only while that responds to other calls.
+// Motivation: the waiter may already have a position.
 generated("a waiter leaves a frozen node within 3 s, however slow earlier responses were", 30, async () => {
   const { nodes, session, setReply } = await startCluster(3);
   setReply(respondAfter(between(0, 7000)));
@@ -239,6 +249,8 @@ generated("a waiter leaves a frozen node within 3 s, however slow earlier respon
 });
 
 for (const [fault, reply] of Object.entries({ dies: disconnect, "is full": () => rejection(429, "LIMIT") })) {
+  // A waiter that a full node rejects repeats its request as a retry.
+  // Motivation: nodes keep spare memory for retries, so the position survives.
   virtual(`a waiter repeats its attempt at another node at once if its node ${fault}`, async () => {
     const { nodes, session } = await startCluster(2);
     nodes[0].reply = (op, body, connection) => (isLong(body) ? reply(op, body, connection) : busy(50));

@@ -98,6 +98,8 @@ virtual("a waiter with heartbeats sends no probes and repeats nothing", async ()
   assert.deepEqual([cluster.probes, cluster.repeats.length, cluster.acquires.length], [0, 0, 4]);
 });
 
+// A long wait requests heartbeats.
+// Motivation: behind a load balancer, a probe reaches another node than the wait.
 generated("a waiter behind a load balancer leaves its frozen node within 3 s", 6, async () => {
   const { cluster } = await behindBalancer(undefined, { perRequest: Math.random() < 0.5 });
   await delay(400 + Math.random() * 19_000);
@@ -107,6 +109,8 @@ generated("a waiter behind a load balancer leaves its frozen node within 3 s", 6
   assert.ok(cluster.repeats[0].at > frozenAt);
 });
 
+// An endpoint that has delivered heartbeats must keep doing so.
+// Motivation: a wait can be sent to a node that is already frozen.
 virtual("a wait that reaches a frozen node is repeated within 2 s, although probes would succeed", async () => {
   const { cluster, nodes, balancer } = await behindBalancer(undefined, { perRequest: true });
   await delay(1000);
@@ -132,6 +136,8 @@ virtual("the repeat of a wait uses none of the idle connections, which may lead 
   assert.equal(cluster.repeats[0].node, second);
 });
 
+// A wait stays at a node without a leader for 1.9 s.
+// Motivation: during an election, no node has one.
 virtual("a waiter leaves a node whose heartbeat reports no leader, but not within 1.9 s", async () => {
   const { cluster, nodes } = await behindBalancer();
   nodes[0].leader = false;
@@ -143,6 +149,8 @@ virtual("a waiter leaves a node whose heartbeat reports no leader, but not withi
 });
 
 for (const [signs, older] of Object.entries({ heartbeats: false, probes: true })) {
+  // A sign of life counts from when it was sent.
+  // Motivation: a delay would hide that the node has frozen.
   virtual(`slow ${signs} do not hide that a node has frozen`, async () => {
     const cluster = new Cluster();
     const [slow, other] = times(2, () => cluster.node({ older }));
@@ -169,6 +177,8 @@ for (const [signs, older] of Object.entries({ heartbeats: false, probes: true })
   });
 }
 
+// A sign of life counts from its arrival at an endpoint that a waiter left in the last 20 s.
+// Motivation: if all nodes are slow, a waiter would never settle.
 virtual("a waiter settles if all nodes take 3 s", async () => {
   const cluster = new Cluster();
   startWaiter(...(await Promise.all(times(3, () => cluster.endpoint([cluster.node({ delay: 3000 })])))));
@@ -181,6 +191,8 @@ for (const [setup, options] of Object.entries({
   "older nodes": { older: true },
   "a buffering proxy": { buffered: true },
 })) {
+  // A wait without heartbeats relies on probes.
+  // Motivation: older nodes send no heartbeats, and some proxies buffer them.
   virtual(`a waiter behind ${setup} relies on probes, and repeats nothing`, async () => {
     const { cluster, nodes } = await behindBalancer([options]);
     await delay(70_000);
@@ -190,6 +202,8 @@ for (const [setup, options] of Object.entries({
     assert.equal(cluster.repeats.length, 1);
   });
 
+  // After two waits in a row without a first heartbeat, a waiter expects none for a minute.
+  // Motivation: the client closes such a wait long before its result, and would repeat it every 2 s.
   virtual(`a waiter repeats two waits when its endpoint changes to ${setup}`, async () => {
     const { cluster, nodes } = await behindBalancer([{}]);
     await delay(20_000);
@@ -199,6 +213,8 @@ for (const [setup, options] of Object.entries({
   });
 }
 
+// Only a heartbeat that arrives ahead of the result shows that an endpoint delivers heartbeats.
+// Motivation: a buffering proxy delivers both together.
 virtual("heartbeats that arrive with their result do not make a waiter expect more", async () => {
   const cluster = new Cluster();
   const session = sessionOf(await cluster.endpoint([cluster.node({ buffered: true })]));
@@ -221,6 +237,8 @@ virtual("waiters behind a load balancer with mixed versions rarely repeat a wait
   assertBetween(cluster.acquires.length / 180, 0.5, 1.5);
 });
 
+// A late result without heartbeats keeps a waiter from expecting them for a minute.
+// Motivation: each wait at an older node would be repeated.
 virtual("a late result without heartbeats keeps a waiter from expecting them", async () => {
   const { cluster, nodes } = await behindBalancer([{ older: true }]);
   await delay(19_000);
@@ -242,6 +260,8 @@ virtual("a waiter expects heartbeats again a minute after the last older node", 
   assert.equal(cluster.repeats.length, 1);
 });
 
+// Probes count in the order in which they were sent.
+// Motivation: if one connection hangs, that of the wait may hang too.
 virtual("a probe that hangs counts against the node, although later probes succeed", async () => {
   const { cluster, nodes, balancer } = await behindBalancer([{ older: true }], { perRequest: true });
   await delay(5000);
@@ -251,6 +271,8 @@ virtual("a probe that hangs counts against the node, although later probes succe
   assert.equal(cluster.repeats.length, 1);
 });
 
+// A probe that hangs delays later ones only until it is 2.9 s old.
+// Motivation: the repeated wait needs their signs of life.
 virtual("a probe counts once the earlier one, which hangs, is 2.9 s old", async () => {
   const findings = [new Promise(() => {})];
   const probes = new Probes(async () => findings.pop() ?? "works");
@@ -284,6 +306,8 @@ async function assertSettlesWithSlowConnections(size, keepAlive) {
   assertBetween((cluster.acquires.length - before) / 100, 0.03, 0.25);
 }
 
+// At an endpoint that a waiter has recently left, a connection may take up to 8 s, even if heartbeats are expected.
+// Motivation: if every wait needs a slow handshake, a waiter would never settle.
 virtual("a waiter settles if new connections take 2.2 s", async () => {
   await assertSettlesWithSlowConnections(1, false);
 });

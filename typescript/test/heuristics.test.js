@@ -1,4 +1,4 @@
-// Tests the smaller heuristics of the transport, in virtual time. docs/internals/typescript-transport.md lists them.
+// Tests the smaller heuristics of the transport, in virtual time.
 import assert from "node:assert/strict";
 import dns from "node:dns/promises";
 import fs from "node:fs/promises";
@@ -46,6 +46,7 @@ async function replacing(module, name, replacement, body) {
   }
 }
 
+// Motivation: each call would try a failed node first.
 virtual("a call starts at the node that responded last", async () => {
   const [first, second] = [await fakeNode(() => noLeader()), await fakeNode(accept)];
   const session = sessionOf(first, second);
@@ -53,6 +54,8 @@ virtual("a call starts at the node that responded last", async () => {
   assert.equal(first.requests.length, 1);
 });
 
+// The switch time is at most half of the call's remaining time.
+// Motivation: a short call would never reach a second node.
 virtual("a call with little time leaves half of it for another node", async () => {
   const [first, second] = [await fakeNode(accept), await fakeNode(accept)];
   const session = sessionOf(first, second);
@@ -62,6 +65,8 @@ virtual("a call with little time leaves half of it for another node", async () =
   assert.equal(now(), 300);
 });
 
+// A failure on a pooled connection is repeated at once at the same node.
+// Motivation: the peer may have closed the connection while it was idle.
 virtual("a broken pooled connection is no evidence against its node", async () => {
   const [first, second] = [await fakeNode(accept), await fakeNode(accept)];
   const session = sessionOf(first, second);
@@ -72,6 +77,8 @@ virtual("a broken pooled connection is no evidence against its node", async () =
   assert.deepEqual([first.requests.length, second.requests.length], [3, 0]);
 });
 
+// A read is not late once its body has started.
+// Motivation: a long list takes more than the switch time.
 virtual("a read is not repeated while its body arrives", async () => {
   const node = await fakeNode((_op, _fields, _connection, response) => {
     response.write("{");
@@ -86,6 +93,8 @@ for (const [code, expected] of [
   ["NOT_LEADER", [0, 0, 3000]],
   ["OVERLOADED", [0, 3000, 6000]],
 ]) {
+  // `Retry-After` applies once all nodes have failed, or at once after an overload.
+  // Motivation: another node may have a leader, but all nodes share an overload.
   virtual(`the Retry-After of ${code} applies after the tries that it concerns`, async () => {
     const reply = (_op, _fields, _connection, response) => {
       response.setHeader("retry-after", "3");
@@ -99,11 +108,15 @@ for (const [code, expected] of [
   });
 }
 
+// A timeout does not replace a node's earlier error in the message.
+// Motivation: the last try has little time, and would hide a rejected certificate.
 virtual("a timeout does not hide the earlier error of a node", async () => {
   const node = await fakeNode(() => (now() < 500 ? noLeader() : frozen()));
   await assert.rejects(get(sessionOf(node)), /NOT_LEADER/);
 });
 
+// The repeat of a late wait is short.
+// Motivation: open waits of one attempt keep superseding each other.
 virtual("the repeat of a late wait is short, and twice as long as the first request", async () => {
   const node = await fakeNode((op, fields) => {
     if (op !== "acquire" || isLong(fields)) return frozen();
@@ -114,6 +127,8 @@ virtual("the repeat of a late wait is short, and twice as long as the first requ
   assert.deepEqual(waits, [50, 20_000, 100]);
 });
 
+// Lookups run in the background, and a failed try starts one.
+// Motivation: the program can occupy the thread pool, and a node can move.
 virtual("calls use the last addresses while a lookup fails or hangs, and a failed try starts a lookup", async () => {
   const node = await fakeNode(accept);
   const lookups = [];
@@ -131,6 +146,8 @@ virtual("calls use the last addresses while a lookup fails or hangs, and a faile
   });
 });
 
+// A call waits only 50 ms for credential files that it has read before.
+// Motivation: reading them needs the same thread pool.
 virtual("a call waits only briefly for a token file that it has read before", async () => {
   const node = await fakeNode(accept);
   const readFile = async () => (now() === 0 ? Buffer.from(`sema_${"a".repeat(48)}`) : delay(NEVER));
@@ -151,6 +168,8 @@ async function streamingSession() {
   return { node, session };
 }
 
+// A stream takes no acquires once it has 1,024 pending calls.
+// Motivation: a node stops reading a full stream, which would delay renewals.
 virtual("acquires leave most of a stream to renewals", async () => {
   const { node, session } = await streamingSession();
   node.reply = (op, request) => success(op === "touch" ? NEVER : 0, request);
@@ -162,6 +181,8 @@ virtual("acquires leave most of a stream to renewals", async () => {
   assert.deepEqual([onStream("acquire"), onStream("touch")], [0, 1030]);
 });
 
+// An idle stream is closed after 50 s.
+// Motivation: many proxies drop it after a minute.
 virtual("an idle stream is closed before a proxy would drop it", async () => {
   const { node, session } = await streamingSession();
   for (const idle of [49_000, 49_000, 51_000]) {
@@ -183,6 +204,8 @@ async function connectionsOfWatch(reply, time) {
   return node.times("watch");
 }
 
+// A watch that is silent for 20 s connects again.
+// Motivation: a frozen node closes no connections.
 virtual("a silent watch connects again", async () => {
   const reply = (_op, _fields, _connection, response) => {
     response.write(SYNCED);
@@ -192,11 +215,15 @@ virtual("a silent watch connects again", async () => {
   assertBetween(second, 20_000, 20_025);
 });
 
+// A watch resets its backoff only after a connection has lasted.
+// Motivation: each connection resends the whole state.
 virtual("a watch backs off if its connections are short", async () => {
   const { length } = await connectionsOfWatch(() => [0, 200, SYNCED], 5000);
   assertBetween(length, 5, 25);
 });
 
+// A running watch waits for a full node.
+// Motivation: all watchers of a failed node arrive at the others together.
 virtual("a watch that has had the whole state waits for a full node", async () => {
   const reply = (_op, _fields, _connection, response) => {
     response.setHeader("retry-after", "1");

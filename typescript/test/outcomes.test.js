@@ -40,6 +40,8 @@ virtual("an acquire reports that it had no effect if no request was accepted", a
 });
 
 for (const [name, last] of Object.entries({ arrives: 20, "is lost": NEVER })) {
+  // A refusal from the last 2 s of a wait can be its result.
+  // Motivation: the last response is lost, although the holder is known.
   virtual(`a wait reports the holder and leaves the queue if its last response ${name}`, async () => {
     const node = await nodeWith(() => busy(now() < 2100 ? 20 : last));
     const error = await startAcquire(sessionOf(node), { wait: 3000 }).catch((error) => error);
@@ -60,6 +62,8 @@ virtual("a late refusal undoes the grant that a retry may get", async () => {
   await assertUndone(node);
 });
 
+// A new wait that a full node rejects is undone.
+// Motivation: older nodes may have queued it.
 virtual("a wait that a full node rejects is undone, because older nodes may have queued it", async () => {
   const node = await nodeWith((_, body) => rejection(429, "LIMIT", waitOf(body)));
   await assert.rejects(startAcquire(sessionOf(node), { wait: 60_000 }), { name: "LimitReachedError" });
@@ -101,6 +105,8 @@ virtual("a holder releases once", async () => {
   assert.equal(node.times("release").length, 1);
 });
 
+// The error of a late try replaces its timeout in the message.
+// Motivation: a slow handshake would hide a rejected certificate.
 virtual("an error reports why a late try has failed", async () => {
   const node = await fakeNode(() => rejection(503, "NOT_LEADER", 9000));
   await assert.rejects(startAcquire(sessionOf(node)), /NOT_LEADER/);

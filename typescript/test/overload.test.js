@@ -46,6 +46,8 @@ virtual("the budget keeps a longer pause, and leaves time before the deadline", 
   for (const at of ends) assertBetween(at, 3200, 3202);
 });
 
+// Each successful retry earns two more.
+// Motivation: recovery would take as long as the fixed rate needs.
 virtual("successful retries double the next round", async () => {
   const [failing, healthy] = [await fakeNode(() => noLeader()), await fakeNode((_, body) => success(100, body))];
   const session = sessionOf(failing, healthy);
@@ -63,6 +65,10 @@ for (const [name, call, exempt] of [
   ["a renewal", (session) => renew(session), true],
   ["a wait", (session) => acquire(session, 20_000), true],
 ]) {
+  // Retries share a budget.
+  // Motivation: many failing calls would add to an overload.
+  // Renewals and queued waiters are exempt from the budget.
+  // Motivation: they would lose their lock or position.
   virtual(`the retries of ${name} ${exempt ? "are exempt from" : "wait for"} the budget`, async () => {
     const node = await fakeNode(() => noLeader());
     const session = sessionOf(node);
@@ -72,6 +78,8 @@ for (const [name, call, exempt] of [
   });
 }
 
+// Each kind of call has its own share of the connections.
+// Motivation: acquires would starve renewals and releases.
 virtual("a renewal and a release do not wait for the connections of acquires", async () => {
   const session = sessionOf(await fakeNode((op) => success(op === "acquire" ? NEVER : 0)));
   inBackground(times(500, () => acquire(session)));
@@ -81,6 +89,8 @@ virtual("a renewal and a release do not wait for the connections of acquires", a
   assert.equal(now(), 1000);
 });
 
+// The retries of releases go first.
+// Motivation: acquires wait for those releases.
 virtual("the retry of a release goes before those of acquires", async () => {
   const node = await fakeNode(() => noLeader());
   const session = sessionOf(node);
@@ -91,6 +101,8 @@ virtual("the retry of a release goes before those of acquires", async () => {
   assert.ok(node.times("release").length >= 2);
 });
 
+// A wait that has lasted resets its backoff.
+// Motivation: failures that are far apart would add up to long pauses.
 virtual("a wait that lasted resets its backoff", async () => {
   const replies = [busy(0), ...times(10, () => noLeader()), noLeader(3000)];
   const node = await fakeNode((op, body) => (op === "acquire" && replies.shift()) || success(0, body));
@@ -104,6 +116,8 @@ for (const fastest of [1000, 3000]) {
   for (const size of [1, 3]) {
     for (const queues of [false, true]) {
       const subject = `${size} nodes that take ${fastest} to 3000 ms${queues ? " for waiters" : ""}`;
+      // The switch time grows to twice a node's slowest recent response.
+      // Motivation: eager retries would add to an overload.
       virtual(`${subject} get few extra requests and connections`, async () => {
         const [workers, cycles] = [30, 5];
         const granted = new Set();
@@ -134,11 +148,15 @@ for (const fastest of [1000, 3000]) {
   }
 }
 
+// A late try stays open.
+// Motivation: a slow node looks like a frozen one, and would never complete a call.
 virtual("a late response completes a renewal", async () => {
   await renew(sessionOf(...(await Promise.all(times(3, () => fakeNode(() => success(3000)))))), 4000);
   assert.equal(now(), 3000);
 });
 
+// A request is written only after the handshake.
+// Motivation: a slow handshake would deliver requests that are no longer needed.
 virtual("a slow handshake completes its try, and later tries send no request", async () => {
   const node = await fakeNode((_, body) => success(0, body));
   node.handshake = 3000;
@@ -157,6 +175,8 @@ for (const past of ["fast", "busy, then fast", "busy, then idle", "without a lea
     [0, 2000],
     [20_000, 1900],
   ]) {
+    // Slow responses count only for a limited time.
+    // Motivation: a node that was busy long ago would keep calls waiting when it freezes.
     virtual(`a call with a wait of ${wait} ms soon leaves a frozen node that was ${past}`, async () => {
       const replies = past === "without a leader" ? [noLeader(1900)] : [];
       const first = await fakeNode(() => replies.shift() ?? success(past.startsWith("busy") ? 3000 : 0));
@@ -175,6 +195,8 @@ for (const past of ["fast", "busy, then fast", "busy, then idle", "without a lea
   }
 }
 
+// At most 128 late tries stay open, apart from those of renewals and connected waiters.
+// Motivation: a frozen node would use up the file descriptors.
 virtual("the connections to a frozen node are bounded and closed", async () => {
   const node = await fakeNode(() => success(NEVER));
   const session = sessionOf(node);
@@ -193,6 +215,8 @@ virtual("the connections to a frozen node are bounded and closed", async () => {
   assert.equal(node.open, 0);
 });
 
+// At most 192 waiters keep a connection.
+// Motivation: a crowd would use up the file descriptors.
 virtual("the connections of waiters are bounded, also if their node freezes", async () => {
   const node = await fakeNode((op, body) => (op === "acquire" ? busy(isLong(body) ? NEVER : 50) : success(0)));
   const session = sessionOf(node);
@@ -205,6 +229,8 @@ virtual("the connections of waiters are bounded, also if their node freezes", as
   assertBetween(node.open, 192, limit + 128 + 192);
 });
 
+// Half of the waiters' connections are for the first waiter of each name.
+// Motivation: one busy lock would take them all.
 virtual("the waiters for one name use at most 128 connections", async () => {
   const node = await fakeNode((op, body) => (op === "acquire" ? busy(isLong(body) ? NEVER : 50) : success(0)));
   const session = sessionOf(node);

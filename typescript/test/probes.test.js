@@ -40,6 +40,10 @@ for (const mayRead of [true, false]) {
     ["is replaced by an older one without a leader", { isolated: true, leader: undefined }, 3000],
   ]) {
     const waiter = mayRead ? "a waiter" : "a waiter that may not read";
+    // A probe is a stale get, and has no name once one was denied.
+    // Motivation: an idle waiter would write to the Raft log or the audit log every second.
+    // Without `Sema-Leader`, a probe goes through the log.
+    // Motivation: an older node shows in no other way that it has no leader.
     generated(`${waiter} probes without a write, and leaves a node that ${fault}`, 4, async () => {
       const first = await busyNode(mayRead);
       const acquire = startAcquire(sessionOf(first, await healthy()), { wait: 60_000 }).then(now);
@@ -62,6 +66,8 @@ virtual("a waiter stays at a healthy node of an older version", async () => {
 for (const wait of [0, 60_000]) {
   for (const handshake of [0, NEVER]) {
     const fault = handshake ? "accept no connection" : "do not respond";
+    // A new client pings the other endpoints if the first is silent.
+    // Motivation: every new process would lose 2 s while its first endpoint hangs.
     virtual(`first calls with a wait of ${wait} ms skip endpoints that ${fault} within 750 ms`, async () => {
       const silent = await Promise.all(times(2, () => fakeNode(() => [NEVER])));
       for (const node of silent) node.handshake = handshake;
@@ -72,6 +78,8 @@ for (const wait of [0, 60_000]) {
   }
 }
 
+// A new client pings the first endpoint before the others.
+// Motivation: on a slow link, every first call would be sent twice.
 generated("a first call is sent once if the links or the commits are slow", 10, async () => {
   const [roundTrip, commit] = [Math.random() * 450, Math.random() * 600];
   const reply = (op, body) => (op === "get" ? rejection(400, "INVALID", roundTrip) : success(roundTrip + commit, body));

@@ -19,6 +19,8 @@ for (const [kind, body] of Object.entries({ empty: "", JSON: { error: { code: "H
     await assert.rejects(client.watch().next(), cause);
   });
 
+  // Status 415 is final only if every endpoint returns it.
+  // Motivation: one proxy may be misconfigured.
   test(`415 from one endpoint causes a failover (${kind})`, { timeout }, async (t) => {
     const [first, second] = [await mockNode(t, handlers), await mockNode(t)];
     const client = first.client({ endpoints: [first.endpoint, second.endpoint] });

@@ -44,6 +44,8 @@ for (const [protocol, streams] of Object.entries({ "HTTP/1.1": false, "a stream"
     assert.equal(nodes[0].requests.find(({ op }) => op === "touch").onStream, streams);
   });
 
+  // A rejected connection is replaced within a budget, and until then is used last.
+  // Motivation: a load balancer keeps each connection at one node.
   virtual(`a holder on ${protocol} leaves the connections on which a load balancer rejects its token`, async () => {
     const { nodes, session } = await startCluster(1, streams);
     const rejecting = new Set();
@@ -60,6 +62,8 @@ for (const [name, op, call] of [
   ["a release", "release", (session) => session.release("a", 1n, 10_000)],
   ["an undo", "release", (session) => session.undo("a", session.attempts.begin(), 10_000)],
 ]) {
+  // A call that keeps or ends a lock tries the other nodes if one rejects the caller.
+  // Motivation: a new access token reaches the nodes one by one.
   virtual(`${name} continues at the next node if one rejects the caller`, async () => {
     const { nodes, session } = await startCluster(3);
     nodes[0].reply = reject;
@@ -69,6 +73,8 @@ for (const [name, op, call] of [
   });
 }
 
+// A rejected release is tried four times for each address.
+// Motivation: an address may be a load balancer, and the lock would stay until it expires.
 virtual("a rejected release is tried on four connections", async () => {
   for (const size of [1, 2, 3]) {
     const { nodes, session } = await startCluster(size);
@@ -118,6 +124,8 @@ async function holdDeniedLock(nodes, session) {
   }
 }
 
+// After a rejection, the renewals of that lock use no stream until one succeeds.
+// Motivation: each rejection would end a stream that other locks need.
 virtual("the renewals of a denied lock end only one stream", async () => {
   const { nodes, session } = await startCluster(3, true);
   for (const node of session.nodes.all()) session.streams.findLeader(node.authority); // opens its stream

@@ -46,6 +46,7 @@ virtual("a late response extends the lease from its own renewal, not from a newe
   assertBetween(endedAt, end - 1, end + 1);
 });
 
+// Motivation: two rejections on the normal schedule would lose the lock.
 virtual("a rejected renewal is repeated within the switch time", async () => {
   const { node, lease } = await holdAt((body) => (now() < 2.5 * INTERVAL ? rejection(429, "LIMIT") : success(0, body)));
   await delay(2 * TTL);
@@ -54,6 +55,8 @@ virtual("a rejected renewal is repeated within the switch time", async () => {
   assert.equal(lease.loss(), undefined);
 });
 
+// A successful renewal cancels the earlier ones.
+// Motivation: their tries would keep connections for nothing.
 virtual("a successful renewal closes the tries of earlier ones", async () => {
   // Only the first try of the second renewal gets a response.
   const delays = [0];
@@ -75,6 +78,8 @@ virtual("a renewal that is confirming a grant keeps to the schedule", async () =
   assertBetween(renewal.lease.deadline - leaseDuration(TTL), INTERVAL - ADVANCE, INTERVAL);
 });
 
+// A call on an idle stream is sent at once, and others at the end of the event loop's turn.
+// Motivation: one task needs low latency, and many need few messages.
 virtual("the renewals of one turn of the event loop share two messages on a stream", async () => {
   let stream;
   const reply = (op, body, connection) => {

@@ -46,24 +46,32 @@ function breakStream(node, fault) {
   };
 }
 
+// The first pause after a failure is short if streams have worked.
+// Motivation: a brief fault would outlast the renewal budget of many locks.
 virtual("the retries of many renewals use a new stream soon after one has broken", async () => {
   const { nodes, session } = await startCluster(1);
   breakStream(nodes[0], disconnect);
   assertBetween(await timeOfRenewals(session), 0, 4 * ROUND_TRIP);
 });
 
+// The client replaces a stream that has a late call if a renewal over HTTP/1.1 is much faster than the ping.
+// Motivation: it would block a new stream for 15 s.
 virtual("the retries of many renewals use a new stream soon after one hangs", async () => {
   const { nodes, session } = await startCluster(1);
   breakStream(nodes[0], () => [NEVER]);
   assertBetween(await timeOfRenewals(session), 0, 2 * SWITCH_TIME + 7 * ROUND_TRIP);
 });
 
+// The retry of a renewal may use a stream.
+// Motivation: after a failover, thousands of retries would share 64 connections.
 virtual("the retries of many renewals use the stream of the next node if theirs freezes", async () => {
   const { nodes, session } = await startCluster(2);
   nodes[0].reply = () => [NEVER];
   assertBetween(await timeOfRenewals(session), 0, SWITCH_TIME + 5 * ROUND_TRIP);
 });
 
+// A renewal uses each stream only once.
+// Motivation: behind a load balancer, the stream may lead to a node that is cut off.
 virtual("a renewal tries a stream once, because a new connection may reach another node", async () => {
   const { nodes, session } = await startCluster(1);
   breakStream(nodes[0], () => [0, 503]);
@@ -76,6 +84,8 @@ for (const [state, hasWorked, most] of [
   ["have worked", true, 12],
   ["have never worked", false, 4],
 ]) {
+  // The pause between streams doubles with further failures.
+  // Motivation: an HTTP/1.1 proxy rejects every stream.
   virtual(`the pause between failing streams doubles if streams ${state}`, async () => {
     const node = await fakeNode(respond, { streams: true });
     const session = sessionOf(node);
@@ -91,6 +101,8 @@ for (const [state, hasWorked, most] of [
   });
 }
 
+// Streams that follow a leader hint have their own pause.
+// Motivation: an unreachable leader would get no stream long after it has returned.
 virtual("the failed streams to an unreachable leader do not delay its stream once it responds", async () => {
   const { nodes, session } = await startCluster(2);
   nodes[1].reply = disconnect;

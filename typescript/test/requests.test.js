@@ -89,6 +89,8 @@ describe("acquire", options, () => {
     assert.equal((await node.client().lock("a", { ttl })).token, TOKEN);
   });
 
+  // A grant that equals the previous one on its connection is discarded.
+  // Motivation: a duplicated response would start a second lease.
   test("does not take the copy of a grant for a new one", async (t) => {
     const copy = grant({ name: "a" });
     const node = await mockNode(t, {
@@ -113,6 +115,8 @@ describe("acquire", options, () => {
     assert.equal(keyOf(node.bodies("release")[0]), keyOf(node.bodies("acquire")[0]));
   });
 
+  // The process's own holders count toward the permit limit of concurrent tries.
+  // Motivation: a later waiter would race an earlier one for the last permit.
   test("does not race an earlier waiter for the one permit that this process does not hold", async (t) => {
     const node = await mockNode(t, { acquire: (body) => (body.owner === "waiter" ? hang() : grant(body)) });
     const client = node.client();
@@ -253,6 +257,8 @@ test("a grant that crosses an abort is undone by its key", async (t) => {
   assert.equal(keyOf(node.bodies("release")[0]), keyOf(node.bodies("acquire")[0]));
 });
 
+// The waiters for one name join the cluster's queue one at a time.
+// Motivation: concurrent requests can arrive in any order.
 test("10,000 waiters join in order, share one listener and leave connections for other names", async (t) => {
   const node = await mockNode(t, { acquire: (body) => (body.name === "hot" ? queued(body) : grant(body)) });
   const client = node.client();

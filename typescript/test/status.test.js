@@ -41,6 +41,8 @@ virtual("status throws the rejection if no node reports", async () => {
   await assert.rejects(queryStatus(sessionOf(await fakeNode(faults.denies)), new Scope()), { name: "DeniedError" });
 });
 
+// A status request or a watch that has timed out gets 8 s for its next try.
+// Motivation: these tries do not stay open, so a busy node would never complete one.
 virtual("status waits for a busy node", async () => {
   const view = parse("c n1=leader/1");
   assert.deepEqual(await queryStatus(sessionOf(await fakeNode(() => [7000, 200, view])), new Scope()), view);

@@ -120,6 +120,8 @@ describe("a client with a stream", { concurrency: 6, timeout: 3 * timeout }, () 
     assert.deepEqual(await onStream(t, fast.proxy, () => refusal(fast)), await refusal(plain));
   });
 
+  // A rejected call ends its stream, and is repeated over HTTP/1.1.
+  // Motivation: the node delays a stream after a rejection, and only the HTTP API explains it.
   it("gets the HTTP API's explanation of an invalid request", async (t) => {
     const { client } = await streamingClient(t);
     for (const [name, options] of [
@@ -277,6 +279,8 @@ it("a stream has the client's current identity, and its attempts match those ove
   assert.equal((await client.get("second/b")).holding, 1);
 });
 
+// The client follows a leader hint once the leader's stream responds.
+// Motivation: forwarding adds a hop, but the leader may be unreachable.
 it("a client moves to the leader if that is one of its endpoints", { timeout }, async (t) => {
   const leader = await startNode();
   t.after(() => leader.stop());

@@ -74,6 +74,8 @@ describe("with a real node", { timeout: 5 * timeout }, () => {
   it("10,000 waiters for 250 names starve neither renewals nor other names", (t) =>
     crowd(t, "many", 250, 400 + lateTries(192)));
 
+  // After a waiter leaves, the next one is admitted a turn of the event loop later.
+  // Motivation: each waiter of a canceled crowd would connect first.
   it("waiters that are aborted together do not connect one after another", async (t) => {
     // The TLS handshake never completes, so each admitted waiter leaves as soon as it is aborted.
     const proxy = await startProxy(t, node);

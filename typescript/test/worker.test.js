@@ -31,6 +31,8 @@ function acquire(session, fields, wait = 60_000) {
 }
 
 // This test is the first, because the clocks restart for each test and the client remembers its last readings.
+// The clocks are compared every second.
+// Motivation: timers stop while the machine is suspended, and leases do not.
 virtual(
   "a suspension ends a renewal long before its timer",
   async () => {
@@ -56,6 +58,8 @@ for (const fields of [
   });
 }
 
+// Local waiters that fit into the permit limit try concurrently.
+// Motivation: each free permit would cost a round trip.
 virtual("only as many waiters try as fit into the permit limit", async () => {
   const node = await fakeNode(() => [NEVER]);
   const session = sessionOf(node);
@@ -65,6 +69,8 @@ virtual("only as many waiters try as fit into the permit limit", async () => {
   assert.equal(node.times("acquire").length, 3 + 1);
 });
 
+// A refusal stops the concurrent tries of local waiters.
+// Motivation: tries at a full semaphore are wasted, and can overtake.
 virtual("waiters that are refused join the queue in order, and try at most once before", async () => {
   const [joined, tried] = [new Set(), []];
   const node = await fakeNode((op, body) => {
@@ -81,6 +87,8 @@ virtual("waiters that are refused join the queue in order, and try at most once 
   assert.equal(tried.length, 19);
 });
 
+// Each grant without a wait allows two more concurrent tries.
+// Motivation: a backlog would drain one by one after the permits are free again.
 virtual("a backlog is no longer admitted one by one once permits are free again", async () => {
   const node = await fakeNode((op, body) => (op === "acquire" && now() < 50 ? busy(body) : grant(body)));
   const session = sessionOf(node);
@@ -88,6 +96,8 @@ virtual("a backlog is no longer admitted one by one once permits are free again"
   assert.ok(now() < 20 * ROUND_TRIP, `${now()} ms`);
 });
 
+// A late try closes the idle connections to its node.
+// Motivation: behind a load balancer, they may all hang while new ones work.
 virtual("a timeout discards the idle connections to its node", async () => {
   const dead = new Set();
   const node = await fakeNode((op, body, socket) => {
@@ -101,6 +111,8 @@ virtual("a timeout discards the idle connections to its node", async () => {
   assert.equal(node.times("touch").length, 2);
 });
 
+// Renewals start up to 100 ms early.
+// Motivation: many locks can then share a message.
 virtual("renewals that are due at about the same time start together", async () => {
   const node = await fakeNode((_, body) => grant(body));
   const [session, scopes] = [sessionOf(node), times(100, () => new Scope())];

@@ -2,6 +2,11 @@
 
 No try waits for a batch to fill: a request takes the tries that are queued when it gets its share of the connections.
 Each kind of call has its own queue and share, so a renewal never waits behind an acquire.
+
+The client sends single calls while responses lack the `Sema-Leader` header, for example because a proxy removes it. If
+a proxy rejects or drops a batch, the client repeats its calls singly, or in smaller batches after status 413. A proxy's
+error page does not prove that the batch had no effect, so a repeated acquire that fails raises `OutcomeUnknown`, and a
+repeated release accepts that the lock is gone.
 """
 
 from __future__ import annotations

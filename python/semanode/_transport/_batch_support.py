@@ -15,7 +15,8 @@ class BatchSupport:
 
     After such a failure, batches are off or smaller for a long pause. But a short fault behind a load balancer looks
     the same, and a process with many locks cannot renew them one by one. Renewals that run out of connections therefore
-    send trial batches during the pause, until a second rejection has confirmed the first.
+    send trial batches during the pause, until a second rejection has confirmed the first. There is one trial per
+    switch time, and it uses none of the renewals' connections.
     """
 
     def __init__(self) -> None:

@@ -3,6 +3,7 @@
 It never retries or fails over. Without a response, the caller hands the call to `Failover`. Blocking acquires use it,
 and so do their releases until the I/O thread takes over the lock (see `_lease`). It is not used by coroutines, under
 gevent or eventlet, on Windows, with a token function or a TTL below 1 s, or while the node needs over 125 ms.
+Direct tries never carry renewals, so a pause in them costs only speed.
 """
 
 from __future__ import annotations
