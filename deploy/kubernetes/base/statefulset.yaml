@@ -75,7 +75,7 @@ spec:
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 5
-          resources: # see docs/operating/operations.md#sizing
+          resources: # see docs/operating/sizing.md
             requests:
               cpu: 500m
               memory: 1Gi
@@ -133,7 +133,7 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
-      spec: # the storage class determines lock latency, see docs/operating/operations.md#disks
+      spec: # the storage class determines lock latency, see docs/operating/sizing.md#disks
         accessModes: [ReadWriteOnce]
         resources:
           requests:
