@@ -78,10 +78,10 @@ func (r results) markdown(base string) ([]byte, error) {
 	var b bytes.Buffer
 	err = t.Execute(&b, map[string]any{
 		"Base": base, "Settings": r.Settings, "Results": r,
-		"Sweeps": r.sweepTable().markdown(), "Holders": r.holderTable().markdown(),
+		"Sweeps": r.abridged().sweepTable().markdown(), "Holders": r.holderTable().markdown(),
 		"Recoveries": r.recoveryTable().markdown(), "Machine": r.machineTable().markdown(),
-		"Jumps": r.jumpTable().markdown(), "JumpRuns": r.jumpRunTable().markdown(), "JumpFrom": min(jumpFrom, r.Settings.JumpClients),
-		"Missed": r.missedGoals(),
+		"Jumps": r.jumpTable().markdown(), "JumpFrom": min(jumpFrom, r.Settings.JumpClients),
+		"Limits": r.limits(),
 		"Window": recoveryWindow, "Hold": recoveryHold,
 	})
 	return b.Bytes(), err

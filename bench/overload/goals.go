@@ -22,10 +22,14 @@ const (
 type goal struct {
 	text, measured string
 	met            bool
+	limit          string // the sentence for the page if the goal is missed
 }
 
 // unfinished is the goal of a measurement that failed or was interrupted.
-func unfinished(title string) goal { return goal{title, "the measurement did not finish", false} }
+func unfinished(title string) goal {
+	const measured = "the measurement did not finish"
+	return goal{title, measured, false, title + ": " + measured}
+}
 
 // goals evaluates the goals for which the run has measurements. etcd has none.
 func (r results) goals() (all []goal) {
@@ -68,17 +72,19 @@ func (s sweep) goals(set settings) (all []goal) {
 			fmt.Sprintf("%s: at least %.0f%% of the best rate with %s clients", title, 100*rateShare, count(last.Clients)),
 			fmt.Sprintf("%s: %s of %s cycles/s", percent(last.Rate, best), stat.Figure(last.Rate), stat.Figure(best)),
 			best > 0 && last.Rate >= rateShare*best,
+			fmt.Sprintf("%s: with %s clients, throughput falls to %s of its best", title, count(last.Clients), percent(last.Rate, best)),
 		})
 	}
 	if set.Holders > 0 {
 		all = append(all, goal{
 			fmt.Sprintf("%s: %d holders lose no lock", title, set.Holders), lossesText(s.Losses),
 			!s.Losses.Any(),
+			title + ": holders can lose their locks as the load grows",
 		})
 	}
 	peak := slices.Max(last.PeakRSS[:3]) // without the gateway
 	return append(all, goal{fmt.Sprintf("%s: each node stays within %d GiB", title, maxMemoryGiB), mebibytes(peak) + " MiB",
-		peak <= maxMemoryGiB<<30})
+		peak <= maxMemoryGiB<<30, fmt.Sprintf("%s: a node can exceed its memory limit of %d GiB", title, maxMemoryGiB)})
 }
 
 // goals requires every planned run of a jump to finish without an election and without a lost lock.
@@ -89,9 +95,12 @@ func (j jump) goals(set settings) []goal {
 	}
 	withElection := j.countRuns(jumpRun.hadElection)
 	withLoss := j.countRuns(jumpRun.lostLock)
+	elections := fmt.Sprintf("an election in %d of %d runs", withElection, len(j.Runs))
+	losses := fmt.Sprintf("a lost lock in %d of %d runs", withLoss, len(j.Runs))
+	burst := fmt.Sprintf("%s: a burst of %s clients", j.title(), count(set.JumpClients))
 	return []goal{
-		{title + ": no election", fmt.Sprintf("an election in %d of %d runs", withElection, len(j.Runs)), withElection == 0},
-		{title + ": no lost lock", fmt.Sprintf("a lost lock in %d of %d runs", withLoss, len(j.Runs)), withLoss == 0},
+		{title + ": no election", elections, withElection == 0, fmt.Sprintf("%s can unseat the leader (%s)", burst, elections)},
+		{title + ": no lost lock", losses, withLoss == 0, fmt.Sprintf("%s can cost locks (%s)", burst, losses)},
 	}
 }
 
@@ -113,5 +122,6 @@ func (r recovery) goal(set settings, best float64) goal {
 		g.measured = fmt.Sprintf("%s; first new grant after %s", seconds(r.Recovered), seconds(r.FirstGrant))
 		g.met = *r.Recovered <= recoveryLimit
 	}
+	g.limit = fmt.Sprintf("%s: throughput is slow to recover (%s)", set.faultTitle(r.Fault), g.measured)
 	return g
 }

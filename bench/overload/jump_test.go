@@ -148,14 +148,14 @@ func TestOnlyJumpsUseSeparateCoresByDefault(t *testing.T) {
 	}
 }
 
-func TestPageListsMissedJumpGoals(t *testing.T) {
+func TestPageStatesMissedJumpGoalsAsLimits(t *testing.T) {
 	for name, test := range map[string]struct {
 		jump   jump
 		second jumpRun
 		missed string
 	}{
 		"quiet":      {},
-		"election":   {second: jumpRun{Elections: 2}, missed: "no election. Result: an election in 1 of 2 runs."},
+		"election":   {second: jumpRun{Elections: 2}, missed: "can unseat the leader (an election in 1 of 2 runs)."},
 		"Go loss":    {second: jumpRun{Losses: busy.Losses{Reported: 1}}, missed: "a lost lock in 1 of 2 runs"},
 		"failed run": {jump: jump{Planned: 3}, missed: "did not finish"},
 		"etcd":       {jump: jump{System: busy.Etcd}, second: jumpRun{Elections: 1}},
@@ -172,8 +172,8 @@ func TestPageListsMissedJumpGoals(t *testing.T) {
 		}
 		page := string(text)
 		wantList := test.missed != ""
-		if strings.Contains(page, "Sema missed these goals") != wantList || !strings.Contains(page, test.missed) {
-			t.Errorf("%s: want %q among the missed goals:\n%s", name, test.missed, page)
+		if strings.Contains(page, "## Limits") != wantList || !strings.Contains(page, test.missed) {
+			t.Errorf("%s: want %q among the limits:\n%s", name, test.missed, page)
 		}
 	}
 }

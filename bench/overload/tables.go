@@ -59,14 +59,30 @@ func (r results) goalTable() table {
 	return t
 }
 
-// missedGoals returns a line for each goal that was missed.
-func (r results) missedGoals() (lines []string) {
+// limits returns a sentence for each goal that was missed.
+func (r results) limits() (lines []string) {
 	for _, g := range r.goals() {
 		if !g.met {
-			lines = append(lines, fmt.Sprintf("%s. Result: %s.", g.text, g.measured))
+			lines = append(lines, g.limit)
 		}
 	}
 	return lines
+}
+
+// abridged returns the results with only the first, the best and the last point of each sweep.
+func (r results) abridged() results {
+	r.Sweeps = slices.Clone(r.Sweeps)
+	for i, s := range r.Sweeps {
+		var kept []point
+		for j, p := range s.Points {
+			isEnd := j == 0 || j == len(s.Points)-1
+			if isEnd || p.Rate == s.bestRate() {
+				kept = append(kept, p)
+			}
+		}
+		r.Sweeps[i].Points = kept
+	}
+	return r
 }
 
 func (r results) sweepTable() table {

@@ -20,16 +20,9 @@ var (
 	javaCases = []workload.Case{javaOwnLocks, javaOneLock, javaOneThread}
 )
 
-// javaGoals holds the ratio that Sema should reach, by case and column.
-var javaGoals = map[workload.Case]map[string]float64{
-	javaOwnLocks:  {"ZooKeeper": 4, "Redis": 1.2},
-	javaOneLock:   {"ZooKeeper": 2.5, "Redis": 1},
-	javaOneThread: {"ZooKeeper": 1},
-}
-
-// Java compares the Java client with Curator and Redisson, and with its goals.
+// Java compares the Java client with Curator and Redisson.
 func (d Data) Java() string {
-	t := table{{"threads", "library", "cycles/s", "Sema's ratio", "goal", "client CPU per cycle, µs"}}
+	t := table{{"threads", "library", "cycles/s", "Sema's ratio", "client CPU per cycle, µs"}}
 	for _, of := range javaCases {
 		name := javaTitle(of)
 		for _, column := range []string{Ours, "ZooKeeper", "Redis"} {
@@ -37,7 +30,7 @@ func (d Data) Java() string {
 			if len(c.runs) == 0 {
 				continue
 			}
-			t = append(t, []string{name, javaLibraries[column], rate(c), d.oursOver(of, column), d.javaGoal(of, column), median(c, clientCPU)})
+			t = append(t, []string{name, javaLibraries[column], rate(c), d.oursOver(of, column), median(c, clientCPU)})
 			name = ""
 		}
 	}
@@ -52,23 +45,6 @@ func javaTitle(c workload.Case) string {
 		return count(c.Workers) + ", one lock"
 	}
 	return count(c.Workers) + ", a lock each"
-}
-
-// javaGoal returns the goal for Sema's ratio to a column, and whether the median meets it.
-func (d Data) javaGoal(of workload.Case, column string) string {
-	goal, ok := javaGoals[of][column]
-	if !ok {
-		return none
-	}
-	measured := stat.Of(stat.Ratios(byRound(d.best(of, Ours), d.best(of, column))))
-	return fmt.Sprintf("%g×, %s", goal, outcome(measured.Median >= goal))
-}
-
-func outcome(met bool) string {
-	if met {
-		return "met"
-	}
-	return "**missed**"
 }
 
 // JavaCapacity is the state of one Java client that holds many locks and has many waiters.
@@ -91,17 +67,15 @@ func (d Data) JavaLimits() string {
 		return notMeasured
 	}
 	return table{
-		{"one client", "result", "goal"},
+		{"one client", "result"},
 		{
 			fmt.Sprintf("holds %s locks with a TTL of %v for %v", count(c.Locks), c.TTL, c.Duration),
 			count(c.Lost) + " lost",
-			"no loss, " + outcome(c.Lost == 0),
 		},
 		{
 			fmt.Sprintf("queues %s virtual threads", count(c.Waiters)),
 			fmt.Sprintf("%d open sockets before, %d after", c.SocketsBefore, c.Sockets),
-			"no further connection, " + outcome(c.Sockets <= c.SocketsBefore),
 		},
-		{"cores used by the client and the leader", stat.Figure(c.Cores.Load) + ", " + stat.Figure(c.Cores.Leader), none},
+		{"cores used by the client and the leader", stat.Figure(c.Cores.Load) + ", " + stat.Figure(c.Cores.Leader)},
 	}.String()
 }

@@ -105,7 +105,7 @@ func TestTables(t *testing.T) {
 	}
 }
 
-func TestJavaGoals(t *testing.T) {
+func TestJavaTables(t *testing.T) {
 	d := report.Data{
 		Runs: []report.Run{
 			run("cycle/java/64", "Sema", "", 1, 8000), run("cycle/java/64", "ZooKeeper", "", 1, 2000), run("cycle/java/64", "Redis", "", 1, 7000),
@@ -114,18 +114,18 @@ func TestJavaGoals(t *testing.T) {
 		},
 		Capacity: &report.JavaCapacity{Locks: 10_000, TTL: 10 * time.Second, Duration: 30 * time.Second, Waiters: 5000, SocketsBefore: 2, Sockets: 2},
 	}
-	wantLine(t, d.Java(), "| 64, a lock each | Sema | 8,000 | – | – | – |")
-	wantLine(t, d.Java(), "|  | Curator | 2,000 | 4.00× | 4×, met | – |")
-	wantLine(t, d.Java(), "|  | Redisson | 7,000 | 1.14× | 1.2×, **missed** | – |")
-	wantLine(t, d.Java(), "|  | Redisson | 1,000 | 0.500× | – | – |")
-	wantLine(t, d.Java(), "| 16, one lock | Redisson | 900 | – | 1×, **missed** | – |") // Sema's measurement failed
-	wantLine(t, d.JavaLimits(), "| holds 10,000 locks with a TTL of 10s for 30s | 0 lost | no loss, met |")
-	wantLine(t, d.JavaLimits(), "| queues 5,000 virtual threads | 2 open sockets before, 2 after | no further connection, met |")
+	wantLine(t, d.Java(), "| 64, a lock each | Sema | 8,000 | – | – |")
+	wantLine(t, d.Java(), "|  | Curator | 2,000 | 4.00× | – |")
+	wantLine(t, d.Java(), "|  | Redisson | 7,000 | 1.14× | – |")
+	wantLine(t, d.Java(), "|  | Redisson | 1,000 | 0.500× | – |")
+	wantLine(t, d.Java(), "| 16, one lock | Redisson | 900 | – | – |") // Sema's measurement failed
+	wantLine(t, d.JavaLimits(), "| holds 10,000 locks with a TTL of 10s for 30s | 0 lost |")
+	wantLine(t, d.JavaLimits(), "| queues 5,000 virtual threads | 2 open sockets before, 2 after |")
 
 	d.Capacity.Lost = 1
 	d.Capacity.Sockets = 3
-	wantLine(t, d.JavaLimits(), "| holds 10,000 locks with a TTL of 10s for 30s | 1 lost | no loss, **missed** |")
-	wantLine(t, d.JavaLimits(), "| queues 5,000 virtual threads | 2 open sockets before, 3 after | no further connection, **missed** |")
+	wantLine(t, d.JavaLimits(), "| holds 10,000 locks with a TTL of 10s for 30s | 1 lost |")
+	wantLine(t, d.JavaLimits(), "| queues 5,000 virtual threads | 2 open sockets before, 3 after |")
 }
 
 func TestRollingFailover(t *testing.T) {
