@@ -21,8 +21,8 @@ import (
 // process rejects it. Together, the two identify a disk. The cluster ID covers the incarnations of the initial members,
 // and the name of a later member includes its own.
 //
-// Only discovery and sendJoin connect to any node at an address. A response from discovery that is meant to describe
-// a member must pass checkIdentity.
+// Only discovery and sendJoin connect to any node at an address, each on its own connection. Others are pooled by member
+// and address. A response from discovery that is meant to describe a member must pass checkIdentity.
 
 // peerOf returns the peer for connections to a member.
 func peerOf(s raft.Server) rpcclient.Peer {

@@ -178,6 +178,8 @@ func (c *conn) pause(args [][]byte) bool {
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
+		// Only Linux reports a close while the pipeline is full. On other systems, or if the client's own send buffer
+		// still holds commands, the gateway detects the close only after its next reply.
 		if hangup.Await(socket) {
 			c.hangUp()
 		}

@@ -6,5 +6,5 @@
 //   - "go test -short" skips the tests that call [Slow].
 //   - "go test" runs at least one test of every guarantee.
 //   - With SEMA_LONG=1, the tests that call [Long] also run, and [Scale] increases
-//     the number of repetitions. CI runs most of those tests for every change, and the whole tier every night.
+//     the number of repetitions. CI runs most of those tests for every change, and the step "soak" runs all.
 package testutil

@@ -28,7 +28,7 @@ PATIENCE = 30.0
 
 LONG = bool(os.environ.get("SEMA_LONG"))
 long = pytest.mark.skipif(not LONG, reason="set SEMA_LONG=1")
-"""Marks an expensive variant of a test, which the nightly run covers."""
+"""Marks an expensive variant of a test, which the step `soak-clients` runs."""
 
 WAIT_WARNINGS = "still waiting for ", "a wait for ", "no response from any node"
 

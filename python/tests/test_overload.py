@@ -220,7 +220,7 @@ async def test_failover_from_a_frozen_node_is_fast(past: str, wait: float, failo
 
     Motivation: a frozen node closes no connection.
 
-    The estimate of that response time ignores errors, gives way to faster responses after 5 s, and expires after 30 s.
+    A node's latency estimate ignores errors, gives way to faster responses after 5 s, and expires after 30 s.
 
     Motivation: a node that was slow or without a leader freezes later.
     """

@@ -31,6 +31,7 @@ function acquire(session, fields, wait = 60_000) {
 }
 
 // This test is the first, because the clocks restart for each test and the client remembers its last readings.
+//
 // The clocks are compared every second.
 // Motivation: timers stop while the machine is suspended, and leases do not.
 virtual(

@@ -165,24 +165,16 @@ func (s shedLock) expectTTL(t *testing.T, want time.Duration) {
 }
 
 // tokenClass surrounds the statements of the manual that get a token.
-const tokenClass = `
+const tokenClass = `import java.util.List;
+import org.springframework.data.redis.core.StringRedisTemplate;
+import org.springframework.data.redis.core.script.RedisScript;
+
 class Tokens {
 	static Long get(StringRedisTemplate redis, String key, String value) {
 		%s
 		return token;
 	}
 }`
-
-const exampleImports = `import java.util.List;
-import net.javacrumbs.shedlock.core.*;
-import net.javacrumbs.shedlock.provider.redis.spring.*;
-import net.javacrumbs.shedlock.spring.annotation.*;
-import org.springframework.context.annotation.*;
-import org.springframework.data.redis.connection.lettuce.*;
-import org.springframework.data.redis.core.StringRedisTemplate;
-import org.springframework.data.redis.core.script.RedisScript;
-import org.springframework.scheduling.annotation.*;
-`
 
 // compileShedLock compiles the driver and the manual's examples, and returns the class path. It changes the job to
 // use the test's gateway and to be due every second.
@@ -194,22 +186,24 @@ func compileShedLock(t *testing.T) string {
 	page, err := os.ReadFile("../../../docs/clients/redis.md")
 	testutil.Must(t, err)
 	blocks := regexp.MustCompile("(?s)```java\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 2 {
-		t.Fatalf("docs/clients/redis.md has %d Java examples, want one for tokens and one for ShedLock", len(blocks))
+	if len(blocks) != 1 {
+		t.Fatalf("docs/clients/redis.md has %d Java examples, want one for tokens", len(blocks))
 	}
-	example := blocks[1][1]
+	jobs, err := os.ReadFile("programs/shedlock/Jobs.java")
+	testutil.Must(t, err)
+	example := string(jobs)
 	for from, to := range map[string]string{"6390": `Integer.getInteger("port")`, "0 0 * * * *": "* * * * * *"} {
 		if !strings.Contains(example, from) {
-			t.Fatalf("the Java example of docs/clients/redis.md does not contain %q", from)
+			t.Fatalf("Jobs.java does not contain %q", from)
 		}
 		example = strings.ReplaceAll(example, from, to)
 	}
 	dir := t.TempDir()
 	source := filepath.Join(dir, "Jobs.java")
 	classPath := dir + ":" + jars + "/*"
-	testutil.Must(t, os.WriteFile(source, []byte(exampleImports+example), 0o600))
+	testutil.Must(t, os.WriteFile(source, []byte(example), 0o600))
 	tokens := filepath.Join(dir, "Tokens.java")
-	testutil.Must(t, os.WriteFile(tokens, []byte(exampleImports+fmt.Sprintf(tokenClass, blocks[0][1])), 0o600))
+	testutil.Must(t, os.WriteFile(tokens, []byte(fmt.Sprintf(tokenClass, blocks[0][1])), 0o600))
 	if out, code := run(t, "javac", "-Xlint:all", "-Werror", "-cp", classPath, "-d", dir, source, tokens, "programs/shedlock/Driver.java"); code != 0 {
 		t.Fatalf("javac: exit code %d:\n%s", code, out)
 	}
