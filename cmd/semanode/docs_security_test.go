@@ -155,7 +155,7 @@ func TestDocumentedSwitchToPeerTLSKeepsLocks(t *testing.T) {
 		}
 		d.write(id+".yaml", config)
 		own := strings.NewReplacer("/etc/semanode", d.dir, "semanode.yaml", id+".yaml", "n1", id)
-		doc.run(own.Replace(doc.block("security.md", "peer-tls-ca:")))
+		doc.run(own.Replace(doc.block("security.md", "peer-tls-cert:")))
 	}
 	for _, p := range c.processes {
 		p.signal(syscall.SIGTERM)
