@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/network/nodesocket"
 	"github.com/semanode/sema/internal/testutil"
@@ -93,4 +94,21 @@ func TestServeRunsWithoutStatusSocket(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(dir, nodesocket.Name)); string(text) != "mine" {
 		t.Errorf("the file in the socket's place was replaced: %v", err)
 	}
+}
+
+func TestStatusReportsDirectoryOfEmbeddedNodeAsInUse(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	dir := dataDir(t)
+	addr := loopback.FreeAddr()
+	node, err := cluster.Open(testContext(t), cluster.Config{ID: "n1", DataDir: dir, RaftAddr: addr,
+		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10})
+	must(t, err)
+	defer node.Close()
+	status := func() string {
+		return runInProcess(t, nil, "status", "--data-dir", dir, "--rpc-timeout", "1m").mustFail(t, exitFailed)
+	}
+	expectContains(t, status(), dir+" is in use", "Config.GRPCAddr", "--endpoints")
+	must(t, node.Close())
+	expectContains(t, status(), "no node is running in "+dir)
 }

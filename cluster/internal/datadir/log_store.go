@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/host"
 )
 
 // LogStore selects how the log is stored. The term and vote are always in BoltDB.
@@ -79,7 +80,7 @@ func openBolt(dir string, readOnly bool) (*boltStore, error) {
 	})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, fmt.Errorf("data directory %s is in use by another process", dir)
+		return nil, fmt.Errorf("data directory %s is %w", dir, host.ErrDiskInUse)
 	case err != nil:
 		return nil, &openError{path: path, cause: err}
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/host/errno"
 	"github.com/semanode/sema/internal/network/nodesocket"
 	"github.com/semanode/sema/transport"
@@ -25,13 +26,18 @@ const maxSocketResponse = 16 << 20
 type socketError struct {
 	dir   string
 	cause error
+	inUse bool // a process has locked the directory
 }
 
 func (e *socketError) Error() string {
+	noListener := errors.Is(e.cause, fs.ErrNotExist) || errno.Is(e.cause, syscall.ECONNREFUSED)
 	switch {
 	case errors.Is(e.cause, nodesocket.ErrUnsupported):
 		return fmt.Sprintf("cannot query the node in %s: %v; use --endpoints instead of --data-dir", e.dir, e.cause)
-	case errors.Is(e.cause, fs.ErrNotExist), errno.Is(e.cause, syscall.ECONNREFUSED):
+	case noListener && e.inUse:
+		return fmt.Sprintf("data directory %s is in use by a process without a status socket: "+
+			"to query an embedded node, set its Config.GRPCAddr and use --endpoints instead of --data-dir", e.dir)
+	case noListener:
 		return "no node is running in " + e.dir
 	case errors.Is(e.cause, fs.ErrPermission):
 		return fmt.Sprintf("querying the node requires write access to %s: %v", e.dir, e.cause)
@@ -44,10 +50,11 @@ func (e *socketError) Unwrap() error { return e.cause }
 // explainDialError returns the error for a failure to connect to the socket in dir. A quarantined node has closed its
 // socket even if its process still runs, so the reason is read from the directory.
 func explainDialError(dir string, cause error) error {
-	if err := cluster.CheckQuarantine(dir); errors.Is(err, cluster.ErrQuarantined) {
+	err := cluster.CheckQuarantine(dir)
+	if errors.Is(err, cluster.ErrQuarantined) {
 		return fmt.Errorf("no node is running in %s: %w", dir, err)
 	}
-	return &socketError{dir, cause}
+	return &socketError{dir: dir, cause: cause, inUse: errors.Is(err, host.ErrDiskInUse)}
 }
 
 // querySocket sends a request to the status socket of the node that runs in dir. If it cannot connect,
