@@ -217,3 +217,35 @@ func ExampleClient_Revoke() {
 	}
 	// Output: renewal rejected: the lock was revoked
 }
+
+// Every replica campaigns for the same name, and the elected one works until its term ends.
+func ExampleClient_Campaign() {
+	endpoint, stop := startExampleCluster()
+	defer stop()
+	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	ctx := context.Background()
+	election, err := c.Campaign(ctx, "myapp/leader", client.LockOptions{Owner: "replica-1"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	term, token, err := election.Await(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Run the leader's work under term, and have the database check token.
+	fmt.Println("elected with token", token)
+
+	// Once the work has stopped, Close lets the next candidate take over.
+	if err := election.Close(ctx); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("term ended:", term.Err() != nil)
+	// Output:
+	// elected with token 1
+	// term ended: true
+}

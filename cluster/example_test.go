@@ -12,10 +12,12 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// This example runs a single-node cluster. For three nodes, start one on each of three machines, all with
-// the same list of peers.
+// This example runs a temporary single-node cluster. For three nodes, start one on each of three machines, all with
+// the same list of peers. A single node that others may join later needs ListenBeforeBootstrap.
 func ExampleOpen() {
 	dir, err := os.MkdirTemp("", "sema")
 	if err != nil {
@@ -86,4 +88,69 @@ func ExampleNode_Client() {
 	// Output:
 	// token 1 second acquire rejected: true
 	// <nil>
+}
+
+// PeerTLS secures the connections between nodes, and TLS those of clients. Both use renewed files without a restart.
+func ExampleConfig_peerTLS() {
+	dir := createCertificates() // as by "semanode cert ca" and "semanode cert node n1 --host 127.0.0.1"
+	defer os.RemoveAll(dir)
+	ca := filepath.Join(dir, "ca.pem")
+	cert := filepath.Join(dir, "n1.pem")
+	key := filepath.Join(dir, "n1-key.pem")
+
+	peer, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Node, CA: ca, Cert: cert, Key: key})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer peer.Close()
+	server, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Server, CA: ca, Cert: cert, Key: key})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer server.Close()
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	node, err := cluster.Open(ctx, cluster.Config{
+		ID:       "n1",
+		DataDir:  filepath.Join(dir, "n1"),
+		RaftAddr: "127.0.0.1:0",
+		GRPCAddr: "127.0.0.1:0",
+		Peers:    []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}}, // in production, list three
+		PeerTLS:  peer.Current,                                       // the method itself, which the node calls for each handshake
+		TLS:      server.Server(),                                    // requires client certificates, because CA is set
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+	if err := node.WaitReady(ctx); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(node.ID(), "is ready")
+	// Output: n1 is ready
+}
+
+// createCertificates returns a new directory with ca.pem, n1.pem and n1-key.pem.
+func createCertificates() string {
+	from, to := pki.Valid(time.Hour)
+	authority, ca, err := pki.NewAuthority("example", from, to)
+	if err != nil {
+		log.Fatal(err)
+	}
+	node, err := authority.Issue(pki.Request{Name: "n1", Hosts: []string{"node.sema", "127.0.0.1"},
+		Server: true, Client: true, From: from, To: to})
+	if err != nil {
+		log.Fatal(err)
+	}
+	dir, err := os.MkdirTemp("", "sema")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for name, data := range map[string][]byte{"ca.pem": ca.Cert, "n1.pem": node.Cert, "n1-key.pem": node.Key} {
+		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
+			log.Fatal(err)
+		}
+	}
+	return dir
 }

@@ -15,7 +15,7 @@ import (
 
 // watchMembership announces this node's address if it has changed, and shuts the node down if it was
 // removed or is a copy. In these cases no leader can reach the node, so it queries the others only if it has no
-// leader or has moved.
+// leader or has moved. A removed node that reaches no member keeps retrying, without a vote.
 func (n *Node) watchMembership(ctx context.Context) {
 	failureLogs := ratelimit.New(time.Minute, 1)
 	for {

@@ -48,7 +48,8 @@ const (
 
 // Close shuts the node down gracefully: it transfers leadership, completes the requests in flight
 // and stops all goroutines. If the disk or anything else hangs, Close returns after at most 30
-// seconds. It is idempotent, and every call returns the errors of the shutdown.
+// seconds, but the goroutines remain and the directory stays locked. Close is idempotent, and every
+// call returns the errors of the shutdown.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() { close(n.closing) })
 	n.stopOnce.Do(func() { close(n.stopping) })

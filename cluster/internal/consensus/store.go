@@ -26,6 +26,10 @@ const (
 // timeout. Raft handles such failures unsafely. A follower that truncates its log and then fails to
 // append keeps a wrong last index. A failure to write the term causes a panic. A leader whose disk
 // hangs keeps its leadership but serves no requests (hashicorp/raft issue 503).
+//
+// Time during which the process is paused does not count toward the timeout. A node that stops closes its
+// connections first, because its heartbeats would prevent an election. While its disk hangs, it forwards
+// requests to any new leader and reports its own pending ones as "outcome unknown".
 type Store struct {
 	cfg StoreConfig
 	// failed is the error of the first write that failed. Nothing is written after it: a disk that has failed to sync

@@ -71,4 +71,19 @@
 //
 // Once per second, the leader copies a bounded view of the queues, removes every waiter that can still be granted, and
 // reduces the rest to minimal cycles (deadlocks.go). It reports a cycle that two passes agree on.
+//
+// # Performance
+//
+// With n semaphores held:
+//
+//   - A command costs O(log n) plus its share of one log entry. An entry takes one fsync on each
+//     node, and the leader waits for a majority. The cost of handing a lock to the next waiter does
+//     not depend on the queue's length.
+//   - Reporting a busy lock from memory costs O(1) and needs no log entry.
+//   - A new leader builds a heap of all deadlines in O(n) while it is already serving. The heap
+//     takes about 100 bytes per lock, on the leader only.
+//   - A waiting request takes about 4 kB at the leader, and about 17 kB at a follower that forwards
+//     it.
+//   - Reporting queue positions takes one pass over the queue per second, and only if a waiter
+//     requested them.
 package leader
