@@ -149,5 +149,12 @@ func describeEndpoints(endpoints []EndpointError) string {
 	for i, e := range endpoints {
 		texts[i] = e.Error()
 	}
-	return "tried " + strings.Join(texts, ", ")
+	text := "tried " + strings.Join(texts, ", ")
+	if strings.Contains(text, " --endpoints") {
+		text += "; in Go, --endpoints is Config.Endpoints"
+	}
+	if strings.Contains(text, " --tls-") {
+		text += "; in Go, the TLS flags are Config.Credentials"
+	}
+	return text
 }

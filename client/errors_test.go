@@ -255,7 +255,10 @@ func TestClosedConnectionErrorHasAdvice(t *testing.T) {
 			})
 			_, err = c.Get(ctx, "a")
 			if err == nil || !strings.Contains(err.Error(), "the node closed the connection: if it requires TLS, set --tls-ca") {
-				t.Errorf("got %v", err)
+				t.Fatalf("got %v", err)
+			}
+			if !strings.Contains(err.Error(), "Config.Credentials") {
+				t.Errorf("the error names no field of Config: %v", err)
 			}
 		})
 	}

@@ -96,7 +96,7 @@ func (b backend) checkMove(ctx context.Context, name raft.ServerID, old string, 
 	switch silence := b.raft.Silence(req.ID); {
 	case mover.Member != string(name): // the cluster would lose the member's vote
 		return membershipError("node %s is not reachable at its advertised address %s: "+
-			"start it with the correct --raft-advertise", req.ID, req.RaftAddr)
+			"start it with the correct --raft-advertise (Config.RaftAdvertise)", req.ID, req.RaftAddr)
 	case failpoint.On(failpoint.CopiesAccepted):
 	case original.Member != string(name):
 		if silence > 0 && silence < b.cfg.ElectionTimeout { // the node retries

@@ -34,13 +34,14 @@ type check struct {
 // committed at that time. Unready does not block.
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
-// WaitReady blocks until the node is ready; see [Node.Unready].
+// WaitReady blocks until the node is ready; see [Node.Unready]. If ctx is done first, the error wraps its
+// cause and includes the last known reason.
 func (n *Node) WaitReady(ctx context.Context) error {
-	for len(n.Unready()) > 0 {
+	for reasons := n.Unready(); len(reasons) > 0; reasons = n.Unready() {
 		select {
 		case <-time.After(readyPollPeriod):
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return n.waitError(ctx, reasons...)
 		case <-n.done:
 			return n.closedError()
 		}

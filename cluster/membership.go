@@ -122,7 +122,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 				"id", req.ID, "raft-addr", req.RaftAddr)
 			return membershipError("node %s has no access file, but this cluster requires one: "+
 				"the node's clients would have full access. "+
-				"Start it with --access-file and the same file as the other nodes", req.ID)
+				"Start it with --access-file (Config.AccessFile) and the same file as the other nodes", req.ID)
 		}
 		add := b.raft.AddNonvoter
 		if suffrage == raft.Voter {

@@ -29,7 +29,7 @@ func (n *Node) clusterNamespace(r datadir.BootstrapRecord) string {
 func (n *Node) checkNamespace(i transport.Identity, addr string) error {
 	if datadir.NamespacesConflict(i.Namespace, n.cfg.Namespace) {
 		return fmt.Errorf("the node at %s belongs to a cluster in the namespace %q, not %q: "+
-			"check that address, and --namespace on both", addr, i.Namespace, n.cfg.Namespace)
+			"check that address, and --namespace (Config.Namespace) on both", addr, i.Namespace, n.cfg.Namespace)
 	}
 	return nil
 }

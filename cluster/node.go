@@ -58,6 +58,8 @@ type Node struct {
 	clientAddrs    byNodeID // the client addresses of other nodes, because the log has only Raft addresses
 	leaderNames    byNodeID // the member names of leaders, which a lagging node's membership may lack
 
+	joinFailure atomic.Pointer[string] // why the last attempt to bootstrap or join failed; nil after a success
+
 	// Leadership.
 	leaderEnv      *leader.Env
 	leader         atomic.Pointer[leader.Leader] // nil unless this node is serving as leader

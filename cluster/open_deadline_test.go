@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestOpenHonorsContextOnStalledDisk(t *testing.T) {
@@ -29,5 +30,48 @@ func TestOpenHonorsContextOnStalledDisk(t *testing.T) {
 		if took := time.Since(began); took > time.Hour+5*time.Second {
 			t.Errorf("Open returned after %v, want within 5s of the cancellation", took)
 		}
+	})
+}
+
+// expectTimeout checks that wait times out with an error that contains reason.
+func expectTimeout(t *testing.T, reason string, wait func(context.Context) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if err := wait(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), reason) {
+		t.Errorf("got %v, want a timeout with the reason %q", err, reason)
+	}
+}
+
+func TestWaitReadyTimeoutIncludesLastReason(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t, 2, nil)
+		n1 := h.start("n1")
+		expectTimeout(t, "is unreachable", n1.WaitReady)
+
+		h.start("n2")
+		testutil.Must(t, n1.WaitReady(t.Context()))
+		h.kill("n2")
+		testutil.Until(t, "n1 is not ready", func() bool { return len(n1.Unready()) > 0 })
+		expectTimeout(t, "no leader", n1.WaitReady)
+	})
+}
+
+func TestJoiningOpenTimeoutIncludesLastReason(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t, 2, nil)
+		addr := h.start("n1").RaftAdvertise()
+		cfg := h.newConfig("n3")
+		cfg.RaftAddr = h.freeAddr()
+		cfg.Join = []string{addr}
+		open := func(ctx context.Context) error {
+			_, err := cluster.Open(ctx, cfg)
+			return err
+		}
+		expectTimeout(t, addr+" is not a member of a cluster yet", open)
+		h.kill("n1")
+		expectTimeout(t, addr+" is unreachable", open)
 	})
 }

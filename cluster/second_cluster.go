@@ -19,8 +19,9 @@ import (
 // cluster while another cluster lists it as a member.
 var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own "+
 	"single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), "+
-	"empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the "+
-	"address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
+	"empty its data directory, and start it with --join (Config.Join) and without --peers (Config.Peers). "+
+	"Otherwise the other cluster is dialing the address of a former member: "+
+	"keep the data directory and give this node another address (--raft-addr or Config.RaftAddr)", sema.ErrMembership)
 
 // claimedByOtherCluster is called when a node of another cluster lists this node as a member. If this
 // node is alone in its cluster, it probably belonged to the other one before it lost its disk. It then
@@ -78,7 +79,8 @@ func (n *Node) listenBeforeBootstrap(ctx context.Context) bool {
 		return true
 	case <-n.dialed:
 		n.quarantine(fmt.Errorf("another cluster lists this node as a member, so the node has probably lost its disk: "+
-			"run semanode remove %s there, then start it with an empty data directory and --join instead of --peers. "+
+			"run semanode remove %s there, then start it with an empty data directory and "+
+			"--join (Config.Join) instead of --peers (Config.Peers). "+
 			"To bootstrap a separate cluster, use an empty data directory and another address", r.NodeID))
 	case <-ctx.Done():
 	}

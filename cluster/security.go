@@ -13,10 +13,11 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// The semanode flags that protect the ports, for use in error messages.
+// The flags and fields that protect the ports, for use in error messages.
 const (
-	peerTLSFlags    = "--peer-tls-ca, with a node certificate in --tls-cert and --tls-key"
-	clientAuthFlags = "--tls-client-ca (to require client certificates) or --access-file"
+	peerTLSFlags    = "--peer-tls-ca, with a node certificate in --tls-cert and --tls-key (Config.PeerTLS)"
+	clientTLSFlags  = "--tls-cert and --tls-key (Config.TLS)"
+	clientAuthFlags = "--tls-client-ca (to require client certificates) or --access-file (Config.TLS.ClientAuth or Config.AccessFile)"
 )
 
 // validateListen rejects ports that anyone on the network could use, unless Insecure is set.
@@ -34,14 +35,14 @@ func (c Config) validateListen() error {
 		return errors.Join(errs...)
 	}
 	reject := func(field, addr, need string) {
-		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "TLS on a non-loopback address (" + need + "), " +
-			"or --insecure to give full access to anyone who can reach the port"})
+		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "TLS on a non-loopback address: " + need + "; " +
+			"or --insecure (Config.Insecure) to give full access to anyone who can reach the port"})
 	}
 	if c.PeerTLS == nil && beyondLoopback(c.RaftAddr) {
 		reject("raft-addr", c.RaftAddr, peerTLSFlags)
 	}
 	if c.TLS == nil && c.GRPCAddr != "" && beyondLoopback(c.GRPCAddr) {
-		reject("grpc-addr", c.GRPCAddr, "--tls-cert and --tls-key, and for clients "+clientAuthFlags)
+		reject("grpc-addr", c.GRPCAddr, clientTLSFlags+", and for clients "+clientAuthFlags)
 	}
 	return errors.Join(errs...)
 }
@@ -84,7 +85,7 @@ func (c Config) Openings() (all []Opening) {
 		return all
 	}
 	what := ""
-	fix := "--tls-cert and --tls-key"
+	fix := clientTLSFlags
 	switch {
 	case c.TLS == nil && c.AccessFile == "":
 		what = "listening without TLS: anyone who can reach the port can acquire and release any lock"

@@ -24,7 +24,7 @@ func (n *Node) peersWarnings() []string {
 		return nil
 	}
 	return []string{"--peers lists only this node, so it could bootstrap a second cluster if it lost its disk: " +
-		"replace --peers with --join and the addresses of the other members"}
+		"replace --peers (Config.Peers) with --join (Config.Join) and the addresses of the other members"}
 }
 
 // memberWarnings returns the problems with members that this node logs when they occur.

@@ -39,10 +39,10 @@ var (
 
 var (
 	errUnknownHost = &requestError{http.StatusMisdirectedRequest, "INVALID",
-		"host name not allowed without TLS (DNS rebinding protection): use an IP address, or add the name to the node's --allowed-hosts"}
+		"host name not allowed without TLS (DNS rebinding protection): use an IP address, or add the name to the node's --allowed-hosts (Config.AllowedHosts)"}
 	errCrossOrigin   = &requestError{http.StatusForbidden, "DENIED", "cross-origin requests are not allowed"}
 	errUnknownOrigin = &requestError{http.StatusForbidden, "DENIED",
-		"the web UI is served under a host name that is not allowed (DNS rebinding protection): add the name to the node's --allowed-hosts"}
+		"the web UI is served under a host name that is not allowed (DNS rebinding protection): add the name to the node's --allowed-hosts (Config.AllowedHosts)"}
 )
 
 // bodyHandler serves a request whose body has already been read.

@@ -82,7 +82,7 @@ func (t *Tracker) advice(c *fsm.Command, largest *largestClient) string {
 		what = "release its locks if they are not needed (semanode release --force --prefix " + shellquote.Quote(largest.Prefix) + ")"
 	}
 	_, least := t.Least()
-	return what + ", or give the nodes more memory (--max-memory); " + least + " has the least"
+	return what + ", or give the nodes more memory (--max-memory or Config.MaxMemory); " + least + " has the least"
 }
 
 // AcquireBytes estimates how much an acquire adds to the state: the lock or waiter, and the client's

@@ -44,7 +44,7 @@ func (f *rpcFilter) checkApplied(req *raft.AppendEntriesRequest) {
 		f.cfg.quarantine(fmt.Errorf("%w: this node applied entry %d of term %d, but the leader's entry has term %d. "+
 			"The cluster has lost acknowledged writes, probably because another node was reverted to a disk snapshot. "+
 			"Save this node's locks (semanode snapshot save --data-dir), and stop the holders that the cluster has forgotten. "+
-			"Then remove this node (semanode remove) and start it with an empty data directory and --join",
+			"Then remove this node (semanode remove) and start it with an empty data directory and --join (Config.Join)",
 			errDiverged, index, applied.Term, term))
 	}
 	check(req.PrevLogEntry, req.PrevLogTerm)

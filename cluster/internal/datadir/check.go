@@ -21,7 +21,7 @@ const RecoveryAdvice = rejoinAdvice + ", or restore this directory exactly as it
 	availabilityNote
 
 const (
-	rejoinAdvice     = "remove this node (semanode remove) and start it with an empty directory and --join"
+	rejoinAdvice     = "remove this node (semanode remove) and start it with an empty directory and --join (Config.Join)"
 	availabilityNote = "the other nodes keep serving as long as they form a majority"
 )
 

@@ -60,15 +60,15 @@ func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 	if NamespacesConflict(f.Namespace, owner.Namespace) { // first, because the other errors advise how to start the node
 		return fmt.Errorf("data directory %s belongs to a cluster in the namespace %q, not %q: "+
 			"a clone can break the original cluster, so restore a backup to an empty directory instead; "+
-			"if the cluster has moved and the original will never run again, set SEMANODE_NAMESPACE (--namespace) to %q",
+			"if the cluster has moved and the original will never run again, set SEMANODE_NAMESPACE (--namespace) to %q (Config.Namespace)",
 			dir, f.Namespace, owner.Namespace, f.Namespace)
 	}
 	if f.NodeID != owner.NodeID {
-		return fmt.Errorf("data directory %s belongs to node %q, not %q: start with --id %s, or use another directory",
+		return fmt.Errorf("data directory %s belongs to node %q, not %q: start with --id %s (Config.ID), or use another directory",
 			dir, f.NodeID, owner.NodeID, f.NodeID)
 	}
 	if owner.ClusterName != f.ClusterName && (!f.Joined || owner.ClusterName != "") { // the name is optional for a node that joined
-		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: start with --cluster-name %q; %s",
+		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: start with --cluster-name %q (Config.ClusterName); %s",
 			dir, f.ClusterName, owner.ClusterName, f.ClusterName, keepDirectory)
 	}
 	if list := member.FormatPeers(owner.Peers); len(owner.Peers) > 0 && list != f.Peers {
@@ -77,7 +77,7 @@ func (f BootstrapRecord) BelongsTo(owner Owner, dir string) error {
 			dir, f.Peers, list, keepDirectory)
 	}
 	if owner.LogStore != "" && owner.LogStore != f.Store() {
-		return fmt.Errorf("data directory %s stores its log in %s, not %s: omit --log-store, "+
+		return fmt.Errorf("data directory %s stores its log in %s, not %s: omit --log-store (Config.LogStore), "+
 			"or stop the node and run semanode log-store convert --data-dir %s --to %s",
 			dir, f.Store(), owner.LogStore, dir, owner.LogStore)
 	}
@@ -138,14 +138,14 @@ func NewRecord(owner Owner) (BootstrapRecord, error) {
 	switch {
 	// After a disk loss, it would bootstrap a second cluster if no other node responded.
 	case len(owner.Join) > 0 && isInitialMember && len(owner.Peers) == 1:
-		return BootstrapRecord{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, "+
+		return BootstrapRecord{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join (Config.Peers or Config.Join), not both, "+
 			"on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
 	case len(owner.Join) > 0 && !isInitialMember:
 		f.Format = joinedFormat
 		f.Joined = true
 		return f, nil
 	case len(owner.Peers) == 0:
-		return BootstrapRecord{}, member.Invalid("peers", "", "the initial members, or nodes to join, on a node's first start")
+		return BootstrapRecord{}, member.Invalid("peers", "", "the initial members, or nodes to join, on a node's first start (Config.Peers or Config.Join)")
 	}
 	return f.WithClusterID(), nil
 }

@@ -27,7 +27,7 @@ const convertBatch = 512
 // far, and the total.
 func Convert(ctx context.Context, dir string, to LogStore, progress func(done, all uint64)) (err error) {
 	c := conversion{dir: dir, to: to, progress: progress}
-	if c.record, c.bolt, err = openStopped(dir, false, "start its node with --log-store "+string(to)); err != nil {
+	if c.record, c.bolt, err = openStopped(dir, false, "start its node with --log-store "+string(to)+" (Config.LogStore)"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.bolt.Close()) }()

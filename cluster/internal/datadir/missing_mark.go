@@ -99,7 +99,7 @@ func CheckNotMarked(dir string) error {
 	}
 	return fmt.Errorf("%[1]w, and a new cluster in %[2]s would grant locks that are still held. Stop the node's service first. "+
 		"To put the data back, run `mv %[3]s/* %[2]s/`%[4]s. "+
-		"If the data is lost, remove this node (semanode remove) and start it with --join, or restore a backup. "+
+		"If the data is lost, remove this node (semanode remove) and start it with --join (Config.Join), or restore a backup. "+
 		"To start afresh, stop all lock holders and run `rm -r %[2]s/*`",
 		ErrMissing, shellquote.Quote(dir), source, explanation)
 }

@@ -140,7 +140,7 @@ func explainHandshakeError(err error) error {
 		return errors.New("client sent HTTP without TLS: use https")
 	}
 	if errors.As(err, &plain) {
-		return errors.New("client did not use TLS: set --tls-ca on the client")
+		return errors.New("client did not use TLS: set --tls-ca on the client (Config.Credentials)")
 	}
 	return fmt.Errorf("TLS handshake: %w", err)
 }

@@ -50,13 +50,13 @@ var (
 )
 
 var codeErrors = map[byte]error{
-	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both"),
+	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both (Config.Peers, Config.ClusterName)"),
 	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),
 	codeUnknownKind:  errors.New("unsupported stream type"),
 	codeOtherNode:    ErrOtherNode,
 	codeNoMember:     errors.New("the node is not a member of the cluster yet, or was removed"),
 	codeStarting:     ErrStarting,
-	codeSpeakTLS:     errors.New("only one of the two nodes uses TLS: give both --peer-tls-ca and a node certificate"),
+	codeSpeakTLS:     errors.New("only one of the two nodes uses TLS: give both --peer-tls-ca and a node certificate (Config.PeerTLS)"),
 }
 
 var errNotANode = errors.New("the peer is not a Sema node")
