@@ -22,7 +22,8 @@ func main() {
 func run(ctx context.Context, addr string) error {
 	node, err := cluster.Open(ctx, cluster.Config{
 		ID: "n1", DataDir: "sema-data", RaftAddr: addr,
-		Peers: []cluster.Peer{{ID: "n1", Addr: addr}},
+		Peers:                 []cluster.Peer{{ID: "n1", Addr: addr}},
+		ListenBeforeBootstrap: true, // needed if other nodes may join later
 	})
 	if err != nil {
 		return err
