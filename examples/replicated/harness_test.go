@@ -74,7 +74,7 @@ func runWithManualClock(phase time.Duration) error {
 	now = clock.Now
 	var block atomic.Bool
 	resume := make(chan struct{}, 1)
-	work := func(ctx context.Context, _ uint64) error {
+	work := func(ctx context.Context, _ string, _ uint64) error {
 		if block.Swap(false) {
 			log.Print("timer handled, blocked")
 			<-resume
@@ -117,7 +117,7 @@ type replica struct {
 	t                      *testing.T
 	id, dir, http, grpc    string
 	program, clock         string
-	args                   []string
+	args, env              []string
 	log                    testutil.Buffer
 	process                *exec.Cmd
 	commands               io.Writer
@@ -143,9 +143,13 @@ func startReplicas(t *testing.T, ttl time.Duration, clocks ...string) replicas {
 
 // startReplica starts a replica with an empty disk. args holds the flags that all replicas share.
 func startReplica(t *testing.T, id, clock string, args ...string) *replica {
+	return startReplicaWithEnv(t, id, clock, nil, args...)
+}
+
+func startReplicaWithEnv(t *testing.T, id, clock string, env []string, args ...string) *replica {
 	r := &replica{
 		t: t, id: id, dir: t.TempDir(), http: loopback.FreeAddr(), grpc: loopback.FreeAddr(),
-		program: os.Args[0], clock: clock, args: args,
+		program: os.Args[0], clock: clock, args: args, env: env,
 	}
 	r.start()
 	t.Cleanup(func() {
@@ -168,7 +172,7 @@ func (r *replica) start() {
 	args := append([]string{"-id", r.id, "-data", r.dir, "-http", r.http, "-grpc", r.grpc}, r.args...)
 	process := exec.Command(r.program, args...)
 	exited := make(chan struct{})
-	process.Env = append(os.Environ(), clockVariable+"="+r.clock)
+	process.Env = slices.Concat(os.Environ(), r.env, []string{clockVariable + "=" + r.clock})
 	process.Stderr = &r.log
 	commands, err := process.StdinPipe()
 	r.must(err)

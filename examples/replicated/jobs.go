@@ -20,7 +20,7 @@ type job struct {
 	name     string
 	schedule gocron.JobDefinition
 	period   time.Duration // the shortest interval of the schedule; less than 7 days, the limit of AtLeast
-	work     func(ctx context.Context, token uint64) error
+	work     func(ctx context.Context, period string, token uint64) error
 }
 
 // newScheduler returns a scheduler that every replica runs, but that starts jobs only on the elected one.
@@ -66,5 +66,5 @@ func (j job) runOnce(c *client.Client, election *client.Election, t time.Time) e
 	}
 	defer lock.Unlock(term) // the lock stays held for AtLeast, even if this replica crashes
 	slog.Info("running job", "job", j.name, "period", period, "token", token)
-	return j.work(term, token)
+	return j.work(term, period, token)
 }
