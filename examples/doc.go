@@ -4,7 +4,7 @@
 // The tests here also build and run the programs, but only with SEMA_LONG=1: a test binary for each
 // program would add its link time to every test run. "go vet" checks that they compile.
 //
-// The directory replicated holds a three-replica application with gocron, and chaos holds workers for
+// The directory replicated holds a replicated application with gocron, and chaos holds workers for
 // "semanode chaos" in four languages. They are separate modules with their own tests, which
 // ".ci/run examples detection" runs. The directory web holds applications for Django, FastAPI and Express, which
 // ".ci/run web web-chaos" tests.

@@ -1,4 +1,4 @@
-// A three-replica application that embeds Sema and runs gocron jobs. It is a separate module so that
+// A replicated application that embeds Sema and runs gocron jobs. It is a separate module so that
 // programs that embed Sema do not depend on gocron.
 module github.com/semanode/sema/examples/replicated
 
@@ -15,6 +15,7 @@ require (
 
 require (
 	github.com/KimMachineGun/automemlimit v1.0.2 // indirect
+	github.com/anishathalye/porcupine v1.3.1 // indirect
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/benbjohnson/immutable v0.4.0 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect

@@ -24,14 +24,15 @@ type job struct {
 }
 
 // newScheduler returns a scheduler that every replica runs, but that starts jobs only on the elected one.
-func newScheduler(c *client.Client, election *client.Election, jobs []job, options ...gocron.SchedulerOption) (gocron.Scheduler, error) {
-	scheduler, err := gocron.NewScheduler(append(options, gocron.WithDistributedElector(election))...)
+func newScheduler(c *client.Client, election *client.Election, ttl time.Duration, jobs []job,
+	options ...gocron.SchedulerOption) (gocron.Scheduler, error) {
+	scheduler, err := gocron.NewScheduler(append(options, gocron.WithDistributedElector(election), gocron.WithStopTimeout(ttl))...)
 	if err != nil {
 		return nil, err
 	}
 	for _, j := range jobs {
 		task := gocron.NewTask(func() {
-			if err := j.runOnce(c, election, now()); err != nil {
+			if err := j.runOnce(c, election, ttl, now()); err != nil {
 				slog.Error("job failed", "job", j.name, "error", err)
 			}
 		})
@@ -51,14 +52,14 @@ var now = time.Now // replaced in tests
 // The election alone does not prevent that: after a handover, the new leader's timer can fire later in
 // the same period, because its clock is behind or its interval began at another time. A lock on the period
 // does. It is taken here because gocron ignores its Locker if it has an Elector.
-func (j job) runOnce(c *client.Client, election *client.Election, t time.Time) error {
+func (j job) runOnce(c *client.Client, election *client.Election, ttl time.Duration, t time.Time) error {
 	// gocron checks the election only before a run, so the work needs the term's context to notice a loss.
 	term, token, ok := election.Term()
 	if !ok {
 		return client.ErrNotElected
 	}
 	period := t.Truncate(j.period).UTC().Format(time.RFC3339)
-	lock, err := c.TryLock(term, "myapp/"+j.name+"/"+period, client.LockOptions{AtLeast: j.period + maxLag})
+	lock, err := c.TryLock(term, "myapp/"+j.name+"/"+period, client.LockOptions{TTL: ttl, AtLeast: j.period + maxLag})
 	if errors.Is(err, sema.ErrHeld) {
 		return nil // this period has had its run
 	} else if err != nil {

@@ -97,7 +97,7 @@ func runJobs(ctx context.Context, c *client.Client, mux *http.ServeMux, candidat
 		return err
 	}
 	mux.Handle("GET /leader", leaderHandler(election))
-	scheduler, err := newScheduler(c, election, jobs, append(options, gocron.WithStopTimeout(candidate.TTL))...)
+	scheduler, err := newScheduler(c, election, candidate.TTL, jobs, options...)
 	if err != nil {
 		return err
 	}
