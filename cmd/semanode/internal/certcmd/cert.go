@@ -37,7 +37,7 @@ for its nodes and clients. You can use your own CA instead.
 
 Nodes authenticate each other by the DNS name node.sema, in a certificate that
 is valid for both server and client use. Issue that name to nodes only. The CA
-key is enough to add a node to the cluster, so do not store it on the nodes.` + output.DocsLink + "docs/operating/security.md#certificates",
+key is enough to add a node to the cluster, so do not store it on the nodes.` + output.DocsLink + "docs/operating/security.md",
 		Example: `  semanode cert ca
   semanode cert node n1 --host 10.0.0.1 --host n1.example.com
   semanode cert client nightly-jobs
@@ -92,7 +92,7 @@ func newCertCACmd() *cobra.Command {
 		Short:      "Create a certificate authority (CA)",
 		SuggestFor: strings.Fields("authority init root"),
 		Long: `Create a certificate authority: ca.pem, which nodes and clients trust, and its
-signing key, ca-key.pem. Use a separate CA for each cluster.` + output.DocsLink + "docs/operating/security.md#certificates",
+signing key, ca-key.pem. Use a separate CA for each cluster.` + output.DocsLink + "docs/operating/security.md",
 		Example: `  semanode cert ca`,
 		Args:    cobra.NoArgs,
 	}
@@ -128,7 +128,7 @@ func newCertNodeCmd() *cobra.Command {
 Pass --host for each IP address or DNS name that clients use to reach the node.
 The certificate always includes localhost and node.sema. The CA is read from
 --dir unless you set --ca and --ca-key. To renew a certificate, add --force.
-It keeps its hosts, unless you also pass --host.` + output.DocsLink + "docs/operating/security.md#certificates",
+It keeps its hosts, unless you also pass --host.` + output.DocsLink + "docs/operating/security.md",
 		Example: `  semanode cert node n1 --host 10.0.0.1 --host n1.example.com`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -178,7 +178,7 @@ func newCertClientCmd() *cobra.Command {
 		SuggestFor: strings.Fields("user"),
 		Long: `Create a client certificate, NAME.pem, and its key, NAME-key.pem. NAME becomes
 the common name, which identifies the client in the access file. The CA is read
-from --dir unless you set --ca and --ca-key.` + output.DocsLink + "docs/operating/security.md#certificates",
+from --dir unless you set --ca and --ca-key.` + output.DocsLink + "docs/operating/security.md",
 		Example: `  semanode cert client nightly-jobs`,
 		Args:    cobra.ExactArgs(1),
 	}
