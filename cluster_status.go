@@ -50,6 +50,9 @@ type NodeStatus struct {
 	// Member is the node's name in the Raft configuration, which differs between two disks that had the same ID. It is
 	// empty if the node is not a member, or if an earlier version reports it.
 	Member string
+	// Idle is true if the node can take over from a busy leader: its process has a free CPU, and its disk is not slow.
+	// It is false if the load is unknown. Only embedded nodes measure it.
+	Idle bool
 }
 
 // HasLeader reports whether one of the nodes is serving as leader.

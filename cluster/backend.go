@@ -38,6 +38,7 @@ func (n *Node) Backend() transport.Backend { return backend{n} }
 
 // leading returns the state of the current term as leader, or an error for the caller if this node does not lead.
 func (b backend) leading() (*leader.Leader, error) {
+	b.load.countRequests(1)
 	if l := b.leader.Load(); l != nil {
 		return l, nil
 	}
@@ -68,6 +69,7 @@ func (b backend) call(ctx context.Context, call *transport.Call) (info sema.Info
 
 // start serves a call without a goroutine. It returns false if that would block or this node does not lead.
 func (b backend) start(s *transport.Started) bool {
+	b.load.countRequests(1)
 	l := b.leader.Load()
 	return l != nil && l.Start(s)
 }
@@ -133,7 +135,9 @@ func (b backend) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 	if err != nil {
 		return nil, err
 	}
-	return l.TouchAll(ctx, req)
+	outcomes, err := l.TouchAll(ctx, req)
+	b.load.countRequests(len(outcomes))
+	return outcomes, err
 }
 
 func (b backend) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
@@ -189,6 +193,7 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	}
 	desc, held := b.machine.Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders,
 		HoldersAfter: req.HoldersAfter})
+	b.load.countRequests(1 + len(desc.Line) + len(desc.Holders))
 	if !held {
 		return wire.GetResult{}, sema.ErrNotFound
 	}
@@ -220,6 +225,7 @@ func (b backend) List(ctx context.Context, req transport.ListRequest) (transport
 		return b.listWithin(req, limit), nil
 	}
 	read := b.machine.ListHolders(req.Prefix, req.After, limit, req.Line, req.Holders)
+	b.load.countRequests(1 + len(read.Infos))
 	page := wire.ListResult{Infos: read.Infos, Lines: read.Lines, Holders: read.Holders, Reservations: read.Reservations}
 	if read.More {
 		page.Next = read.Infos[len(read.Infos)-1].Name
@@ -240,6 +246,7 @@ func (b backend) listWithin(req transport.ListRequest, limit int) (page transpor
 		}
 		// Read at least one name, to learn whether anything follows a full page.
 		read := b.machine.ListHolders(prefix, req.After, max(limit, 1), req.Line, req.Holders)
+		b.load.countRequests(1 + len(read.Infos))
 		if limit <= 0 || slots >= fsm.MaxPageSlots {
 			if len(read.Infos) == 0 {
 				continue
@@ -288,7 +295,10 @@ func (b backend) Watch(ctx context.Context, req transport.WatchRequest, send fun
 	if err := req.Validate(); err != nil {
 		return err
 	}
-	err := b.watches.Watch(ctx, req, send)
+	err := b.watches.Watch(ctx, req, func(change transport.EncodedChange) error {
+		b.load.countRequests(1)
+		return send(change)
+	})
 	if errors.Is(err, sema.ErrClosed) {
 		return b.closedError()
 	}

@@ -130,6 +130,7 @@ func (h *harness) newConfig(id string) cluster.Config {
 	if h.kind == realHost {
 		cfg.GRPCAddr = "127.0.0.1:0"
 		cfg.WatchdogTimeout = testutil.Timeout
+		cfg.Host.Dedicated = true // Parallel tests must not count as a busy application.
 	} else {
 		cfg.GRPCAddr = h.freeAddr()
 		cfg.Host.Network = h.network

@@ -65,6 +65,8 @@ type Node struct {
 	leader         atomic.Pointer[leader.Leader] // nil unless this node is serving as leader
 	watcher        *leaderWatcher
 	commitProgress commitProgress
+	load           loadMeter
+	busyTransfers  busyTransfers
 
 	// Capacity.
 	memory   capacity.Memory

@@ -102,6 +102,7 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		Version:      cmp.Or(b.cfg.Version, moduleVersion()),
 		Level:        level,
 		MaxLevel:     b.ownLevel(),
+		Idle:         b.load.get().idle() && !b.store.TooSlowToLead(),
 		Warnings:     strings.Join(slices.Concat(b.warnings(), b.memberWarnings(), b.accessFileWarnings()), "\n"),
 	}
 	switch record := b.record.get(); {

@@ -12,10 +12,10 @@ import (
 // warningPeriod is the interval at which a node looks for new warnings to log.
 const warningPeriod = time.Second
 
-// warnings returns the mistakes in this node's configuration that could cause an outage or data loss later. Each names
+// warnings returns the problems in this node's setup that could cause delays, an outage or data loss. Each names
 // its remedy, and keeps the same text for as long as it applies. Every status request calls warnings, so it must be cheap.
 func (n *Node) warnings() []string {
-	return slices.Concat(n.peersWarnings(), n.certificateWarnings())
+	return slices.Concat(n.peersWarnings(), n.certificateWarnings(), n.loadWarnings())
 }
 
 // peersWarnings warns if this node would bootstrap a second cluster after losing its disk.

@@ -33,6 +33,11 @@ type Host struct {
 	// Memory returns the node's memory limit in bytes, or 0 if it is unknown. It is called repeatedly,
 	// because the limit may change.
 	Memory func() uint64
+	// SchedulerDelay measures how long a runnable goroutine waits for a CPU. It has no default if Dedicated or Clock is
+	// set, and the node's load is then unknown.
+	SchedulerDelay func() time.Duration
+	// Dedicated is true if the process runs no application, so that all of its load is Sema's own.
+	Dedicated bool
 	// WrapTransport, if set, wraps raft's transport.
 	WrapTransport func(raft.Transport) raft.Transport
 	// BeforeReadLog is called by raft's goroutines before they read an entry of the log. It may
@@ -92,6 +97,9 @@ func (h Host) WithDefaults() Host {
 	if h.Network == nil {
 		h.ownNetwork = newTCP()
 		h.Network = h.ownNetwork
+	}
+	if h.SchedulerDelay == nil && h.Clock == nil && !h.Dedicated {
+		h.SchedulerDelay = schedulerDelay
 	}
 	h.Clock = cmp.Or(h.Clock, system.Clock)
 	if h.Memory == nil {

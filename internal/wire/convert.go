@@ -305,7 +305,7 @@ func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 	for _, n := range st.Nodes {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
 			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
-			Member: n.Member, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access,
+			Member: n.Member, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access, Idle: n.Idle,
 			Version: n.Version, Level: uint32(n.Level), MaxLevel: uint32(n.MaxLevel), Warnings: strings.FieldsFunc(n.Warnings, func(r rune) bool { return r == '\n' })})
 	}
 	return m
@@ -318,7 +318,7 @@ func StatusFromWire(m *semav1.StatusResponse) ClusterStatus {
 		st.Nodes = append(st.Nodes, NodeStatus{ID: n.GetId(), RaftAddr: n.GetRaftAddr(), GRPCAddr: n.GetGrpcAddr(), Leader: n.GetLeader(),
 			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
 			Err: n.GetError(), Member: n.GetMember(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess(),
-			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()),
+			Version: n.GetVersion(), Level: int(n.GetLevel()), MaxLevel: int(n.GetMaxLevel()), Idle: n.GetIdle(),
 			Warnings: strings.Join(n.GetWarnings(), "\n")})
 	}
 	return st

@@ -3101,7 +3101,10 @@ type Node struct {
 	Warnings []string `protobuf:"bytes,16,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The member's name in the Raft configuration, which differs between two disks that had the same ID.
 	// Empty if the node is not a member, or if an earlier version reports it.
-	Member        string `protobuf:"bytes,17,opt,name=member,proto3" json:"member,omitempty"`
+	Member string `protobuf:"bytes,17,opt,name=member,proto3" json:"member,omitempty"`
+	// True if the node can take over from a busy leader: its process has a free CPU, and its disk is not slow.
+	// False if the load is unknown. Only embedded nodes measure it.
+	Idle          bool `protobuf:"varint,18,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3253,6 +3256,13 @@ func (x *Node) GetMember() string {
 		return x.Member
 	}
 	return ""
+}
+
+func (x *Node) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
 }
 
 // Room describes a node's capacity for locks and waiters.
@@ -5034,7 +5044,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x03(\v2#.sema.v1.StatusResponse.AccessEntryR\x06access\x1a9\n" +
 	"\vAccessEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -5053,7 +5063,8 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x1b\n" +
 	"\tmax_level\x18\x0f \x01(\rR\bmaxLevel\x12\x1a\n" +
 	"\bwarnings\x18\x10 \x03(\tR\bwarnings\x12\x16\n" +
-	"\x06member\x18\x11 \x01(\tR\x06member\"\xdf\x01\n" +
+	"\x06member\x18\x11 \x01(\tR\x06member\x12\x12\n" +
+	"\x04idle\x18\x12 \x01(\bR\x04idle\"\xdf\x01\n" +
 	"\x04Room\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\x04R\x05state\x12\x1d\n" +
 	"\n" +

@@ -75,6 +75,7 @@ func Open(ctx context.Context, c Config) (_ *Cluster, err error) {
 
 			LogSegmentSize: 1 << 20, // enough for development
 		}
+		cfg.Host.Dedicated = true
 		if c.Logger != nil {
 			cfg.Logger = c.Logger.Named(peer.ID)
 		}
