@@ -8,7 +8,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,7 +32,8 @@ type SimulateOptions struct {
 	// is that of the client, 30 s.
 	TTL time.Duration
 	// Duration is the virtual time during which faults are injected. By default, they continue until every frequent
-	// kind of effect has had each fault three times, for at most 500 TTLs or 30 minutes, whichever is longer.
+	// kind of effect has had each fault three times, and every kind that recurs within five minutes has had each
+	// once. That may take at most 500 TTLs or an hour, whichever is longer.
 	Duration time.Duration
 	// Clients is the number of replicas that embed no node, and connect over the network. They run in addition to
 	// one replica for each node. The default is 0, or 3 with ClientsOnly.
@@ -57,6 +60,13 @@ func (o SimulateOptions) withDefaults() (SimulateOptions, error) {
 	o.TTL = cmp.Or(o.TTL, sema.DefaultTimeout)
 	if o.ClientsOnly {
 		o.Clients = cmp.Or(o.Clients, 3)
+	}
+	replicas := o.Clients
+	if !o.ClientsOnly {
+		replicas += o.Nodes
+	}
+	if replicas == 1 {
+		return o, errors.New("testcluster: a simulation needs at least two replicas: increase Clients")
 	}
 	return o, errors.Join(
 		within("TTL", o.TTL, 100*time.Millisecond, time.Hour),
@@ -95,9 +105,16 @@ func simulate(t *testing.T, opts SimulateOptions, program func(context.Context, 
 	if err != nil {
 		return err.Error(), false
 	}
-	s := &simulation{opts: opts, program: program, chance: rand.New(rand.NewPCG(opts.Seed, 8)), kinds: map[string]int{}}
+	s := &simulation{opts: opts, program: program, chance: rand.New(rand.NewPCG(opts.Seed, 8)),
+		kinds: map[string]int{}, seen: map[string]bool{}}
 	var report ExerciseReport
-	leaked := bubble.RunProgram(t, func(t *testing.T) { report = s.run(t) })
+	repeat := "\n\nTo repeat this seed, run in the test's directory:\n  " + repeatCommand(t.Name(), opts.Seed)
+	findings := func() string {
+		var b strings.Builder
+		s.report().writeFindings(&b)
+		return b.String() + repeat
+	}
+	leaked := bubble.RunProgram(t, findings, func(t *testing.T) { report = s.run(t) })
 	if len(leaked) > 0 {
 		report.Trouble = append(report.Trouble, leakError(leaked))
 	}
@@ -108,7 +125,7 @@ func simulate(t *testing.T, opts SimulateOptions, program func(context.Context, 
 	if wantLogs {
 		text += fmt.Sprintf("\n\nlogs of the nodes:\n%s", s.c.logs)
 	}
-	return text + "\n\nTo repeat this seed, run in the test's directory:\n  " + repeatCommand(t.Name(), opts.Seed), false
+	return text + repeat, false
 }
 
 // simulation is one run of Simulate.
@@ -121,16 +138,19 @@ type simulation struct {
 	ctx        context.Context // canceled at the first failure
 	abort      context.CancelFunc
 	effectLock chan struct{} // serializes effects; unlike a mutex, it does not stop virtual time
+	sentStale  atomic.Bool   // a stale effect has reached its resource
 
 	// The timeline's mutex guards these fields.
-	trap   *trap
-	victim *actor // the target of the latest fault
-	stale  int    // effects that ran after a pause in which a lock expired and another replica worked
+	trap    *trap
+	victim  *actor          // the target of the latest fault
+	faultAt int             // the index in events at which that fault began
+	seen    map[string]bool // all kinds of effect
 
 	// Only the goroutine that injects faults into replicas uses these fields.
 	chance     *rand.Rand
 	kinds      map[string]int // the number of faults before each kind of effect
 	rounds     int            // completed rounds of faults
+	outOfTime  bool           // the run ended while it was waiting for rare effects
 	longestTTL time.Duration  // among the locks that were held during pauses
 }
 

@@ -129,6 +129,52 @@ func TestSimulateFindsBugs(t *testing.T) {
 	}
 }
 
+// Each program has an unfenced write that a simple schedule of pauses would miss.
+func TestSimulateReachesHiddenWrites(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	withLock := func(ctx context.Context, r *Replica, work func(*client.Lock)) {
+		if lock, err := r.Client.Lock(ctx, "job", client.LockOptions{TTL: shopTTL}); err == nil {
+			defer lock.Unlock(ctx)
+			work(lock)
+		}
+	}
+	for name, work := range map[string]func(lock *client.Lock, fenced, unfenced func()){
+		"in an occasional job": func(lock *client.Lock, fenced, unfenced func()) {
+			fenced()
+			if lock.Token()%100 == 0 {
+				unfenced()
+			}
+		},
+		"in a goroutine that the program abandons": func(lock *client.Lock, _, unfenced func()) {
+			go unfenced()
+			wakeup.Sleep(lock.Context(), 2*shopTTL)
+		},
+		"long after the grant": func(lock *client.Lock, _, unfenced func()) {
+			for wakeup.Sleep(lock.Context(), 30*time.Second) {
+				unfenced()
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var tokens fence.Memory
+			var violation error
+			opts := smallSimulation()
+			opts.Check = func() error { return violation }
+			wantFailure(t, opts, func(ctx context.Context, r *Replica) {
+				withLock(ctx, r, func(lock *client.Lock) {
+					checked := func() error { return tokens.Advance(ctx, "job", lock.Token()) }
+					unchecked := func() error {
+						violation = checked()
+						return nil
+					}
+					work(lock, func() { _ = r.Do("fenced", checked) }, func() { _ = r.Do("unfenced", unchecked) })
+				})
+			}, "Check failed")
+		})
+	}
+}
+
 func TestSimulatePassesCorrectProgram(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
@@ -136,5 +182,6 @@ func TestSimulatePassesCorrectProgram(t *testing.T) {
 	shop := newShop("")
 	opts := shop.options()
 	opts.Clients = 2
+	opts.Duration = 5 * time.Minute
 	Simulate(t, opts, shop.run)
 }

@@ -10,11 +10,13 @@ import (
 // expiryPollInterval is shorter than any practical TTL, so that an expiryWatch sees every renewal.
 const expiryPollInterval = 50 * time.Millisecond
 
-// expiryWatch detects that a lock expires. It reads the nodes' state directly, so faults do not delay it.
+// expiryWatch detects that a lock expires and is granted again. It reads the nodes' state directly, so faults do not
+// delay it.
 type expiryWatch struct {
 	c          *Cluster
-	held       []fsm.Deadline // the unexpired locks at the previous poll
-	expired    bool           // a lock has expired since the first poll
+	held       []fsm.Deadline    // the unexpired locks at the previous poll
+	expired    map[string]uint64 // by name, the token of a lock that has expired since the first poll
+	takenOver  bool              // one of those names has a newer holder now
 	longestTTL time.Duration
 }
 
@@ -28,7 +30,9 @@ func (w *expiryWatch) poll() {
 		if renewed, held := state.DeadlineOf(lock.Name, lock.Token); held {
 			lock = renewed
 		}
-		w.expired = w.expired || lock.At <= now
+		if lock.At <= now {
+			w.expired[lock.Name] = lock.Token
+		}
 	}
 	w.held = w.held[:0]
 	state.Deadlines("", math.MaxInt32, func(lock fsm.Deadline) {
@@ -36,7 +40,11 @@ func (w *expiryWatch) poll() {
 			w.held = append(w.held, lock)
 		}
 	})
+	w.takenOver = false
 	for _, lock := range w.held {
+		if token, expired := w.expired[lock.Name]; expired && lock.Token > token {
+			w.takenOver = true
+		}
 		_, ttl := state.LeaseOf(lock.Name, lock.Token)
 		w.longestTTL = max(w.longestTTL, ttl)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -29,7 +30,7 @@ const defaultRepeats = 3
 // injectFaults injects faults into one replica at a time, while a nemesis disturbs the cluster. It returns that nemesis
 // once all faults are undone.
 func (s *simulation) injectFaults() *nemesis {
-	length := cmp.Or(s.opts.Duration, max(500*s.opts.TTL, 30*time.Minute))
+	length := cmp.Or(s.opts.Duration, max(500*s.opts.TTL, time.Hour))
 	ctx, cancel := context.WithTimeout(s.ctx, length)
 	defer cancel()
 
@@ -40,7 +41,6 @@ func (s *simulation) injectFaults() *nemesis {
 	// that to a killed replica.
 	schedule = append(schedule, Step{At: 2 * maxDuration})
 	stop := background(func(ctx context.Context) { nemesis.run(schedule, ctx.Done()) })
-	defer stop()
 
 	for s.opts.Duration > 0 || s.rounds < defaultRepeats*len(replicaFaults) {
 		if !s.injectRound(ctx) {
@@ -48,7 +48,33 @@ func (s *simulation) injectFaults() *nemesis {
 		}
 		s.rounds++
 	}
+	stop()
+	if s.opts.Duration == 0 && s.rounds >= len(replicaFaults) {
+		s.injectBeforeRareEffects(ctx)
+	}
 	return nemesis
+}
+
+// injectBeforeRareEffects waits for the kinds of effect that have not had every fault, such as those of an occasional
+// job. Those that follow only a start or a takeover may never recur.
+func (s *simulation) injectBeforeRareEffects(ctx context.Context) {
+	lacksFault := func(e *pendingEffect) bool { return s.kinds[e.kind] < len(replicaFaults) }
+	for len(s.rareKinds()) > 0 {
+		e := s.awaitEffect(ctx, patience, lacksFault)
+		if e == nil {
+			s.outOfTime = ctx.Err() == context.DeadlineExceeded
+			return
+		}
+		s.injectBefore(e)
+	}
+}
+
+// rareKinds returns the kinds of effect that have run, but have not had every fault.
+func (s *simulation) rareKinds() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := slices.Sorted(maps.Keys(s.seen))
+	return slices.DeleteFunc(all, func(kind string) bool { return s.kinds[kind] >= len(replicaFaults) })
 }
 
 // injectRound injects the next fault before each kind of effect, so that frequent effects do not get all faults. A
@@ -59,7 +85,7 @@ func (s *simulation) injectRound(ctx context.Context) bool {
 		skipped := false
 		e := s.awaitEffect(ctx, s.opts.TTL/2, func(e *pendingEffect) bool {
 			active = true
-			if s.kinds[e.kind()] > s.rounds {
+			if s.kinds[e.kind] > s.rounds {
 				return false
 			}
 			skipped = s.chance.IntN(2) == 0 // the first effect of a section or loop must not get every fault
@@ -71,6 +97,9 @@ func (s *simulation) injectRound(ctx context.Context) bool {
 			s.injectBefore(e)
 		case !active:
 			idle += s.opts.TTL / 2
+			if idle > 2*s.takeoverTime() {
+				s.checkDeadlocks()
+			}
 		case !skipped:
 			return ctx.Err() == nil
 		}
@@ -81,10 +110,10 @@ func (s *simulation) injectRound(ctx context.Context) bool {
 func (s *simulation) injectBefore(e *pendingEffect) {
 	s.mu.Lock()
 	s.victim = &e.replica.actor
+	s.faultAt = len(s.events)
 	s.mu.Unlock()
-	kind := e.kind()
-	inject := replicaFaults[s.kinds[kind]%len(replicaFaults)]
-	s.kinds[kind]++
+	inject := replicaFaults[s.kinds[e.kind]%len(replicaFaults)]
+	s.kinds[e.kind]++
 	inject(s, e)
 }
 
@@ -124,18 +153,25 @@ func (s *simulation) pauseUntilTakeover(e *pendingEffect) (next *pendingEffect, 
 	r := e.replica
 	open := s.pause(&r.actor, r.host.gate, fmt.Sprintf("before %q", e.what))
 	began := time.Now()
-	watch := expiryWatch{c: s.c}
+	watch := expiryWatch{c: s.c, expired: map[string]uint64{}}
+	othersWork := false // after the time that a takeover needs
 	isSuccessor := func(other *pendingEffect) bool {
 		if other.replica.host == r.host {
 			return false
 		}
 		watch.poll()
-		e.stale = watch.expired
-		takenOver := watch.expired || time.Since(began) > s.takeoverTime() // the replica may hold no lock
-		return takenOver && other.kind() == e.kind()
+		e.stale = e.stale || watch.takenOver
+		late := time.Since(began) > s.takeoverTime()
+		othersWork = late
+		heldNoLock := late && len(watch.expired) == 0
+		return other.kind == e.kind && (watch.takenOver || heldNoLock)
 	}
-	for next == nil && s.ctx.Err() == nil && time.Since(began) < 2*s.takeoverTime() {
+	for next == nil && s.ctx.Err() == nil && time.Since(began) < s.patience() {
 		watch.poll()
+		slowSuccessor := len(watch.expired) > 0 && !othersWork
+		if time.Since(began) > 2*s.takeoverTime() && !slowSuccessor {
+			break
+		}
 		next = s.awaitEffect(s.ctx, expiryPollInterval, isSuccessor)
 	}
 	s.longestTTL = max(s.longestTTL, watch.longestTTL)
@@ -159,7 +195,7 @@ func (s *simulation) runEffect(e *pendingEffect) {
 func (s *simulation) killReplica(e *pendingEffect) {
 	h := e.replica.host
 	s.record(&e.replica.actor, "is killed before %q", e.what)
-	h.kill(e.release)
+	h.kill(e.replica, e.release)
 	s.sleepUpTo(s.takeoverTime())
 	h.start()
 }

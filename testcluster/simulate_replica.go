@@ -2,7 +2,6 @@ package testcluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -29,7 +28,7 @@ type Replica struct {
 	exited  atomic.Bool
 }
 
-var errReplicaEnded = errors.New("testcluster: the replica was killed or has exited")
+var errReplicaEnded = fmt.Errorf("testcluster: the replica was killed or has exited: %w", context.Canceled)
 
 // Do runs an effect on a shared resource, such as a read, a write or a payment, and returns its error. It then runs
 // [SimulateOptions.Check]. Effects run one at a time, so they need no mutex, and one must not wait for another or call
@@ -37,17 +36,20 @@ var errReplicaEnded = errors.New("testcluster: the replica was killed or has exi
 //
 // Do may inject a fault just before the effect. After a pause, the effect still runs, like a request that was already
 // in flight, so a fake store must check its context before Do and not in the effect. If the replica was killed, Do
-// returns an error without running the effect.
+// returns an error that wraps [context.Canceled], without running the effect.
 //
 // what names the effect in the timeline. Names that differ only in words with digits, such as "write account/1" and
-// "write account/2", are one kind of effect. Every kind gets each fault in turn.
+// "write account/2", are one kind of effect. The kinds take turns at getting faults; see [SimulateOptions.Duration].
 func (r *Replica) Do(what string, effect func() error) error {
 	s := r.host.sim
 	r.host.gate.Pass(nil)
+	if r.exited.Load() || r.killed() {
+		<-time.After(spinDelay)
+		return errReplicaEnded
+	}
 	pending := s.intercept(r, what)
 	defer close(pending.done)
 	if !r.beginEffect() {
-		<-time.After(spinDelay)
 		return errReplicaEnded
 	}
 	defer func() { <-s.effectLock }()
@@ -62,7 +64,7 @@ func (r *Replica) Do(what string, effect func() error) error {
 	return err
 }
 
-// beginEffect acquires the effect lock, unless the replica has ended.
+// beginEffect acquires the effect lock, unless the replica was killed.
 func (r *Replica) beginEffect() bool {
 	s := r.host.sim
 	select {
@@ -70,18 +72,16 @@ func (r *Replica) beginEffect() bool {
 	case <-s.ctx.Done():
 		return false
 	}
-	if r.ended() {
+	if r.killed() {
 		<-s.effectLock
 		return false
 	}
 	return true
 }
 
-// ended reports whether the replica may run no more effects. After a failure, none may, so that the test can inspect
+// killed reports whether the replica was killed. After a failure, all count as killed, so that the test can inspect
 // the state that caused it.
-func (r *Replica) ended() bool {
-	return r.exited.Load() || r.process.killed.Load() || r.host.sim.ctx.Err() != nil
-}
+func (r *Replica) killed() bool { return r.process.killed.Load() || r.host.sim.ctx.Err() != nil }
 
 // replicaHost is a machine that runs the program. Its methods must not be called concurrently.
 type replicaHost struct {
@@ -149,9 +149,15 @@ func (h *replicaHost) runProgram(ctx context.Context, p *process) (err error) {
 	}()
 	s.record(&r.actor, "starts")
 	_ = s.call("the program of "+h.id, func() error { // call reports a panic itself
+		defer func() {
+			if r.killed() {
+				_ = recover() // a real process would not have run this code
+			}
+		}()
 		s.program(ctx, r)
 		return nil
 	})
+	h.gate.Pass(nil) // a paused process cannot exit
 	if !p.killed.Load() {
 		s.record(&r.actor, "exits")
 	}
@@ -179,7 +185,7 @@ func (h *replicaHost) stopProgram() {
 	case <-s.ctx.Done(): // the run has already failed
 	case <-time.After(s.patience()):
 		s.fail(fmt.Errorf("the program of %s has not returned %v after its context was canceled: "+
-			"it must return when its context is done", h.id, s.patience()))
+			"it must return when its context is done, even if Replica.Do keeps failing", h.id, s.patience()))
 	}
 }
 
@@ -196,7 +202,7 @@ func (h *replicaHost) shutDown() {
 
 // kill ends the process as SIGKILL does. Goroutines cannot be killed, so it cuts them off from the cluster and from
 // effects, and cancels their context. Deferred calls thus release no lock. unblock is called once they are cut off.
-func (h *replicaHost) kill(unblock func()) {
+func (h *replicaHost) kill(r *Replica, unblock func()) {
 	h.process.killed.Store(true)
 	if h.machine != nil {
 		h.gate.Shut() // keeps the node from committing anything until it is killed
@@ -205,7 +211,9 @@ func (h *replicaHost) kill(unblock func()) {
 	} else {
 		h.client.net.Down()
 		defer h.client.net.Up()
+		h.process.cancel()
 	}
+	_ = r.Client.Close() // ends retries, which would delay the restart
 	unblock()
 	h.stopProgram()
 }

@@ -13,14 +13,21 @@ import (
 	"github.com/semanode/sema/internal/wakeup"
 )
 
+// maxSimultaneous is the number of events at one instant that indicates an endless loop.
+const maxSimultaneous = 100_000
+
 // recordEffect records the results of an effect and of the check after it.
 func (s *simulation) recordEffect(e *pendingEffect, err, violation error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.addEffect(&e.replica.actor, e.what, err)
+	i := s.addEffect(&e.replica.actor, e.what, err)
+	if i >= maxSimultaneous && s.events[i-maxSimultaneous].at == s.events[i].at {
+		s.result.Trouble = append(s.result.Trouble, fmt.Errorf("%s repeats %q without letting virtual time pass: sleep in every loop", e.replica.ID, e.what))
+		s.abort()
+	}
 	reachedResource := !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, sema.ErrLost)
 	if e.stale && reachedResource {
-		s.stale++
+		s.sentStale.Store(true)
 	}
 	if violation != nil && s.result.OK() {
 		s.result.Mistakes = []Mistake{{Kind: "Check failed", About: violation.Error(), Story: s.story(&e.replica.actor)}}
@@ -28,8 +35,8 @@ func (s *simulation) recordEffect(e *pendingEffect, err, violation error) {
 	}
 }
 
-// story returns the last events of the run, and the last of the given replica, of the target of the latest fault and
-// of the cluster. The caller must hold s.mu.
+// story returns the last events of the run, of the suspect, of the latest fault's target and of the cluster, and those
+// around the start of that fault. The caller must hold s.mu.
 func (s *simulation) story(suspect *actor) (lines []string) {
 	const recent = 8
 	wanted := map[*actor]int{suspect: 6, s.victim: 6}
@@ -37,7 +44,8 @@ func (s *simulation) story(suspect *actor) (lines []string) {
 	previous := len(s.events)
 	for i, e := range slices.Backward(s.events) {
 		wanted[e.by]--
-		if wanted[e.by] < 0 && i < len(s.events)-recent {
+		atFault := s.faultAt-2 <= i && i <= s.faultAt+1
+		if wanted[e.by] < 0 && i < len(s.events)-recent && !atFault {
 			continue
 		}
 		if i+1 < previous {
@@ -48,6 +56,22 @@ func (s *simulation) story(suspect *actor) (lines []string) {
 	}
 	slices.Reverse(lines)
 	return lines
+}
+
+// checkDeadlocks fails a run whose effects have stopped, if the leader reports a deadlock. A later fault would break the
+// deadlock and hide it.
+func (s *simulation) checkDeadlocks() {
+	leader := s.c.currentLeader()
+	if leader == nil {
+		return
+	}
+	observer := leader.Client()
+	defer observer.Close()
+	ctx, cancel := context.WithTimeout(s.ctx, s.opts.ElectionTimeout)
+	defer cancel()
+	if found, err := observer.Deadlocks(ctx, ""); err == nil && len(found) > 0 { // fails during an outage
+		s.fail(fmt.Errorf("the program is stuck: %v", found[0]))
+	}
 }
 
 // checkProgress waits until an effect succeeds after the last fault. An invariant cannot detect a program that is stuck.
@@ -61,6 +85,7 @@ func (s *simulation) checkProgress() {
 			return
 		}
 	}
+	s.checkDeadlocks()
 	s.mu.Lock()
 	story := s.story(nil)
 	s.mu.Unlock()
@@ -70,8 +95,6 @@ func (s *simulation) checkProgress() {
 
 // checkConclusive returns the reason why a simulation that found no mistake is inconclusive.
 func (s *simulation) checkConclusive(r ExerciseReport) []error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	var reason string
 	switch {
 	case r.Accepted < minSections:
@@ -80,10 +103,12 @@ func (s *simulation) checkConclusive(r ExerciseReport) []error {
 		reason = fmt.Sprintf("the program uses a TTL of %v, but the faults assume %v: set SimulateOptions.TTL", s.longestTTL, s.opts.TTL)
 	case s.rounds < len(replicaFaults):
 		reason = fmt.Sprintf("only %d of %d faults were injected before each of the %d kinds of effect: "+
-			"increase Duration, or pass fewer different names to Replica.Do", s.rounds, len(replicaFaults), len(s.kinds))
-	case s.stale == 0:
+			"increase Duration, do the work more often, or pass fewer different names to Replica.Do", s.rounds, len(replicaFaults), len(s.kinds))
+	case !s.sentStale.Load():
 		reason = "no effect reached its resource after another replica had taken over an expired lock: " +
 			"let the replicas compete for the same locks, keep them busy, and check contexts before Replica.Do, not in the effect"
+	case s.outOfTime:
+		reason = "time ran out before the rare effects had every fault: do them more often, or pass fewer different names to Replica.Do"
 	default:
 		return nil
 	}
@@ -97,8 +122,17 @@ func (s *simulation) describe(r ExerciseReport) string {
 		injected += n
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %d effects were accepted and %d rejected; faults: replicas %d", r.Seed, r.Accepted, r.Refused, injected)
+	fmt.Fprintf(&b, "seed %d: %d effects were accepted and %d rejected; the replicas had %d faults", r.Seed, r.Accepted, r.Refused, injected)
+	for _, tally := range r.Faults {
+		if tally.Proven > 0 {
+			b.WriteString("; cluster faults:")
+			break
+		}
+	}
 	r.writeFindings(&b)
+	if rare := s.rareKinds(); len(rare) > 0 && (r.OK() || s.outOfTime) {
+		fmt.Fprintf(&b, "\neffects that were too rare to get every fault: %q", rare[:min(len(rare), 10)])
+	}
 	return b.String()
 }
 

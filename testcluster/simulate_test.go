@@ -87,8 +87,35 @@ func TestSimulateNamesCauseOfFailure(t *testing.T) {
 			}
 			writeOnce(ctx, r)
 		}, []string{"the program is stuck"}},
+		"loop without a sleep": {func(ctx context.Context, r *Replica) {
+			for ctx.Err() == nil {
+				writeOnce(ctx, r)
+			}
+		}, []string{"sleep in every loop"}},
+		"deadlock": {func(ctx context.Context, r *Replica) {
+			names := []string{"a", "b"}
+			if r.ID == "c1" {
+				names = []string{"b", "a"}
+			}
+			for _, name := range names {
+				lock, err := r.Client.Lock(ctx, name, client.LockOptions{TTL: shopTTL})
+				if err != nil {
+					return
+				}
+				defer lock.Unlock(ctx)
+				ctx = lock.Context()
+				wakeup.Sleep(ctx, time.Second)
+			}
+			writeOnce(ctx, r)
+		}, []string{"suspected deadlock", `holds "b" and waits for "a"`}},
 		"no effects": {func(ctx context.Context, _ *Replica) { <-ctx.Done() }, []string{"inconclusive", "0 effects were accepted, want"}},
 		"no locks":   {writeOnce, []string{"inconclusive", "compete for the same locks"}},
+		"no contention": {func(ctx context.Context, r *Replica) {
+			if lock, err := r.Client.Lock(ctx, r.ID, client.LockOptions{TTL: shopTTL}); err == nil {
+				defer lock.Unlock(ctx)
+				writeOnce(ctx, r)
+			}
+		}, []string{"inconclusive", "compete for the same locks"}},
 		"longer TTL": {underLock(time.Minute, writeOnce), []string{"inconclusive", "TTL of 1m0s"}},
 		"effect that checks its context": {underLock(shopTTL, func(ctx context.Context, r *Replica) {
 			_ = r.Do("write", ctx.Err)
@@ -111,6 +138,7 @@ func TestShortSimulationIsInconclusive(t *testing.T) {
 func TestSimulateRejectsInvalidOptions(t *testing.T) {
 	wantFailure(t, SimulateOptions{}, writeOnce, "Check is nil")
 	wantFailure(t, SimulateOptions{Check: succeed, TTL: -1, Duration: -1, Clients: -1}, writeOnce, "TTL is", "Duration is", "Clients is")
+	wantFailure(t, SimulateOptions{Check: succeed, ClientsOnly: true, Clients: 1}, writeOnce, "two replicas")
 	t.Setenv(seedVariable, "x")
 	wantFailure(t, smallSimulation(), writeOnce, `SEMA_SEED is "x"`)
 }
@@ -232,22 +260,48 @@ func TestSimulateStartsRequestedReplicas(t *testing.T) {
 	}
 }
 
-func TestSimulateFailsOnMutexStall(t *testing.T) {
+func TestEffectKindIgnoresNumbersAndIDs(t *testing.T) {
+	for what, want := range map[string]string{
+		"write account/1, token 7": "write account token",
+		"read-1":                   "read",
+		"add(n2)":                  "add",
+		"ship 3f2b8c1e-abcd-4e5f-beef-0a1b2c3d4e5f": "ship",
+	} {
+		if got := effectKind(what); got != want {
+			t.Errorf("effectKind(%q) = %q, want %q", what, got, want)
+		}
+	}
+}
+
+func TestSimulateFailsOnStall(t *testing.T) {
 	testutil.Long(t)
-	const childVariable = "SEMA_TEST_MUTEX_STALL"
-	if os.Getenv(childVariable) != "" {
-		var mu sync.Mutex
-		Simulate(t, smallSimulation(), func(ctx context.Context, _ *Replica) {
+	t.Parallel()
+	const childVariable = "SEMA_TEST_SIMULATE_STALL"
+	var mu sync.Mutex
+	programs := map[string]program{
+		"a mutex": func(ctx context.Context, _ *Replica) {
 			mu.Lock()
 			defer mu.Unlock()
 			<-ctx.Done()
-		})
+		},
+		"a loop": func(ctx context.Context, r *Replica) {
+			for r.ID == "c1" && ctx.Err() == nil {
+				runtime.Gosched()
+			}
+		},
+	}
+	if cause := os.Getenv(childVariable); cause != "" {
+		Simulate(t, smallSimulation(), programs[cause])
 		return
 	}
-	t.Parallel()
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=3m")
-	child.Env = append(os.Environ(), childVariable+"=1")
-	if out, err := child.CombinedOutput(); err == nil || !strings.Contains(string(out), "stalled on a mutex") {
-		t.Errorf("got %v:\n%s", err, out)
+	for cause := range programs {
+		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=3m")
+		child.Env = append(os.Environ(), childVariable+"="+cause, "GOMAXPROCS=1")
+		out, err := child.CombinedOutput()
+		for _, want := range []string{"stalled on " + cause, "simulate_test.go", "SEMA_SEED="} {
+			if err == nil || !strings.Contains(string(out), want) {
+				t.Fatalf("want a failure with %q, got %v:\n%s", want, err, out)
+			}
+		}
 	}
 }

@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -13,17 +14,19 @@ import (
 type pendingEffect struct {
 	replica *Replica
 	what    string
-	stale   bool          // during its pause, a lock expired and another replica worked; set before release
+	kind    string
+	stale   bool          // during its pause, another replica took over an expired lock and worked; set before release
 	release func()        // lets the call continue; it may be called more than once
 	done    chan struct{} // closed when the call returns
 }
 
-// kind returns the name of the effect without the words that contain digits.
-func (e *pendingEffect) kind() string {
-	words := strings.FieldsFunc(e.what, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("/:=,", r) })
-	words = slices.DeleteFunc(words, func(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) })
-	return strings.Join(words, " ")
+// effectKind returns the name of an effect without its numbers and IDs.
+func effectKind(what string) string {
+	words := strings.FieldsFunc(what, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	return strings.Join(slices.DeleteFunc(words, numberOrID.MatchString), " ")
 }
+
+var numberOrID = regexp.MustCompile(`\d|^[[:xdigit:]]{4,}$`)
 
 // trap passes pending effects to the goroutine that injects faults.
 type trap struct {
@@ -34,11 +37,13 @@ type trap struct {
 // intercept offers an effect to the trap, if one is set, and waits until the effect may run.
 func (s *simulation) intercept(r *Replica, what string) *pendingEffect {
 	released := make(chan struct{})
-	e := &pendingEffect{replica: r, what: what, release: sync.OnceFunc(func() { close(released) }), done: make(chan struct{})}
+	e := &pendingEffect{replica: r, what: what, kind: effectKind(what), done: make(chan struct{})}
+	e.release = sync.OnceFunc(func() { close(released) })
 	s.mu.Lock()
+	s.seen[e.kind] = true
 	trap := s.trap
 	s.mu.Unlock()
-	if trap == nil || r.ended() {
+	if trap == nil {
 		return e
 	}
 	select {

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,11 +31,12 @@ func RunWithoutIO(t *testing.T, test func(t *testing.T)) {
 	w.run(t, test)
 }
 
-// RunProgram is like RunWithoutIO, for a test that runs a whole program. A stall on a mutex is a failure too. If
-// goroutines outlive the test, RunProgram returns their stacks instead of panicking. They stay blocked forever.
-func RunProgram(t *testing.T, test func(t *testing.T)) (leaked []string) {
+// RunProgram is like RunWithoutIO, for a test that runs a whole program. A stall on a mutex or in a loop is a failure
+// too, whose message ends with the result of findings. If goroutines outlive the test, RunProgram returns their stacks
+// instead of panicking. They stay blocked forever.
+func RunProgram(t *testing.T, findings func() string, test func(t *testing.T)) (leaked []string) {
 	t.Helper()
-	w := watcher{ioAdvice: `Use fakes without I/O, create channels in the program, or use "semanode chaos"`, failOnMutex: true}
+	w := watcher{ioAdvice: `Use fakes without I/O, create channels in the program, or use "semanode chaos"`, findings: findings}
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -51,10 +53,10 @@ func RunProgram(t *testing.T, test func(t *testing.T)) (leaked []string) {
 
 // watcher observes one bubble from outside.
 type watcher struct {
-	ioAdvice    string // if not empty, a stall on real I/O is a failure with this remedy
-	failOnMutex bool
-	beats       atomic.Int64 // virtual seconds since the last check
-	id          atomic.Value // the bubble's number in stack dumps, as a string
+	ioAdvice string        // if not empty, a stall on real I/O is a failure with this remedy
+	findings func() string // if not nil, every stall is a failure
+	beats    atomic.Int64  // virtual seconds since the last check
+	id       atomic.Value  // the bubble's number in stack dumps, as a string
 }
 
 func (w *watcher) run(t *testing.T, test func(t *testing.T)) {
@@ -106,6 +108,9 @@ func (w *watcher) watch(name string, done <-chan struct{}) {
 		passed := w.beats.Swap(0)
 		if still++; passed > 0 {
 			still = 0
+		} else if still == warnTicks && w.findings != nil {
+			active := slices.DeleteFunc(w.stacks(), func(stack string) bool { return strings.Contains(stack, "(durable)") })
+			w.exit(name, "a loop that never sleeps.\n    Sleep in every loop, and leave it when the context is done", strings.Join(active, "\n\n"))
 		} else if still%warnTicks == 0 {
 			fmt.Fprintf(os.Stderr, "testcluster: %s: virtual time has not advanced for %v. The test is waiting while it holds a mutex, "+
 				"is waiting for real I/O (see ExerciseOptions.RealTime), or is looping forever. Run `kill -QUIT %d` for a stack dump\n",
@@ -117,12 +122,19 @@ func (w *watcher) watch(name string, done <-chan struct{}) {
 		} else if cause, stack := w.diagnose(passed == 0); cause == "" {
 			stalled = max(stalled-1, 0) // a run with repeated I/O computes in between
 		} else if stalled++; stalled == stalledTicks {
-			// Failing only this test is unsafe: its cleanup, such as httptest.Server.Close, would use
-			// channels of the abandoned bubble, which is a fatal error.
-			fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on %s. The test binary must exit.\n\n%s\n", name, cause, stack)
-			os.Exit(1)
+			w.exit(name, cause, stack)
 		}
 	}
+}
+
+// exit ends the test binary. Failing only this test is unsafe: its cleanup, such as httptest.Server.Close, would use
+// channels of the abandoned bubble, which is a fatal error.
+func (w *watcher) exit(name, cause, stack string) {
+	fmt.Printf("--- FAIL: %s\n    testcluster: virtual time is stalled on %s. The test binary must exit.\n\n%s\n", name, cause, stack)
+	if w.findings != nil {
+		fmt.Println(w.findings())
+	}
+	os.Exit(1)
 }
 
 // diagnose returns the cause of a stall with its remedy, and the stack of the waiting goroutine, or "" if it finds none.
@@ -130,7 +142,7 @@ func (w *watcher) diagnose(stopped bool) (cause, stack string) {
 	if cause, stack := findExternalWait(allStacks(), w.id.Load()); cause != "" {
 		return fmt.Sprintf("real I/O: a goroutine is waiting for %s.\n    %s", cause, w.ioAdvice), stack
 	}
-	if w.failOnMutex && stopped {
+	if w.findings != nil && stopped {
 		if stack := findMutexWait(w.stacks()); stack != "" {
 			return "a mutex whose holder is sleeping or paused.\n    Do not hold a mutex around Do, a timer or a call of the client", stack
 		}
