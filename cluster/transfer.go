@@ -93,7 +93,7 @@ const (
 
 // diskLag decides whether a leader's disk is slower than those of a quorum of followers. That is the case if
 // they have stored an entry for a whole election timeout that the leader has not written yet, or repeatedly
-// for shorter periods.
+// for shorter periods, such as half a timeout.
 type diskLag struct {
 	entry  uint64 // the lagging entry at the last check, or 0
 	behind int    // counts checks, so a process pause of any length counts as one
