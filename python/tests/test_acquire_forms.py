@@ -141,9 +141,7 @@ async def test_shared_waiters_join_concurrently() -> None:
 async def test_unfinished_direct_try_does_not_wait_in_the_local_queue() -> None:
     """An unfinished direct try skips the local queue.
 
-    Motivation: it may hold the lock for which the others wait.
-
-    The direct try holds the lock, so the waiter ahead of it could never leave that queue.
+    Motivation: it may hold the lock, so that the waiter ahead of it could never leave that queue.
     """
     cluster = Recording()
     cluster.limits.max_waits = 2

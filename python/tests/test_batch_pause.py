@@ -59,7 +59,7 @@ async def count_lost(node: FakeNode, count: int, ttl: float, duration: float) ->
 @pytest.mark.parametrize(("ttl", "fault"), [(1.5, 0.35), (12, 3.5)])
 @in_virtual_time
 async def test_short_fault_of_batches_loses_no_lock(failure: str, ttl: float, fault: float) -> None:
-    """Renewals that fall behind send trial batches during a pause.
+    """Renewals that fall behind send trial batches while batching is paused.
 
     Motivation: a short fault behind a load balancer caused the pause.
 

@@ -354,7 +354,10 @@ async def test_rejection_after_a_lost_response_raises_outcome_unknown() -> None:
 
 
 async def test_stale_connection_is_retried_at_the_same_node() -> None:
-    """The node closes the reused connection on the second request. That is no reason to fail over."""
+    """If a reused connection was closed, the same node gets the next try.
+
+    Motivation: a healthy node closes idle connections. This one does so on the second request.
+    """
     async with ScriptedNode(GRANTED, None, (200, {**GRANTED[1], "token": "8"})) as one, ScriptedNode(GRANTED) as two:
         caller = Caller(connect([one.address, two.address]))
         await caller.hold("x")

@@ -209,9 +209,9 @@ async def test_slow_node_gets_no_direct_tries(general: list[str]) -> None:
 
 
 async def test_slow_connection_is_kept_for_the_next_try(monkeypatch: pytest.MonkeyPatch, general: list[str]) -> None:
-    """A direct connection that took over 125 ms is kept for the next try.
+    """A direct connection that took over 125 ms to open is kept for the next try.
 
-    Motivation: the response would arrive too late.
+    Motivation: the response to the current try would arrive too late.
     """
     connect = _direct._Route.connect
     monkeypatch.setattr(_direct._Route, "connect", lambda route, _: connect(route, _clock.monotonic()))

@@ -317,7 +317,8 @@ async def test_waiter_leaves_a_slow_node_before_it_freezes(kind: str) -> None:
 
     Motivation: the late signs of a slow node hide its freeze for longer than the position lasts.
 
-    Each step is too small for a gap of 2.9 s. A sign that takes 3.4 s would hide a freeze for 6.3 s.
+    Each increase of the node's delay is too small for a gap of 2.9 s. A sign that takes 3.4 s would hide a freeze
+    for 6.3 s.
     """
     leader, members = cluster_of(kind, kind)
     async with standby(*addresses_of(members, balanced=False)):

@@ -119,7 +119,7 @@ async def test_failover_within_the_budget_keeps_the_lock(seed: int, frozen: int)
 
 @in_virtual_time
 async def test_renewals_at_a_frozen_node_do_not_delay_those_of_many_other_locks() -> None:
-    """Each node has a share for the further tries of renewals.
+    """Each node has a share of the connections for the further tries of renewals.
 
     Motivation: tries at a frozen node hold the whole share for first tries.
     """

@@ -244,7 +244,7 @@ async def test_failover_from_a_frozen_node_is_fast(past: str, wait: float, failo
 
 @in_virtual_time
 async def test_connections_to_a_frozen_node_are_bounded_and_closed() -> None:
-    """Overdue tries take the place of idle connections. Beyond that share, the newest are closed.
+    """Overdue tries take the place of idle connections. Beyond the share of spare ones, the newest are closed.
 
     Motivation: a frozen node would use up the files of the process.
     """

@@ -96,9 +96,7 @@ async def test_renewal_of_another_lock_does_not_extend_the_lease() -> None:
 async def test_one_misplaced_result_discards_the_whole_batch() -> None:
     """One misplaced result discards its batch.
 
-    Motivation: errors echo nothing, so they may be misplaced too.
-
-    The error echoes nothing, so only the other result shows that the two were swapped.
+    Motivation: errors echo nothing, so they may be misplaced too. Here, only the other result shows the swap.
     """
     not_held = {"status": 409, "body": {"error": {"code": "NOT_HELD", "message": "not held"}}}
     node = FakeNode(lambda *_: success(0), leader="self")

@@ -77,7 +77,7 @@ async def test_silent_first_endpoint_costs_half_a_second(leader: str, wait: floa
 @pytest.mark.parametrize("delay", [0.2, 0.6, 1.8])
 @in_virtual_time
 async def test_first_call_over_a_slow_link_is_sent_once(leader: str, wait: float | None, delay: float) -> None:
-    """A new client moves to another node only if that node is ahead by half of its own response time.
+    """A new client moves to another node only if that node's ping is ahead by half of its own response time.
 
     Motivation: on a slow link, the first call would be sent twice.
     """

@@ -92,7 +92,7 @@ virtual("waiters whose time ends in the local queue share one refusal", async ()
   assert.equal(acquiresOf(node, "a").filter(({ fields }) => !fields.wait).length, 1);
 });
 
-// A slow confirmation is repeated, at most twice.
+// If the renewal that confirms a grant is slow, it is repeated, at most twice.
 // Motivation: the holder would start with almost no lease.
 virtual("a confirmation is repeated if its response leaves too little of the lease", async () => {
   const ttl = 3000;

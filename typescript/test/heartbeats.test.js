@@ -137,7 +137,7 @@ virtual("the repeat of a wait uses none of the idle connections, which may lead 
 });
 
 // A wait stays at a node without a leader for 1.9 s.
-// Motivation: during an election, no node has one.
+// Motivation: during an election, no node has a leader.
 virtual("a waiter leaves a node whose heartbeat reports no leader, but not within 1.9 s", async () => {
   const { cluster, nodes } = await behindBalancer();
   nodes[0].leader = false;

@@ -147,7 +147,7 @@ virtual("calls use the last addresses while a lookup fails or hangs, and a faile
 });
 
 // A call waits only 50 ms for credential files that it has read before.
-// Motivation: reading them needs the same thread pool.
+// Motivation: reading them needs the thread pool, which the program can occupy.
 virtual("a call waits only briefly for a token file that it has read before", async () => {
   const node = await fakeNode(accept);
   const readFile = async () => (now() === 0 ? Buffer.from(`sema_${"a".repeat(48)}`) : delay(NEVER));

@@ -47,7 +47,7 @@ virtual("the budget keeps a longer pause, and leaves time before the deadline", 
 });
 
 // Each successful retry earns two more.
-// Motivation: recovery would take as long as the fixed rate needs.
+// Motivation: recovery would take too long at the retry budget's fixed rate.
 virtual("successful retries double the next round", async () => {
   const [failing, healthy] = [await fakeNode(() => noLeader()), await fakeNode((_, body) => success(100, body))];
   const session = sessionOf(failing, healthy);

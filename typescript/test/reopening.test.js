@@ -46,7 +46,7 @@ function breakStream(node, fault) {
   };
 }
 
-// The first pause after a failure is short if streams have worked.
+// The first pause after a stream fails is short if streams have worked.
 // Motivation: a brief fault would outlast the renewal budget of many locks.
 virtual("the retries of many renewals use a new stream soon after one has broken", async () => {
   const { nodes, session } = await startCluster(1);
@@ -55,7 +55,7 @@ virtual("the retries of many renewals use a new stream soon after one has broken
 });
 
 // The client replaces a stream that has a late call if a renewal over HTTP/1.1 is much faster than the ping.
-// Motivation: it would block a new stream for 15 s.
+// Motivation: the hung stream would block a new one for 15 s.
 virtual("the retries of many renewals use a new stream soon after one hangs", async () => {
   const { nodes, session } = await startCluster(1);
   breakStream(nodes[0], () => [NEVER]);
