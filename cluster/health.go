@@ -34,7 +34,7 @@ type check struct {
 // committed at that time. Unready does not block.
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
-// WaitReady blocks until the node is ready; see [Node.Unready]. If ctx is done first, the error wraps its
+// WaitReady blocks until the node is ready; see [Node.Unready]. If ctx times out, the error wraps its
 // cause and includes the last known reason.
 func (n *Node) WaitReady(ctx context.Context) error {
 	for reasons := n.Unready(); len(reasons) > 0; reasons = n.Unready() {

@@ -49,6 +49,11 @@ func TestWaitReadyTimeoutIncludesLastReason(t *testing.T) {
 		h := newHarness(t, 2, nil)
 		n1 := h.start("n1")
 		expectTimeout(t, "is unreachable", n1.WaitReady)
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n1.WaitReady(canceled); err != context.Canceled {
+			t.Errorf("got %v, want context.Canceled itself", err)
+		}
 
 		h.start("n2")
 		testutil.Must(t, n1.WaitReady(t.Context()))
