@@ -31,6 +31,7 @@ type busyHarness struct {
 }
 
 func startBusyHarness(t *testing.T, tune func(*cluster.Config)) *busyHarness {
+	testutil.Slow(t)
 	h := new(busyHarness)
 	h.setBusy()
 	h.harness = startHarness(t, 3, func(cfg *cluster.Config) {
@@ -113,7 +114,6 @@ func TestBusyLeaderIgnoresShortBursts(t *testing.T) {
 }
 
 func TestBusyLeaderOnlyWarnsIfTransferIsDisabled(t *testing.T) {
-	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startBusyHarness(t, func(cfg *cluster.Config) { cfg.DisableBusyTransfer = true })
 		warnings := func() []string {
@@ -143,7 +143,6 @@ func TestBusyLeaderOnlyWarnsIfTransferIsDisabled(t *testing.T) {
 }
 
 func TestBusyTransfersStopIfLoadFollowsLeader(t *testing.T) {
-	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startBusyHarness(t, nil)
 		nodes := maps.Clone(h.nodes)
@@ -168,7 +167,6 @@ func TestBusyTransfersStopIfLoadFollowsLeader(t *testing.T) {
 }
 
 func TestBusyLeaderTransfersAgainIfElectedWhileBusy(t *testing.T) {
-	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startBusyHarness(t, nil)
 		h.setBusy("n1")
@@ -212,7 +210,6 @@ func TestBusyLeaderStaysUnderOwnRequests(t *testing.T) {
 		"large pages": {"n2", list, 25},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			testutil.Slow(t)
 			h := startBusyHarness(t, nil)
 			ctx := testContext(t)
 			c := localClient(t, h.nodes[tc.via])
