@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import sys
 import weakref
 from collections.abc import Awaitable, Callable, Sequence
@@ -30,7 +31,7 @@ from semanode._leases._lease import Lease
 from semanode._leases._renewer import Grant
 from semanode._leases._session import Session
 from semanode._model import HeldPart, Hold
-from semanode._runtime import _io_thread
+from semanode._runtime import _io_thread, _log
 from semanode._runtime._promise import DONE, Promise
 from semanode._runtime._results import Answer
 from semanode._runtime._timeouts import UNDO_PATIENCE
@@ -129,6 +130,19 @@ class Lock:
             work.check()
         if lease.lost:
             raise lease.loss()
+
+    def mark_done(self) -> None:
+        """Record that the work is committed. The end of the block, or `release`, then logs a loss instead of raising it.
+
+        Call this after the last commit, so that a caller that retries on `LockLost` does not repeat the work. It never
+        blocks, and applies only to the innermost block of a reentrant lock. Raises `NotHeld` after the release.
+
+        `check`, `to_thread` and token checks still raise. A loss also still cancels an `async with` block, which then
+        raises `LockLost`, so await nothing between this call and the end of the block.
+        """
+        if _caller.outlived(self):  # the object is shared, and any entry is that of its next holder
+            raise NotHeld("the lock was released after this thread or task had started under it", name=self.name)
+        self._entry_to_end(blocks=True).done = True
 
     @property
     def lost(self) -> LossEvent:
@@ -407,18 +421,21 @@ class Lock:
         if released is not DONE and _io_thread.can_wait():
             released.wait()
         if kind is None and not entry.unused and not entry.lease.was_intact:
-            raise entry.lease.loss()
+            _report_loss(entry)
 
     async def _exit_async(self, entry: Entry, kind: type[BaseException] | None) -> None:
         canceller = self._entries.get(entry)
         cancelled_by_loss = canceller is not None and canceller.disarm()
         released = self._leave(entry)
-        if cancelled_by_loss and kind in (None, asyncio.CancelledError):
+        if cancelled_by_loss and kind is asyncio.CancelledError:
             raise entry.lease.loss()
+        if cancelled_by_loss and kind is None:  # the block has caught its cancellation
+            _report_loss(entry)
+            return
         if _caller.running_loop() and _io_thread.can_wait():  # not if the garbage collector closes the coroutine
             await released
         if kind is None and not entry.lease.was_intact:
-            raise entry.lease.loss()
+            _report_loss(entry)
 
     def _leave(self, entry: Entry, *, blocking: bool = False) -> Promise[bool]:
         try:
@@ -507,6 +524,13 @@ class Lock:
         if is_protected_block or scope in self._outsiders:
             raise NotHeld("another thread or task holds the lock", name=self.name)
         return entry
+
+
+def _report_loss(entry: Entry) -> None:
+    """Report a loss at the end of work that has raised no exception."""
+    if not entry.done:
+        raise entry.lease.loss()
+    _log.log(logging.WARNING, "the lock was lost, but its work is done: %s", entry.lease.loss())
 
 
 def _abandon_if_closed(loop: asyncio.AbstractEventLoop, lease: Lease) -> None:

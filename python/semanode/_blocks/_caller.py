@@ -103,6 +103,8 @@ class Entry:
     statement: Statement | None = None
     unused: bool = False
     """No work has run under the entry, so its end undoes the acquire."""
+    done: bool = False
+    """The work is committed, so the end of the entry logs a loss instead of raising it."""
     candidates: tuple[str, ...] = ()
     """The members of a pool, any of which the lease may come to hold."""
 

@@ -1,0 +1,109 @@
+"""After `mark_done`, the end of a lock logs a loss instead of raising it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+import pytest
+from support import PATIENCE, wait_until
+
+from semanode import Lock, LockLost, NotHeld, current_lock
+from semanode.testing import FakeCluster
+
+Lose = Callable[[], object]
+
+
+@pytest.fixture
+def fake() -> FakeCluster:
+    return FakeCluster()
+
+
+@pytest.fixture
+def lock(fake: FakeCluster) -> Lock:
+    return fake.client().lock("a", reentrant=True)
+
+
+@pytest.fixture(params=["lose", "revoke"])
+def lose(fake: FakeCluster, request: pytest.FixtureRequest) -> Lose:
+    return partial(getattr(fake, request.param), "a")
+
+
+def test_block_logs_loss(lock: Lock, lose: Lose, caplog: pytest.LogCaptureFixture) -> None:
+    with lock:
+        lose()
+        lock.mark_done()
+    wait_until(lambda: "the lock was lost, but its work is done: 'a'" in caplog.text, "the loss is logged")
+    assert not lock.locked()
+
+
+async def test_other_forms_end_without_error(lock: Lock, lose: Lose) -> None:
+    def work() -> str:
+        current_lock().mark_done()
+        lose()
+        return "result"
+
+    assert lock(work)() == "result"
+    lock.acquire()
+    work()
+    lock.release()
+    await lock.acquire_async()
+    work()
+    await lock.release_async()
+    async with lock:
+        work()
+    await asyncio.sleep(0)  # no cancellation is pending
+
+
+def test_check_and_own_exception_still_raise(lock: Lock, lose: Lose) -> None:
+    with pytest.raises(KeyError), lock:
+        lock.mark_done()
+        lose()
+        with pytest.raises(LockLost):
+            lock.check()
+        raise KeyError
+
+
+async def test_loss_still_cancels_block(lock: Lock, lose: Lose) -> None:
+    with pytest.raises(LockLost):
+        async with lock:
+            lock.mark_done()
+            lose()
+            await asyncio.sleep(PATIENCE)
+
+
+async def test_block_that_commits_despite_cancellation_succeeds(lock: Lock, lose: Lose) -> None:
+    async with lock:
+        lose()
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(PATIENCE)
+        lock.mark_done()
+    assert asyncio.current_task().cancelling() == 0
+
+
+async def test_thread_marks_block_that_started_it(lock: Lock, lose: Lose) -> None:
+    async with lock:
+        await lock.to_thread(lock.mark_done)
+        lose()
+
+
+def test_mark_does_not_apply_to_enclosing_block(lock: Lock, lose: Lose) -> None:
+    with pytest.raises(LockLost), lock:
+        with lock:
+            lock.mark_done()
+        lose()
+
+
+def test_earlier_holder_cannot_mark_next_one(lock: Lock, lose: Lose) -> None:
+    with lock:
+        lock.mark_done()
+        earlier = contextvars.copy_context()
+    with pytest.raises(NotHeld):
+        lock.mark_done()
+    with pytest.raises(LockLost), lock:
+        with pytest.raises(NotHeld):
+            earlier.run(lock.mark_done)
+        lose()
