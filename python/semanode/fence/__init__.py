@@ -1,25 +1,28 @@
-"""Fences a transaction in PostgreSQL, MySQL or MariaDB, so that a holder that has lost its lock cannot write.
+"""Fences a transaction in PostgreSQL, MySQL, MariaDB or SQLite, so that a holder that has lost its lock cannot write.
 
     from semanode import fence
 
-    with client.lock("accounts/7") as lock, conn.transaction():
-        fence.advance(conn, lock)
-        ...  # read and write
+    with client.lock("accounts/7") as lock:
+        with conn.transaction():
+            fence.advance(conn, lock)
+            ...  # read and write
+        lock.mark_done()
 
 Begin the transaction with the check, and read and write inside it. Load again what was loaded before the check. Work
 that is too slow for a transaction commits a transaction with only the check before it reads, and checks again when it
 writes.
 
-Create the table sema_fence once, with `POSTGRES_SCHEMA` or `MYSQL_SCHEMA`. Go and TypeScript use the same table.
+Create the table sema_fence once, with `POSTGRES_SCHEMA`, `MYSQL_SCHEMA` or `SQLITE_SCHEMA`. All languages use the same
+table. For Django, see `semanode.django`.
 """
 
 from __future__ import annotations
 
 from semanode._lock import Lock
 from semanode.fence._detect import async_check_for, check_for
-from semanode.fence._protocol import MYSQL_SCHEMA, POSTGRES_SCHEMA, Claim, run_blocking
+from semanode.fence._protocol import MYSQL_SCHEMA, POSTGRES_SCHEMA, SQLITE_SCHEMA, Claim, run_blocking
 
-__all__ = ["MYSQL_SCHEMA", "POSTGRES_SCHEMA", "advance", "advance_async"]
+__all__ = ["MYSQL_SCHEMA", "POSTGRES_SCHEMA", "SQLITE_SCHEMA", "advance", "advance_async"]
 
 
 def advance(tx: object, lock: Lock) -> None:
@@ -32,13 +35,13 @@ def advance(tx: object, lock: Lock) -> None:
     until a successor has recorded its token.
 
     A holder that pauses in its transaction blocks its successor. PostgreSQL therefore ends the session once the
-    transaction has been idle for 10 seconds, or for `idle_in_transaction_session_timeout` if that is lower. MySQL and
-    MariaDB have no such limit for one transaction.
+    transaction has been idle for 10 seconds, or for `idle_in_transaction_session_timeout` if that is lower. The other
+    databases have no such limit for one transaction.
 
     Args:
-        tx: A connection or cursor of psycopg 2, psycopg 3, PyMySQL or mysqlclient, `django.db.connection`, or a
-            SQLAlchemy `Session` or `Connection`. Without autocommit, the check begins the transaction if none is open.
-            The objects of a `Session` are expired, so that they are loaded again.
+        tx: A connection or cursor of psycopg 2, psycopg 3, PyMySQL, mysqlclient or sqlite3, `django.db.connection`, or
+            a SQLAlchemy `Session` or `Connection`. Without autocommit, the check begins the transaction if none is open.
+            For a `Session`, it fences only the default bind, and expires all objects, so that they are loaded again.
         lock: A held lock, all of whose names are exclusive.
 
     Raises:
@@ -57,9 +60,9 @@ def advance(tx: object, lock: Lock) -> None:
 async def advance_async(tx: object, lock: Lock) -> None:
     """The same as `advance`, for coroutines. Nothing is checked unless the call is awaited.
 
-    `tx` is an asynchronous connection or cursor of psycopg 3 or aiomysql, an asyncpg connection, or a SQLAlchemy
-    `AsyncSession` or `AsyncConnection`. An `AsyncSession` cannot reload an expired object when an attribute is read, so
-    load the object again with `get`, `refresh` or a query.
+    `tx` is an asynchronous connection or cursor of psycopg 3 or aiomysql, an asyncpg or aiosqlite connection, or a
+    SQLAlchemy `AsyncSession` or `AsyncConnection`. An `AsyncSession` cannot reload an expired object when an attribute
+    is read, so load the object again with `get`, `refresh` or a query.
     """
     check = async_check_for(tx)
     await check(Claim.of(lock))

@@ -11,14 +11,15 @@ from semanode._errors import InvalidRequest
 from semanode.fence._drivers import (
     DBAPI,
     Aiomysql,
+    Aiosqlite,
     Asyncpg,
     AsyncPsycopg,
     Psycopg,
+    Sqlite,
     check_database,
     class_names,
-    unsupported_database,
 )
-from semanode.fence._protocol import Claim, check_mysql, check_postgres
+from semanode.fence._protocol import Claim, check_mysql, check_postgres, check_sqlite
 from semanode.fence._sqlalchemy import check_async_connection, check_async_session, check_connection, check_session
 
 T = TypeVar("T")
@@ -27,7 +28,7 @@ Check = Callable[[Claim], Coroutine[Any, Any, None]]
 
 def _django(connection: Any) -> Check:
     fix = f"make the call inside `with transaction.atomic(using={connection.alias!r}):`"
-    return partial(check_database, connection.vendor, DBAPI(connection, fix))
+    return partial(check_database, connection.vendor, DBAPI(connection, fix), lambda: connection.connection)
 
 
 _BLOCKING: Mapping[str, Callable[[Any], Check]] = {
@@ -35,6 +36,7 @@ _BLOCKING: Mapping[str, Callable[[Any], Check]] = {
     "psycopg2.connection": lambda tx: partial(check_postgres, DBAPI(tx, "make the call inside `with conn:`")),
     "pymysql.Connection": lambda tx: partial(check_mysql, DBAPI(tx, "call `conn.begin()` first")),
     "MySQLdb.Connection": lambda tx: partial(check_mysql, DBAPI(tx, "call `conn.begin()` first")),
+    "sqlite3.Connection": lambda tx: partial(check_sqlite, Sqlite(tx), lambda: tx.in_transaction),
     "django.ConnectionProxy": _django,
     "django.BaseDatabaseWrapper": _django,
     "sqlalchemy.Connection": lambda tx: partial(check_connection, tx),
@@ -46,6 +48,7 @@ _ASYNC: Mapping[str, Callable[[Any], Check]] = {
     "asyncpg.Connection": lambda tx: partial(check_postgres, Asyncpg(tx)),
     "asyncpg.PoolConnectionProxy": lambda tx: partial(check_postgres, Asyncpg(tx)),
     "aiomysql.Connection": lambda tx: partial(check_mysql, Aiomysql(tx)),
+    "aiosqlite.Connection": lambda tx: partial(check_sqlite, Aiosqlite(tx), lambda: tx.in_transaction),
     "sqlalchemy.AsyncConnection": lambda tx: partial(check_async_connection, tx),
     "sqlalchemy.AsyncSession": lambda tx: partial(check_async_session, tx),
 }
@@ -57,6 +60,7 @@ _OWNERS: Mapping[str, Callable[[Any], object]] = {
     "pymysql.Cursor": attrgetter("connection"),
     "MySQLdb.BaseCursor": attrgetter("connection"),
     "aiomysql.Cursor": attrgetter("connection"),
+    "sqlite3.Cursor": attrgetter("connection"),
     "django.CursorWrapper": attrgetter("db"),
     "sqlalchemy.scoped_session": call,
     "sqlalchemy.async_scoped_session": call,
@@ -86,7 +90,7 @@ def check_for(tx: object) -> Check:
         raise InvalidRequest(f"{class_names(tx)[0]} is asynchronous: use `await fence.advance_async(tx, lock)`")
     raise _unusable(
         tx,
-        "a connection or cursor of psycopg 2, psycopg 3, PyMySQL or mysqlclient, django.db.connection, or a "
+        "a connection or cursor of psycopg 2, psycopg 3, PyMySQL, mysqlclient or sqlite3, django.db.connection, or a "
         "SQLAlchemy Session or Connection",
     )
 
@@ -102,8 +106,8 @@ def async_check_for(tx: object) -> Check:
         raise InvalidRequest(f"{class_names(tx)[0]} is not asynchronous: {fix}")
     raise _unusable(
         tx,
-        "an asynchronous connection or cursor of psycopg 3 or aiomysql, an asyncpg connection, or a SQLAlchemy "
-        "AsyncSession or AsyncConnection",
+        "an asynchronous connection or cursor of psycopg 3 or aiomysql, an asyncpg or aiosqlite connection, or a "
+        "SQLAlchemy AsyncSession or AsyncConnection",
     )
 
 
@@ -127,6 +131,4 @@ def _unusable(tx: object, accepted: str) -> InvalidRequest:
             f"cannot fence {names[0]}, because a pool or engine would run the token check outside the transaction: "
             "pass the connection or session that runs the transaction"
         )
-    if names[0].startswith(("sqlite3.", "aiosqlite.")):
-        return unsupported_database("sqlite")
     return InvalidRequest(f"cannot fence {names[0].removeprefix('builtins.')}: tx must be {accepted}")

@@ -2,27 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from contextlib import nullcontext
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing, nullcontext
 from dataclasses import dataclass
 from typing import Any
 
 from semanode._errors import InvalidRequest
-from semanode.fence._protocol import Claim, Rows, Transaction, check_mysql, check_postgres
+from semanode.fence._protocol import Claim, Rows, Transaction, check_mysql, check_postgres, check_sqlite
 
 
-async def check_database(database: str, tx: Transaction, claim: Claim) -> None:
+async def check_database(database: str, tx: Transaction, driver_connection: Callable[[], Any], claim: Claim) -> None:
     """Run the check for a database, whose name is Django's vendor or SQLAlchemy's dialect."""
     if database == "postgresql":
         await check_postgres(tx, claim)
     elif database in ("mysql", "mariadb"):
         await check_mysql(tx, claim)
+    elif database == "sqlite":
+        await check_sqlite(tx, lambda: driver_connection().in_transaction, claim)
     else:
-        raise unsupported_database(database)
-
-
-def unsupported_database(database: str) -> InvalidRequest:
-    return InvalidRequest(f"cannot fence a transaction in {database}: use PostgreSQL, MySQL or MariaDB, also in tests")
+        raise InvalidRequest(f"cannot fence a transaction in {database}: use PostgreSQL, MySQL, MariaDB or SQLite")
 
 
 def with_placeholders(sql: str, style: str) -> str:
@@ -57,6 +55,28 @@ class DBAPI:
         with self.connection.cursor() as cursor:
             cursor.execute(with_placeholders(sql, "format"), parameters)
             return _as_tuples(cursor.fetchall()) if cursor.description else []
+
+
+@dataclass(frozen=True, slots=True)
+class Sqlite:
+    connection: Any
+    how_to_begin = 'call `conn.execute("BEGIN")` first'
+
+    async def query(self, sql: str, *parameters: object) -> Rows:
+        with closing(self.connection.cursor()) as cursor:
+            cursor.row_factory = None
+            return list(cursor.execute(sql, parameters))
+
+
+@dataclass(frozen=True, slots=True)
+class Aiosqlite:
+    connection: Any
+    how_to_begin = 'call `await conn.execute("BEGIN")` first'
+
+    async def query(self, sql: str, *parameters: object) -> Rows:
+        async with self.connection.execute(sql, parameters) as cursor:
+            cursor.row_factory = None
+            return list(await cursor.fetchall())
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ The check is written once, as a coroutine. With a blocking driver it never suspe
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -25,6 +25,9 @@ MYSQL_SCHEMA = """CREATE TABLE IF NOT EXISTS sema_fence (
 \tversion  BIGINT NOT NULL DEFAULT 0
 ) ENGINE = InnoDB"""
 """Creates the table in MySQL or MariaDB. Deleting a row makes the stale tokens of its name valid again."""
+
+SQLITE_SCHEMA = POSTGRES_SCHEMA
+"""Creates the table in SQLite."""
 
 IDLE_LIMIT_MS = 10_000
 
@@ -83,9 +86,11 @@ def run_blocking(check: Coroutine[Any, Any, None]) -> None:
 _PG_NO_TRANSACTION = "25P01"
 _PG_NO_TABLE = "42P01"
 
-# A setting of 0 means no limit.
-_PG_LIMIT_IDLE = """SELECT set_config(name, LEAST(NULLIF(setting::bigint, 0), ?)::text, true)
-FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'"""
+# The setting has a unit, as in "500ms" or "1min", and 0 means no limit. The view pg_settings has it in milliseconds, but
+# reading that view costs more than the rest of the check.
+_PG_IDLE_SETTING = "'idle_in_transaction_session_timeout'"
+_PG_IDLE_MS = f"(date_part('epoch', current_setting({_PG_IDLE_SETTING})::interval) * 1000)::bigint"
+_PG_LIMIT_IDLE = f"SELECT set_config({_PG_IDLE_SETTING}, LEAST(NULLIF({_PG_IDLE_MS}, 0), ?)::text, true)"
 
 # This locks the row even if the condition is false. An equal token also updates the row, so that a transaction whose
 # snapshot is older than that update fails with a serialization error.
@@ -163,7 +168,32 @@ async def _lock_mysql_row(tx: Transaction, name: str, token: int) -> int:
     return int(version)
 
 
-# Both databases.
+# SQLite. A transaction that has written excludes all other writers, and one with an old snapshot cannot write.
+
+_SQLITE_BEGIN_WRITING = "UPDATE sema_fence SET token = token WHERE 0"
+_SQLITE_ADVANCE = """INSERT INTO sema_fence (resource, token) VALUES (?, ?)
+ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)"""
+_SQLITE_READ_TOKEN = "SELECT token FROM sema_fence WHERE resource = ?"
+
+
+async def check_sqlite(tx: Transaction, in_transaction: Callable[[], bool], claim: Claim) -> None:
+    """`in_transaction` reads SQLite's own state. A savepoint is no probe here, because it would begin a transaction."""
+    try:
+        await tx.query(_SQLITE_BEGIN_WRITING)  # by default, sqlite3 sends BEGIN only before the first write
+    except Exception as error:
+        if _has_code(error, "no such table: sema_fence"):
+            raise _missing_table("SQLITE_SCHEMA") from error
+        raise
+    if not in_transaction():
+        raise _no_transaction(tx)
+    for name in claim.names:
+        await tx.query(_SQLITE_ADVANCE, name, claim.token)
+        [(stored_token,)] = await tx.query(_SQLITE_READ_TOKEN, name)
+        if stored_token > claim.token:
+            raise _stale(name, claim.token, stored_token)
+
+
+# Shared steps and errors.
 
 
 async def _require_transaction(tx: Transaction, error_code: str | int) -> None:
@@ -176,28 +206,35 @@ async def _require_transaction(tx: Transaction, error_code: str | int) -> None:
         await tx.query("RELEASE SAVEPOINT sema_fence_probe")
     except Exception as error:
         if _has_code(error, error_code):
-            text = "no transaction is open, so the token check would not protect the statements after it"
-            raise InvalidRequest(f"{text}: {tx.how_to_begin}") from None
+            raise _no_transaction(tx) from None
         raise
 
 
 def _has_code(error: BaseException, code: str | int) -> bool:
-    """Report whether an error has a SQLSTATE or a MySQL error number. Django and SQLAlchemy wrap the driver's error."""
+    """Report whether an error has a SQLSTATE, a MySQL number or a SQLite message. Frameworks wrap the driver's error."""
     codes = getattr(error, "sqlstate", None), getattr(error, "pgcode", None), *error.args[:1]
     if code in codes:
         return True
     return error.__cause__ is not None and _has_code(error.__cause__, code)
 
 
+def _no_transaction(tx: Transaction) -> InvalidRequest:
+    text = "no transaction is open, so the token check would not protect the statements after it"
+    return InvalidRequest(f"{text}: {tx.how_to_begin}")
+
+
 def _missing_table(schema: str) -> InvalidRequest:
-    return InvalidRequest(f"the table sema_fence does not exist: create it by executing semanode.fence.{schema} once")
+    return InvalidRequest(
+        f"the table sema_fence does not exist: create it by executing semanode.fence.{schema} once. In Django, add "
+        '"semanode.django" to INSTALLED_APPS and migrate'
+    )
 
 
 def _stale(name: str, token: int, stored_token: int) -> StaleToken:
     return StaleToken(
         f"token {token} is stale, because the database has seen token {stored_token}. Either another client has since "
         "acquired the lock, or the cluster is new, as after a restart of `semanode dev`, and its tokens began at 1 "
-        "again: in that case, stop all writers and empty the table sema_fence",
+        "again: in that case, restart its nodes with --clock-tokens, or use FakeCluster(clock_tokens=True) in tests",
         name=name,
         token=token,
         stored_token=stored_token,

@@ -25,7 +25,8 @@ class _Connection:
 
 
 async def check_connection(connection: Any, claim: Claim) -> None:
-    await check_database(connection.dialect.name, _Connection(connection), claim)
+    tx = _Connection(connection)
+    await check_database(connection.dialect.name, tx, lambda: connection.connection.driver_connection, claim)
 
 
 async def check_session(session: Any, claim: Claim) -> None:
