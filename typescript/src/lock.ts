@@ -2,7 +2,7 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { monotonic, recentLeaseTime } from "./clock.js";
-import { type LockLostError, NotHeldError } from "./errors.js";
+import { LockLostError, NotHeldError } from "./errors.js";
 import { Lease, lossError } from "./lease.js";
 import { partsOf } from "./parts.js";
 import type { AcquireFields, Grant } from "./protocol.js";
@@ -25,6 +25,11 @@ export interface Lock extends HeldPart, AsyncDisposable {
   readonly signal: AbortSignal;
   /** Throws a `LockLostError` if the work must stop. It reads the clock, so it also works in synchronous code. */
   readonly check: () => void;
+  /**
+   * Declares that the work has succeeded. Call it after the last commit. The release, including that of `withLock`, then
+   * reports a loss with a `SemaWarning` instead of rejecting. It affects neither `signal`, `check` nor token checks.
+   */
+  readonly markDone: () => void;
   /**
    * Releases the lock, and rejects with a `LockLostError` if it was lost before. If the cluster does not respond within
    * 5 s, or the lease has already ended, the release continues in the background. Further calls return the same result.
@@ -52,6 +57,7 @@ export class HeldLock implements Lock {
   #controller: AbortController | undefined;
   #error: LockLostError | undefined;
   #released: Promise<void> | undefined;
+  #done = false;
 
   constructor(grant: Grant, fields: AcquireFields, send: SendRelease) {
     const first = grant.parts[0];
@@ -85,6 +91,10 @@ export class HeldLock implements Lock {
     if (this.loss() || this.#released) throw this.#reason();
   };
 
+  readonly markDone = (): void => {
+    this.#done = true;
+  };
+
   readonly release = (): Promise<void> => {
     const released = this.end();
     released.catch(() => {}); // a caller need not wait for the result
@@ -113,6 +123,7 @@ export class HeldLock implements Lock {
         else resolve();
       };
     });
+    if (this.#done) this.#released = this.#released.catch(warnOfLoss);
     if (!lost) this.#abort();
     // A lease usually ends in an outage, in which the release would keep the caller waiting in vain.
     if (lost && this.#lease.ended(now)) settle(lost);
@@ -168,4 +179,10 @@ export class HeldLock implements Lock {
     Reflect.set(Error, "stackTraceLimit", stackTraceLimit);
     this.#context.runInAsyncScope(this.#controller.abort, this.#controller, reason);
   }
+}
+
+/** Turns a loss into a warning, and throws any other error. */
+function warnOfLoss(error: unknown): void {
+  if (!(error instanceof LockLostError)) throw error;
+  process.emitWarning(`the work is done, but its lock was lost: ${error.message}`, "SemaWarning");
 }

@@ -69,7 +69,7 @@ const sharedCases = {
     assert.ok(error instanceof StaleTokenError && error instanceof LockLostError, error);
     assert.deepEqual({ ...error }, { lockName: name, token: stale.token, storedToken: current.token });
     assert.match(error.message, new RegExp(`^token ${stale.token} of lock "${name}" .* has token ${current.token}:`));
-    assert.match(error.message, /another client.*semanode dev.*empty sema_fence/);
+    assert.match(error.message, /another client.*semanode dev.*--clock-tokens.*empty sema_fence/);
     assert.equal(error.toJSON().storedToken, String(current.token));
     assert.equal(await db.balance(1), 0);
     assert.deepEqual(await db.tokens(), { [name]: current.token });
@@ -279,7 +279,47 @@ function casesForOptions(variants) {
 
 const idleTimeout = async (db, tx) => (await db.rows("SHOW idle_in_transaction_session_timeout", tx))[0][0];
 
+const statementsOf = (tx) => (sql) => tx.query(sql);
+
 const postgresCases = {
+  async "rejects a function that runs each statement in a transaction of its own"({ db, name }) {
+    async function run(sql) {
+      const tx = await db.begin();
+      const result = await tx.query(sql);
+      await tx.query("COMMIT");
+      return result;
+    }
+    await assert.rejects(fence.advance(run, await acquire(name)), /no open transaction/);
+    assert.deepEqual(await db.tokens(), {});
+  },
+
+  async "rejects a function that does not return the rows unchanged"({ db, name }) {
+    const [lock, tx] = [await acquire(name), await db.begin()];
+    const functions = [
+      () => {},
+      async () => [],
+      async (text) => (await tx.query(text)).rowCount,
+      (text) => tx.query({ text, rowMode: "array" }),
+      (text) => tx.query({ text, types: { getTypeParser: () => Number } }),
+    ];
+    for (const run of functions) await assert.rejects(fence.advance(run, lock), /return its rows/);
+  },
+
+  async "passes on the first error of a function"({ db, name }) {
+    const tx = await db.begin();
+    const run = () => tx.query("SELECT 1 / 0");
+    await assert.rejects(fence.advance(run, await acquire(name)), /division by zero/);
+  },
+
+  async "rejects an old snapshot through a function, even under the same token"({ db, name }) {
+    const lock = await acquire(name);
+    await commitToken(db, lock);
+    const early = await db.begin("REPEATABLE READ");
+    await db.balance(1, early);
+    await inTransaction(db, (tx) => fence.advance(statementsOf(tx), lock));
+    await assert.rejects(fence.advance(statementsOf(early), lock), { code: "40001" });
+  },
+
   ...casesForOptions({
     "the default options": {},
     "type parsers that return numbers": { types: { getTypeParser: () => Number } },
@@ -288,7 +328,10 @@ const postgresCases = {
 
   async "limits the idle time of the transaction only, and keeps a lower limit"({ db, name }) {
     const [lock, tx] = [await acquire(name), await db.connect()];
-    for (const [setting, limit] of Object.entries({ 0: "10s", "1h": "10s", "9s": "9s" })) {
+    const kept = ["8001ms", "9s", "9999ms"];
+    const lowered = ["0", "10001ms", "1min", "1h", "24d", "2147483647ms"];
+    for (const setting of [...kept, ...lowered]) {
+      const limit = kept.includes(setting) ? setting : "10s";
       await tx.query(`SET idle_in_transaction_session_timeout = '${setting}'`);
       await tx.query("BEGIN");
       await fence.advance(tx, lock);
@@ -333,6 +376,13 @@ const postgresCases = {
 };
 
 const mysqlCases = {
+  async "rejects a function with the reason"({ db, name }) {
+    const lock = await acquire(name);
+    const expected = { name: "InvalidRequestError", message: /only for PostgreSQL.*pass the mysql2 connection/ };
+    await assert.rejects(fence.advance(statementsOf(await db.begin()), lock), expected);
+    await assert.rejects(fence.advance(statementsOf(db.pool()), lock), expected);
+  },
+
   ...casesForOptions({
     "the default options": {},
     rowsAsArray: { rowsAsArray: true },

@@ -1,9 +1,13 @@
 import { InvalidRequestError, NotHeldError } from "../errors.js";
 import { FENCE_STATE, type HeldLock, type Lock } from "../lock.js";
 import { isExclusive } from "../parts.js";
-import { identify, type Transaction } from "./drivers.js";
+import { identify, isStatementFunction, type StatementFunction, type Transaction } from "./drivers.js";
 import { advanceMysql } from "./mysql.js";
 import { advancePostgres } from "./postgres.js";
+import { advanceStatements } from "./statements.js";
+
+/** A lock of this or an older copy of the package. */
+type FencedLock = Omit<Lock, "markDone">;
 
 /**
  * Fences a database transaction with an exclusive lock. Call it first in the transaction, and then read and write in
@@ -17,17 +21,19 @@ import { advancePostgres } from "./postgres.js";
  * one. MySQL and MariaDB have no such limit. On those, the call rejects with an `OldSnapshotError` if an earlier read
  * has fixed the transaction's snapshot before another fenced commit.
  *
- * @param tx A `pg` client or a `mysql2` connection with an open transaction.
+ * @param tx A `pg` client or a `mysql2` connection with an open transaction. For another data layer on PostgreSQL,
+ * pass a function that runs one statement in the transaction, such as `(sql) => tx.execute(sql)`.
  */
-export async function advance(tx: Transaction, lock: Lock): Promise<void> {
+export async function advance(tx: Transaction | StatementFunction, lock: FencedLock): Promise<void> {
   const names = exclusiveNames(lock);
+  if (isStatementFunction(tx)) return await advanceStatements(tx, names, lock.token);
   const target = identify(tx);
   if (target.driver === "pg") await advancePostgres(target.client, names, lock.token);
   else await advanceMysql(target.connection, names, lock.token);
 }
 
 /** Returns the names of a lock in the order in which the clients of all languages lock their rows. */
-function exclusiveNames(lock: Lock): string[] {
+function exclusiveNames(lock: FencedLock): string[] {
   const state = (lock as Partial<HeldLock> | undefined)?.[FENCE_STATE];
   if (!state) {
     throw new InvalidRequestError(

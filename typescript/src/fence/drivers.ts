@@ -19,6 +19,12 @@ export interface MysqlConnection {
 /** A database connection with an open transaction. */
 export type Transaction = PgClient | MysqlConnection;
 
+/**
+ * Runs one statement without parameters in the caller's PostgreSQL transaction. It resolves with `rows`, `{ rows }` or
+ * `[rows, metadata]`, where each row is an object.
+ */
+export type StatementFunction = (sql: string) => PromiseLike<unknown>;
+
 /** The members of a `pg` client that the fence uses. */
 export interface PgDriver {
   query(config: object): Promise<{ rowCount: number | null; rows: unknown[][] }>;
@@ -36,6 +42,11 @@ export interface MysqlDriver {
 
 type Target = { driver: "pg"; client: PgDriver } | { driver: "mysql2"; connection: MysqlDriver };
 
+/** Reports whether `tx` is a function, other than the callable transaction objects of Knex and postgres.js. */
+export function isStatementFunction(tx: unknown): tx is StatementFunction {
+  return typeof tx === "function" && !("raw" in tx) && !("unsafe" in tx);
+}
+
 /** Returns the driver of a connection, or throws if `tx` is not a single connection of a supported driver. */
 export function identify(tx: unknown): Target {
   const object = Object(tx);
@@ -51,7 +62,7 @@ export function identify(tx: unknown): Target {
   }
   throw new InvalidRequestError(
     "fence.advance does not recognize its first argument: pass the pg client or the mysql2 connection that runs the " +
-      "transaction",
+      "transaction, or a function that runs one statement in it (docs/guides/fencing-typescript.md)",
   );
 }
 

@@ -44,7 +44,7 @@ async function requireTransaction(connection: MysqlDriver): Promise<void> {
   const { serverStatus } = result as { serverStatus: number };
   const open = (serverStatus & IN_TRANSACTION) !== 0;
   const beginsImplicitly = (serverStatus & AUTOCOMMIT) === 0;
-  if (!open && !beginsImplicitly) throw noTransaction("connection.beginTransaction()");
+  if (!open && !beginsImplicitly) throw noTransaction("call connection.beginTransaction() first");
 }
 
 /** The row of one name in sema_fence. */

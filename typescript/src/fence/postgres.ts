@@ -11,10 +11,14 @@ export const postgresSchema: string = `CREATE TABLE IF NOT EXISTS sema_fence (
 )`;
 
 const IDLE_LIMIT = 10_000;
+const IDLE_SETTING = "'idle_in_transaction_session_timeout'";
+
+/** The setting in milliseconds. The view pg_settings has that number too, but is much slower to read. */
+const CURRENT_IDLE_LIMIT = `CAST(1000 * extract(epoch FROM CAST(current_setting(${IDLE_SETTING}) AS interval)) AS bigint)`;
 
 /** Sets the transaction's idle timeout, unless a lower one is set. A setting of 0 means no limit. */
-const LIMIT_IDLE = `SELECT set_config(name, LEAST(NULLIF(setting::bigint, 0), ${IDLE_LIMIT})::text, true)
-FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`;
+export const LIMIT_IDLE = `SELECT set_config(${IDLE_SETTING},
+CAST(LEAST(NULLIF(${CURRENT_IDLE_LIMIT}, 0), ${IDLE_LIMIT}) AS text), true)`;
 
 /** Fails outside a transaction. It takes only the table lock that the upsert takes anyway. */
 const REQUIRE_TRANSACTION = "LOCK TABLE sema_fence IN ROW EXCLUSIVE MODE";
@@ -53,7 +57,7 @@ async function run(client: PgDriver, text: string, values: string[] = []): Retur
     return await client.query({ text, values, rowMode: "array", types: AS_TEXT });
   } catch (error) {
     const { code } = error as { code?: unknown };
-    if (code === NO_ACTIVE_TRANSACTION) throw noTransaction('client.query("BEGIN")');
+    if (code === NO_ACTIVE_TRANSACTION) throw noTransaction('call client.query("BEGIN") first');
     if (code === UNDEFINED_TABLE) throw missingTable("postgresSchema", error);
     throw error;
   }

@@ -14,6 +14,9 @@ declare const mysqlPool: mysql.Pool;
 await fence.advance(pgClient, lock);
 await fence.advance(mysqlConnection, lock);
 await fence.advance(callbackConnection, lock);
+await fence.advance((sql) => pgClient.query(sql), lock);
+// @ts-expect-error: the function must return the result
+await fence.advance((sql) => void pgClient.query(sql), lock);
 // @ts-expect-error: a pool has no transaction
 await fence.advance(pgPool, lock);
 // @ts-expect-error: a pool has no transaction
