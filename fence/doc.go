@@ -19,6 +19,7 @@
 //
 // [AdvanceLock] works with PostgreSQL, MySQL and MariaDB. A read that a write depends on must come
 // after the check. Otherwise the previous holder can still write after that read, and its update is lost.
+// For a transaction of pgx, GORM or sqlx, use [AdvanceFunc].
 //
 // # HTTP services
 //

@@ -22,7 +22,7 @@ var (
 		"would be out of date: roll back and retry, with the token check as the first statement")
 )
 
-// StaleError is the error of [AdvanceLock] for a stale token. It matches [ErrStale].
+// StaleError is the error of [AdvanceLock] and [AdvanceFunc] for a stale token. It matches [ErrStale].
 type StaleError struct {
 	Name        string // the first name of the lock, in sorted order, that has a higher token
 	Token       uint64 // the lock's token
@@ -31,8 +31,8 @@ type StaleError struct {
 
 func (e *StaleError) Error() string {
 	return fmt.Sprintf("fence: stale token %d for %q: the database has token %d. Another client has since acquired the lock: "+
-		"roll back, and acquire it again. Or the cluster is new, as after a restart of \"semanode dev\", and its tokens "+
-		"began at 1 again: stop all writers, and empty the table sema_fence", e.Token, e.Name, e.StoredToken)
+		"roll back, and acquire it again. Or the cluster was re-created, as by a restart of \"semanode dev\", and its tokens "+
+		"began at 1 again: start its nodes with --clock-tokens (see docs/guides/fencing.md#clock-tokens)", e.Token, e.Name, e.StoredToken)
 }
 
 // Is reports whether target is [ErrStale].

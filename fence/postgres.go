@@ -33,11 +33,12 @@ WHERE f.token <= excluded.token`
 const IdleLimit = 10 * time.Second
 
 // limitIdle sets the transaction's idle timeout, in milliseconds, unless a lower one is set. A setting
-// of 0 means no limit.
-const limitIdle = `SELECT set_config(name, LEAST(NULLIF(setting::bigint, 0), $1)::text, true)
-FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`
+// of 0 means no limit. current_setting includes a unit, which the cast to interval parses. The view
+// pg_settings has plain milliseconds, but building it costs more than the rest of the check.
+const limitIdle = `SELECT set_config('idle_in_transaction_session_timeout', LEAST(NULLIF(own, 0), $1)::text, true)
+FROM CAST(extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000 AS bigint) AS own`
 
-// requireTransaction fails outside a transaction, as after a COMMIT that database/sql did not send itself.
+// requireTransaction fails outside a transaction, as on a pool or after a COMMIT statement.
 // It takes only the table lock that advance takes anyway.
 const requireTransaction = `LOCK TABLE sema_fence IN ROW EXCLUSIVE MODE`
 
@@ -70,30 +71,30 @@ func Advance(ctx context.Context, tx *sql.Tx, resource string, token uint64) err
 	if err := checkRow(resource, token); err != nil {
 		return err
 	}
-	if err := setIdleLimit(ctx, tx); err != nil {
+	if err := setIdleLimit(ctx, tx.QueryContext); err != nil {
 		return err
 	}
 	return advanceRow(ctx, tx, resource, token)
 }
 
-// advancePostgres implements [AdvanceLock] for sorted names.
-func advancePostgres(ctx context.Context, tx *sql.Tx, names []string, token uint64) error {
+// advancePostgres implements [AdvanceLock] and [AdvanceFunc] for sorted names.
+func advancePostgres[R Rows](ctx context.Context, tx queryFunc[R], names []string, token uint64) error {
 	if err := setIdleLimit(ctx, tx); err != nil {
 		return err
 	}
-	if _, err := tx.ExecContext(ctx, requireTransaction); err != nil {
+	if _, err := tx.scan(ctx, nil, requireTransaction); err != nil {
 		return postgresError(names[0], err)
 	}
 	for _, name := range names {
-		rows, err := exec(ctx, tx, advance, name, int64(token))
+		accepted, err := tx.scan(ctx, new(int64), advance+" RETURNING token", name, int64(token))
 		if err != nil {
 			return postgresError(name, err)
 		}
-		if rows > 0 {
+		if accepted {
 			continue
 		}
 		stale := &StaleError{Name: name, Token: token}
-		err = tx.QueryRowContext(ctx, "SELECT token FROM sema_fence WHERE resource = $1", name).Scan(&stale.StoredToken)
+		_, err = tx.scan(ctx, &stale.StoredToken, "SELECT token FROM sema_fence WHERE resource = $1", name)
 		if err != nil {
 			return postgresError(name, err)
 		}
@@ -112,7 +113,7 @@ func postgresError(name string, err error) error {
 	if errors.As(err, &coded) {
 		switch coded.SQLState() {
 		case noActiveTransaction:
-			return noTransactionError("ended by a statement")
+			return noTransactionError("a pool, or a connection outside a transaction")
 		case undefinedTable:
 			return missingTableError("Schema", err)
 		}
@@ -120,8 +121,8 @@ func postgresError(name string, err error) error {
 	return checkFailedError(name, err)
 }
 
-func setIdleLimit(ctx context.Context, tx *sql.Tx) error {
-	if _, err := tx.ExecContext(ctx, limitIdle, IdleLimit.Milliseconds()); err != nil {
+func setIdleLimit[R Rows](ctx context.Context, tx queryFunc[R]) error {
+	if _, err := tx.scan(ctx, new(string), limitIdle, IdleLimit.Milliseconds()); err != nil {
 		return fmt.Errorf("fence: set the transaction's idle timeout: %w", err)
 	}
 	return nil

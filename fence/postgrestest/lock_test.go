@@ -117,7 +117,7 @@ func TestAdvanceLockReportsBothTokens(t *testing.T) {
 		if !errors.As(err, &stale) || *stale != (fence.StaleError{Name: "b", Token: 3, StoredToken: 41}) {
 			t.Fatalf("got %#v", err)
 		}
-		wantMessage(t, err, `token 3 for "b"`, "has token 41", "Another client", "semanode dev", "empty the table sema_fence")
+		wantMessage(t, err, `token 3 for "b"`, "has token 41", "Another client", "semanode dev", "--clock-tokens")
 		wantNumber(t, db, "SELECT count(*) FROM sema_fence", 1)
 
 		db.must("DELETE FROM sema_fence")

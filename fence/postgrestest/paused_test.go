@@ -58,6 +58,7 @@ func TestIdleLimit(t *testing.T) {
 	}
 	for own, want := range map[string]time.Duration{
 		"0": fence.IdleLimit, "9s": 9 * time.Second, "9999ms": 9999 * time.Millisecond, "10s": fence.IdleLimit, "1min": fence.IdleLimit, "1d": fence.IdleLimit,
+		"10001ms": fence.IdleLimit, "25h": fence.IdleLimit, "2147483647": fence.IdleLimit,
 	} {
 		db.must("SET idle_in_transaction_session_timeout = '" + own + "'")
 		before := show(db)

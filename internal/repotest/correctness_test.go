@@ -43,6 +43,8 @@ func TestFencingProgramsAreCopiesOfTestedOnes(t *testing.T) {
 		"docs/guides/fencing-sql.md":    true,
 		"docs/guides/fencing-shared.md": true,
 		"docs/guides/web.md":            true,
+		"docs/guides/fencing-go.md":     true,
+		rulesPage:                       true,
 	}
 	tested := firstBlockOfEachLanguage(read(t, "docs/guides/fencing.md"))
 	for _, page := range append(documentation(t), "python/README.md", "typescript/README.md") {
