@@ -73,7 +73,10 @@ final class AsyncCall<T extends @Nullable Object> implements Acquisition.Receive
     }
 
     private void release(Hold hold, @Nullable T value, @Nullable Throwable error) {
-        hold.release(loss -> threads.callBack(() -> complete(value, error, loss)));
+        hold.release(loss -> threads.callBack(() -> {
+            boolean logged = loss != null && hold.logIfDone(loss);
+            complete(value, error, logged ? null : loss);
+        }));
     }
 
     /** Like try-with-resources, this reports the block's own exception first. */

@@ -26,6 +26,7 @@ public final class Hold implements AutoCloseable {
     private final LockOptions options;
     private final Renewer renewer;
     private final Lease lease;
+    private volatile boolean done;
 
     Hold(Session session, LockOptions options, Renewer renewer) {
         this.session = session;
@@ -92,18 +93,35 @@ public final class Hold implements AutoCloseable {
     }
 
     /**
+     * Records that the work has succeeded. Call it after the last fenced commit, so that a caller does not retry work
+     * that took effect. The end of a block and {@link #close} then log a loss instead of throwing it.
+     *
+     * <p>It does not release the lock. A loss still interrupts a block, and makes {@link #check} throw.
+     */
+    public void markDone() {
+        done = true;
+    }
+
+    /**
      * Releases the lock. It waits up to 5 s for the cluster, and the release then continues in the background. After an
      * expired lease, it does not wait. It also works on an interrupted thread, whose status it keeps. Further
      * calls do nothing.
      *
-     * @throws LockLostException if the lock was lost, was revoked or reached its maximum hold time before this call
+     * @throws LockLostException if the lock was lost, was revoked or reached its maximum hold time before this call,
+     *     unless {@link #markDone} was called
      */
     @Override
     public void close() {
         Handoff handoff = new Handoff();
         release(handoff::complete);
         handoff.awaitUninterruptibly();
-        handoff.throwIfFailed();
+        try {
+            handoff.throwIfFailed();
+        } catch (LockLostException loss) {
+            if (!logIfDone(loss)) {
+                throw loss;
+            }
+        }
     }
 
     @Override
@@ -122,6 +140,15 @@ public final class Hold implements AutoCloseable {
     /** Reports whether the lock was lost. A request to stop, as from a client that is closing, is not a loss. */
     boolean isLost() {
         return lease.lossException() != null;
+    }
+
+    /** Logs the loss that a release found if the work was done, and reports whether it did. */
+    boolean logIfDone(LockLostException loss) {
+        if (!done) {
+            return false;
+        }
+        Log.warn("the work is done, but " + loss.getMessage());
+        return true;
     }
 
     /** Returns what {@link #check} would throw before the release. */
