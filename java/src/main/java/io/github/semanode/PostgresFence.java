@@ -5,10 +5,14 @@ import java.util.List;
 
 /** The token check in PostgreSQL. Its statements are those of the Go package fence. */
 final class PostgresFence {
-    /** Sets the transaction's idle timeout to 10 s, unless a lower one is set. A setting of 0 means no limit. */
+    /**
+     * Sets the transaction's idle timeout to 10 s, unless a lower one is set. A setting of 0 means no limit. The view
+     * pg_settings has the value without a unit, but reading it costs more than the rest of the check.
+     */
     private static final String LIMIT_IDLE = """
-            SELECT set_config(name, LEAST(NULLIF(setting::bigint, 0), 10000)::text, true)
-            FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'""";
+            SELECT set_config(name, LEAST(NULLIF(seconds * 1000, 0), 10000)::bigint::text, true)
+            FROM CAST('idle_in_transaction_session_timeout' AS text) AS name,
+                 date_part('epoch', current_setting(name)::interval) AS seconds""";
 
     /** Fails outside a transaction. It takes only the table lock that the upsert takes anyway. */
     private static final String REQUIRE_TRANSACTION = "LOCK TABLE sema_fence IN ROW EXCLUSIVE MODE";

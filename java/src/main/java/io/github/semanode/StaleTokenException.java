@@ -30,6 +30,6 @@ public final class StaleTokenException extends LockLostException {
         return "token " + token + " of lock " + Text.quote(lockName) + " is stale, because sema_fence has token "
                 + storedToken + ": roll back the transaction. Either another client has since acquired the lock, or the"
                 + " cluster is new, as after a restart of \"semanode dev\", and its tokens began at 1 again. In that"
-                + " case, stop all writers and empty sema_fence";
+                + " case, start the cluster with --clock-tokens (see docs/guides/fencing.md#clock-tokens)";
     }
 }

@@ -67,7 +67,7 @@ final class FenceTest {
 
         assertThatExceptionOfType(StaleTokenException.class)
                 .isThrownBy(() -> database.deposit(Long.MAX_VALUE - 1))
-                .withMessageContaining("the cluster is new")
+                .withMessageContainingAll("the cluster is new", "--clock-tokens")
                 .satisfies(stale -> {
                     assertThat(stale.lockName()).contains(ACCOUNT);
                     assertThat(stale.token()).isEqualTo(Long.MAX_VALUE - 1);

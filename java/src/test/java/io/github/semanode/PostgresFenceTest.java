@@ -33,7 +33,15 @@ final class PostgresFenceTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"0, 10000", "60000, 10000", "9000, 9000"})
+    @CsvSource({
+        "0, 10000",
+        "8193, 8193",
+        "9000, 9000",
+        "60000, 10000", // current_setting returns this and the next two in minutes, hours and days
+        "3600000, 10000",
+        "86400000, 10000",
+        "2147483647, 10000"
+    })
     void idleLimitAppliesToOneTransactionAndKeepsLowerSetting(long setting, long limit) throws SQLException {
         Connection tx = database.begin("options=-c%20idle_in_transaction_session_timeout=" + setting);
         advance(tx, 5);
