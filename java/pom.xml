@@ -24,6 +24,7 @@
     <grpc.version>1.85.1</grpc.version>
     <!-- The version that gRPC uses. Its generated code also runs on protobuf 4. -->
     <protobuf.version>3.25.9</protobuf.version>
+    <hibernate.version>7.4.15.Final</hibernate.version>
     <jspecify.version>1.0.1</jspecify.version>
     <junit.version>6.1.3</junit.version>
     <shedlock.version>7.10.1</shedlock.version>
@@ -82,6 +83,14 @@
       <version>${spring.version}</version>
       <optional>true</optional>
     </dependency>
+    <!-- For JpaFence. A program that uses it brings its own version. -->
+    <dependency>
+      <groupId>org.hibernate.orm</groupId>
+      <artifactId>hibernate-core</artifactId>
+      <version>${hibernate.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+    </dependency>
 
     <!-- The test framework and its assertions. -->
     <dependency>
@@ -135,6 +144,13 @@
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-jdbc</artifactId>
+      <version>${spring.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <!-- The transaction manager of the manual's JPA example. -->
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-orm</artifactId>
       <version>${spring.version}</version>
       <scope>test</scope>
     </dependency>

@@ -12,7 +12,7 @@ import java.util.Objects;
 
 /**
  * Makes PostgreSQL, MySQL or MariaDB reject the transactions of a holder that has lost its lock. The clients of all
- * languages use the same table, so their programs fence each other.
+ * languages use the same table, so their programs fence each other. With JPA, use {@link JpaFence}.
  *
  * <pre>{@code
  * try (Hold hold = lock.acquire(); Connection connection = dataSource.getConnection()) {
@@ -21,6 +21,7 @@ import java.util.Objects;
  *         Fence.advance(connection, hold);
  *         readAndWrite(connection);
  *         connection.commit();
+ *         hold.markDone();
  *     } catch (SQLException | RuntimeException e) {
  *         connection.rollback();
  *         throw e;

@@ -13,7 +13,8 @@ public final class SemaTransactions {
     /**
      * Acquires the lock as {@link NamedLock#acquire} does, and releases it after the current transaction has committed
      * or rolled back. Call it before the transaction's first read, and do not close the result. A further call in the
-     * same transaction returns the same hold.
+     * same transaction returns the same hold. The transaction keeps its database connection while it waits, so prefer
+     * to acquire the lock before the transaction begins.
      *
      * <p>If {@link Hold#check} fails before the commit, the transaction rolls back with that exception. The check and
      * the commit are not atomic, so only fencing with {@link Hold#token} rules out a commit after a loss. A lock

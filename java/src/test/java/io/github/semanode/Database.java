@@ -17,6 +17,8 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 
 /** A new database with the table sema_fence and one account, on a server of .ci/with-databases. */
 final class Database implements AutoCloseable {
@@ -75,6 +77,16 @@ final class Database implements AutoCloseable {
         Connection connection = open("/" + name, options);
         connections.add(connection);
         return connection;
+    }
+
+    /** Returns a source of new connections in auto-commit mode. */
+    DataSource dataSource() {
+        return new DelegatingDataSource() {
+            @Override
+            public Connection getConnection() throws SQLException {
+                return connect("");
+            }
+        };
     }
 
     Connection begin() throws SQLException {

@@ -50,10 +50,12 @@ public final class Manual implements AutoCloseable {
 
     private static final String IMPORTS = """
             import io.github.semanode.*;
+            import jakarta.persistence.*;
             import java.sql.*;
             import java.time.*;
             import java.util.concurrent.*;
             import java.util.concurrent.locks.*;
+            import java.util.function.*;
             import javax.sql.*;
             import net.javacrumbs.shedlock.core.*;
             import net.javacrumbs.shedlock.spring.annotation.*;
@@ -66,6 +68,7 @@ public final class Manual implements AutoCloseable {
             import org.springframework.scheduling.annotation.*;
             import org.springframework.stereotype.*;
             import org.springframework.transaction.annotation.*;
+            import org.springframework.transaction.support.*;
             """;
 
     private static final ByteArrayOutputStream PRINTED = new ByteArrayOutputStream();

@@ -2,8 +2,12 @@ package io.github.semanode;
 
 import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.DynamicTest.dynamicTest;
 
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
@@ -20,6 +24,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.LongUnaryOperator;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -35,7 +40,13 @@ import org.springframework.context.annotation.AnnotationConfigApplicationContext
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
+import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs the examples of the manual. A comment "prints: TEXT" in an example specifies one line of its output. */
 final class ManualTest {
@@ -77,6 +88,7 @@ final class ManualTest {
         Stream<String> tested = Stream.of(
                 "class Report",
                 "class SemaConfig",
+                "class Interest",
                 "class Accounts",
                 "class Jobs",
                 "class Leadership",
@@ -142,6 +154,52 @@ final class ManualTest {
                 call(service, context.getBean(service), "deposit", 7L, amount);
             }
         });
+    }
+
+    @Test
+    @Tag("databases")
+    void jpaCreditFailsOnlyIfItWasNotCommitted() throws Exception {
+        Class<?> service = manual.load(manual.find("class Interest"));
+        try (Database database = new Database(Database.Server.POSTGRES);
+                AnnotationConfigApplicationContext context = newContext()) {
+            database.execute("ALTER TABLE account ADD id bigint DEFAULT 7");
+            registerJpa(context, database.dataSource());
+            context.register(service);
+            context.refresh();
+            Object bean = context.getBean(service);
+
+            LongUnaryOperator loseLock = balance -> {
+                assertDoesNotThrow(() -> LocalCluster.shared().cli("release", "account/7", "--force"));
+                return 10;
+            };
+            LongUnaryOperator loseLockToRival = balance -> {
+                loseLock.applyAsLong(balance);
+                assertThat(start(() -> call(service, bean, "credit", 7L, loseLock))).succeedsWithin(Await.LIMIT);
+                return 1;
+            };
+            assertThatThrownBy(() -> call(service, bean, "credit", 7L, loseLockToRival))
+                    .hasCauseInstanceOf(StaleTokenException.class);
+            assertThat(database.balance()).isEqualTo(10);
+        }
+    }
+
+    /** Adds the beans that Spring Boot would, and a client that does not interrupt a block during the test. */
+    private static void registerJpa(AnnotationConfigApplicationContext context, DataSource db) {
+        LocalContainerEntityManagerFactoryBean setup = new LocalContainerEntityManagerFactoryBean();
+        setup.setResourceLoader(context);
+        setup.setDataSource(db);
+        setup.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
+        setup.setManagedTypes(PersistenceManagedTypes.of("manual.Account"));
+        setup.afterPropertiesSet();
+        EntityManagerFactory factory = setup.getObject();
+        context.registerBean(EntityManagerFactory.class, () -> factory);
+        context.registerBean(EntityManager.class, () -> SharedEntityManagerCreator.createSharedEntityManager(factory));
+        context.registerBean(TransactionTemplate.class, () -> new TransactionTemplate(new JpaTransactionManager(factory)));
+        context.registerBean(
+                "stoppedClock",
+                Sema.class,
+                () -> Manual.builder().clock(ManualClock.stopped()).build(),
+                definition -> definition.setPrimary(true));
     }
 
     private static void run(Manual.Example example) throws Exception {

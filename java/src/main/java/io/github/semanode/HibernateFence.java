@@ -1,0 +1,120 @@
+package io.github.semanode;
+
+import jakarta.persistence.CacheRetrieveMode;
+import jakarta.persistence.EntityManager;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
+import org.hibernate.SessionEventListener;
+import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.type.OneToOneType;
+import org.hibernate.type.Type;
+
+/** Implements {@link JpaFence}, which must load without Hibernate in order to reject other providers. */
+final class HibernateFence {
+    /** The holds that have fenced a session's current transaction. It is stored as a property of the session. */
+    private static final class CheckedHolds implements SessionEventListener {
+        private static final long serialVersionUID = 1;
+
+        final HashSet<String> keys = new HashSet<>();
+
+        @Override
+        public void transactionCompletion(boolean successful) {
+            keys.clear();
+        }
+    }
+
+    private static final String CHECKED_HOLDS = "io.github.semanode.checkedHolds";
+    private static final String CACHE_RETRIEVE_MODE = "jakarta.persistence.cache.retrieveMode";
+
+    private final SessionImplementor session;
+
+    HibernateFence(EntityManager entityManager) {
+        session = entityManager.unwrap(SessionImplementor.class);
+    }
+
+    void advance(Hold hold) {
+        try {
+            checkAndRefresh(hold);
+        } catch (RuntimeException e) {
+            session.markForRollbackOnly(); // a commit would flush the rejected changes
+            throw e;
+        }
+    }
+
+    private void checkAndRefresh(Hold hold) {
+        CheckedHolds checked = checkedHolds();
+        String key = hold.token() + " " + hold.name();
+        if (checked.keys.contains(key)) {
+            checkToken(hold);
+            return;
+        }
+        rejectPendingChanges(hold);
+        checkToken(hold);
+        session.setProperty(CACHE_RETRIEVE_MODE, CacheRetrieveMode.BYPASS);
+        refreshEntities(hold);
+        checked.keys.add(key);
+    }
+
+    private CheckedHolds checkedHolds() {
+        if (session.getProperties().get(CHECKED_HOLDS) instanceof CheckedHolds existing) {
+            return existing;
+        }
+        CheckedHolds checked = new CheckedHolds();
+        session.addEventListeners(checked);
+        session.setProperty(CHECKED_HOLDS, checked);
+        return checked;
+    }
+
+    /** Uses the connection directly, because a native query would flush. */
+    private void checkToken(Hold hold) {
+        session.doWork(connection -> Fence.advance(connection, hold));
+    }
+
+    private void rejectPendingChanges(Hold hold) {
+        if (entries().anyMatch(HibernateFence::hasChangedOneToOne) || session.isDirty()) {
+            throw new InvalidRequestException(
+                    "JpaFence.advance found pending changes, which may be based on stale data: roll back, and check"
+                            + " the token of lock " + Text.quote(hold.name()) + " before changing any entity",
+                    hold.name());
+        }
+    }
+
+    /** Session.isDirty ignores an association without a column, although a flush would cascade along it. */
+    private static boolean hasChangedOneToOne(Map.Entry<Object, EntityEntry> managed) {
+        EntityEntry entry = managed.getValue();
+        Object[] loaded = entry.getLoadedState();
+        if (loaded == null) {
+            return false; // the entity is read-only
+        }
+        Object[] current = entry.getPersister().getValues(managed.getKey());
+        Type[] types = entry.getPersister().getPropertyTypes();
+        for (int i = 0; i < types.length; i++) {
+            if (types[i] instanceof OneToOneType && current[i] != loaded[i]) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    private void refreshEntities(Hold hold) {
+        List<Object> entities = entries().map(Map.Entry::getKey).toList();
+        for (Object entity : entities) {
+            session.refresh(entity);
+        }
+        for (Object entity : entities) {
+            if (!session.contains(entity)) {
+                throw new InvalidRequestException(
+                        "JpaFence.advance could not refresh an instance of " + entity.getClass().getName()
+                                + ", so its changes would be lost: roll back, and load it after the token check",
+                        hold.name());
+            }
+        }
+    }
+
+    private Stream<Map.Entry<Object, EntityEntry>> entries() {
+        return Stream.of(session.getPersistenceContext().reentrantSafeEntityEntries());
+    }
+}

@@ -1,0 +1,53 @@
+package io.github.semanode;
+
+import jakarta.persistence.EntityManager;
+import java.util.Objects;
+
+/**
+ * The token check of {@link Fence} for JPA. It needs Hibernate on the class path, because JPA itself can neither list
+ * the loaded entities nor detect their changes.
+ *
+ * <pre>{@code
+ * lock.run(hold -> {
+ *     transactions.executeWithoutResult(status -> {
+ *         JpaFence.advance(entityManager, hold);
+ *         entityManager.find(Account.class, id).add(amount);
+ *     });
+ *     hold.markDone();
+ * });
+ * }</pre>
+ */
+public final class JpaFence {
+    private JpaFence() {}
+
+    /**
+     * Fences the entity manager's transaction as {@link Fence#advance} does, and throws the same unchecked exceptions.
+     * Call it first in the transaction. It never flushes, and a failed check marks the transaction for rollback.
+     *
+     * <p>It refreshes every entity that the entity manager has loaded. They stay managed, but read their fields again,
+     * because a refresh replaces collections and embedded objects. It cannot refresh a detached entity, so do not merge
+     * one that was loaded without the lock. From then on, the entity manager does not read the second-level cache or
+     * the query cache, unless a query sets its own cache mode.
+     *
+     * <p>A further call with the same hold in the same transaction checks only the token, and keeps pending changes.
+     *
+     * @throws StaleTokenException if the table has a higher token
+     * @throws InvalidRequestException if the entity manager has pending changes, has no transaction, or is not
+     *     Hibernate's
+     * @throws jakarta.persistence.PersistenceException if a statement fails, or the row of a loaded entity was deleted
+     */
+    public static void advance(EntityManager entityManager, Hold hold) {
+        Objects.requireNonNull(entityManager, "entityManager");
+        Objects.requireNonNull(hold, "hold");
+        if (!entityManager.isJoinedToTransaction()) {
+            throw new InvalidRequestException("JpaFence.advance cannot protect later statements, because the entity"
+                    + " manager has no transaction: begin one first, such as with Spring's TransactionTemplate");
+        }
+        String provider = entityManager.getDelegate().getClass().getName();
+        if (!provider.startsWith("org.hibernate.")) {
+            throw new InvalidRequestException("JpaFence.advance supports Hibernate, not " + provider
+                    + ": call Fence.advance on the connection of a new entity manager that uses no shared cache");
+        }
+        new HibernateFence(entityManager).advance(hold);
+    }
+}
