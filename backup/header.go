@@ -76,6 +76,8 @@ func (h Header) encode() ([]byte, error) {
 		Holds:       uint64(h.Facts.Holds),
 		Waiting:     uint64(h.Facts.Waiting),
 		Clients:     uint64(h.Facts.Clients),
+
+		RestoresFromClock: h.Facts.RestoresFromClock,
 	}
 	for _, member := range h.Members {
 		m.Members = append(m.Members, &semav1.BackupMember{Id: member.ID, RaftAddr: member.RaftAddr, Voter: member.Voter})
@@ -126,6 +128,8 @@ func decodeHeader(body []byte) (Header, error) {
 			Holds:     int(m.GetHolds()),
 			Waiting:   int(m.GetWaiting()),
 			Clients:   int(m.GetClients()),
+
+			RestoresFromClock: m.GetRestoresFromClock(),
 		},
 	}
 	for _, member := range m.GetMembers() {

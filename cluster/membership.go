@@ -105,6 +105,9 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 			return membershipError("the log is at feature level %d, but node %s supports only level %d: "+
 				"upgrade the node", level, req.ID, known)
 		}
+		if b.machine.ClockTokens() && !req.SupportsClockTokens {
+			return membershipError("the cluster uses clock tokens, but node %s does not support them: upgrade the node", req.ID)
+		}
 		name, suffrage, unchanged, err := checkJoin(m, req)
 		if err != nil {
 			return err

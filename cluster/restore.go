@@ -36,6 +36,9 @@ type RestoreConfig struct {
 	// for the first restore and for a backup of the most recently restored cluster. For any other
 	// backup, older or newer, set a value higher than that of every earlier restore. Otherwise
 	// tokens repeat, and Restore cannot detect this from the backup.
+	//
+	// If the backup has clock tokens that are not ahead of its clock, zero continues from the clock of
+	// the first leader instead, which is also correct for repeated restores.
 	Generation uint64
 	// DropHolds omits all locks and their queues.
 	DropHolds bool
@@ -75,7 +78,7 @@ func (c RestoreConfig) Validate() error {
 type Restored struct {
 	Backup     backup.Summary
 	Founding   Founding
-	Generation uint64
+	Generation uint64 // 0 if the tokens continue from the clock
 	LastToken  uint64 // all tokens of the new cluster are higher
 	Holds      int    // locks that the new cluster starts with
 	Dropped    int    // locks in the backup that were omitted

@@ -66,6 +66,7 @@ func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 	for i := range b.Commands {
 		dst = appendMessage(dst, 4, func(dst []byte) []byte { return appendCommand(dst, &b.Commands[i]) })
 	}
+	dst = protoenc.Bool(dst, 5, b.ClockTokens)
 	if size := len(dst) - start; size > MaxBatchBytes {
 		return nil, fmt.Errorf("fsm: batch too large: %d bytes (limit %d)", size, MaxBatchBytes)
 	}
@@ -111,6 +112,8 @@ func decodeBatch(entry []byte, buf []Command) (Batch, error) {
 			}
 			b.Commands = append(b.Commands, Command{})
 			f.message(b.Commands[len(b.Commands)-1].decode)
+		case 5:
+			f.bool(&b.ClockTokens)
 		default:
 			f.unknown("batch")
 		}

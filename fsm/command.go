@@ -36,7 +36,10 @@ func (t Time) Add(d time.Duration) Time {
 type Stamp struct {
 	Term  uint64 // the leader's Raft term
 	Clock Time   // cluster time
-	Wall  int64  // wall-clock time in Unix nanoseconds; informational
+	Wall  int64  // wall-clock time in Unix nanoseconds; for display and clock tokens
+	// ClockTokens permanently enables clock tokens: before the entry grants anything, the last token rises to Wall in
+	// microseconds. It has no effect if they are already enabled.
+	ClockTokens bool
 }
 
 // Batch is the content of one log entry. A batch without commands advances the clock and acts as a

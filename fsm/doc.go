@@ -108,7 +108,8 @@
 //
 //	1 byte   format version: 1
 //	4 bytes  CRC-32C of the body, little endian
-//	rest     sema.log.v1.Batch: term, cluster time, wall time and up to 1,024 commands
+//	rest     sema.log.v1.Batch: term, cluster time, wall time, up to 1,024 commands, and
+//	         whether the entry enables clock tokens
 //
 // An entry is at most 1 MiB and has exactly one valid encoding. Any other encoding, or an unknown
 // version, field or command kind, is fatal. The decoders are therefore not generated from
@@ -139,4 +140,6 @@
 //     Without one, its deadline is 2^63 - 1.
 //   - Holds (field 10) and tickets (field 8) store their identity, if any, except for past holds in
 //     recorded outcomes. Per-identity counts are derived from the records.
+//   - With clock tokens, at any level, field 10 of the state records whether the next entry must
+//     raise the tokens.
 package fsm

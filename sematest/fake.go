@@ -69,6 +69,11 @@ func (f *Fake) NewClient() *client.Client {
 	return c
 }
 
+// EnableClockTokens makes further tokens count from the Unix time in microseconds, as semanode's
+// --clock-tokens does. Call it before the first lock if a fenced database outlives the Fake. The time
+// includes earlier calls of [Fake.Advance], and starts at the same value in every synctest bubble.
+func (f *Fake) EnableClockTokens() { f.node.EnableClockTokens() }
+
 // Advance moves the cluster's time forward by d. Locks that expire as a result are reclaimed as
 // soon as another client requests or waits for them. Locks that are renewed automatically stay
 // valid: a [client.Lock] until it is unlocked or its client is closed, and the lock of

@@ -199,6 +199,7 @@ type Membership = wire.Membership
 //   - Level int: the highest feature level that the node supports
 //   - Moves bool: only update RaftAddr; fails with [sema.ErrNotFound] for a non-member
 //   - Access string: as in [NodeStatus]; if empty, it is not compared with the other nodes
+//   - SupportsClockTokens bool: the node's version can apply a log with clock tokens
 //
 // Validate checks the request.
 type JoinRequest = wire.JoinRequest

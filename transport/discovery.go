@@ -45,6 +45,8 @@ type Identity struct {
 	Process [16]byte
 	// Namespace is the namespace in which its cluster was bootstrapped, or is being bootstrapped. It can be empty.
 	Namespace string
+	// ClockTokens is true if it is configured for clock tokens, or its state has them.
+	ClockTokens bool
 }
 
 // Door is the discovery service for nodes that have not joined yet or may have been removed.
@@ -98,7 +100,7 @@ func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*se
 	resp := &semav1.IdentifyResponse{Id: i.ID, Incarnation: i.Incarnation[:], ClusterName: i.ClusterName,
 		Founders: i.Founders, Restored: i.Restored, FounderDisks: i.Disks, Member: i.Member, Founded: i.Founded,
 		Known: i.Known[:], MembershipIndex: i.MembershipIndex, IsMember: i.IsMember, LeaderRaftAddr: i.LeaderRaftAddr,
-		Level: uint32(i.Level), MemberRaftAddr: i.MemberRaftAddr, Process: i.Process[:], Namespace: i.Namespace}
+		Level: uint32(i.Level), MemberRaftAddr: i.MemberRaftAddr, Process: i.Process[:], Namespace: i.Namespace, ClockTokens: i.ClockTokens}
 	if i.ClusterID != [16]byte{} {
 		resp.ClusterId = i.ClusterID[:]
 	}
@@ -133,7 +135,8 @@ func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, ad
 		ClusterName: m.GetClusterName(), Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(),
 		Member: m.GetMember(), Founded: m.GetFounded(), Known: idFromWire(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
 		IsMember: m.GetIsMember(), LeaderRaftAddr: m.GetLeaderRaftAddr(), Level: max(1, int(m.GetLevel())),
-		MemberRaftAddr: m.GetMemberRaftAddr(), Process: idFromWire(m.GetProcess()), Namespace: m.GetNamespace()}
+		MemberRaftAddr: m.GetMemberRaftAddr(), Process: idFromWire(m.GetProcess()), Namespace: m.GetNamespace(),
+		ClockTokens: m.GetClockTokens()}
 	if wire.ValidateNodeID(i.ID) != nil {
 		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node ID"}
 	}

@@ -17,7 +17,7 @@ func (h *handler) Status(ctx context.Context, m *semav1.StatusRequest) (*semav1.
 func (h *handler) Join(ctx context.Context, m *semav1.JoinRequest) (*semav1.JoinResponse, error) {
 	ctx, c := h.caller(ctx)
 	req := JoinRequest{ID: m.GetId(), RaftAddr: m.GetRaftAddr(), Moves: m.GetMoves(), Level: max(1, int(m.GetLevel())),
-		Access: m.GetAccess()}
+		Access: m.GetAccess(), SupportsClockTokens: m.GetSupportsClockTokens()}
 	if n := len(m.GetIncarnation()); n != 0 && n != len(req.Incarnation) {
 		invalid := &sema.InvalidError{Field: "incarnation", Value: strconv.Itoa(n) + " bytes", Limit: "0 or 16 bytes"}
 		return nil, ErrorToStatus(c.Reject(ctx, semav1.Sema_Join_FullMethodName, invalid))

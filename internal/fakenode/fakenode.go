@@ -43,6 +43,8 @@ type Node struct {
 	renewed   map[uint64]*autorenew.Mark // the marks of held locks, by token
 	watchers  map[*watcher]struct{}
 	ended     []fsm.Lock
+
+	clockTokens bool
 }
 
 var (
@@ -55,6 +57,13 @@ func (n *Node) Intercept(by Intercept) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.intercept = by
+}
+
+// EnableClockTokens enables clock tokens before the next command.
+func (n *Node) EnableClockTokens() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.clockTokens = true
 }
 
 // Requests returns all requests received so far, in order.
@@ -134,6 +143,7 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 	machine := n.state()
 	now := n.now()
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: now, Wall: n.began.Add(time.Duration(now)).UnixNano()}, Commands: []fsm.Command{c}}
+	batch.ClockTokens = n.clockTokens
 	data, err := fsm.AppendBatch(nil, batch)
 	if err != nil {
 		return fsm.Result{Err: err}

@@ -194,9 +194,11 @@ type BackupHeader struct {
 	Clients uint64 `protobuf:"varint,12,opt,name=clients,proto3" json:"clients,omitempty"`
 	// Up to 100 members of the source cluster, for information only. A restored cluster has its own
 	// members.
-	Members       []*BackupMember `protobuf:"bytes,13,rep,name=members,proto3" json:"members,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Members []*BackupMember `protobuf:"bytes,13,rep,name=members,proto3" json:"members,omitempty"`
+	// True if clock tokens are enabled and not ahead of the clock, so that a restore needs no new generation.
+	RestoresFromClock bool `protobuf:"varint,14,opt,name=restores_from_clock,json=restoresFromClock,proto3" json:"restores_from_clock,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *BackupHeader) Reset() {
@@ -320,6 +322,13 @@ func (x *BackupHeader) GetMembers() []*BackupMember {
 	return nil
 }
 
+func (x *BackupHeader) GetRestoresFromClock() bool {
+	if x != nil {
+		return x.RestoresFromClock
+	}
+	return false
+}
+
 type BackupMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -388,7 +397,7 @@ const file_sema_v1_backup_proto_rawDesc = "" +
 	"\vSaveRequest\x12\x14\n" +
 	"\x05stale\x18\x01 \x01(\bR\x05stale\"\"\n" +
 	"\fSaveResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\x88\x03\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xb8\x03\n" +
 	"\fBackupHeader\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12!\n" +
@@ -405,7 +414,8 @@ const file_sema_v1_backup_proto_rawDesc = "" +
 	" \x01(\x04R\x05holds\x12\x18\n" +
 	"\awaiting\x18\v \x01(\x04R\awaiting\x12\x18\n" +
 	"\aclients\x18\f \x01(\x04R\aclients\x12/\n" +
-	"\amembers\x18\r \x03(\v2\x15.sema.v1.BackupMemberR\amembers\"Q\n" +
+	"\amembers\x18\r \x03(\v2\x15.sema.v1.BackupMemberR\amembers\x12.\n" +
+	"\x13restores_from_clock\x18\x0e \x01(\bR\x11restoresFromClock\"Q\n" +
 	"\fBackupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x14\n" +

@@ -117,7 +117,9 @@ type IdentifyResponse struct {
 	// The caller's Raft address in the membership at membership_index, if it is a member.
 	MemberRaftAddr string `protobuf:"bytes,16,opt,name=member_raft_addr,json=memberRaftAddr,proto3" json:"member_raft_addr,omitempty"`
 	// The namespace in which the cluster was bootstrapped, or is being bootstrapped. Empty if it has none.
-	Namespace     string `protobuf:"bytes,17,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace string `protobuf:"bytes,17,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// True if the node is configured for clock tokens, or its state has them.
+	ClockTokens   bool `protobuf:"varint,18,opt,name=clock_tokens,json=clockTokens,proto3" json:"clock_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +273,13 @@ func (x *IdentifyResponse) GetNamespace() string {
 	return ""
 }
 
+func (x *IdentifyResponse) GetClockTokens() bool {
+	if x != nil {
+		return x.ClockTokens
+	}
+	return false
+}
+
 var File_sema_v1_door_proto protoreflect.FileDescriptor
 
 const file_sema_v1_door_proto_rawDesc = "" +
@@ -279,7 +288,7 @@ const file_sema_v1_door_proto_rawDesc = "" +
 	"\x0fIdentifyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x16\n" +
-	"\x06member\x18\x03 \x01(\tR\x06member\"\x95\x04\n" +
+	"\x06member\x18\x03 \x01(\tR\x06member\"\xb8\x04\n" +
 	"\x10IdentifyResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x1d\n" +
@@ -299,7 +308,8 @@ const file_sema_v1_door_proto_rawDesc = "" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x18\n" +
 	"\aprocess\x18\x0f \x01(\fR\aprocess\x12(\n" +
 	"\x10member_raft_addr\x18\x10 \x01(\tR\x0ememberRaftAddr\x12\x1c\n" +
-	"\tnamespace\x18\x11 \x01(\tR\tnamespace2G\n" +
+	"\tnamespace\x18\x11 \x01(\tR\tnamespace\x12!\n" +
+	"\fclock_tokens\x18\x12 \x01(\bR\vclockTokens2G\n" +
 	"\x04Door\x12?\n" +
 	"\bIdentify\x12\x18.sema.v1.IdentifyRequest\x1a\x19.sema.v1.IdentifyResponseB2Z0github.com/semanode/sema/transport/semav1;semav1b\x06proto3"
 

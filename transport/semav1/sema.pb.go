@@ -3384,9 +3384,11 @@ type JoinRequest struct {
 	// The highest feature level that the node supports. 0 means 1.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// See Node.access.
-	Access        string `protobuf:"bytes,6,opt,name=access,proto3" json:"access,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Access string `protobuf:"bytes,6,opt,name=access,proto3" json:"access,omitempty"`
+	// True if the node's version supports clock tokens, whatever its configuration.
+	SupportsClockTokens bool `protobuf:"varint,7,opt,name=supports_clock_tokens,json=supportsClockTokens,proto3" json:"supports_clock_tokens,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
@@ -3459,6 +3461,13 @@ func (x *JoinRequest) GetAccess() string {
 		return x.Access
 	}
 	return ""
+}
+
+func (x *JoinRequest) GetSupportsClockTokens() bool {
+	if x != nil {
+		return x.SupportsClockTokens
+	}
+	return false
 }
 
 type JoinResponse struct {
@@ -5076,14 +5085,15 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\vdisk_needed\x18\x06 \x01(\x04R\n" +
 	"diskNeeded\x12\x14\n" +
 	"\x05least\x18\a \x01(\x04R\x05least\x12\x19\n" +
-	"\bleast_of\x18\b \x01(\tR\aleastOf\"\xa0\x01\n" +
+	"\bleast_of\x18\b \x01(\tR\aleastOf\"\xd4\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\x12\x1b\n" +
 	"\traft_addr\x18\x03 \x01(\tR\braftAddr\x12\x14\n" +
 	"\x05moves\x18\x04 \x01(\bR\x05moves\x12\x14\n" +
 	"\x05level\x18\x05 \x01(\rR\x05level\x12\x16\n" +
-	"\x06access\x18\x06 \x01(\tR\x06access\"$\n" +
+	"\x06access\x18\x06 \x01(\tR\x06access\x122\n" +
+	"\x15supports_clock_tokens\x18\a \x01(\bR\x13supportsClockTokens\"$\n" +
 	"\fJoinResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"#\n" +
 	"\x11FindMemberRequest\x12\x0e\n" +

@@ -212,6 +212,7 @@ func (r *Recorder) Restored(index uint64, earliestEnd int64) {
 	now := position(r.cfg.Machine.Progress())
 	blockedUntil := r.cfg.Machine.BlockedUntil()
 	now.Index = index
+	atBackup := now.startsGeneration() || r.cfg.Machine.AwaitsClock()
 	in := &r.inbox
 	in.Lock()
 	defer in.Unlock()
@@ -222,14 +223,14 @@ func (r *Recorder) Restored(index uint64, earliestEnd int64) {
 	if index == r.cfg.SnapshotIndex {
 		g.Reason = r.startReason
 	}
-	if in.atBackup || now.startsGeneration() {
+	if in.atBackup || atBackup {
 		g.From = 0
 		g.Reason = reasonRestore
 	}
 	if before := in.position; index > before.Index && (now.LastToken != before.LastToken || now.Active != before.Active || now.Waits != before.Waits || in.atBackup) {
 		in.gaps = withGap(in.gaps, g)
 	}
-	in.atBackup = now.startsGeneration()
+	in.atBackup = atBackup
 	in.position, in.pauses = now, in.pauses.with(in.position, now)
 	wakeup.Signal(r.wake)
 }

@@ -70,6 +70,11 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 	for {
 		r.AwaitTransfer(ctx)
 		err := r.Await(ctx, r.Barrier(enqueueTimeout))
+		term := r.CurrentTerm()
+		clockTokens := false
+		if err == nil {
+			clockTokens, err = env.StartsWithClockTokens(ctx)
+		}
 		if err == nil {
 			base := env.Machine.Clock()
 			if failpoint.On(failpoint.WallClock) {
@@ -83,7 +88,7 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 				raft: r,
 				// If this node was deposed and re-elected since the barrier, its entries get a later
 				// term than this one, and the state machine ignores their timestamps.
-				term:               r.CurrentTerm(),
+				term:               term,
 				clock:              newClock(base, env.Clock),
 				startedAt:          monotonicZero(env.Clock),
 				lease:              newLease(consensus.LeaseDuration(env.ElectionTimeout), env.Clock),
@@ -107,7 +112,7 @@ func New(ctx context.Context, env *Env, r *consensus.Raft, raftGone chan struct{
 			l.expired.Store(-1)
 			l.wakeProposerAt.Store(neverWake)
 			l.level.Store(int32(env.Machine.Level()))
-			if _, err = l.awaitEntry(l.proposeEntry(newEntry())); err == nil {
+			if err = l.commitFirstEntry(clockTokens); err == nil {
 				return l, nil
 			}
 		}

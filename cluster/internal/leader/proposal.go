@@ -20,6 +20,7 @@ type proposal struct {
 	hasPendingNames bool
 	rejection       error     // if not nil, it replaces the result of the last command
 	priority        bool      // see [Leader.hasPriority]
+	clockTokens     bool      // its entry enables clock tokens
 	next            *proposal // in the same lane of the queue
 	rejectAt        time.Time // see [proposal.limitQueueTime]; usually zero
 	// claimed is set by the proposer when it adds the proposal to an entry, or by the caller when it gives up.

@@ -239,12 +239,15 @@ func reclaimsExpired(c *fsm.Command) bool {
 // results include the grants that earlier entries deferred. Only an entry without commands has no results, and
 // needs only awaitEntry.
 func (l *Leader) proposeEntry(e *entry) *entry {
+	clockTokens := false
 	for _, p := range e.batch {
 		e.commands = append(e.commands, p.commands...)
+		clockTokens = clockTokens || p.clockTokens
 	}
 	l.env.tracer.beginEntrySpan(e)
 	e.proposedAt = l.env.Clock.Monotonic()
 	e.stamp = l.stamp()
+	e.stamp.ClockTokens = clockTokens
 	l.allowReclaims(e)
 	if e.encoded, e.err = fsm.AppendBatch(e.encoded[:0], fsm.Batch{Stamp: e.stamp, Commands: e.commands}); e.err != nil {
 		return e

@@ -163,6 +163,64 @@ func (SwapAction) EnumDescriptor() ([]byte, []int) {
 	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{1}
 }
 
+// TokenMode is the state of clock tokens, which is independent of the feature level.
+type TokenMode int32
+
+const (
+	// Clock tokens are off.
+	TokenMode_TOKEN_MODE_UNSPECIFIED TokenMode = 0
+	// last_token has been raised.
+	TokenMode_TOKEN_MODE_RAISED TokenMode = 1
+	// Restored with the backup's last_token. The next entry raises it to its wall time or, if that is not
+	// after the backup, to the next generation.
+	TokenMode_TOKEN_MODE_AT_BACKUP TokenMode = 2
+	// Restored with a new generation. The next entry raises last_token to its wall time, if that is higher.
+	TokenMode_TOKEN_MODE_AT_GENERATION TokenMode = 3
+)
+
+// Enum value maps for TokenMode.
+var (
+	TokenMode_name = map[int32]string{
+		0: "TOKEN_MODE_UNSPECIFIED",
+		1: "TOKEN_MODE_RAISED",
+		2: "TOKEN_MODE_AT_BACKUP",
+		3: "TOKEN_MODE_AT_GENERATION",
+	}
+	TokenMode_value = map[string]int32{
+		"TOKEN_MODE_UNSPECIFIED":   0,
+		"TOKEN_MODE_RAISED":        1,
+		"TOKEN_MODE_AT_BACKUP":     2,
+		"TOKEN_MODE_AT_GENERATION": 3,
+	}
+)
+
+func (x TokenMode) Enum() *TokenMode {
+	p := new(TokenMode)
+	*p = x
+	return p
+}
+
+func (x TokenMode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TokenMode) Descriptor() protoreflect.EnumDescriptor {
+	return file_sema_log_v1_log_proto_enumTypes[2].Descriptor()
+}
+
+func (TokenMode) Type() protoreflect.EnumType {
+	return &file_sema_log_v1_log_proto_enumTypes[2]
+}
+
+func (x TokenMode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TokenMode.Descriptor instead.
+func (TokenMode) EnumDescriptor() ([]byte, []int) {
+	return file_sema_log_v1_log_proto_rawDescGZIP(), []int{2}
+}
+
 // Batch is the body of a log entry. On disk it follows a five-byte header: the format version (1)
 // and the little-endian CRC-32C of the body.
 type Batch struct {
@@ -172,10 +230,12 @@ type Batch struct {
 	Term uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	// The timestamp in cluster time, in nanoseconds.
 	Clock int64 `protobuf:"varint,2,opt,name=clock,proto3" json:"clock,omitempty"`
-	// The timestamp in wall-clock time, in Unix nanoseconds. For display only.
+	// The timestamp in wall-clock time, in Unix nanoseconds. For display and clock tokens.
 	Wall int64 `protobuf:"varint,3,opt,name=wall,proto3" json:"wall,omitempty"`
 	// At most 1,024.
-	Commands      []*Command `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
+	Commands []*Command `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
+	// Enables clock tokens, unless they are enabled: first raises the last token to wall, in microseconds.
+	ClockTokens   bool `protobuf:"varint,5,opt,name=clock_tokens,json=clockTokens,proto3" json:"clock_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +296,13 @@ func (x *Batch) GetCommands() []*Command {
 		return x.Commands
 	}
 	return nil
+}
+
+func (x *Batch) GetClockTokens() bool {
+	if x != nil {
+		return x.ClockTokens
+	}
+	return false
 }
 
 type Command struct {
@@ -891,7 +958,8 @@ type State struct {
 	LastTicket  uint64 `protobuf:"varint,7,opt,name=last_ticket,json=lastTicket,proto3" json:"last_ticket,omitempty"`
 	TicketCount uint64 `protobuf:"varint,8,opt,name=ticket_count,json=ticketCount,proto3" json:"ticket_count,omitempty"`
 	// The highest feature level of any applied command, if it is above 1.
-	Level         uint64 `protobuf:"varint,9,opt,name=level,proto3" json:"level,omitempty"`
+	Level         uint64    `protobuf:"varint,9,opt,name=level,proto3" json:"level,omitempty"`
+	TokenMode     TokenMode `protobuf:"varint,10,opt,name=token_mode,json=tokenMode,proto3,enum=sema.log.v1.TokenMode" json:"token_mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -987,6 +1055,13 @@ func (x *State) GetLevel() uint64 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *State) GetTokenMode() TokenMode {
+	if x != nil {
+		return x.TokenMode
+	}
+	return TokenMode_TOKEN_MODE_UNSPECIFIED
 }
 
 // Semaphore is either an exclusive lock with its single holder, or a chunk of up to 32 holders that
@@ -1678,12 +1753,13 @@ var File_sema_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x15sema/log/v1/log.proto\x12\vsema.log.v1\"w\n" +
+	"\x15sema/log/v1/log.proto\x12\vsema.log.v1\"\x9a\x01\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\x03R\x05clock\x12\x12\n" +
 	"\x04wall\x18\x03 \x01(\x03R\x04wall\x120\n" +
-	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\"\xa3\x03\n" +
+	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\x12!\n" +
+	"\fclock_tokens\x18\x05 \x01(\bR\vclockTokens\"\xa3\x03\n" +
 	"\aCommand\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.sema.log.v1.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1739,7 +1815,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\atickets\x18\x04 \x03(\v2\x13.sema.log.v1.TicketR\atickets\x127\n" +
 	"\vmulti_locks\x18\x05 \x03(\v2\x16.sema.log.v1.MultiLockR\n" +
 	"multiLocks\x12.\n" +
-	"\atrailer\x18\x0f \x01(\v2\x14.sema.log.v1.TrailerR\atrailer\"\x9c\x02\n" +
+	"\atrailer\x18\x0f \x01(\v2\x14.sema.log.v1.TrailerR\atrailer\"\xd3\x02\n" +
 	"\x05State\x12\x14\n" +
 	"\x05clock\x18\x01 \x01(\x03R\x05clock\x12\x1f\n" +
 	"\vwall_offset\x18\x02 \x01(\x12R\n" +
@@ -1752,7 +1828,10 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\vlast_ticket\x18\a \x01(\x04R\n" +
 	"lastTicket\x12!\n" +
 	"\fticket_count\x18\b \x01(\x04R\vticketCount\x12\x14\n" +
-	"\x05level\x18\t \x01(\x04R\x05level\"f\n" +
+	"\x05level\x18\t \x01(\x04R\x05level\x125\n" +
+	"\n" +
+	"token_mode\x18\n" +
+	" \x01(\x0e2\x16.sema.log.v1.TokenModeR\ttokenMode\"f\n" +
 	"\tSemaphore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\apermits\x18\x02 \x01(\rR\apermits\x12+\n" +
@@ -1830,7 +1909,12 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x17SWAP_ACTION_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11SWAP_ACTION_GRANT\x10\x01\x12\x17\n" +
 	"\x13SWAP_ACTION_SET_TTL\x10\x02\x12\x13\n" +
-	"\x0fSWAP_ACTION_END\x10\x03B3Z1github.com/semanode/sema/fsm/internal/logv1;logv1b\x06proto3"
+	"\x0fSWAP_ACTION_END\x10\x03*v\n" +
+	"\tTokenMode\x12\x1a\n" +
+	"\x16TOKEN_MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11TOKEN_MODE_RAISED\x10\x01\x12\x18\n" +
+	"\x14TOKEN_MODE_AT_BACKUP\x10\x02\x12\x1c\n" +
+	"\x18TOKEN_MODE_AT_GENERATION\x10\x03B3Z1github.com/semanode/sema/fsm/internal/logv1;logv1b\x06proto3"
 
 var (
 	file_sema_log_v1_log_proto_rawDescOnce sync.Once
@@ -1844,56 +1928,58 @@ func file_sema_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_sema_log_v1_log_proto_rawDescData
 }
 
-var file_sema_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_sema_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_sema_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_sema_log_v1_log_proto_goTypes = []any{
 	(Kind)(0),         // 0: sema.log.v1.Kind
 	(SwapAction)(0),   // 1: sema.log.v1.SwapAction
-	(*Batch)(nil),     // 2: sema.log.v1.Batch
-	(*Command)(nil),   // 3: sema.log.v1.Command
-	(*Swap)(nil),      // 4: sema.log.v1.Swap
-	(*SwapStep)(nil),  // 5: sema.log.v1.SwapStep
-	(*Terms)(nil),     // 6: sema.log.v1.Terms
-	(*Part)(nil),      // 7: sema.log.v1.Part
-	(*Account)(nil),   // 8: sema.log.v1.Account
-	(*Snapshot)(nil),  // 9: sema.log.v1.Snapshot
-	(*State)(nil),     // 10: sema.log.v1.State
-	(*Semaphore)(nil), // 11: sema.log.v1.Semaphore
-	(*Hold)(nil),      // 12: sema.log.v1.Hold
-	(*MultiLock)(nil), // 13: sema.log.v1.MultiLock
-	(*Beside)(nil),    // 14: sema.log.v1.Beside
-	(*Client)(nil),    // 15: sema.log.v1.Client
-	(*Outcome)(nil),   // 16: sema.log.v1.Outcome
-	(*Ticket)(nil),    // 17: sema.log.v1.Ticket
-	(*Trailer)(nil),   // 18: sema.log.v1.Trailer
+	(TokenMode)(0),    // 2: sema.log.v1.TokenMode
+	(*Batch)(nil),     // 3: sema.log.v1.Batch
+	(*Command)(nil),   // 4: sema.log.v1.Command
+	(*Swap)(nil),      // 5: sema.log.v1.Swap
+	(*SwapStep)(nil),  // 6: sema.log.v1.SwapStep
+	(*Terms)(nil),     // 7: sema.log.v1.Terms
+	(*Part)(nil),      // 8: sema.log.v1.Part
+	(*Account)(nil),   // 9: sema.log.v1.Account
+	(*Snapshot)(nil),  // 10: sema.log.v1.Snapshot
+	(*State)(nil),     // 11: sema.log.v1.State
+	(*Semaphore)(nil), // 12: sema.log.v1.Semaphore
+	(*Hold)(nil),      // 13: sema.log.v1.Hold
+	(*MultiLock)(nil), // 14: sema.log.v1.MultiLock
+	(*Beside)(nil),    // 15: sema.log.v1.Beside
+	(*Client)(nil),    // 16: sema.log.v1.Client
+	(*Outcome)(nil),   // 17: sema.log.v1.Outcome
+	(*Ticket)(nil),    // 18: sema.log.v1.Ticket
+	(*Trailer)(nil),   // 19: sema.log.v1.Trailer
 }
 var file_sema_log_v1_log_proto_depIdxs = []int32{
-	3,  // 0: sema.log.v1.Batch.commands:type_name -> sema.log.v1.Command
+	4,  // 0: sema.log.v1.Batch.commands:type_name -> sema.log.v1.Command
 	0,  // 1: sema.log.v1.Command.kind:type_name -> sema.log.v1.Kind
-	8,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
-	6,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
-	4,  // 4: sema.log.v1.Command.swap:type_name -> sema.log.v1.Swap
-	5,  // 5: sema.log.v1.Swap.steps:type_name -> sema.log.v1.SwapStep
+	9,  // 2: sema.log.v1.Command.account:type_name -> sema.log.v1.Account
+	7,  // 3: sema.log.v1.Command.terms:type_name -> sema.log.v1.Terms
+	5,  // 4: sema.log.v1.Command.swap:type_name -> sema.log.v1.Swap
+	6,  // 5: sema.log.v1.Swap.steps:type_name -> sema.log.v1.SwapStep
 	1,  // 6: sema.log.v1.SwapStep.action:type_name -> sema.log.v1.SwapAction
-	7,  // 7: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
-	10, // 8: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
-	11, // 9: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
-	15, // 10: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
-	17, // 11: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
-	13, // 12: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
-	18, // 13: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
-	12, // 14: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
-	14, // 15: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
-	6,  // 16: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
-	6,  // 17: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
-	16, // 18: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
-	12, // 19: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
-	6,  // 20: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	8,  // 7: sema.log.v1.Terms.also:type_name -> sema.log.v1.Part
+	11, // 8: sema.log.v1.Snapshot.state:type_name -> sema.log.v1.State
+	12, // 9: sema.log.v1.Snapshot.semaphores:type_name -> sema.log.v1.Semaphore
+	16, // 10: sema.log.v1.Snapshot.clients:type_name -> sema.log.v1.Client
+	18, // 11: sema.log.v1.Snapshot.tickets:type_name -> sema.log.v1.Ticket
+	14, // 12: sema.log.v1.Snapshot.multi_locks:type_name -> sema.log.v1.MultiLock
+	19, // 13: sema.log.v1.Snapshot.trailer:type_name -> sema.log.v1.Trailer
+	2,  // 14: sema.log.v1.State.token_mode:type_name -> sema.log.v1.TokenMode
+	13, // 15: sema.log.v1.Semaphore.holders:type_name -> sema.log.v1.Hold
+	15, // 16: sema.log.v1.Hold.beside:type_name -> sema.log.v1.Beside
+	7,  // 17: sema.log.v1.MultiLock.terms:type_name -> sema.log.v1.Terms
+	7,  // 18: sema.log.v1.Beside.terms:type_name -> sema.log.v1.Terms
+	17, // 19: sema.log.v1.Client.outcomes:type_name -> sema.log.v1.Outcome
+	13, // 20: sema.log.v1.Outcome.ended:type_name -> sema.log.v1.Hold
+	7,  // 21: sema.log.v1.Ticket.terms:type_name -> sema.log.v1.Terms
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_sema_log_v1_log_proto_init() }
@@ -1906,7 +1992,7 @@ func file_sema_log_v1_log_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_log_v1_log_proto_rawDesc), len(file_sema_log_v1_log_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -53,7 +53,8 @@ type backupJSON struct {
 	Waiting     int                `json:"waiting"`
 	Clients     int                `json:"clients"`
 	Members     []backupMemberJSON `json:"members"`
-	// The values that a restored cluster would start with.
+	// The values that a restored cluster would start with. With clock tokens, FirstToken is a lower bound, and
+	// Generation is 0 unless the tokens are ahead of the clock.
 	Generation uint64 `json:"nextGeneration"`
 	FirstToken string `json:"nextToken"`
 
@@ -95,7 +96,7 @@ type savedHolder struct {
 
 func backupToJSON(file string, s backup.Summary) backupJSON {
 	facts := s.Header.Facts
-	generation := fsm.NextGeneration(facts.LastToken)
+	generation := facts.DefaultGeneration()
 	out := backupJSON{
 		File:        file,
 		Bytes:       s.Size,
@@ -114,7 +115,7 @@ func backupToJSON(file string, s backup.Summary) backupJSON {
 		Clients:     facts.Clients,
 		Members:     []backupMemberJSON{},
 		Generation:  generation,
-		FirstToken:  strconv.FormatUint(generation<<fsm.TokenShift+1, 10),
+		FirstToken:  strconv.FormatUint(max(facts.LastToken, generation<<fsm.TokenShift)+1, 10),
 	}
 	for _, m := range s.Header.Members {
 		out.Members = append(out.Members, backupMemberJSON{m.ID, m.RaftAddr, m.Voter})
@@ -145,7 +146,11 @@ func printBackup(p output.Printer, b backupJSON) error {
 		}
 		t.Row("member:", output.Quote(m.ID)+"="+output.Quote(m.RaftAddr)+role)
 	}
-	t.Row("a restore:", fmt.Sprintf("generation %d, tokens from %s", b.Generation, b.FirstToken))
+	if b.Generation == 0 {
+		t.Row("a restore:", "tokens continue from the clock")
+	} else {
+		t.Row("a restore:", fmt.Sprintf("generation %d, tokens from %s", b.Generation, b.FirstToken))
+	}
 	if err := t.Flush(); err != nil || b.Semaphores == nil {
 		return err
 	}

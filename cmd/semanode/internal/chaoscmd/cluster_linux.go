@@ -21,6 +21,8 @@ import (
 
 // testbed is a temporary cluster with a route for each identity.
 type testbed struct {
+	clockTokens bool // set before open
+
 	local  *localcluster.Cluster
 	dir    string
 	routes map[string]route
@@ -63,6 +65,7 @@ func (b *testbed) open(ctx context.Context, identities []string, wrap func(ident
 		cfg.AccessFile = accessFile
 		cfg.GRPCAdvertise = loopback.FreeAddr()
 		cfg.Page = false
+		cfg.ClockTokens = b.clockTokens
 	}})
 	if err != nil {
 		return err

@@ -37,6 +37,8 @@ type options struct {
 	faults   []string
 	ignore   []string
 	seed     uint64
+
+	clockTokens bool
 }
 
 func New() *cobra.Command {
@@ -87,6 +89,7 @@ not run.` + output.DocsLink + "docs/guides/testing.md",
 	faults := f.String("faults", "all", "faults to inject, `NAME,...`")
 	f.StringArrayVar(&o.ignore, "ignore", nil, "do not test this lock `NAME`, as the report shows it; repeatable")
 	f.Uint64Var(&o.seed, "seed", 0, "repeat the fault schedule of an earlier run")
+	settings.AddClockTokens(cmd, &o.clockTokens)
 	printer := settings.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		o.command = args

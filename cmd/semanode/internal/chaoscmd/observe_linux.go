@@ -32,12 +32,14 @@ func (r *run) history(ctx context.Context, q sema.HistoryQuery) sema.History {
 	page, _ := r.client.History(ctx, q)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	highest := r.baseToken + r.grants
 	for _, lock := range page.Records {
-		r.grants = max(r.grants, lock.Token)
+		highest = max(highest, lock.Token)
 	}
 	for _, summary := range page.Summaries {
-		r.grants = max(r.grants, summary.LastToken)
+		highest = max(highest, summary.LastToken)
 	}
+	r.grants = highest - r.baseToken
 	return page
 }
 

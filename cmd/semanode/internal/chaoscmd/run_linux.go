@@ -46,7 +46,9 @@ type run struct {
 	report   report
 
 	mu     sync.Mutex
-	grants uint64 // the highest token seen, which is the number of grants
+	grants uint64 // the highest token seen, minus baseToken
+
+	baseToken uint64 // the last token before the workers started; constant from then on
 }
 
 // execute carries out a run and prints its report. The error has the exit code.
@@ -95,6 +97,7 @@ func (r *run) run() (err error) {
 		}
 		return conn
 	}
+	r.bed.clockTokens = r.clockTokens
 	if err := r.bed.open(r.life, identities, tapWorkers); err != nil {
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
@@ -108,10 +111,17 @@ func (r *run) run() (err error) {
 	}) {
 		return errors.New("starting the cluster: it did not become ready within a minute")
 	}
+	holds, err := r.client.CountHolds(r.life, "any") // the last token does not depend on the prefix
+	if err != nil {
+		return fmt.Errorf("starting the cluster: %w", err)
+	}
+	r.baseToken = holds.LastToken
 
 	r.began = time.Now()
 	r.printf("starting %d workers on a temporary cluster, seed %d", len(r.workers), r.seed)
-	r.printf("tokens start at 1: reset the data of earlier runs, or a fenced store rejects every write")
+	if !r.clockTokens {
+		r.printf("tokens start at 1: reset the data of earlier runs or pass --clock-tokens, or a fenced store rejects every write")
+	}
 	working, finish := context.WithCancelCause(r.life)
 	var running sync.WaitGroup
 	for _, w := range r.workers {
