@@ -59,7 +59,7 @@ describe("the recipe of the manual", { skip: server.skip, timeout }, () => {
     const second = deposit(pausingPool(db, secondPoint), 1, 10);
     await db.untilBlockedOr(Promise.race([secondPoint.reached, second]));
     firstPoint.resume();
-    await assert.rejects(first, { name: "LockLostError" }); // from the release, after the commit
+    await first; // it lost its lock, but has committed
     assert.equal(await db.balance(1), 1);
     secondPoint.resume();
     await second;
