@@ -26,6 +26,7 @@ from semanode._fake._memory import Memory
 from semanode._leases import _pool
 from semanode._leases._lease import Lease, renewing
 from semanode._model import Hold
+from semanode._runtime import _clock
 from semanode._runtime._results import Answer
 from semanode._service import SemaphoreService, SemaphoreStatusEnu
 
@@ -38,9 +39,13 @@ class FakeCluster:
     Libraries that freeze time do not affect it. Use `advance` to let locks expire.
     """
 
-    def __init__(self) -> None:
-        """Create an empty cluster, which does not need to be closed."""
-        self._memory = Memory()
+    def __init__(self, *, clock_tokens: bool = False) -> None:
+        """Create an empty cluster, which does not need to be closed.
+
+        Its tokens begin at 1. With `clock_tokens`, they begin at the Unix time in microseconds, as with
+        `semanode dev --clock-tokens`, so a database that has seen the tokens of an earlier cluster accepts them.
+        """
+        self._memory = Memory(_clock.unix_microseconds() if clock_tokens else 0)
 
     def client(self) -> Client:
         """Return a new client."""

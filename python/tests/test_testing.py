@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from datetime import timedelta
 
 import pytest
@@ -15,6 +16,23 @@ from semanode.testing import FakeCluster, redirect
 @pytest.fixture
 def fake() -> FakeCluster:
     return FakeCluster()
+
+
+def next_token(fake: FakeCluster) -> int:
+    with fake.client().lock("a") as lock:
+        return lock.token
+
+
+def test_clock_tokens_rise_across_clusters_while_time_is_frozen() -> None:
+    freezegun = pytest.importorskip("freezegun")
+    tokens = [next_token(FakeCluster(clock_tokens=True))]
+    assert tokens[0] == pytest.approx(time.time() * 1e6, rel=0.001)
+    with freezegun.freeze_time("2001-01-01"):
+        for _ in range(3):
+            fake = FakeCluster(clock_tokens=True)
+            tokens += [next_token(fake), next_token(fake)]
+    assert tokens == sorted(set(tokens))
+    assert next_token(FakeCluster()) == 1
 
 
 def test_clients_see_the_same_semaphores(fake: FakeCluster) -> None:

@@ -30,8 +30,8 @@ class Memory:
     short_wait = 0.001
     identity = None
 
-    def __init__(self) -> None:
-        self._state = State()
+    def __init__(self, last_token: int = 0) -> None:
+        self._state = State(last_token)
         self._limits: _limits.Limits | None = None
 
     def __deepcopy__(self, memo: object) -> Memory:

@@ -41,7 +41,7 @@ class _Client:
 class State:
     """It belongs to one event loop."""
 
-    def __init__(self) -> None:
+    def __init__(self, last_token: int = 0) -> None:
         self.semaphores: dict[str, SemaphoreState] = {}
         self.tickets: dict[AttemptID, Ticket] = {}
         self.listeners = Listeners()
@@ -53,7 +53,7 @@ class State:
         self._unserved: set[SemaphoreState] = set()
         """The names whose queues may be able to move."""
         self._ticket_numbers = itertools.count(1)
-        self._last_token = 0
+        self._last_token = last_token
         self._history: deque[HistoryRecord] = deque()
         """The locks that have ended, newest first."""
 

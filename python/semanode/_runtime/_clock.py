@@ -42,6 +42,15 @@ else:
     monotonic = now = partial(time.monotonic)  # includes suspensions on Windows
 
 
+_counter_ns = partial(time.perf_counter_ns)
+_COUNTER_EPOCH_NS = time.time_ns() - _counter_ns()
+
+
+def unix_microseconds() -> int:
+    """Return the Unix time, counted from the import of this module so that it neither freezes nor goes back."""
+    return (_COUNTER_EPOCH_NS + _counter_ns()) // 1000
+
+
 def timer_delay(until: float) -> float:
     """Return how long a timer may sleep before `now` has to be compared with `until` again.
 
