@@ -58,6 +58,8 @@ def test_pip_installs_editable_and_from_sdist(run: Run, tmp_path: Path) -> None:
     installed = Path(run(*where).strip())
     assert installed.is_relative_to(tmp_path)
     assert installed.with_name("py.typed").exists()
+    for module in ("apps", "models", "migrations/__init__", "migrations/0001_initial"):
+        assert (installed.parent / f"django/{module}.py").exists()
 
 
 def test_build_is_reproducible(tmp_path: Path) -> None:

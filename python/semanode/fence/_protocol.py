@@ -26,8 +26,11 @@ MYSQL_SCHEMA = """CREATE TABLE IF NOT EXISTS sema_fence (
 ) ENGINE = InnoDB"""
 """Creates the table in MySQL or MariaDB. Deleting a row makes the stale tokens of its name valid again."""
 
-SQLITE_SCHEMA = POSTGRES_SCHEMA
-"""Creates the table in SQLite."""
+SQLITE_SCHEMA = """CREATE TABLE IF NOT EXISTS sema_fence (
+\tresource text   NOT NULL PRIMARY KEY,
+\ttoken    bigint NOT NULL CHECK (token > 0)
+)"""
+"""Creates the table in SQLite. Deleting a row makes the stale tokens of its name valid again."""
 
 IDLE_LIMIT_MS = 10_000
 

@@ -8,7 +8,7 @@ from functools import cache
 from typing import Any
 
 import pytest
-from databases.harness import Database
+from databases.harness import SQLITE, Database, SqliteDatabase
 from support import held_elsewhere
 
 from semanode import Lock, LockLost, NotHeld
@@ -21,7 +21,7 @@ def _database_on() -> Iterator[Callable[[str], Database]]:
 
     @cache
     def database_on(server: str) -> Database:
-        created.append(Database(server))
+        created.append(SqliteDatabase() if server == SQLITE else Database(server))
         return created[-1]
 
     yield database_on

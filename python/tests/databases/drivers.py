@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sqlite3
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import (
     AbstractAsyncContextManager,
@@ -17,7 +18,7 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Any
 
-from databases.harness import MARIADB, MYSQL, POSTGRES, Database
+from databases.harness import MARIADB, MYSQL, POSTGRES, SQLITE, Database
 
 from semanode import Lock, fence
 
@@ -200,6 +201,40 @@ async def aiomysql(database: Database, autocommit: bool = True) -> AsyncIterator
         yield Connection(partial(fence.advance_async, conn), partial(execute_on_async, cursor), transaction)
 
 
+@contextmanager
+def sqlite(database: Database, autocommit: bool = False) -> Iterator[Connection]:
+    with closing(sqlite3.connect(database.name, isolation_level=None if autocommit else "DEFERRED")) as conn:
+        conn.row_factory = lambda cursor, row: {"value": row[0]}
+        yield Connection(partial(fence.advance, conn), partial(execute_on, conn.cursor()), lambda: conn)
+
+
+@contextmanager
+def sqlite_cursor(database: Database, autocommit: bool = True) -> Iterator[Connection]:
+    with closing(sqlite3.connect(database.name, isolation_level=None)) as conn:
+        cursor = conn.cursor()
+        transaction = partial(committing, conn, lambda: conn.execute("BEGIN"))
+        yield Connection(partial(fence.advance, cursor), partial(execute_on, cursor), transaction)
+
+
+@blocking
+async def aiosqlite(database: Database, autocommit: bool = False) -> AsyncIterator[Connection]:
+    import aiosqlite
+
+    @asynccontextmanager
+    async def transaction() -> AsyncIterator[None]:
+        try:
+            yield
+        except BaseException:
+            await conn.rollback()
+            raise
+        await conn.commit()
+
+    async with aiosqlite.connect(database.name, isolation_level=None if autocommit else "DEFERRED") as conn:
+        conn.row_factory = lambda cursor, row: {"value": row[0]}
+        cursor = await conn.cursor()
+        yield Connection(partial(fence.advance_async, conn), partial(execute_on_async, cursor), transaction)
+
+
 @cache
 def set_up_django() -> None:
     import django
@@ -207,27 +242,29 @@ def set_up_django() -> None:
     from django.conf import settings
 
     pymysql.install_as_MySQLdb()
-    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+    databases = {alias: {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"} for alias in ("default", "other")}
+    settings.configure(DATABASES=databases, INSTALLED_APPS=["semanode.django"])
     django.setup()
 
 
 @contextmanager
-def django_database(database: Database) -> Iterator[None]:
-    """Make a database the default one of Django in this thread."""
+def django_database(database: Database, alias: str = "default") -> Iterator[None]:
+    """Give a database an alias in Django, in this thread."""
     set_up_django()
     from django.db import connections
     from django.db.utils import ConnectionHandler
 
     settings = {key.upper(): value for key, value in database.address.items()}
     settings["NAME"] = database.name
-    settings["ENGINE"] = "django.db.backends.postgresql" if database.is_postgres else "django.db.backends.mysql"
-    settings["OPTIONS"] = {} if database.is_postgres else {"ssl_disabled": True}
-    with closing(ConnectionHandler({"default": settings})["default"]) as connection:
-        connections["default"] = connection
+    backend = {POSTGRES: "postgresql", SQLITE: "sqlite3"}.get(database.server, "mysql")
+    settings["ENGINE"] = f"django.db.backends.{backend}"
+    settings["OPTIONS"] = {"ssl_disabled": True} if backend == "mysql" else {}
+    with closing(ConnectionHandler({"default": {}, alias: settings})[alias]) as connection:
+        connections[alias] = connection
         try:
             yield
         finally:
-            del connections["default"]
+            del connections[alias]
 
 
 @contextmanager
@@ -319,12 +356,22 @@ MYSQL_DRIVERS: dict[str, Driver] = {
     "sqlalchemy-session": partial(sqlalchemy, dbapi="pymysql", kind="session"),
     "sqlalchemy-async-connection": partial(sqlalchemy_async, dbapi="aiomysql", kind="connection"),
 }
-DRIVERS = {POSTGRES: POSTGRES_DRIVERS, MYSQL: MYSQL_DRIVERS, MARIADB: MYSQL_DRIVERS}
+SQLITE_DRIVERS: dict[str, Driver] = {
+    "sqlite3": sqlite,
+    "sqlite3-cursor": sqlite_cursor,
+    "aiosqlite": aiosqlite,
+    "django": django,
+    "sqlalchemy-session": partial(sqlalchemy, dbapi="pysqlite", kind="session"),
+    "sqlalchemy-async-session": partial(sqlalchemy_async, dbapi="aiosqlite", kind="session"),
+}
+DRIVERS = {POSTGRES: POSTGRES_DRIVERS, MYSQL: MYSQL_DRIVERS, MARIADB: MYSQL_DRIVERS, SQLITE: SQLITE_DRIVERS}
 
 
 def error_code(error: BaseException | None) -> str | int | None:
-    """Return the SQLSTATE or the MySQL error number of a driver's error, which a framework may have wrapped."""
+    """Return the SQLSTATE or the error number of a driver's error, which a framework may have wrapped."""
     assert error is not None
+    if isinstance(error, sqlite3.Error):
+        return error.sqlite_errorcode
     code = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
     if error.args and isinstance(error.args[0], int):
         return error.args[0]

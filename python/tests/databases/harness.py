@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import sqlite3
+import tempfile
 import threading
 import uuid
 from collections.abc import Callable
@@ -18,6 +20,7 @@ from semanode import fence
 
 POSTGRES, MYSQL, MARIADB = "postgres", "mysql", "mariadb"
 SERVERS = POSTGRES, MYSQL, MARIADB
+SQLITE = "sqlite"
 
 
 class Database:
@@ -37,6 +40,9 @@ class Database:
         self._initial_database = address.path.lstrip("/")
         self._administer(f"CREATE DATABASE {self.name}")
         self._connection = self._connect(self.name)
+        self._create_tables()
+
+    def _create_tables(self) -> None:
         self.execute(self.schema)
         self.execute("CREATE TABLE account (id integer PRIMARY KEY, balance integer NOT NULL)")
 
@@ -60,7 +66,7 @@ class Database:
 
     def tokens(self) -> dict[str, int]:
         rows = self.execute("SELECT resource, token FROM sema_fence")
-        return {name if self.is_postgres else name.decode(): token for name, token in rows}
+        return {name if isinstance(name, str) else name.decode(): token for name, token in rows}
 
     def has_waiting_check(self, name: str) -> bool:
         """Report whether a token check waits for the row of a name, which another transaction must have locked."""
@@ -82,6 +88,31 @@ class Database:
         import pymysql
 
         return pymysql.connect(**self.address, database=name, autocommit=True, ssl_disabled=True)
+
+
+class SqliteDatabase(Database):
+    """The same tables in a temporary file."""
+
+    def __init__(self) -> None:
+        if not os.environ.get("SEMA_TEST_POSTGRES"):
+            pytest.skip("the drivers are installed with the servers: run .ci/run fencing")
+        self._directory = tempfile.TemporaryDirectory()
+        self.server = SQLITE
+        self.is_postgres = False
+        self.name = os.path.join(self._directory.name, "test.db")
+        self.url = f"sqlite:///{self.name}"
+        self.address = {}
+        self.schema = fence.SQLITE_SCHEMA
+        self._connection = sqlite3.connect(self.name, isolation_level=None, timeout=0)
+        self.execute("PRAGMA journal_mode = WAL")
+        self._create_tables()
+
+    def close(self) -> None:
+        self._connection.close()
+        self._directory.cleanup()
+
+    def execute(self, sql: str, *parameters: object) -> list[tuple[Any, ...]]:
+        return list(self._connection.execute(sql.replace("%s", "?"), parameters))
 
 
 Writer = Callable[[Callable[[], None]], object]

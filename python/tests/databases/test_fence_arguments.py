@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import sqlite3
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from typing import Any
 
 import pytest
@@ -215,15 +213,10 @@ async def test_connection_of_other_call_is_rejected(database: Database, conn: An
 
 
 @pytest.mark.usefixtures("database")
-def test_sqlite_is_rejected(acquire: Acquire) -> None:
+def test_other_database_is_rejected(acquire: Acquire, monkeypatch: pytest.MonkeyPatch) -> None:
     set_up_django()
     from django.db import connection
-    from sqlalchemy import NullPool, create_engine, orm
 
-    with (
-        closing(sqlite3.connect(":memory:")) as plain,
-        orm.Session(create_engine("sqlite://", poolclass=NullPool)) as session,
-    ):
-        for tx in (plain, connection, session):
-            with pytest.raises(InvalidRequest, match="in sqlite: use PostgreSQL, MySQL or MariaDB"):
-                fence.advance(tx, acquire("a"))
+    monkeypatch.setattr(connection, "vendor", "oracle")
+    with pytest.raises(InvalidRequest, match="in oracle: use PostgreSQL, MySQL, MariaDB or SQLite"):
+        fence.advance(connection, acquire("a"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -10,7 +11,7 @@ from functools import partial
 
 import pytest
 from databases.drivers import DRIVERS, Connection, error_code
-from databases.harness import MARIADB, MYSQL, POSTGRES, SERVERS, Database, Writer, overlap
+from databases.harness import MARIADB, MYSQL, POSTGRES, SERVERS, SQLITE, Database, Writer, overlap
 from support import PATIENCE
 
 from semanode import InvalidRequest, Lock, LockLost, OldSnapshot, SemaError, StaleToken
@@ -66,7 +67,7 @@ def set_isolation(database: Database, conn: Connection, level: str) -> None:
         conn.execute(f"SET {scope} TRANSACTION ISOLATION LEVEL {level}")
 
 
-@every_driver()
+@every_driver(*SERVERS, SQLITE)
 def test_higher_and_equal_tokens_pass_and_lower_one_is_stale(
     database: Database, conn: Connection, acquire: Acquire
 ) -> None:
@@ -83,14 +84,14 @@ def test_higher_and_equal_tokens_pass_and_lower_one_is_stale(
     assert database.tokens() == {"a": new.token}
 
 
-@every_driver()
+@every_driver(*SERVERS, SQLITE)
 def test_largest_token_is_stored(database: Database, conn: Connection, fake: FakeCluster, acquire: Acquire) -> None:
     fake._memory._state._last_token = 2**63 - 2
     commit_token(conn, acquire("a"))
     assert database.tokens() == {"a": 2**63 - 1}
 
 
-@every_driver()
+@every_driver(*SERVERS, SQLITE)
 def test_check_outside_transaction_is_rejected(database: Database, connect: Connect, acquire: Acquire) -> None:
     with connect(autocommit=True) as conn:
         conn.write(1, 5)
@@ -101,16 +102,16 @@ def test_check_outside_transaction_is_rejected(database: Database, connect: Conn
     assert database.balances() == [5, 0]
 
 
-@every_driver()
+@every_driver(*SERVERS, SQLITE)
 def test_missing_table_error_names_schema(database: Database, conn: Connection, acquire: Acquire) -> None:
-    schema = "POSTGRES_SCHEMA" if database.is_postgres else "MYSQL_SCHEMA"
+    schema = {POSTGRES: "POSTGRES_SCHEMA", SQLITE: "SQLITE_SCHEMA"}.get(database.server, "MYSQL_SCHEMA")
     database.execute("ALTER TABLE sema_fence RENAME TO hidden")
     try:
         with pytest.raises(InvalidRequest, match=f"sema_fence does not exist.*fence.{schema}") as missing:
             commit_token(conn, acquire("a"))
     finally:
         database.execute("ALTER TABLE hidden RENAME TO sema_fence")
-    assert error_code(missing.value.__cause__) in ("42P01", 1146)
+    assert error_code(missing.value.__cause__) in ("42P01", 1146, sqlite3.SQLITE_ERROR)
 
 
 @every_driver()
@@ -334,7 +335,9 @@ def test_row_stays_locked_after_rollback_to_later_savepoint(
 def test_idle_limit_applies_to_one_transaction_and_keeps_lower_setting(conn: Connection, acquire: Acquire) -> None:
     lock = acquire("a")
     read_limit = "SELECT current_setting('idle_in_transaction_session_timeout')"
-    for setting, limit in {"0": "10s", "1min": "10s", "9s": "9s"}.items():
+    lower = ["8001ms", "9s", "9999ms"]
+    for setting in [*lower, "0", "10001ms", "1min", "1h", "24d", "2147483647ms"]:
+        limit = setting if setting in lower else "10s"
         with conn.transaction():
             conn.execute(f"SET idle_in_transaction_session_timeout = '{setting}'")
         with conn.transaction():
@@ -344,23 +347,54 @@ def test_idle_limit_applies_to_one_transaction_and_keeps_lower_setting(conn: Con
             assert conn.execute(read_limit) == setting
 
 
-@one_driver(POSTGRES)
+# In pipeline mode, psycopg's last message is Flush instead of Sync, so the server does not count the pause as idle.
+@pytest.mark.parametrize("driver", [driver for driver in DRIVERS[POSTGRES] if "pipeline" not in driver])
+@pytest.mark.parametrize("server", [POSTGRES])
 def test_idle_limit_ends_transaction_of_paused_holder(
-    database: Database, conn: Connection, other: Connection, acquire: Acquire, monkeypatch: pytest.MonkeyPatch
+    database: Database,
+    connect: Connect,
+    other: Connection,
+    acquire: Acquire,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    import psycopg
-
     paused = acquire("a")
-    with pytest.raises(psycopg.Error), conn.transaction():
+    other.execute("SET lock_timeout = '30s'")
+    # The drivers' errors have no common base class.
+    with pytest.raises(Exception, match="(?i)connection|transaction"), connect() as conn, conn.transaction():
         conn.advance(paused)
         conn.write(2, 5)
-        with monkeypatch.context() as patch, suppress(psycopg.Error):  # the short limit may end this check already
-            patch.setattr("semanode.fence._protocol.IDLE_LIMIT_MS", 200)
+        with monkeypatch.context() as patch, suppress(Exception):  # the short limit may end this check already
+            patch.setattr("semanode.fence._protocol.IDLE_LIMIT_MS", 50)
             conn.advance(paused)
-        other.execute("SET lock_timeout = '30s'")
+            conn.read(1)
         deposit(other, acquire("a"), 10)
-        conn.write(1, 1)
+        with suppress(Exception):
+            conn.write(1, 1)
+        conn.write(1, 1)  # a driver might have reconnected after the first error
     assert database.balances() == [10, 0]
+
+
+@every_driver(SQLITE)
+def test_sqlite_check_covers_all_names_and_excludes_other_writers(
+    database: Database, conn: Connection, acquire: Acquire
+) -> None:
+    names = ["a", "A", "1", "01", "é'?%s"]
+    lock = acquire(names[0], also=names[1:])
+    for _ in range(2):  # the second check changes no value
+        with conn.transaction():
+            conn.advance(lock)
+            with pytest.raises(sqlite3.OperationalError, match="locked"):
+                database.execute("DELETE FROM sema_fence")
+    assert database.tokens() == dict.fromkeys(names, lock.token)
+
+
+@pytest.mark.parametrize(("server", "driver"), [(SQLITE, "sqlite3-cursor")])
+def test_sqlite_rejects_old_snapshot(database: Database, conn: Connection, acquire: Acquire) -> None:
+    with conn.transaction():
+        conn.read(1)
+        database.execute("UPDATE account SET balance = 1")
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            conn.advance(acquire("a"))
 
 
 @one_driver()
@@ -408,7 +442,7 @@ def test_stale_token_of_new_cluster_names_that_cause(database: Database, conn: C
     with FakeCluster().client().lock("a") as lock:
         with pytest.raises(StaleToken) as stale:
             commit_token(conn, lock)
-        for text in ("'a'", "token 1 ", "token 2.", "another client", "semanode dev", "empty the table sema_fence"):
+        for text in ("'a'", "token 1 ", "token 2.", "another client", "semanode dev", "--clock-tokens"):
             assert text in str(stale.value)
         database.execute("DELETE FROM sema_fence")
         commit_token(conn, lock)

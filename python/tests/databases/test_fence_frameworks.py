@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import cache, partial
+from functools import partial
 from typing import Any
 
 import pytest
-from databases.drivers import django_database, engine_options, set_up_django
+from databases.drivers import django_database, engine_options
 from databases.harness import SERVERS, Database, overlap
+from databases.models import django_model, sqlalchemy_model
 
 from semanode import InvalidRequest, Lock, StaleToken, fence
 from semanode.testing import FakeCluster
@@ -16,21 +17,6 @@ from semanode.testing import FakeCluster
 Acquire = Callable[..., Lock]
 
 pytestmark = pytest.mark.parametrize("server", SERVERS)
-
-
-@cache
-def django_model() -> Any:
-    set_up_django()
-    from django.db import models
-
-    class Account(models.Model):
-        balance = models.IntegerField()
-
-        class Meta:
-            app_label = "bank"
-            db_table = "account"
-
-    return Account
 
 
 @pytest.mark.parametrize(("fenced", "balance"), [(True, 11), (False, 10)])
@@ -81,18 +67,6 @@ def test_stale_token_rolls_back_only_nested_atomic(database: Database, acquire: 
             fence.advance(cursor, old)
     assert database.balances() == [1, 0]
     assert database.tokens() == {"a": new.token}
-
-
-@cache
-def sqlalchemy_model() -> Any:
-    from sqlalchemy import Column, Integer, orm
-
-    class Account(orm.declarative_base()):
-        __tablename__ = "account"
-        id = Column(Integer, primary_key=True)
-        balance = Column(Integer)
-
-    return Account
 
 
 @pytest.fixture

@@ -1,0 +1,122 @@
+"""Runs the code of the page "Fencing in Python"."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+from databases.drivers import django_database, engine_options
+from databases.harness import POSTGRES, SERVERS, SQLITE, Database
+from databases.models import django_model, sqlalchemy_model
+
+from semanode import Lock, StaleToken, fence
+from semanode.testing import FakeCluster
+
+PAGE = Path(__file__).parents[3] / "docs/guides/fencing-python.md"
+DJANGO, SQLALCHEMY, BIND, MODEL, MYSQL_MODEL = re.findall(
+    r"^```python\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S
+)
+
+pytestmark = pytest.mark.parametrize("server", [*SERVERS, SQLITE])
+
+
+def run(code: str, **names: Any) -> dict[str, Any]:
+    exec(code, names)
+    return names
+
+
+def options_for(database: Database) -> dict[str, Any]:
+    return engine_options(database, {POSTGRES: "psycopg", SQLITE: "pysqlite"}.get(database.server, "pymysql"))
+
+
+@pytest.fixture
+def engine(database: Database) -> Iterator[Any]:
+    from sqlalchemy import create_engine
+
+    engine = create_engine(**options_for(database))
+    yield engine
+    engine.dispose()
+
+
+def check_deposit(database: Database, deposit: Callable[[int, int], None]) -> None:
+    deposit(1, 10)
+    database.execute("UPDATE sema_fence SET token = 100")
+    with pytest.raises(StaleToken):
+        deposit(1, 1)
+    assert database.balances() == [10, 0]
+
+
+def test_django_deposit_is_fenced(database: Database, fake: FakeCluster) -> None:
+    with django_database(database):
+        check_deposit(database, run(DJANGO, client=fake.client(), Account=django_model())["deposit"])
+
+
+def test_sqlalchemy_deposit_is_fenced_and_survives_late_loss(
+    database: Database, fake: FakeCluster, engine: Any
+) -> None:
+    from sqlalchemy import event, orm
+
+    deposit = run(SQLALCHEMY, client=fake.client(), Account=sqlalchemy_model())["deposit"]
+    with orm.Session(engine) as session:
+        session.get(sqlalchemy_model(), 1)
+        event.listen(session, "after_flush", lambda *_: fake.lose("account/1"))
+        check_deposit(database, partial(deposit, session))
+
+
+def test_bind_of_flask_model_is_fenced(database: Database, acquire: Callable[..., Lock]) -> None:
+    from flask import Flask
+    from flask_sqlalchemy import SQLAlchemy
+
+    app = Flask(__name__)
+    app.config.update(SQLALCHEMY_DATABASE_URI="sqlite://", SQLALCHEMY_BINDS={"bank": options_for(database)})
+    db = SQLAlchemy(app, session_options={"expire_on_commit": False})
+
+    class Account(db.Model):
+        __bind_key__ = "bank"
+        id = db.Column(db.Integer, primary_key=True)
+        balance = db.Column(db.Integer)
+
+    lock = acquire("a")
+    with app.app_context():
+        with db.session.begin():
+            account = db.session.get(Account, 1)
+        database.execute("UPDATE account SET balance = 1 WHERE id = 1")
+        with db.session.begin():
+            run(BIND, fence=fence, session=db.session, Account=Account, lock=lock)
+            account.balance += 10
+        db.engines["bank"].dispose()
+    assert database.tokens() == {"a": lock.token}
+    assert database.balances() == [11, 0]
+
+
+def test_model_keeps_table_in_alembic_and_can_create_it(
+    database: Database, engine: Any, acquire: Callable[..., Lock]
+) -> None:
+    from alembic.autogenerate import compare_metadata
+    from alembic.migration import MigrationContext
+    from sqlalchemy import orm
+
+    def changes() -> list[Any]:
+        with engine.connect() as connection:
+            context = MigrationContext.configure(connection, opts={"include_name": lambda name, *_: name != "account"})
+            return compare_metadata(context, base.metadata)
+
+    base = orm.declarative_base()
+    assert [change[0] for change in changes()] == ["remove_table"]
+    run(MODEL if database.server in (POSTGRES, SQLITE) else MYSQL_MODEL, Base=base)
+    assert changes() == []
+
+    lock = acquire("a")
+    database.execute("DROP TABLE sema_fence")
+    try:
+        base.metadata.create_all(engine)
+        with engine.begin() as connection:
+            fence.advance(connection, lock)
+        assert database.tokens() == {"a": lock.token}
+    finally:
+        database.execute("DROP TABLE IF EXISTS sema_fence")
+        database.execute(database.schema)
