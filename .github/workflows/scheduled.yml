@@ -41,7 +41,8 @@ jobs:
       fail-fast: false
       matrix:
         steps: [go-versions, python-versions, node-versions, java-versions, shedlock, race-full, soak, soak-clients,
-          suites, failpoint, mutations, detection, web-chaos, spring-chaos, bench, docker, kubernetes, release, windows]
+          suites, failpoint, mutations, detection, data-layers, web-chaos,
+          spring-chaos, bench, docker, kubernetes, release, windows]
     steps:
       - uses: actions/checkout@v4
         with:

@@ -70,6 +70,18 @@ test("a node starts and stops under fake timers", { ...limit, skip: !mock.timers
   await (await startNode()).stop();
 });
 
+test("with clockTokens, the tokens of a new node exceed those of the previous one", limit, async () => {
+  async function firstToken(options) {
+    const node = await startNode(options);
+    const token = node.client().withLock("job", (lock) => lock.token);
+    return await token.finally(node.stop);
+  }
+  assert.equal(await firstToken(), 1n);
+  const earlier = await firstToken({ clockTokens: true });
+  const later = await firstToken({ clockTokens: true });
+  assert.ok(later > earlier, `token ${later} followed ${earlier}`);
+});
+
 test("a missing binary is reported with the fix", limit, async (t) => {
   setEnv(t, { SEMANODE: "", PATH: scripts });
   await assert.rejects(startNode(), /cannot find the semanode binary "semanode".*set \$SEMANODE/);

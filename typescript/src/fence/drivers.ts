@@ -21,7 +21,7 @@ export type Transaction = PgClient | MysqlConnection;
 
 /**
  * Runs one statement without parameters in the caller's PostgreSQL transaction. It resolves with `rows`, `{ rows }` or
- * `[rows, metadata]`, where each row is an object.
+ * `[rows, metadata]`, where each row is an object. Every statement has one text column, named `value`.
  */
 export type StatementFunction = (sql: string) => PromiseLike<unknown>;
 

@@ -17,7 +17,7 @@ const IDLE_SETTING = "'idle_in_transaction_session_timeout'";
 const CURRENT_IDLE_LIMIT = `CAST(1000 * extract(epoch FROM CAST(current_setting(${IDLE_SETTING}) AS interval)) AS bigint)`;
 
 /** Sets the transaction's idle timeout, unless a lower one is set. A setting of 0 means no limit. */
-export const LIMIT_IDLE = `SELECT set_config(${IDLE_SETTING},
+export const LIMIT_IDLE = `set_config(${IDLE_SETTING},
 CAST(LEAST(NULLIF(${CURRENT_IDLE_LIMIT}, 0), ${IDLE_LIMIT}) AS text), true)`;
 
 /** Fails outside a transaction. It takes only the table lock that the upsert takes anyway. */
@@ -41,7 +41,7 @@ const guarded = new WeakSet<PgDriver>();
 
 export async function advancePostgres(client: PgDriver, names: string[], token: bigint): Promise<void> {
   catchDisconnection(client);
-  await run(client, LIMIT_IDLE);
+  await run(client, `SELECT ${LIMIT_IDLE}`);
   await run(client, REQUIRE_TRANSACTION);
   for (const name of names) {
     const { rowCount } = await run(client, ADVANCE, [name, String(token)]);

@@ -2,41 +2,43 @@
 //
 // Data layers differ in their placeholders and in how they wrap errors. The statements therefore contain their values
 // as hexadecimal and decimal literals, have no "?", ":" or "$", and report every expected failure in their rows.
+// Each returns one text column named "value", because some layers need the caller to declare the columns.
 
 import { InvalidRequestError } from "../errors.js";
 import type { StatementFunction } from "./drivers.js";
 import { missingTable, noTransaction, staleToken } from "./errors.js";
 import { LIMIT_IDLE } from "./postgres.js";
 
-type Row = Record<string, unknown>;
+const NO_TABLE = "no table";
 
-/** Limits the idle time, and returns the transaction's ID and the table's name, which is null if it is missing. */
-const PREPARE = `${LIMIT_IDLE}, CAST(txid_current() AS text) AS txid, CAST(to_regclass('sema_fence') AS text) AS fence`;
+/** Limits the idle time, and returns the transaction's ID or NO_TABLE. */
+const PREPARE = `SELECT
+CASE WHEN to_regclass('sema_fence') IS NULL THEN '${NO_TABLE}' ELSE CAST(txid_current() AS text) END AS value
+FROM ${LIMIT_IDLE}`;
 
 export async function advanceStatements(run: StatementFunction, names: string[], token: bigint): Promise<void> {
   const transactionId = await prepare(run);
   for (const name of names) {
-    const row = await firstRow(run, upsert(name, token, transactionId));
-    if (row?.token === undefined) {
+    const value = await queryValue(run, upsert(name, token, transactionId));
+    if (value === undefined) {
       throw noTransaction("begin one, and make the function run its statement in that transaction instead of the pool");
     }
-    const storedToken = integer(row.token);
+    const storedToken = integer(value);
     if (storedToken !== token) throw staleToken(name, token, storedToken);
   }
 }
 
 /** Returns the ID of the transaction. */
 async function prepare(run: StatementFunction): Promise<bigint> {
-  let row: Row | undefined;
+  let value: unknown;
   try {
-    row = await firstRow(run, PREPARE);
+    value = await queryValue(run, PREPARE);
   } catch (error) {
     if (await isMysql(run)) throw mysqlUnsupported(error);
     throw error;
   }
-  const transactionId = integer(row?.txid);
-  if (!row?.fence) throw missingTable("postgresSchema");
-  return transactionId;
+  if (value === NO_TABLE) throw missingTable("postgresSchema");
+  return integer(value);
 }
 
 /** Returns a statement that locks a name's row and returns the higher token. In another transaction, it does nothing. */
@@ -45,16 +47,17 @@ function upsert(name: string, token: bigint, transactionId: bigint): string {
   return `INSERT INTO sema_fence AS f (resource, token)
 SELECT convert_from(decode('${hex}', 'hex'), 'UTF8'), ${token} WHERE txid_current() = ${transactionId}
 ON CONFLICT (resource) DO UPDATE SET token = GREATEST(f.token, excluded.token)
-RETURNING CAST(token AS text) AS token`;
+RETURNING CAST(token AS text) AS value`;
 }
 
-/** Runs a statement, whose result may have the form `rows`, `{ rows }` or `[rows, metadata]`. */
-async function firstRow(run: StatementFunction, sql: string): Promise<Row | undefined> {
+/** Returns the value of a statement, if it has a row. The result of `run` may be `rows`, `{ rows }` or `[rows, metadata]`. */
+async function queryValue(run: StatementFunction, sql: string): Promise<unknown> {
   const result = await run(sql);
   const rows: unknown = Object(result).rows ?? result;
   if (!Array.isArray(rows)) return undefined;
   const [first] = rows;
-  return Array.isArray(first) ? first[0] : first;
+  const row = Array.isArray(first) ? first[0] : first;
+  return row?.value;
 }
 
 /** Parses a column. It rejects a number, which may have been rounded. */
@@ -69,8 +72,8 @@ function integer(value: unknown): bigint {
 /** Reports whether the database is MySQL or MariaDB, whose version begins with a digit. */
 async function isMysql(run: StatementFunction): Promise<boolean> {
   try {
-    const row = await firstRow(run, "SELECT version() AS version");
-    return /^\d/.test(String(row?.version));
+    const version = await queryValue(run, "SELECT version() AS value");
+    return /^\d/.test(String(version));
   } catch {
     return false; // PostgreSQL rejects all statements after an error, and the caller reports that error
   }
